@@ -232,7 +232,7 @@ impl Core {
             cluster_id: "cluster".into(),
             idle_interval_ms: 0,
             // `make bench WHAT=elections` has brokers that answer.
-            compare_ms: 0,
+            log_comparison_ms: 0,
             supported_features: supported().collect(),
             ..Settings::default()
         };
@@ -377,7 +377,7 @@ impl Core {
                 return Ok(Vec::new());
             };
             if let Some(left) = decision.unfinished {
-                soft.works.add(Ticket(1), left);
+                soft.unfinished_requests.add(Ticket(1), left);
             }
             Ok(decision.records)
         })?;
@@ -388,7 +388,7 @@ impl Core {
     fn due(&mut self) -> Result<()> {
         while periodic::next_due(&self.soft).0 <= self.now_ms {
             self.step(|view, soft| {
-                if soft.works.take_turn() {
+                if soft.unfinished_requests.take_turn() {
                     let step = works::step(view, soft);
                     return Ok(step.map_or_else(Vec::new, |step| step.records));
                 }

@@ -123,6 +123,7 @@ impl Pages {
 
 /// Whether the advice reports a loss or a failure, and so not a weakness of the scene's cluster.
 fn is_alarming_advice(name: &str) -> bool {
-    let check = kraftd_diagnosis::Check::named(name).expect("a known check");
-    check.is_loss() || ["reassignment-stuck", "flapping", "broker-restarting"].contains(&name)
+    let check = kraftd_diagnosis::Check::from_name(name).expect("a known check");
+    check.reports_message_loss()
+        || ["reassignment-stuck", "flapping", "broker-restarting"].contains(&name)
 }

@@ -101,7 +101,7 @@ fn files(dir: &Path) -> Files {
         .walk_log()
         .map(|item| match item.expect("readable").1 {
             Item::Batch { batch, .. } => batch.last_offset().0,
-            Item::Damage(damage) => panic!("{}", damage.sentence),
+            Item::Damage(damage) => panic!("{}", damage.description),
         });
     Files {
         checkpoints: source

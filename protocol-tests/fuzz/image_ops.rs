@@ -50,8 +50,8 @@ fn assert_snapshot_is_complete(image: &Image) {
         copy.replay(&record.record, Offset(1))
             .expect("a valid record");
     }
-    assert!(copy == *image.settled());
-    assert!(copy.diff(image.settled()).is_empty());
+    assert!(copy == *image.without_open_transaction());
+    assert!(copy.diff(image.without_open_transaction()).is_empty());
     assert_eq!(emitted(&copy).0.len(), records.len());
 }
 
@@ -95,7 +95,7 @@ pub(crate) fn run(bytes: &[u8]) -> bool {
         assert_eq!(format!("{:?}", emitted(&clone).0), records);
     }
     // A record may have lowered the levels.
-    let mut settled = image.settled().clone();
+    let mut settled = image.without_open_transaction().clone();
     raise_levels(&mut settled);
     assert_snapshot_is_complete(&settled);
     offset > 0

@@ -16,16 +16,18 @@ use kraftd_core::records::batch::Batch;
 use kraftd_core::types::protection::Trial;
 use kraftd_core::types::{Instant, NodeId, Offset};
 use kraftd_diagnosis::acceptance::Acceptance;
-use kraftd_diagnosis::facts::digest::Digester;
-use kraftd_diagnosis::facts::meter::job::{Ends, Outcome, Plan, Stability, TICK_MS, Task};
-use kraftd_diagnosis::facts::meter::{Meter, Present};
+use kraftd_diagnosis::facts::digest::TopicDigestTracker;
+use kraftd_diagnosis::facts::meter::job::{
+    Outcome, Plan, QueriedOffsets, TICK_MS, Task, TransactionOffsets,
+};
+use kraftd_diagnosis::facts::meter::{Meter, MeterInput};
 use kraftd_diagnosis::facts::report;
-use kraftd_diagnosis::facts::series::Recorder;
-use kraftd_diagnosis::protections::doubts::Doubts;
-use kraftd_diagnosis::protections::exemption::Exemption;
-use kraftd_diagnosis::protections::judge::{Means, without_directory_ids};
-use kraftd_diagnosis::protections::rights::sample;
-use kraftd_diagnosis::{Counts, Defaults, Scope, Subject, Timeline, Verdict, diagnose};
+use kraftd_diagnosis::facts::series::SeriesRecorder;
+use kraftd_diagnosis::protections::doubts::AccessDoubts;
+use kraftd_diagnosis::protections::exemption::CrashDetectionExemption;
+use kraftd_diagnosis::protections::judge::{ProtectionEvidence, brokers_without_directory_ids};
+use kraftd_diagnosis::protections::rights::full_trial_sample;
+use kraftd_diagnosis::{Counts, MinIsrDefaults, Scope, Subject, Timeline, Verdict, diagnose};
 
 use super::cluster::{FIRST_BROKER, topic};
 use super::counter::count;
@@ -128,7 +130,7 @@ pub(crate) const ROWS: &[Row] = &[
     row("protections: the trial of a new doubt", short_trial)
         .grows(&[Topics], "it searches for 2,000 partitions of the broker"),
     row("protections: all topics", |scene| {
-        count(|| Doubts::of(scene.image, LOGIN));
+        count(|| AccessDoubts::of(scene.image, LOGIN));
     })
     .grows(
         &[Topics, Acls],
@@ -136,7 +138,8 @@ pub(crate) const ROWS: &[Row] = &[
     ),
     row("protections: the whole trial of a broker", |scene| {
         let broker = scene.image.broker(NodeId(FIRST_BROKER)).unwrap();
-        let chosen = count(|| sample(scene.image, Offset::ZERO, broker, LOGIN, &BTreeSet::new()));
+        let chosen =
+            count(|| full_trial_sample(scene.image, Offset::ZERO, broker, LOGIN, &BTreeSet::new()));
         assert!(!chosen.partitions.is_empty());
     })
     .grows(
@@ -147,8 +150,8 @@ pub(crate) const ROWS: &[Row] = &[
         let settings = &scene.quorum.settings;
         count(|| {
             (
-                Exemption::find(scene.image, settings),
-                without_directory_ids(scene.image),
+                CrashDetectionExemption::find(scene.image, settings),
+                brokers_without_directory_ids(scene.image),
             )
         });
     })
@@ -157,10 +160,10 @@ pub(crate) const ROWS: &[Row] = &[
         "both are read about once a minute, and not by the core",
     ),
     row("digest: after a new topic", |scene| {
-        let mut digester = Digester::default();
-        let before = digester.follow(scene.quorum.leader().published()).unwrap();
+        let mut digester = TopicDigestTracker::default();
+        let before = digester.update(scene.quorum.leader().published()).unwrap();
         scene.quorum.create(&scene.name());
-        let after = count(|| digester.follow(scene.quorum.leader().published())).unwrap();
+        let after = count(|| digester.update(scene.quorum.leader().published())).unwrap();
         assert_ne!(before.sum, after.sum);
     }),
     of_brokers("meter: twenty seconds", meter),
@@ -206,7 +209,7 @@ fn history(scene: &mut Scene<'_>, version: i16, request: Request) {
     scene.quorum.write(version, request);
     let batch = Batch::parse(scene.quorum.appends[0].pop().unwrap()).unwrap();
     let mut feed = Feed::new(before.image.clone(), before.end, before.end, false);
-    let mut series = Recorder::new(
+    let mut series = SeriesRecorder::new(
         before.image.clone(),
         before.end,
         before.last_timestamp,
@@ -230,7 +233,7 @@ fn scrape(scene: &mut Scene<'_>, version: i16, request: Request) -> Verdict {
     let now = scene.quorum.now();
     live.set_status(scene.quorum.leader().status(now));
     let mut look = |image: &Image| {
-        counts.update(image, Defaults::new(image, None));
+        counts.update(image, MinIsrDefaults::new(image, None));
         let subject = Subject {
             counts: &counts,
             timeline: &Timeline::default(),
@@ -251,15 +254,15 @@ fn scrape(scene: &mut Scene<'_>, version: i16, request: Request) -> Verdict {
 }
 
 /// One broker has passed the trials of all doubts.
-fn all_passed(image: &Image) -> (Doubts, BTreeMap<i32, Trial>) {
-    let mut doubts = Doubts::of(image, LOGIN);
+fn all_passed(image: &Image) -> (AccessDoubts, BTreeMap<i32, Trial>) {
+    let mut doubts = AccessDoubts::of(image, LOGIN);
     let trial = Trial {
         has_read: Some(true),
         passed: doubts.all().collect(),
         ..Trial::default()
     };
     let trials = BTreeMap::from([(FIRST_BROKER, trial)]);
-    doubts.compare_with(&trials);
+    doubts.reset_to_trials(&trials);
     (doubts, trials)
 }
 
@@ -271,7 +274,7 @@ fn short_trial(scene: &mut Scene<'_>) {
     let changed = image.topic_by_name(&topic(10 * scene.round)).unwrap();
     let leader = changed.found_partitions().next().unwrap().state.leader();
     let broker = image.broker(NodeId(leader)).unwrap();
-    count(|| doubts.sample(image, Offset::ZERO, broker, LOGIN, &mut taken));
+    count(|| doubts.short_trial_sample(image, Offset::ZERO, broker, LOGIN, &mut taken));
     assert_eq!(taken.len(), 1);
 }
 
@@ -282,13 +285,13 @@ fn protections(scene: &mut Scene<'_>, version: i16, request: Request) {
     let (image, settings) = (scene.quorum.image(), &scene.quorum.settings);
     count(|| {
         doubts.update(image, LOGIN, &mut trials);
-        let means = Means {
+        let means = ProtectionEvidence {
             policy: SafeguardPolicy::resolve(image, settings),
             user: LOGIN,
             authorizer: settings.authorizer.as_ref(),
             trials: &trials,
             doubts: &doubts,
-            without_ids: &[],
+            brokers_without_directory_ids: &[],
             exemption: None,
         };
         means.standings()
@@ -297,9 +300,9 @@ fn protections(scene: &mut Scene<'_>, version: i16, request: Request) {
 }
 
 fn outcome(task: &Task) -> Outcome {
-    let ends = |probes: &[_]| Ends {
+    let ends = |probes: &[_]| QueriedOffsets {
         offsets: BTreeMap::from_iter(probes.iter().flat_map(ends_of)),
-        ..Ends::default()
+        ..QueriedOffsets::default()
     };
     match task {
         Task::Disks { .. } => Outcome::Disks(Ok(Vec::new())),
@@ -308,7 +311,7 @@ fn outcome(task: &Task) -> Outcome {
         Task::TimeResponse => Outcome::ResponseMs(Ok(1)),
         Task::Visit(probes) | Task::CatchUp(probes) => Outcome::Ends(ends(probes)),
         Task::Groups(probes) => Outcome::Groups(Ok(vec![None; probes.len()])),
-        Task::Stability(probes) => Outcome::Stability(Box::new(Stability {
+        Task::Stability(probes) => Outcome::Stability(Box::new(TransactionOffsets {
             watermarks: ends(probes),
             stable: ends(probes),
             starts: ends(probes),
@@ -328,15 +331,15 @@ fn meter(scene: &mut Scene<'_>) {
     let mut run = |from_ms: u64, to_ms: u64| {
         let mut jobs = 0;
         for tick in from_ms / TICK_MS..to_ms / TICK_MS {
-            let present = Present {
+            let present = MeterInput {
                 image: scene.image,
                 offset: Some(Offset::ZERO),
                 warn_percent: 90,
                 now: Instant(tick * TICK_MS),
             };
-            for job in meter.due(present) {
+            for job in meter.start_due_jobs(present) {
                 let result = outcome(&job.task);
-                meter.learn(job, result, present);
+                meter.handle_outcome(job, result, present);
                 jobs += 1;
             }
             if tick.is_multiple_of(4) {

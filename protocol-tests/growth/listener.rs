@@ -8,7 +8,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use kafka_protocol::messages::{self as m, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{self, Decodable as _, Encodable as _, HeaderVersion as _};
 use kraftd_core::image::ScramCredential;
-use kraftd_core::node::{Answer, Published, Request};
+use kraftd_core::node::{Answer, PublishedState, Request};
 use kraftd_core::types::ScramMechanism;
 use kraftd_shell::auth::{Credentials, TokenCredential};
 use kraftd_shell::config;
@@ -76,7 +76,7 @@ fn forward(scene: &mut Scene<'_>) {
 
 struct Shared {
     quorum: Mutex<Quorum>,
-    published: Mutex<Arc<Published>>,
+    published: Mutex<Arc<PublishedState>>,
 }
 
 impl Core for Shared {
@@ -87,7 +87,7 @@ impl Core for Shared {
         Ok(receiver)
     }
 
-    fn published(&self) -> Arc<Published> {
+    fn published(&self) -> Arc<PublishedState> {
         Arc::clone(&self.published.lock().unwrap())
     }
 }

@@ -14,7 +14,7 @@ use kraftd_core::controller::{self, Context, Reply, Settings};
 use kraftd_core::disk::{Command, Completion, SnapshotChunk, StoredSnapshot};
 use kraftd_core::image::Image;
 use kraftd_core::node::{
-    Answer, Effect, Event, Node, Parts, PeerAnswer, Request, RetentionRules, SnapshotRules,
+    Answer, Effect, Event, Node, NodeParts, PeerAnswer, Request, RetentionRules, SnapshotRules,
     StoredFiles,
 };
 use kraftd_core::raft::{self, Boot, ControlRecord, PeerRequest, Raft, RaftConfig, VoterNode};
@@ -142,22 +142,26 @@ fn node(at: usize, image: &Image, settings: Settings) -> Node {
         bytes: 1,
         last_timestamp: None,
     };
-    Node::new(Parts {
+    Node::new(NodeParts {
         raft: Raft::new(config, boot, Instant(0)),
         image: image.clone(),
         image_end: SNAPSHOT.offset,
-        own_log: None,
-        snapshots: SnapshotRules {
+        local_log_image: None,
+        snapshot_rules: SnapshotRules {
             bytes_between: u64::MAX,
             interval_ms: None,
             retention: RetentionRules::default(),
         },
-        stored: StoredFiles {
+        stored_files: StoredFiles {
             snapshots: vec![snapshot],
             log_bytes: 0,
             free_bytes: None,
         },
-        registration: register_controller::own(&settings, own.key.directory, vec![listener]),
+        registration: register_controller::local_registration(
+            &settings,
+            own.key.directory,
+            vec![listener],
+        ),
         settings,
         bootstrap: Vec::new(),
         seed: 1,
@@ -196,7 +200,9 @@ impl Quorum {
     }
 
     fn active(&self) -> Option<usize> {
-        self.nodes.iter().position(|node| node.published().active)
+        self.nodes
+            .iter()
+            .position(|node| node.published().is_active)
     }
 
     /// The leader resigns, and another node takes over.

@@ -425,7 +425,7 @@ fn new_controller(scene: &Scene<'_>) -> Request {
         ..Endpoint::default()
     };
     let incarnation = Uuid::from_u64_pair(5, scene.round.unsigned_abs().into());
-    Request::ControllerRegistration(register_controller::own(
+    Request::ControllerRegistration(register_controller::local_registration(
         &settings,
         incarnation,
         vec![listener],

@@ -101,7 +101,7 @@ impl<'a> Controller<'a> {
         let Some(work) = decision.unfinished else {
             return Ok(decision.reply);
         };
-        self.soft.works.add(Ticket(1), work);
+        self.soft.unfinished_requests.add(Ticket(1), work);
         loop {
             let step = self.rule(works::step).expect("no other work is left");
             self.append_all(&step.records);

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::replace::Replacement;
-use kraftd_shell::storage::backup::staged::NewFile;
+use kraftd_shell::storage::backup::staged::NewConfigFile;
 use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use kraftd_shell::storage::formats::origin_file::Run;
+use kraftd_shell::storage::formats::origin_file::LogOrigin;
 use kraftd_shell::storage::formats::quorum_state::QUORUM_STATE_FILE;
-use kraftd_shell::storage::fs::Site;
+use kraftd_shell::storage::fs::SyncCallSite;
 use kraftd_shell::storage::listing::PARTITION_DIR;
 
 use super::backup::{FOLDER, identity, write_folder};
@@ -103,7 +103,7 @@ impl Tool for Apply {
 
     fn run(&self, disk: &Memory) -> Verdict {
         let (log, identity) = (Path::new(FOLDER).join(PARTITION_DIR), identity(NEW_EPOCH));
-        let has_log = Run::read(&partition()).ok() == Run::read(&log).ok();
+        let has_log = LogOrigin::read(&partition()).ok() == LogOrigin::read(&log).ok();
         let replacement = Replacement {
             root: Path::new(ROOT),
             config: Path::new(CONFIG),
@@ -111,7 +111,7 @@ impl Tool for Apply {
             log: (!has_log).then_some(&log),
             forgets_vote: has_log && self.node == Node::Broker,
             identity: (self.node != Node::Broker).then_some(&identity),
-            file: (!has_new_file(disk)).then(|| NewFile {
+            file: (!has_new_file(disk)).then(|| NewConfigFile {
                 bytes: NEW_FILE.to_vec(),
                 has_new_secret: false,
             }),
@@ -182,7 +182,7 @@ impl Tool for Apply {
     }
 }
 
-pub(super) fn needed_syncs() -> Vec<Site> {
+pub(super) fn needed_syncs() -> Vec<SyncCallSite> {
     NODES
         .map(|node| tool::needed_syncs(&Apply::new(node)))
         .concat()

@@ -7,10 +7,10 @@ use kraftd_core::records::{NoOpRecord, Record};
 use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, Timestamp, Uuid};
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::archive;
-use kraftd_shell::storage::backup::rebuild::{Content, Quorum};
+use kraftd_shell::storage::backup::rebuild::{NewLogDirectory, Quorum};
 use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use kraftd_shell::storage::formats::origin_file::Run;
-use kraftd_shell::storage::fs::Site;
+use kraftd_shell::storage::formats::origin_file::LogOrigin;
+use kraftd_shell::storage::fs::SyncCallSite;
 use kraftd_shell::storage::listing::PARTITION_DIR;
 use tempfile::TempDir;
 
@@ -31,11 +31,11 @@ pub(super) fn write_folder(root: &Path, epoch: i32) -> Verdict {
         offset: Offset(100 * i64::from(epoch)),
         epoch: Epoch(epoch),
     };
-    let content = Content {
+    let content = NewLogDirectory {
         id: start,
         time: Timestamp(1),
         quorum: &Quorum::default(),
-        run: Some(Run {
+        origin: Some(LogOrigin {
             start,
             source: start,
             is_behind: false,
@@ -137,7 +137,7 @@ impl Tool for Archive {
     }
 }
 
-pub(super) fn needed_syncs() -> Vec<Site> {
+pub(super) fn needed_syncs() -> Vec<SyncCallSite> {
     [
         tool::needed_syncs(&Folder::new()),
         tool::needed_syncs(&Archive::new()),

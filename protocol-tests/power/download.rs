@@ -4,12 +4,12 @@ use std::path::Path;
 
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 use kraftd_shell::storage::copy::{CopiedSegment, CopiedSnapshot};
-use kraftd_shell::storage::fs::Site;
+use kraftd_shell::storage::fs::SyncCallSite;
 
 use super::memory::Memory;
 
 /// Whether both files survive a power cut, and the syncs on the way.
-fn download(ignored: Option<Site>) -> (bool, Vec<Site>) {
+fn download(ignored: Option<SyncCallSite>) -> (bool, Vec<SyncCallSite>) {
     let (memory, dir) = (Memory::new(), Path::new("/"));
     let _mounted = memory.mount();
     memory.ignore_syncs(ignored);
@@ -29,7 +29,7 @@ fn download(ignored: Option<Site>) -> (bool, Vec<Site>) {
 }
 
 /// The syncs without which a download loses something.
-pub(super) fn needed_syncs() -> Vec<Site> {
+pub(super) fn needed_syncs() -> Vec<SyncCallSite> {
     let (is_durable, mut sites) = download(None);
     assert!(is_durable);
     sites.retain(|site| !download(Some(site)).0);

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use kraftd_core::disk::{Command, Completion};
 use kraftd_core::types::Instant;
-use kraftd_shell::storage::fs::Site;
+use kraftd_shell::storage::fs::SyncCallSite;
 use kraftd_shell::storage::store::{Job, Store};
 
 use super::laws::Promise;
@@ -18,7 +18,7 @@ pub(super) struct Cut {
     pub(super) memory: Memory,
     pub(super) promise: Promise,
     /// The next call, if that is a sync with work to do.
-    pub(super) sync: Option<Site>,
+    pub(super) sync: Option<SyncCallSite>,
 }
 
 /// A running store.

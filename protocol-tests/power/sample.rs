@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::LazyLock;
 
-use kraftd_shell::storage::fs::Site;
+use kraftd_shell::storage::fs::SyncCallSite;
 
 use super::life::{Life, STEPS};
 
@@ -20,7 +20,7 @@ pub(super) struct Step {
     pub(super) name: String,
     pub(super) calls: u64,
     /// Its syncs that have work to do.
-    pub(super) sites: BTreeSet<Site>,
+    pub(super) sites: BTreeSet<SyncCallSite>,
 }
 
 /// The seeds of the long form.

@@ -9,7 +9,9 @@ use kraftd_core::raft::{Loss, QuorumState};
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::conflict::Choice;
 use kraftd_core::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, Timestamp, Token, Uuid};
-use kraftd_shell::storage::directory::{DirectoryOptions, Opened, PARTITION_DIR, open_store};
+use kraftd_shell::storage::directory::{
+    DirectoryOptions, OpenedDirectories, PARTITION_DIR, open_store,
+};
 use kraftd_shell::storage::format::FirstSnapshot;
 use kraftd_shell::storage::store::{Job, Store};
 use kraftd_shell::storage::{MetaProperties, RepairOptions, StorageFault, format, snapshot};
@@ -36,14 +38,14 @@ pub(super) fn format(memory: &Memory) -> Result<(), StorageFault> {
 }
 
 /// Starts a voter of a larger quorum, which repairs damage.
-pub(super) fn open(memory: &Memory) -> Result<Opened<Store>, StorageFault> {
+pub(super) fn open(memory: &Memory) -> Result<OpenedDirectories<Store>, StorageFault> {
     open_with(memory, None)
 }
 
 pub(super) fn open_with(
     memory: &Memory,
     keep_history: Option<Choice>,
-) -> Result<Opened<Store>, StorageFault> {
+) -> Result<OpenedDirectories<Store>, StorageFault> {
     let _mounted = memory.mount();
     open_store(&DirectoryOptions {
         node_id: NodeId(1),
@@ -83,7 +85,10 @@ impl State {
     }
 
     /// What a start reports, with the log as reads return it.
-    pub(super) fn read(memory: &Memory, opened: &mut Opened<Store>) -> Result<Self, String> {
+    pub(super) fn read(
+        memory: &Memory,
+        opened: &mut OpenedDirectories<Store>,
+    ) -> Result<Self, String> {
         let found = &opened.recovered;
         let commit = found.commit.unwrap_or_default().offset;
         let file = |id| memory.content(&snapshot::path(&partition(), id));

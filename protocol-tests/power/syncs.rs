@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::slice;
 
-use kraftd_shell::storage::fs::Site;
+use kraftd_shell::storage::fs::SyncCallSite;
 use regex::Regex;
 
 use super::examiner::Examiner;
@@ -51,7 +51,7 @@ fn find_syncs(dir: &Path, call: &Regex, found: &mut BTreeSet<(String, u32)>) {
 }
 
 /// The law that the step violates if the syncs of `site` do nothing.
-fn violation_without(step: &Step, site: Site) -> Option<String> {
+fn violation_without(step: &Step, site: SyncCallSite) -> Option<String> {
     let cuts = |ignored| {
         let mut life = Life::before(step.seed, step.number);
         life.process.memory.ignore_syncs(ignored);
@@ -76,7 +76,7 @@ fn violation_without(step: &Step, site: Site) -> Option<String> {
 
 /// The law that a kill in the last step of a rare life violates, or a cut of the next start, if the
 /// syncs of `site` do nothing in that start.
-fn violation_in_rare_life(site: Site) -> Option<String> {
+fn violation_in_rare_life(site: SyncCallSite) -> Option<String> {
     let lives = (0..RARE_SEEDS).flat_map(|seed| RARE_LIVES.map(|steps| (seed, steps)));
     lives.into_iter().find_map(|(seed, steps)| {
         // The commands do not fit each seed.
@@ -103,7 +103,7 @@ pub(crate) fn expect_each_sync_needed() {
     let mut open = BTreeSet::new();
     find_syncs(Path::new("src/shell/storage"), &call.unwrap(), &mut open);
     let all = open.clone();
-    let mut seen = BTreeSet::<Site>::new();
+    let mut seen = BTreeSet::<SyncCallSite>::new();
     for step in ALL.iter() {
         seen.extend(&step.sites);
         for site in &step.sites {
@@ -128,7 +128,7 @@ pub(crate) fn expect_each_sync_needed() {
         open.remove(&(site.file().to_owned(), site.line()));
     }
     open.retain(|(file, line)| {
-        let is_here = |it: &&Site| (it.file(), it.line()) == (file, *line);
+        let is_here = |it: &&SyncCallSite| (it.file(), it.line()) == (file, *line);
         let site = seen.iter().find(is_here).copied();
         let violation = site.and_then(violation_in_rare_life);
         violation

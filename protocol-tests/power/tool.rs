@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use kraftd_core::types::SplitMix;
-use kraftd_shell::storage::fs::Site;
+use kraftd_shell::storage::fs::SyncCallSite;
 
 use super::memory::Memory;
 
@@ -41,7 +41,11 @@ pub(super) trait Tool {
 }
 
 /// Returns the syncs of the run. If it `repeats`, a second run follows each cut.
-fn examine_run<T: Tool>(tool: &T, disk: &Memory, repeats: bool) -> Result<BTreeSet<Site>, String> {
+fn examine_run<T: Tool>(
+    tool: &T,
+    disk: &Memory,
+    repeats: bool,
+) -> Result<BTreeSet<SyncCallSite>, String> {
     let (result, cuts) = disk.record(|| run(tool, disk));
     result?;
     let mut sites = BTreeSet::from_iter(cuts.iter().filter_map(|(_, site)| *site));
@@ -79,14 +83,17 @@ fn run(tool: &impl Tool, disk: &Memory) -> Verdict {
 }
 
 /// Returns the syncs of the tool, or the law that it violates if those of `ignored` do nothing.
-pub(super) fn examine<T: Tool>(tool: &T, ignored: Option<Site>) -> Result<BTreeSet<Site>, String> {
+pub(super) fn examine<T: Tool>(
+    tool: &T,
+    ignored: Option<SyncCallSite>,
+) -> Result<BTreeSet<SyncCallSite>, String> {
     let disk = tool.disk();
     disk.ignore_syncs(ignored);
     examine_run(tool, &disk, T::IS_REPEATABLE)
 }
 
 /// The syncs without which the tool violates a law.
-pub(super) fn needed_syncs(tool: &impl Tool) -> Vec<Site> {
+pub(super) fn needed_syncs(tool: &impl Tool) -> Vec<SyncCallSite> {
     let sites = examine(tool, None).unwrap().into_iter();
     Vec::from_iter(sites.filter(|site| examine(tool, Some(site)).is_err()))
 }

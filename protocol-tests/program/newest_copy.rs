@@ -10,7 +10,7 @@ use kraftd_core::records::{FeatureLevelRecord, Record, TopicRecord};
 use kraftd_core::types::features::METADATA_VERSION;
 use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, SplitMix, Timestamp, Uuid};
 use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::backup::rebuild::{Content, Quorum};
+use kraftd_shell::storage::backup::rebuild::{NewLogDirectory, Quorum};
 use kraftd_shell::storage::listing::PARTITION_DIR;
 use kraftd_shell::storage::reader::log_path;
 
@@ -97,7 +97,7 @@ impl History {
             feature_level: 21,
             ..FeatureLevelRecord::default()
         });
-        let content = Content {
+        let content = NewLogDirectory {
             id: OffsetAndEpoch {
                 offset: Offset(compacted.len() as i64 + 1),
                 epoch: Epoch(compacted.last().map_or(1, |entry| entry.epoch)),
@@ -105,10 +105,14 @@ impl History {
             time: TIME,
             quorum: &Quorum {
                 kraft_version: 0,
-                voters: Vec::from_iter((0..self.logs.len() as i32).map(NodeId).map(Quorum::voter)),
+                voters: Vec::from_iter(
+                    (0..self.logs.len() as i32)
+                        .map(NodeId)
+                        .map(Quorum::voter_without_address),
+                ),
                 epoch: Epoch(LAST_EPOCH + rng.below(5) as i32),
             },
-            run: None,
+            origin: None,
             records: &|sink| {
                 sink(level.clone().at(0));
                 compacted

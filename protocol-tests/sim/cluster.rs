@@ -91,7 +91,7 @@ impl Cluster {
                 super_users: ["User:ANONYMOUS".to_owned()].into(),
                 allow_everyone_if_no_acl_found: true,
             }),
-            slice: self.slice,
+            changes_per_step: self.slice,
             wait_for_sync: (self.tasks >> 20 & 3 == 0).then_some((0, 4_000)),
             ..Settings::read([secret, sweep].into())
         }

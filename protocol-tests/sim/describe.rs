@@ -79,7 +79,7 @@ pub(crate) fn effect(effect: &Effect) -> String {
         }
         Effect::Disk(Command::WriteSnapshot(order)) => format!("write snapshot {}", order.id),
         Effect::Register { to, .. } => format!("register at {}", to.host),
-        Effect::Publish(it) => format!("publish {} {} active={}", it.end, it.role, it.active),
+        Effect::Publish(it) => format!("publish {} {} active={}", it.end, it.role, it.is_active),
         other => cut(other),
     }
 }

@@ -8,7 +8,7 @@ use kraftd_core::disk::Recovered;
 use kraftd_core::raft::{ControlRecord, Loss, QuorumState, VoterNode};
 use kraftd_core::types::{Offset, OffsetAndEpoch, Token};
 use kraftd_shell::storage::StorageFault;
-use kraftd_shell::storage::directory::{self, DirectoryOptions, Opened, PARTITION_DIR};
+use kraftd_shell::storage::directory::{self, DirectoryOptions, OpenedDirectories, PARTITION_DIR};
 use kraftd_shell::storage::store::Store;
 
 use crate::journal::Journal;
@@ -140,7 +140,7 @@ impl Disk {
         &self,
         memory: &Memory,
         accept_lost_log: bool,
-    ) -> Result<Opened<Store>, StorageFault> {
+    ) -> Result<OpenedDirectories<Store>, StorageFault> {
         let mut options = self.options.clone();
         options.repair.accept_lost_log = accept_lost_log;
         let _mounted = memory.mount();

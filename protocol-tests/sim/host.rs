@@ -166,7 +166,7 @@ impl<Event> Host<Event> {
 
     /// Whether it is the active controller, in its own view.
     pub(crate) fn is_active(&self) -> bool {
-        self.process.iter().any(|it| it.node.published().active)
+        self.process.iter().any(|it| it.node.published().is_active)
     }
 }
 

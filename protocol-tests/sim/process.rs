@@ -7,11 +7,11 @@ use kraftd_core::controller::Settings;
 use kraftd_core::controller::brokers::register_controller;
 use kraftd_core::disk::Command;
 use kraftd_core::image::Image;
-use kraftd_core::node::{Node, Parts, SnapshotRules, StoredFiles};
+use kraftd_core::node::{Node, NodeParts, SnapshotRules, StoredFiles};
 use kraftd_core::raft::{Raft, RaftConfig, RecoveryOptions};
 use kraftd_core::records::ControllerEndpoint;
 use kraftd_core::types::{Instant, Offset, SplitMix, Uuid};
-use kraftd_shell::storage::directory::Opened;
+use kraftd_shell::storage::directory::OpenedDirectories;
 use kraftd_shell::storage::store::{Job, Store};
 
 use crate::laws::surveys_valid;
@@ -87,7 +87,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    pub(crate) fn new(start: Start, opened: Opened<Store>) -> Self {
+    pub(crate) fn new(start: Start, opened: OpenedDirectories<Store>) -> Self {
         let mut rng = SplitMix::new(start.raft.seed);
         let incarnation = rng.uuid();
         let listeners = start.raft.endpoints.iter().map(|it| ControllerEndpoint {
@@ -98,18 +98,22 @@ impl Process {
         });
         let listeners = listeners.collect();
         let boot = opened.recovered.boot(start.recovery);
-        let parts = Parts {
+        let parts = NodeParts {
             raft: Raft::new(start.raft, boot, start.clock.local(start.now)),
             image: start.image.0,
             image_end: start.image.1,
-            own_log: None,
-            snapshots: start.snapshots,
-            stored: StoredFiles {
+            local_log_image: None,
+            snapshot_rules: start.snapshots,
+            stored_files: StoredFiles {
                 snapshots: opened.recovered.stored,
                 log_bytes: opened.recovered.log_bytes,
                 free_bytes: opened.recovered.free_bytes.or(Some(PLENTY_OF_BYTES)),
             },
-            registration: register_controller::own(&start.settings, incarnation, listeners),
+            registration: register_controller::local_registration(
+                &start.settings,
+                incarnation,
+                listeners,
+            ),
             settings: start.settings,
             bootstrap: opened.bootstrap.records_or_default(),
             seed: rng.next_u64(),

@@ -9,7 +9,7 @@ use clap::error::ErrorKind;
 use kraftd_common::FailureKind;
 use kraftd_core::types::Principal;
 use kraftd_diagnosis::Severity;
-use kraftd_diagnosis::access::{self, Intent, Operation, Question, Resource};
+use kraftd_diagnosis::access::{self, ClientIntent, Operation, Question, Resource};
 
 use super::addresses::SourceArgs;
 use super::collect::{Collector, Wanted};
@@ -142,7 +142,7 @@ fn observe(source: &SourceArgs) -> anyhow::Result<Observation> {
 
 /// Prints the answer.
 pub(super) fn run(args: &AccessArgs) -> anyhow::Result<ExitCode> {
-    let intent = Intent {
+    let intent = ClientIntent {
         operation: args.operation,
         is_producer: args.producer,
         is_consumer: args.consumer,
@@ -157,7 +157,7 @@ pub(super) fn run(args: &AccessArgs) -> anyhow::Result<ExitCode> {
         principal: args.principal.clone(),
         operation,
         resource,
-        also,
+        further_permissions: also,
         host: args.host,
         super_users: args.super_users.clone(),
         allows_without_acl: args.allow_if_no_acl,

@@ -11,7 +11,7 @@ use clap::Args;
 use kraftd_core::types::{NodeId, OffsetAndEpoch, OneLine};
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::archive;
-use kraftd_shell::storage::backup::rebuild::Content;
+use kraftd_shell::storage::backup::rebuild::NewLogDirectory;
 use kraftd_shell::storage::directory::random_id;
 use serde_json::json;
 
@@ -142,8 +142,8 @@ fn write(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> anyhow::Resu
     }
 
     let at = past.provenance;
-    let content = Content {
-        run: None,
+    let content = NewLogDirectory {
+        origin: None,
         id: OffsetAndEpoch {
             offset: at.offset.next(),
             epoch: at.epoch,

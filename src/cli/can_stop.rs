@@ -8,10 +8,10 @@ use kraftd_common::{Failure, FailureKind};
 use kraftd_core::types::format::list;
 use kraftd_diagnosis::Severity;
 use kraftd_diagnosis::checks::quorum::lacks_leader;
-use kraftd_diagnosis::checks::source::of_obstacle;
+use kraftd_diagnosis::checks::source::finding_for_read_failure;
 use kraftd_diagnosis::facts::broker::BrokerFacts;
 use kraftd_diagnosis::facts::source::SourceKind;
-use kraftd_diagnosis::stop::{Answer, Nodes, Question, Reply, waves};
+use kraftd_diagnosis::stop::{Answer, Nodes, Question, Reply, restart_waves};
 use kraftd_shell::server::brokers::closed_brokers;
 use serde_json::json;
 
@@ -128,17 +128,21 @@ fn without_forecast(seen: &Observation) -> Option<Answer> {
     match &source.kind {
         SourceKind::Log | SourceKind::Files { .. } => Some(unknown(true, vec![denied()?])),
         SourceKind::Brokers(view) => {
-            let lack = view.why_old()?;
+            let lack = view.why_outdated()?;
             let lines = if view.is_quorum_hidden() {
                 None
             } else {
                 of_quorum
             };
             let of_view = || vec![lack.text, lack.advice.to_owned()];
-            Some(unknown(lack.is_final, lines.unwrap_or_else(of_view)))
+            Some(unknown(lack.is_permanent, lines.unwrap_or_else(of_view)))
         }
         SourceKind::Nothing => {
-            let found = source.obstacle.as_ref().and_then(of_obstacle).into_iter();
+            let found = source
+                .obstacle
+                .as_ref()
+                .and_then(finding_for_read_failure)
+                .into_iter();
             let lines = found
                 .flat_map(|found| [found.text, found.advice])
                 .chain(denied());
@@ -172,7 +176,7 @@ fn watch(
 fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, Failure> {
     let question = Question {
         nodes: (args.rack.as_deref()).map_or(Nodes::Ids(&args.node), Nodes::Rack),
-        removes: args.remove,
+        is_permanent: args.remove,
         allows_unavoidable: args.allow_unavoidable,
         min_isr: None,
         lists_all: args.all,
@@ -195,7 +199,7 @@ fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, F
         return Ok(answer);
     }
     if let Some(failure) = collector.remote.broker_failure()
-        && seen.cluster.quorum.needs_outside_watch(seen.image())
+        && seen.cluster.quorum.needs_local_sampling(seen.image())
     {
         let why = format!(
             "The brokers could not be checked, so a slow or stuck broker may go unnoticed. \
@@ -235,7 +239,7 @@ fn print_answer(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Res
     };
 
     let text = if args.json {
-        answer.json().line()
+        answer.json().into_line()
     } else {
         let mut out = Text::for_stdout();
         let title = format!("{}.", answer.reply.title());
@@ -255,13 +259,13 @@ fn print_waves(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Resu
     let doubt = without_forecast(&seen)
         .map(|answer| answer.lines.join(" "))
         .or_else(|| seen.why_no_stop())
-        .or_else(|| Some(view?.why_any_hidden(seen.image())?.text));
+        .or_else(|| Some(view?.why_topics_hidden(seen.image())?.text));
     if let Some(sentence) = doubt {
         return Err(FailureKind::Unreachable.with(sentence).into());
     }
 
     let max = args.max.map_or(usize::MAX, usize::from);
-    let waves = waves(seen.image(), &seen.cluster.quorum, max);
+    let waves = restart_waves(seen.image(), &seen.cluster.quorum, max);
     let text = if args.json {
         format!("{}\n", json!({"waves": waves}))
     } else {

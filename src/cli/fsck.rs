@@ -81,7 +81,7 @@ fn full_volume_note(path: &Path, volume: Volume) -> Option<Finding> {
 
 fn note(path: &Path, finding: &kraftd_diagnosis::Finding) -> Finding {
     let what = format!("{} {}", finding.text, finding.advice);
-    Finding::note(finding.check.name(), path, what).advise(&finding.advice)
+    Finding::note(finding.check.name(), path, what).with_advice(&finding.advice)
 }
 
 const fn name(severity: Severity) -> &'static str {
@@ -106,7 +106,7 @@ fn verdict(report: &Report) -> (&'static str, &'static str) {
             "a crash interrupted writes, and the node repairs the files at its next start; nothing \
              that was acknowledged is lost",
         ),
-        Severity::Wrong if report.is_only_newer() => (
+        Severity::Wrong if report.only_needs_newer_release() => (
             "newer",
             "the checksums are valid, but only a newer kraftd release can check the records",
         ),
@@ -137,16 +137,16 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
         // Many findings may have the same advice, so each advice is printed once.
         let is_new = finding.severity > Severity::Note && advised.insert(&finding.advice);
         if is_new {
-            writeln!(out, "{}", OneLine(&finding.sentence()))?;
+            writeln!(out, "{}", OneLine(&finding.message()))?;
         } else {
             writeln!(out, "{}", OneLine(&finding.what))?;
         }
     }
-    if report.left_out > 0 {
+    if report.omitted_findings > 0 {
         writeln!(
             out,
             "      and {} more that are not listed",
-            report.left_out
+            report.omitted_findings
         )?;
     }
     let log = &report.log;
@@ -167,7 +167,7 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
     )?;
     let findings = report.findings.iter();
     let findings = findings.filter(|finding| finding.severity > Severity::Note);
-    let findings = findings.count() as u64 + report.left_out;
+    let findings = findings.count() as u64 + report.omitted_findings;
     let (verdict, meaning) = verdict(report);
     writeln!(
         out,
@@ -200,7 +200,7 @@ fn document(report: &Report) -> Value {
         "checkpoints": report.checkpoints.iter().map(checkpoint).collect::<Vec<_>>(),
         "findings": rows(findings),
         "notes": rows(notes),
-        "leftOut": report.left_out,
+        "leftOut": report.omitted_findings,
     })
 }
 
@@ -223,7 +223,7 @@ fn checkpoint(it: &CheckedCheckpoint) -> Value {
         "epoch": it.id.epoch.0,
         "bytes": it.bytes,
         "records": it.records,
-        "sound": it.sound,
+        "sound": it.is_intact,
         "equalsLog": it.equals_log,
     })
 }
@@ -351,7 +351,7 @@ mod tests {
             let what = format!("{name} has the cluster.id '{}'.", "\u{1b}[2J\n");
             let mut finding = Finding::note("meta-properties", Path::new(name), what);
             finding.severity = Severity::Wrong;
-            finding.advise("Put it back.")
+            finding.with_advice("Put it back.")
         };
         let mut report = Report::default();
         report.findings = vec![finding("a"), finding("b")];

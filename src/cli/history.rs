@@ -10,7 +10,7 @@ use clap::builder::PossibleValuesParser;
 use kraftd_core::types::format::{clock, number};
 use kraftd_core::types::{Timestamp, quote};
 
-use kraftd_diagnosis::facts::source::files_end;
+use kraftd_diagnosis::facts::source::describe_log_end;
 use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 
 use super::addresses::SourceArgs;
@@ -245,7 +245,7 @@ impl Report<'_> {
             writeln!(out, "# No listed change can be undone.")?;
         }
         if self.args.source.path().is_some() {
-            let end = files_end(
+            let end = describe_log_end(
                 history.end.provenance.applied(),
                 kraftd_shell::net::wall_clock(),
             );

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use kraftd_common::Failure;
-use kraftd_diagnosis::acceptance::{Acceptance, KEY};
+use kraftd_diagnosis::acceptance::{Acceptance, IGNORE_CONFIG};
 
 #[derive(Debug, Args)]
 pub(super) struct IgnoreArgs {
@@ -25,6 +25,6 @@ impl IgnoreArgs {
 
     /// The rules of `--ignore` as a line of a client config.
     pub(super) fn line(&self) -> Option<String> {
-        (!self.ignore.is_empty()).then(|| format!("{KEY}={}", self.ignore.join(",")))
+        (!self.ignore.is_empty()).then(|| format!("{IGNORE_CONFIG}={}", self.ignore.join(",")))
     }
 }

@@ -11,8 +11,8 @@ use clap::{ArgGroup, Args};
 use kraftd_core::image::FoundPartition;
 use kraftd_core::types::format::{bytes, count, number};
 use kraftd_diagnosis::facts::needs::Need;
-use kraftd_diagnosis::plan::{Goal, Move, Plan, Request, Space};
-use kraftd_diagnosis::stop::absent;
+use kraftd_diagnosis::plan::{DiskSpace, Goal, Plan, Reassignment, Request};
+use kraftd_diagnosis::stop::silent_and_unseen_brokers;
 use regex::Regex;
 
 use super::addresses::SourceArgs;
@@ -94,7 +94,7 @@ fn warnings(seen: &Observation) -> anyhow::Result<Vec<String>> {
 }
 
 /// Queries the disk space of the brokers. Also returns a warning if a broker does not report it.
-fn space(remote: &Remote, seen: &Observation) -> anyhow::Result<(Space, Option<String>)> {
+fn space(remote: &Remote, seen: &Observation) -> anyhow::Result<(DiskSpace, Option<String>)> {
     let Some(brokers) = remote.brokers()? else {
         return Ok(Default::default());
     };
@@ -123,27 +123,27 @@ pub(super) fn run(args: &PlanArgs) -> anyhow::Result<ExitCode> {
         bail!("no topic matches --topic; for a prefix, write 'NAME.*'");
     }
 
-    let (silent, _) = absent(image, quorum, &BTreeSet::new());
+    let (silent, _) = silent_and_unseen_brokers(image, quorum, &BTreeSet::new());
     let request = Request {
-        silent: &Vec::from_iter(silent),
+        silent_brokers: &Vec::from_iter(silent),
         quorum,
         goal: match args.replication_factor {
-            Some(factor) => Goal::Factor(factor.into()),
+            Some(factor) => Goal::ReplicationFactor(factor.into()),
             None if args.balance => Goal::Balance,
             None => Goal::Drain(&args.drain),
         },
-        selects: &selects,
+        includes_topic: &selects,
         ignores_racks: args.disable_rack_aware,
         min_isr: seen.min_isr(),
     };
 
     let (space, unknown) = space(&collector.remote, &seen)?;
-    let mut plan = Plan::within(image, request, &space)?;
+    let mut plan = Plan::with_disk_space(image, request, &space)?;
     plan.warnings.extend(unknown);
     if seen.subject().lacks(Need::Moves) {
         plan.moves
             .iter()
-            .try_for_each(|planned| planned.check_at_rest(image))?;
+            .try_for_each(|planned| planned.check_not_reassigning(image))?;
     }
     plan.warnings.extend(warnings);
     publish(args, &plan, space.is_known())
@@ -153,7 +153,7 @@ pub(super) fn run(args: &PlanArgs) -> anyhow::Result<ExitCode> {
 /// be executed.
 fn publish(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> anyhow::Result<ExitCode> {
     let failed = |path: &Path| format!("cannot create {}", path.display());
-    let save = |path: &Path, moves: &[Move<'_>], is_inverse| {
+    let save = |path: &Path, moves: &[Reassignment<'_>], is_inverse| {
         let written = File::create_new(path)
             .map(BufWriter::new)
             .and_then(|mut file| {
@@ -181,7 +181,7 @@ fn publish(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> anyhow::Result<
     Ok(printed)
 }
 
-fn write(out: &mut dyn Write, moves: &[Move<'_>], is_inverse: bool) -> io::Result<()> {
+fn write(out: &mut dyn Write, moves: &[Reassignment<'_>], is_inverse: bool) -> io::Result<()> {
     write!(out, "{{\"version\":1,\"partitions\":[")?;
     for (at, it) in moves.iter().enumerate() {
         let FoundPartition {
@@ -204,14 +204,14 @@ fn write(out: &mut dyn Write, moves: &[Move<'_>], is_inverse: bool) -> io::Resul
 }
 
 fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
-    let copies: usize = plan.moves.iter().map(Move::copies).sum();
-    let without_copy = plan.moves.iter().filter(|it| it.copies() == 0);
+    let copies: usize = plan.moves.iter().map(Reassignment::new_replica_count).sum();
+    let without_copy = plan.moves.iter().filter(|it| it.new_replica_count() == 0);
     let (shrinks, reorders): (Vec<_>, Vec<_>) =
         without_copy.partition(|it| it.replicas.len() < it.partition.state.replicas().len());
     let total = plan
         .loads
         .iter()
-        .map(|load| load.bytes)
+        .map(|load| load.received_bytes)
         .fold(0, i64::saturating_add);
 
     let size = if has_sizes {
@@ -228,7 +228,7 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
             "The plan copies {} (the minimum for the distribution below is {}). For {}, it only \
              changes the replica order. {size}",
             count(copies, "replica"),
-            number(plan.lower_bound()),
+            number(plan.min_new_replicas()),
             count(reorders.len(), "partition")
         )
     };
@@ -260,7 +260,10 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
     for load in &plan.loads {
         let replicas = change(load.replicas);
         let leaders = change(load.leaders);
-        out.row(&(row(&load.broker.to_string(), &replicas, &leaders) + &last(&bytes(load.bytes))));
+        out.row(
+            &(row(&load.broker.to_string(), &replicas, &leaders)
+                + &last(&bytes(load.received_bytes))),
+        );
     }
     out.out.pop();
     out.out

@@ -8,7 +8,7 @@ use clap::Args;
 use kraftd_common::FailureKind;
 use kraftd_core::types::protection::{Force, Protection};
 use kraftd_diagnosis::Severity;
-use kraftd_diagnosis::protections::Table;
+use kraftd_diagnosis::protections::ProtectionTable;
 use kraftd_shell::config::Finding;
 use kraftd_shell::storage::listing::PARTITION_DIR;
 
@@ -63,7 +63,7 @@ fn attempt(args: &ProtectionsArgs, remote: &Remote) -> anyhow::Result<Outcome> {
     } else {
         text(&table, args.file.is_some())
     };
-    let code = match table.force() {
+    let code = match table.overall_state() {
         Force::On | Force::Unused => 0,
         Force::Off => 2,
         Force::Unknown => 3,
@@ -80,7 +80,7 @@ fn attempt(args: &ProtectionsArgs, remote: &Remote) -> anyhow::Result<Outcome> {
     })
 }
 
-fn of_cluster(remote: &Remote) -> anyhow::Result<Table> {
+fn of_cluster(remote: &Remote) -> anyhow::Result<ProtectionTable> {
     let facts = remote.controller_facts()?;
     if facts.quorum.voters.is_empty() {
         let why = collect::findings_of_quorum(&facts)
@@ -96,10 +96,10 @@ fn of_cluster(remote: &Remote) -> anyhow::Result<Table> {
         };
         return Err(kind.with(text).into());
     }
-    Ok(Table::of(&facts.quorum))
+    Ok(ProtectionTable::from_quorum(&facts.quorum))
 }
 
-fn of_file(file: &Path, fetch: &FetchArgs, remote: &Remote) -> anyhow::Result<Table> {
+fn of_file(file: &Path, fetch: &FetchArgs, remote: &Remote) -> anyhow::Result<ProtectionTable> {
     let (loaded, logins) = configuration::load(file, &[]).map_err(|findings| {
         let refusals = findings.into_iter().filter(Finding::refuses);
         let lines = String::from_iter(refusals.map(|found| format!("\n  {found}")));
@@ -124,7 +124,7 @@ fn of_file(file: &Path, fetch: &FetchArgs, remote: &Remote) -> anyhow::Result<Ta
     let offset = past.provenance.offset;
     let trial = runtime::try_file(config, logins, &past.image, offset, cluster_id);
     let standings = network::block_on(trial)??;
-    Ok(Table::of_voter(config.node_id, standings))
+    Ok(ProtectionTable::for_one_voter(config.node_id, standings))
 }
 
 const fn severity(force: Force) -> Option<Severity> {
@@ -136,7 +136,7 @@ const fn severity(force: Force) -> Option<Severity> {
     }
 }
 
-fn text(table: &Table, is_of_file: bool) -> String {
+fn text(table: &ProtectionTable, is_of_file: bool) -> String {
     let mut out = Text::for_stdout();
     let headings = Vec::from_iter(table.columns.keys().map(|id| format!("VOTER {id}  ")));
     let heading = format!("{:18}{}", "PROTECTION", headings.concat());
@@ -173,7 +173,7 @@ fn text(table: &Table, is_of_file: bool) -> String {
 
     let mut all = table.columns.values().flatten();
     let has_exception = all.any(|own| own.force == Force::On && !own.protection.is_report());
-    let what = match table.force() {
+    let what = match table.overall_state() {
         Force::On => "all default protections on. Protections shown as unused are optional",
         Force::Unused if has_exception => {
             "the protections off by default (kraftd.protections.enable=false), but other configs \

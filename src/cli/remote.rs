@@ -6,9 +6,9 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use anyhow::{Context as _, bail};
 use kraftd_common::{Failure, FailureKind};
 use kraftd_diagnosis::ClusterFacts;
-use kraftd_diagnosis::checks::quorum::doubt_voters;
+use kraftd_diagnosis::checks::quorum::mark_doubted_voters;
 use kraftd_diagnosis::facts::voter::{Answer, Target};
-use kraftd_diagnosis::remedies::{Connection, Login};
+use kraftd_diagnosis::remedies::{ClientConfigFile, Connection};
 use kraftd_shell::config::client::{BootstrapAddresses, ConfigPlace, PeerKind};
 pub(super) use kraftd_shell::storage::backup::archive::temporary_dir;
 
@@ -93,9 +93,9 @@ impl Remote {
 
         Connection {
             options: given.flatten().chain(id).collect(),
-            brokers,
-            broker_login: broker_login.or_else(|| controller_login.clone()),
-            controller_login,
+            bootstrap_server: brokers,
+            broker_config: broker_login.or_else(|| controller_login.clone()),
+            controller_config: controller_login,
         }
     }
 
@@ -340,7 +340,7 @@ impl Remote {
     /// brokers have reported to this command.
     pub(super) fn facts_of(&self, answers: Vec<Answer>) -> ClusterFacts {
         let mut facts = ClusterFacts::new(answers, None);
-        doubt_voters(&mut facts);
+        mark_doubted_voters(&mut facts);
         if let Ok(Some(brokers)) = self.brokers() {
             facts.merge(brokers.facts());
         }
@@ -354,18 +354,18 @@ pub(super) async fn survey(client: &Client, known: &[Target]) -> Vec<Answer> {
 }
 
 /// How this client config connects; `None` if it is invalid.
-fn describe_client_config(file: &Path) -> Option<Login> {
+fn describe_client_config(file: &Path) -> Option<ClientConfigFile> {
     let (protocol, is_of_node) = ClientConfig::protocol_in(file)?;
     // Another command cannot read the same pipe.
     let file = if file.is_file() {
         file.to_string_lossy().into_owned()
     } else {
-        Login::UNKNOWN_FILE.to_owned()
+        ClientConfigFile::UNKNOWN_FILE.to_owned()
     };
-    Some(Login {
+    Some(ClientConfigFile {
         file,
         protocol,
-        is_of_node,
+        is_server_properties: is_of_node,
     })
 }
 

@@ -116,13 +116,13 @@ fn attempt(args: &StatusArgs, collector: &mut Collector<'_>) -> anyhow::Result<O
         lists_all: args.all,
         ..seen.subject()
     };
-    if let Some(sentence) = subject.why_invalid() {
+    if let Some(sentence) = subject.why_scope_invalid() {
         return Err(FailureKind::NotFound.with(sentence).into());
     }
 
     let verdict = diagnose(&subject, &acceptance);
     acceptance
-        .notes(&verdict, seen.now)
+        .ineffective_rule_notes(&verdict, seen.now)
         .iter()
         .for_each(|note| report::note(note));
 
@@ -133,7 +133,7 @@ fn attempt(args: &StatusArgs, collector: &mut Collector<'_>) -> anyhow::Result<O
         let mut source = seen.source_keys();
         source["recentChanges"] = changes.as_ref().map(RecentChanges::json).into();
         let counts = subject.map(|subject| subject.counts);
-        kraftd_diagnosis::json::document(&verdict, counts, &connection, &source).line()
+        kraftd_diagnosis::json::status_document(&verdict, counts, &connection, &source).into_line()
     } else {
         let out = Text::for_stdout();
         status_text::text(out, &verdict, subject, changes.as_ref(), &connection).into()

@@ -3,8 +3,8 @@
 use kraftd_core::types::format::{EXAMPLES_MAX, age_ms, count, duration, list};
 use kraftd_diagnosis::facts::needs::Need;
 use kraftd_diagnosis::remedies::explain::Explanation;
-use kraftd_diagnosis::remedies::{Bootstrap, Connection, Shared};
-use kraftd_diagnosis::stop::survival;
+use kraftd_diagnosis::remedies::{Bootstrap, Connection, SharedRemedy};
+use kraftd_diagnosis::stop::fault_tolerance_sentence;
 use kraftd_diagnosis::{Check, Effect, Entry, Finding, Scope, Severity, Subject, Verdict};
 
 use super::status_changes;
@@ -35,7 +35,7 @@ fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
         (has_upgrade, "The metadata.version is up to date."),
     ];
     let answers = answers.into_iter().filter(|(has_advice, _)| !has_advice);
-    let survival = (!subject.lacks(Need::TopicSettings)).then(|| survival(subject));
+    let survival = (!subject.lacks(Need::TopicSettings)).then(|| fault_tolerance_sentence(subject));
     let texts = answers.map(|(_, text)| text).chain(survival.as_deref());
 
     let applies = verdict.severity() == Severity::Healthy
@@ -55,7 +55,7 @@ pub(super) fn text(
     changes: Option<&RecentChanges>,
     connection: &Connection,
 ) -> String {
-    let bootstrap = Bootstrap::In(subject.map(Subject::image), connection);
+    let bootstrap = Bootstrap::Address(subject.map(Subject::image), connection);
     let mut report = Report {
         out,
         verdict,
@@ -138,13 +138,13 @@ impl Report<'_> {
 
     /// Writes one problem: what clients notice, what else is known of the node, and what to do.
     fn entry(&mut self, entry: &Entry<'_>) {
-        let lead = entry.lead();
+        let lead = entry.lead_finding();
         let title = format!("{}:", entry.severity().title());
         let text = format!("{} [{}]", headline(lead, self.subject), lead.check);
         self.out.titled(entry.severity(), &title, &text);
 
         self.effects(entry);
-        for other in entry.others() {
+        for other in entry.other_findings() {
             self.out
                 .prose(2, &format!("{} [{}]", other.text, other.check));
         }
@@ -155,7 +155,7 @@ impl Report<'_> {
             }
             return;
         }
-        for finding in entry.advisers() {
+        for finding in entry.advising_findings() {
             self.fix(finding, 2);
         }
         for warning in entry.warnings() {
@@ -240,7 +240,7 @@ impl Report<'_> {
         }
     }
 
-    fn explanation(&mut self, explanation: &Explanation, shared: &[Shared<'_>]) {
+    fn explanation(&mut self, explanation: &Explanation, shared: &[SharedRemedy<'_>]) {
         self.out.row("");
         self.out.prose(0, &explanation.text);
         for (_, text) in &explanation.replicas {
@@ -259,10 +259,9 @@ impl Report<'_> {
     }
 
     fn advice(&mut self) {
-        let advice =
-            self.verdict.findings().iter().filter(|found| {
-                !found.is_problem() && !found.check.is_loss() && !is_prominent(found)
-            });
+        let advice = self.verdict.findings().iter().filter(|found| {
+            !found.is_problem() && !found.check.reports_message_loss() && !is_prominent(found)
+        });
         for (at, finding) in advice.enumerate() {
             if at == 0 {
                 self.out.row("");
@@ -323,7 +322,7 @@ fn lowercase(sentence: &str) -> String {
 fn headline(finding: &Finding, subject: Option<&Subject<'_>>) -> String {
     let text = lowercase(&finding.text);
     let now = subject.map(|subject| subject.now);
-    match now.and_then(|now| Some(age_ms(finding.closing_time()?, now))) {
+    match now.and_then(|now| Some(age_ms(finding.time_at_end_of_text()?, now))) {
         Some(ms) => format!("{}, {} ago.", text.trim_end_matches('.'), duration(ms)),
         None => text,
     }

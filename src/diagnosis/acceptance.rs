@@ -11,12 +11,12 @@ use kraftd_common::{Failure, FailureKind};
 use kraftd_core::types::{Timestamp, quote};
 use regex::Regex;
 
-use super::checks::table::{Check, Trait};
+use super::checks::table::{Check, CheckTrait};
 use super::finding::{Finding, Severity};
 use super::verdict::Verdict;
 
 /// The name of the config with the rules, in a node's `server.properties` or in a profile.
-pub const KEY: &str = "kraftd.ignore";
+pub const IGNORE_CONFIG: &str = "kraftd.ignore";
 const SYNTAX_HINT: &str = "write CHECK, CHECK:topic=PATTERN or CHECK:broker=ID, and optionally \
                         :until=2027-01-31 after that";
 
@@ -67,7 +67,7 @@ fn parse_rule(text: &str) -> Result<AcceptanceRule, Failure> {
     let (name, target) = rest
         .split_once(':')
         .map_or((rest, None), |(name, target)| (name, Some(target)));
-    let Some(check) = Check::named(name) else {
+    let Some(check) = Check::from_name(name) else {
         return Err(FailureKind::Invalid.with(format!(
             "'{}' is not a check: use a name that `kraftd status` prints in brackets",
             quote(name)
@@ -76,10 +76,10 @@ fn parse_rule(text: &str) -> Result<AcceptanceRule, Failure> {
 
     let target = match target.map(|target| target.split_once('=')) {
         None => RuleTarget::All,
-        Some(Some(("broker", id))) if !check.has(Trait::OfTopics) => {
+        Some(Some(("broker", id))) if !check.has(CheckTrait::OfTopics) => {
             RuleTarget::Broker(id.parse().ok().filter(|id| *id >= 0).ok_or_else(invalid)?)
         }
-        Some(Some(("topic", pattern))) if check.has(Trait::OfTopics) => {
+        Some(Some(("topic", pattern))) if check.has(CheckTrait::OfTopics) => {
             RuleTarget::Topics(parse_topic_pattern(pattern).ok_or_else(invalid)?)
         }
         Some(Some((kind @ ("broker" | "topic"), _))) => {
@@ -128,13 +128,13 @@ impl Acceptance {
     }
 
     /// Whether the check has rules, and all of them accept only certain topics.
-    pub(super) fn selects_topics(&self, check: Check, now: Timestamp) -> bool {
+    pub(super) fn accepts_only_some_topics(&self, check: Check, now: Timestamp) -> bool {
         let mut targets = self.active_targets(check, now).peekable();
         targets.peek().is_some() && targets.all(|target| matches!(target, RuleTarget::Topics(_)))
     }
 
     /// Explains each rule that accepts nothing, although its check has a finding.
-    pub fn notes(&self, verdict: &Verdict, now: Timestamp) -> BTreeSet<String> {
+    pub fn ineffective_rule_notes(&self, verdict: &Verdict, now: Timestamp) -> BTreeSet<String> {
         let note_for = |rule: &AcceptanceRule| {
             let check = rule.check;
             let is_of_check = |finding: &&Finding| finding.check == check;
@@ -165,17 +165,17 @@ impl Acceptance {
         self.rules.iter().filter_map(note_for).collect()
     }
 
-    pub(super) fn covers_topic(&self, check: Check, topic: &str, now: Timestamp) -> bool {
+    pub(super) fn accepts_topic(&self, check: Check, topic: &str, now: Timestamp) -> bool {
         self.active_targets(check, now)
             .any(|target| matches!(target, RuleTarget::Topics(pattern) if pattern.is_match(topic)))
     }
 
     /// Whether the rules accept the finding: its whole check, all its brokers, or all its topics.
-    pub(super) fn covers(&self, finding: &Finding, now: Timestamp) -> bool {
+    pub(super) fn accepts(&self, finding: &Finding, now: Timestamp) -> bool {
         let targets = || self.active_targets(finding.check, now);
         let names_broker =
             |id| targets().any(|target| matches!(target, RuleTarget::Broker(named) if named == id));
-        let names_topic = |topic: &Arc<str>| self.covers_topic(finding.check, topic, now);
+        let names_topic = |topic: &Arc<str>| self.accepts_topic(finding.check, topic, now);
 
         let names_whole_check = targets().any(|target| matches!(target, RuleTarget::All));
         let names_all_brokers = !finding.brokers.is_empty()
@@ -228,7 +228,7 @@ mod tests {
                 ..Finding::new(Check::DiskFilling, severity, "", "")
             };
             assert_eq!(
-                text.parse::<Acceptance>().unwrap().covers(&finding, noon),
+                text.parse::<Acceptance>().unwrap().accepts(&finding, noon),
                 is_covered,
                 "{text}"
             );

@@ -52,7 +52,11 @@ impl CoordinatorTopic {
 
     /// Says what applications notice if this many partitions of the topic are in this condition.
     /// The sentence has no final period.
-    pub(crate) fn effect(self, condition: Condition, partitions: usize) -> Option<String> {
+    pub(crate) fn effect_on_applications(
+        self,
+        condition: Condition,
+        partitions: usize,
+    ) -> Option<String> {
         let outage_clause = self.outage_clause(condition)?;
         let partitions = count(partitions, "partition");
         Some(format!(
@@ -102,7 +106,7 @@ impl CoordinatorTopic {
 
 /// What a possible loss in `topics` means for applications, as sentences to append to a finding.
 /// Each sentence starts with a space.
-pub(crate) fn after_loss<'a>(topics: impl Iterator<Item = &'a str>) -> String {
+pub(crate) fn loss_consequences<'a>(topics: impl Iterator<Item = &'a str>) -> String {
     let mut affected = Vec::from_iter(topics.filter_map(CoordinatorTopic::named));
     affected.sort_unstable();
 

@@ -9,9 +9,9 @@ use kraftd_core::types::format::{count, examples, form, list};
 use super::acceptance::Acceptance;
 use super::blind_spots;
 use super::checks::node;
-use super::checks::run::{Input, run_rules};
-use super::checks::table::{Check, Trait};
-use super::context::{Context, QuorumPhase, frozen};
+use super::checks::run::{RuleInput, run_rules};
+use super::checks::table::{Check, CheckTrait};
+use super::context::{OperationContext, QuorumPhase, frozen};
 use super::coverage::Coverage;
 use super::facts::missing::Place;
 use super::facts::needs::{Gap, Need};
@@ -19,7 +19,7 @@ use super::facts::source::SourceKind;
 use super::facts::subject::Subject;
 use super::facts::survey::Scope;
 use super::finding::{Finding, Severity};
-use super::protections::mode::JavaMode;
+use super::protections::mode::ProtectionsOff;
 use super::recurrence;
 use super::remedies::explain::explain_topic;
 use super::verdict::Verdict;
@@ -29,7 +29,7 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
     let gaps = subject.gaps();
 
     // Drop the observations that prove nothing during the present operation, such as a start.
-    let context = Context::of(subject);
+    let context = OperationContext::of(subject);
     let evidence = context.valid_evidence(subject.facts);
     let subject = &Subject {
         facts: &evidence,
@@ -41,7 +41,7 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
         gaps.iter()
             .filter(move |gap| check.needs().contains(&gap.need))
     };
-    let mut findings = run_rules(Input {
+    let mut findings = run_rules(RuleInput {
         subject,
         context: &context,
         survey: &survey,
@@ -71,7 +71,7 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
     recurrence::add_absent(subject, &mut findings);
     findings.sort_by_key(display_order);
     let accepted = findings
-        .extract_if(.., |finding| acceptance.covers(finding, subject.now))
+        .extract_if(.., |finding| acceptance.accepts(finding, subject.now))
         .collect();
 
     // A check with a gap counts as skipped only if kraftd could get the fact in this cluster.
@@ -108,7 +108,7 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
         skipped: skipped.collect(),
         gaps: gap_lines,
         blind_spots,
-        mode: JavaMode::of(subject),
+        mode: ProtectionsOff::of(subject),
         context,
     };
     summarize(subject, &mut verdict);
@@ -124,7 +124,7 @@ fn display_order(finding: &Finding) -> impl Ord + use<> {
     let check = finding.check;
     let worst_effect = finding.effects.first();
     let is_lack_of_evidence = check == Check::PartialView;
-    let loss_order = if check.has(Trait::Loss) {
+    let loss_order = if check.has(CheckTrait::Loss) {
         check as usize
     } else {
         usize::MAX
@@ -140,8 +140,8 @@ fn display_order(finding: &Finding) -> impl Ord + use<> {
         is_lack_of_evidence,
         loss_order,
         is_about_brokers,
-        !check.has(Trait::Cause),
-        check.has(Trait::Guess),
+        !check.has(CheckTrait::Cause),
+        check.has(CheckTrait::Guess),
         effect_order,
     )
 }
@@ -151,7 +151,7 @@ fn summarize(subject: &Subject<'_>, verdict: &mut Verdict) {
     let worst = verdict.problems().next();
     if let Some((worst, entry)) = worst.zip(verdict.entries().first()) {
         let severity = worst.severity;
-        let cause = entry.advisers()[0];
+        let cause = entry.advising_findings()[0];
         let title = match cause.check {
             Check::NoLeader => "No leader",
             _ => severity.title(),
@@ -217,7 +217,11 @@ fn overview(subject: &Subject<'_>) -> String {
         .leader
         .map(|id| format!("Controller {id} leads. {voters}"));
     if facts.source.has_metadata() {
-        return list(leader.into_iter().chain([node::online(subject.image())])) + ".";
+        return list(
+            leader
+                .into_iter()
+                .chain([node::describe_online(subject.image())]),
+        ) + ".";
     }
 
     let text = match leader {

@@ -1,7 +1,7 @@
 //! Groups the problems of one node into one entry, for human readers. JSON and metrics keep the
 //! single findings.
 
-use super::checks::table::Trait;
+use super::checks::table::CheckTrait;
 use super::finding::{Effect, Finding, Severity};
 
 /// The problems of one node, or one problem that concerns no single node.
@@ -12,7 +12,7 @@ pub struct Entry<'a> {
 }
 
 /// Groups the problems into entries. Each entry takes the position of its first problem.
-pub(super) fn group<'a>(problems: impl Iterator<Item = &'a Finding>) -> Vec<Entry<'a>> {
+pub(super) fn group_by_node<'a>(problems: impl Iterator<Item = &'a Finding>) -> Vec<Entry<'a>> {
     // A recurring problem that is absent now must not hide a present one, even if it is worse. It
     // still precedes a lack of evidence, because the sort is stable.
     let mut problems = Vec::from_iter(problems);
@@ -49,7 +49,7 @@ enum Precision {
 fn precision(finding: &Finding) -> Precision {
     if finding.absent_since.is_some() {
         Precision::Absent
-    } else if finding.check.has(Trait::Symptom) {
+    } else if finding.check.has(CheckTrait::Symptom) {
         Precision::Symptom
     } else {
         Precision::Specific
@@ -90,7 +90,7 @@ impl<'a> Entry<'a> {
     }
 
     /// The finding for the first line: the one that says best what clients notice now.
-    pub fn lead(&self) -> &'a Finding {
+    pub fn lead_finding(&self) -> &'a Finding {
         let findings = self.findings.iter().copied();
         let lead = findings.min_by_key(|finding| LeadRank::of(finding));
         lead.expect("an entry has a finding")
@@ -106,9 +106,9 @@ impl<'a> Entry<'a> {
         effects
     }
 
-    /// The findings other than [`Self::lead`], with the most specific first.
-    pub fn others(&self) -> Vec<&'a Finding> {
-        let lead = self.lead();
+    /// The findings other than [`Self::lead_finding`], with the most specific first.
+    pub fn other_findings(&self) -> Vec<&'a Finding> {
+        let lead = self.lead_finding();
         let mut others = self.findings.clone();
         others.retain(|finding| !std::ptr::eq(*finding, lead));
         others.sort_by_key(|finding| precision(finding));
@@ -117,12 +117,12 @@ impl<'a> Entry<'a> {
 
     /// The findings whose advice the entry gives. The advice for a symptom is a list of guesses, so
     /// it counts only if nothing more specific is known.
-    pub fn advisers(&self) -> Vec<&'a Finding> {
+    pub fn advising_findings(&self) -> Vec<&'a Finding> {
         let mut specific = self.findings.clone();
         specific.retain(|finding| precision(finding) == Precision::Specific);
 
         if specific.is_empty() {
-            vec![self.lead()]
+            vec![self.lead_finding()]
         } else {
             specific
         }
@@ -133,7 +133,7 @@ impl<'a> Entry<'a> {
     pub fn warnings(&self) -> Vec<&'static str> {
         let mut warnings =
             Vec::from_iter(self.findings.iter().filter_map(|finding| finding.warning));
-        let advisers = self.advisers();
+        let advisers = self.advising_findings();
         warnings.retain(|warning| {
             advisers
                 .iter()

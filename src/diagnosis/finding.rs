@@ -6,7 +6,7 @@ use kraftd_core::types::Timestamp;
 
 use super::checks::table::Check;
 use super::facts::condition::Condition;
-use super::facts::listed::{Listed, PartitionName};
+use super::facts::listed::{PartitionList, PartitionName};
 use super::facts::since::Since;
 use super::remedies::{self, Bootstrap, Remedy};
 
@@ -81,7 +81,7 @@ pub struct Finding {
 #[derive(Clone, Debug)]
 pub struct Effect {
     pub condition: Condition,
-    pub partitions: Listed,
+    pub partitions: PartitionList,
     /// The effect in words, with examples of the partitions and the applications that fail.
     pub text: String,
     /// `text` without the examples and the final period, such as `2 partitions are offline`.
@@ -93,7 +93,7 @@ impl Effect {
     #[must_use]
     pub(crate) fn with_applications(mut self) -> Self {
         for (topic, partitions) in self.partitions.coordinator_topics() {
-            if let Some(sentence) = topic.effect(self.condition, partitions) {
+            if let Some(sentence) = topic.effect_on_applications(self.condition, partitions) {
                 self.text += &format!(" {sentence}.");
                 self.count_text += &format!(". {sentence}");
             }
@@ -135,7 +135,7 @@ impl Finding {
 
     /// A finding that means no outage: it is advice if the check only gives advice, else
     /// "degraded".
-    pub(super) fn of(check: Check, text: String, advice: &str) -> Self {
+    pub(super) fn degraded_or_advice(check: Check, text: String, advice: &str) -> Self {
         let severity = if check.is_advice() {
             Severity::Advice
         } else {
@@ -150,7 +150,7 @@ impl Finding {
     }
 
     /// The time at which the problem began, if the text ends with it. A view can append the age.
-    pub fn closing_time(&self) -> Option<Timestamp> {
+    pub fn time_at_end_of_text(&self) -> Option<Timestamp> {
         let since = self.since?;
         self.ends_with_since.then_some(since.time)
     }

@@ -5,7 +5,7 @@ use kraftd_core::types::format::{age_ms, clock, count, duration};
 use kraftd_core::types::silence::OUT_OF_SYNC_MS;
 use kraftd_core::types::{self, Offset, Timestamp};
 
-use super::facts::quorum::{Contact, Member};
+use super::facts::quorum::{Contact, MetadataReplica};
 
 /// The node is not ready if its core thread has been blocked for this long.
 const BLOCKED_NOT_READY_MS: u64 = 5_000;
@@ -25,7 +25,7 @@ const LAG_RECORDS: i64 = 10;
 pub const CHECK_DISK: &str = "Stop no other voter now. Check that disk.";
 
 /// The sentence for a node whose disk has not completed a write for `ms` milliseconds.
-pub fn slow_disk(node: impl std::fmt::Display, ms: u64) -> String {
+pub fn slow_disk_sentence(node: impl std::fmt::Display, ms: u64) -> String {
     format!(
         "The disk of {node} has completed no write for {}.",
         duration(ms)
@@ -34,21 +34,21 @@ pub fn slow_disk(node: impl std::fmt::Display, ms: u64) -> String {
 
 /// The last record that a node has applied to its metadata image.
 #[derive(Clone, Copy, Debug)]
-pub struct Applied {
+pub struct LastApplied {
     pub offset: Offset,
     pub time: Timestamp,
 }
 
 /// Why a replica of the metadata log is not in sync, and since when.
 #[derive(Debug)]
-pub struct Fault {
+pub struct ReplicaFault {
     pub state: Contact,
     pub since: Timestamp,
     /// The last error of this node's connection to the replica, if there is one.
     pub error: Option<String>,
 }
 
-impl Fault {
+impl ReplicaFault {
     /// The fault of a connection that keeps failing, or `None` if it works.
     fn of_connection(connection: &Connection) -> Option<Self> {
         Some(Self {
@@ -80,9 +80,9 @@ pub fn leader_progress(status: &Status) -> Option<&Replica> {
 }
 
 /// A replica's lag and fetch times, as the leader has reported them.
-pub fn member(status: &Status, replica: &Replica) -> Member {
+pub fn member_from_report(status: &Status, replica: &Replica) -> MetadataReplica {
     let leader_end = leader_progress(status).and_then(|leader| leader.log_end);
-    Member::new(replica, leader_end, report_time(status))
+    MetadataReplica::new(replica, leader_end, report_time(status))
 }
 
 /// When the leader made its report. This is by the leader's clock, like the other times in it.
@@ -94,7 +94,7 @@ pub fn report_time(status: &Status) -> Timestamp {
 
 /// How long ago a replica last had all of the leader's log. `None` if that is unknown.
 pub fn lag_ms(status: &Status, replica: &Replica) -> Option<u64> {
-    let member = member(status, replica);
+    let member = member_from_report(status, replica);
     match member.lag? {
         0 => Some(0),
         _ => member.caught_up_age_ms,
@@ -102,15 +102,18 @@ pub fn lag_ms(status: &Status, replica: &Replica) -> Option<u64> {
 }
 
 /// Why a replica is not in sync. `None` if it is in sync, or if this node knows nothing about it.
-pub fn fault(status: &Status, replica: &Replica) -> Option<Fault> {
-    let unreachable = replica.connection.as_ref().and_then(Fault::of_connection);
+pub fn replica_fault(status: &Status, replica: &Replica) -> Option<ReplicaFault> {
+    let unreachable = replica
+        .connection
+        .as_ref()
+        .and_then(ReplicaFault::of_connection);
 
     // Without a leader, nobody reports progress. Only this node's own connections show something.
     if status.leader.is_none() {
         return unreachable;
     }
     if leader_progress(status)? == replica {
-        return status.leader_disk_overdue_ms.map(|ms| Fault {
+        return status.leader_disk_overdue_ms.map(|ms| ReplicaFault {
             state: Contact::WaitingForDisk,
             since: Timestamp(status.at.0.saturating_sub_unsigned(ms)),
             error: None,
@@ -123,14 +126,14 @@ pub fn fault(status: &Status, replica: &Replica) -> Option<Fault> {
             Some(time) => (time, report_time(status)),
             None => (status.leader_since, status.at),
         };
-        (age_ms(since, now) > OUT_OF_SYNC_MS).then_some(Fault {
+        (age_ms(since, now) > OUT_OF_SYNC_MS).then_some(ReplicaFault {
             state,
             since,
             error: None,
         })
     };
     match fault_if_late(Contact::NotFetching, replica.last_fetch) {
-        Some(not_fetching) => Some(Fault {
+        Some(not_fetching) => Some(ReplicaFault {
             error: unreachable.and_then(|fault| fault.error),
             ..not_fetching
         }),
@@ -145,26 +148,26 @@ pub fn missing_voters(status: &Status) -> impl Iterator<Item = (&Replica, String
         let subject = format!("Voter {}", voter.id);
         Some((
             voter,
-            fault(status, voter)?.sentence(&subject, address, status.at),
+            replica_fault(status, voter)?.sentence(&subject, address, status.at),
         ))
     })
 }
 
 /// While there is no leader: a sentence for each bootstrap server that does not respond, unless it
 /// is one of the [`missing_voters`].
-pub fn missing_servers(status: &Status) -> impl Iterator<Item = String> {
+pub fn missing_bootstrap_servers(status: &Status) -> impl Iterator<Item = String> {
     let servers = status.bootstrap_servers.iter().filter(|(address, _)| {
         let mut voters = missing_voters(status);
         status.leader.is_none() && !voters.any(|(voter, _)| voter.address.as_ref() == Some(address))
     });
     servers.filter_map(|(address, connection)| {
-        let fault = Fault::of_connection(connection)?;
+        let fault = ReplicaFault::of_connection(connection)?;
         Some(fault.sentence("A bootstrap server", address, status.at))
     })
 }
 
 /// A sentence that says how many voters an election needs.
-pub fn majority(status: &Status) -> String {
+pub fn majority_sentence(status: &Status) -> String {
     match status.voters.len() {
         0 => "This node knows no voters yet.".to_owned(),
         voters => format!(
@@ -214,7 +217,7 @@ fn why_stale(source: &SourceState, now: Timestamp) -> Option<String> {
             )
         }
         // A record from the future could hide any lag.
-        (None, _) if source.newest.0.abs_diff(now.0) > STALLED_MS => {
+        (None, _) if source.newest_timestamp.0.abs_diff(now.0) > STALLED_MS => {
             "The followed metadata log lags, or a clock is wrong".to_owned()
         }
         (None, _) => return None,
@@ -222,7 +225,7 @@ fn why_stale(source: &SourceState, now: Timestamp) -> Option<String> {
 
     Some(format!(
         "{why}; its newest record is from {}.",
-        clock(source.newest, now)
+        clock(source.newest_timestamp, now)
     ))
 }
 
@@ -234,7 +237,7 @@ pub fn why_stalled(status: &Status) -> Option<String> {
     }
 
     let is_silent = |voter: &&Replica| {
-        fault(status, voter).is_some_and(|fault| fault.state == Contact::NotFetching)
+        replica_fault(status, voter).is_some_and(|fault| fault.state == Contact::NotFetching)
     };
     let voters = status.voters.len();
     let fetching = voters - status.voters.iter().filter(is_silent).count();
@@ -289,7 +292,7 @@ pub fn why_not_live(status: &Status, now: Timestamp) -> Option<String> {
 
 /// Why the node does not take part in a working quorum, or `None` if it is ready. `applied` is the
 /// last record in its metadata image.
-pub fn why_not_ready(status: &Status, applied: Applied, now: Timestamp) -> Option<String> {
+pub fn why_not_ready(status: &Status, applied: LastApplied, now: Timestamp) -> Option<String> {
     if status.is_stopping {
         return Some("This node is stopping.".to_owned());
     }
@@ -299,14 +302,17 @@ pub fn why_not_ready(status: &Status, applied: Applied, now: Timestamp) -> Optio
 
     // An observer that reads from the brokers or from a log directory only needs current data.
     if let Some(brokers) = &status.brokers {
-        return brokers.why_old.clone().or_else(|| why_stalled(status));
+        return brokers
+            .staleness_reason
+            .clone()
+            .or_else(|| why_stalled(status));
     }
     if let Some(source) = &status.source {
         return why_stale(source, now);
     }
 
     if let Some(overdue_ms) = status.disk_overdue_ms {
-        return Some(slow_disk("this node", overdue_ms));
+        return Some(slow_disk_sentence("this node", overdue_ms));
     }
     if let Some(conflict) = status.conflict {
         return Some(format!("{conflict}. `kraftd quorum` shows what to do."));
@@ -322,8 +328,8 @@ pub fn why_not_ready(status: &Status, applied: Applied, now: Timestamp) -> Optio
     if status.leader.is_none() && (leaderless_ms > ELECTION_GRACE_MS || !has_progress) {
         let mut sentences = vec![format!("No leader for {}.", duration(leaderless_ms))];
         sentences.extend(missing_voters(status).map(|(_, sentence)| sentence));
-        sentences.extend(missing_servers(status));
-        sentences.push(majority(status));
+        sentences.extend(missing_bootstrap_servers(status));
+        sentences.push(majority_sentence(status));
         sentences.extend(recovering);
         return Some(sentences.join(" "));
     }
@@ -362,7 +368,7 @@ mod tests {
     use super::*;
 
     const NOW: Timestamp = Timestamp(100_000);
-    const NOTHING: Applied = Applied {
+    const NOTHING: LastApplied = LastApplied {
         offset: Offset(-1),
         time: Timestamp(-1),
     };
@@ -391,7 +397,7 @@ mod tests {
 
     #[test]
     fn voters_are_judged_by_the_clock_of_the_leader() {
-        let state = |it: Status| fault(&it, &it.voters[1]).map(|it| it.state.label());
+        let state = |it: Status| replica_fault(&it, &it.voters[1]).map(|it| it.state.label());
         assert_eq!(state(follower(49_000, 49_000)), None);
         assert_eq!(state(follower(49_000, 40_000)), Some("lagging"));
         assert_eq!(state(follower(40_000, 40_000)), Some("not fetching"));
@@ -435,7 +441,7 @@ mod tests {
         let is_stale = |age_ms: i64| {
             let source = SourceState {
                 idle_ms: Some(0),
-                newest: Timestamp(NOW.0 - age_ms),
+                newest_timestamp: Timestamp(NOW.0 - age_ms),
                 error: None,
             };
             reason(|it| it.source = Some(source)).contains("lags, or a clock is wrong")

@@ -7,24 +7,24 @@ use serde_json::{Value, json};
 
 use super::facts::condition::Condition;
 use super::facts::counts::Counts;
-use super::facts::listed::{Listed, names};
+use super::facts::listed::{PartitionList, names};
 use super::facts::since::Since;
 use super::finding::{Finding, Severity};
 use super::remedies::explain::Explanation;
-use super::remedies::{Bootstrap, Connection, Shared};
+use super::remedies::{Bootstrap, Connection, SharedRemedy};
 use super::verdict::Verdict;
 use crate::json_stream::Json;
 
 /// Builds the status document. `source` is an object with the keys that describe the source of the
 /// metadata and its recent changes, as far as the caller knows them.
-pub fn document<'a>(
+pub fn status_document<'a>(
     verdict: &'a Verdict,
     counts: Option<&'a Counts>,
     connection: &'a Connection,
     source: &Value,
 ) -> Json<'a> {
     let image = counts.map(Counts::image);
-    let bootstrap = Bootstrap::In(image, connection);
+    let bootstrap = Bootstrap::Address(image, connection);
 
     let brokers = image.map(|image| {
         let fenced = image
@@ -37,7 +37,7 @@ pub fn document<'a>(
     let partitions = counts.map(|counts| {
         let mut totals = json!({"total": counts.image().partition_count()});
         for condition in Condition::ALL {
-            totals[condition.key()] = counts.of(condition).into();
+            totals[condition.key()] = counts.partitions_in(condition).into();
         }
         totals
     });
@@ -74,7 +74,7 @@ pub fn document<'a>(
         "assumedMinIsr": counts.and_then(|counts| counts.default_min_isr.assumed()),
         "findings": null,
         "affected": null,
-        "truncated": affected_lists.any(Listed::is_cut),
+        "truncated": affected_lists.any(PartitionList::is_cut),
         "explanations": null,
         "sharedRemedies": shared_remedies_json(verdict, bootstrap),
         "recentChanges": source["recentChanges"],
@@ -92,7 +92,7 @@ pub fn document<'a>(
             .map(move |finding| finding_json(finding, bootstrap)),
     );
     let explanations = ("explanations", Json::array(explanations));
-    Json::with(
+    Json::with_streamed_values(
         short_values,
         [("findings", findings), ("affected", affected), explanations],
     )
@@ -128,13 +128,13 @@ fn accepted_json(finding: &Finding) -> Value {
 }
 
 fn shared_remedies_json(verdict: &Verdict, bootstrap: Bootstrap<'_>) -> Value {
-    let entry = |shared: &Shared<'_>| {
+    let entry = |shared: &SharedRemedy<'_>| {
         let partitions = shared.partitions.iter().map(|(name, _)| name.to_string());
         json!({
             "text": shared.sentence(),
             "command": shared.command(bootstrap),
-            "action": shared.first.action.name(),
-            "mayLose": shared.first.may_lose.key(),
+            "action": shared.first_remedy.action.name(),
+            "mayLose": shared.first_remedy.may_lose.json_value(),
             "partitions": Value::from_iter(partitions),
         })
     };
@@ -172,7 +172,7 @@ fn finding_json<'a>(finding: &'a Finding, bootstrap: Bootstrap<'a>) -> Json<'a> 
         "partitions": null,
     });
     let topics = Json::array(finding.topics.iter().map(|topic| Json::Text(topic)));
-    Json::with(
+    Json::with_streamed_values(
         short_values,
         [
             ("commands", Json::array(finding.commands(bootstrap))),
@@ -194,7 +194,7 @@ fn explanation_json(explanation: &Explanation, bootstrap: Bootstrap<'_>) -> Valu
             "text": remedy.sentence(),
             "command": remedy.command(bootstrap),
             "action": remedy.action.name(),
-            "mayLose": remedy.may_lose.key(),
+            "mayLose": remedy.may_lose.json_value(),
         })
     });
     json!({
@@ -202,7 +202,7 @@ fn explanation_json(explanation: &Explanation, bootstrap: Bootstrap<'_>) -> Valu
         "state": explanation.condition.key(),
         "since": iso_start_time(explanation.since),
         "sinceExact": explanation.since.map(|since| since.is_exact),
-        "after": explanation.after,
+        "after": explanation.preceding_event,
         "text": explanation.text,
         "replicas": Value::from_iter(replicas),
         "remedies": Value::from_iter(remedies),

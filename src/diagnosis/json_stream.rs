@@ -33,7 +33,10 @@ impl<'a> Json<'a> {
     }
 
     /// The JSON object `object`, in which the `streamed` values replace those of the same keys.
-    pub fn with<const N: usize>(object: Value, streamed: [(&'a str, Self); N]) -> Self {
+    pub fn with_streamed_values<const N: usize>(
+        object: Value,
+        streamed: [(&'a str, Self); N],
+    ) -> Self {
         let Value::Object(object) = object else {
             unreachable!("the caller passes an object");
         };
@@ -84,7 +87,7 @@ impl Json<'_> {
     }
 
     /// The value and a newline, as bytes in memory.
-    pub fn line(self) -> Vec<u8> {
+    pub fn into_line(self) -> Vec<u8> {
         let mut bytes = Vec::new();
         self.write_line(&mut bytes).expect("memory takes all");
         bytes

@@ -31,11 +31,11 @@
 //! | which facts does a check need? | `checks/table.rs` | `needs` |
 //! | which finding comes first? | `diagnosis.rs` | `display_order` |
 //! | what are the severity and the summary? | `diagnosis.rs` | `summarize` |
-//! | which findings form one entry? | `entry.rs` | `group` |
-//! | has the user accepted a finding? | `acceptance.rs` | `covers` |
-//! | does a problem count as recurring? | `recurrence.rs` | `note` |
+//! | which findings form one entry? | `entry.rs` | `group_by_node` |
+//! | has the user accepted a finding? | `acceptance.rs` | `accepts` |
+//! | does a problem count as recurring? | `recurrence.rs` | `record_verdict` |
 //! | what was not checked, and why? | `blind_spots.rs` | `line` |
-//! | what is in the JSON? | `json.rs` | `document` |
+//! | what is in the JSON? | `json.rs` | `status_document` |
 //! | is a node live? | `health.rs` | `why_not_live` |
 //! | is a node ready? | `health.rs` | `why_not_ready` |
 //!
@@ -44,9 +44,9 @@
 //! | subject | file | function |
 //! |---|---|---|
 //! | the quorum as a whole | `checks/quorum/mod.rs` | `findings` |
-//! | why the quorum has no leader | `checks/quorum/leader.rs` | `missing_leader` |
-//! | a voter is down, lags or recovers | `checks/quorum/voters.rs` | `of_member` |
-//! | conflicting metadata logs | `checks/histories.rs` | `finding` |
+//! | why the quorum has no leader | `checks/quorum/leader.rs` | `missing_leader_finding` |
+//! | a voter is down, lags or recovers | `checks/quorum/voters.rs` | `member_findings` |
+//! | conflicting metadata logs | `checks/histories.rs` | `halted_quorum_finding` |
 //! | what a node knows about itself | `checks/node.rs` | `findings` |
 //! | clients or nodes that a controller refuses | `checks/refusals.rs` | `findings` |
 //! | old, incomplete or unreadable metadata | `checks/source.rs` | `findings` |
@@ -59,7 +59,7 @@
 //! | topic configs and replica placement | `checks/topics.rs` | `findings` |
 //! | reassignments and throttles | `checks/moves.rs` | `findings` |
 //! | racks, balance and flapping brokers | `checks/cluster.rs` | `findings` |
-//! | recent unclean elections | `checks/elections.rs` | `unclean` |
+//! | recent unclean elections | `checks/elections.rs` | `unclean_elections_finding` |
 //! | log comparisons before an election | `checks/comparisons.rs` | `findings` |
 //! | kraftd's safeguards, such as demotion | `checks/rules.rs` | `findings` |
 //! | broker configs without effect | `checks/settings.rs` | `findings` |
@@ -73,12 +73,12 @@
 //! | disks that are full, or will be | `checks/outages/disks.rs` | `findings` |
 //! | a slow broker that stays in sync | `checks/outages/slow.rs` | `findings` |
 //! | a broker that lets its clients wait | `checks/outages/unresponsive.rs` | `findings` |
-//! | certificates | `checks/outages/clients.rs` | `certificates` |
-//! | failed group coordinators | `checks/outages/clients.rs` | `coordinators` |
-//! | hanging transactions | `checks/outages/clients.rs` | `transactions` |
-//! | a flood of new producers | `checks/outages/producers.rs` | `flood` |
+//! | certificates | `checks/outages/clients.rs` | `broker_certificate_findings` |
+//! | failed group coordinators | `checks/outages/clients.rs` | `coordinator_findings` |
+//! | hanging transactions | `checks/outages/clients.rs` | `hanging_transaction_findings` |
+//! | a flood of new producers | `checks/outages/producers.rs` | `producer_flood_finding` |
 //! | stray replicas in a log directory | `checks/strays.rs` | `findings` |
-//! | which finding explains another | `checks/causes.rs` | `connect` |
+//! | which finding explains another | `checks/causes.rs` | `connect_findings` |
 //!
 //! **The context**
 //!
@@ -88,7 +88,7 @@
 //! | is a broker starting or stopping on purpose? | `context/brokers.rs` | `of` |
 //! | which observations count meanwhile? | `context/mod.rs` | `valid_evidence` |
 //! | is a finding a normal part of a restart? | `context/mod.rs` | `is_expected` |
-//! | which brokers died while no voter leads? | `context/frozen.rs` | `lost_brokers` |
+//! | which brokers died while no voter leads? | `context/frozen.rs` | `find_lost_brokers` |
 //! | does a reassignment explain a finding? | `context/reassignments.rs` | `add_cause` |
 //!
 //! **The fixes**
@@ -109,8 +109,8 @@
 //! | rule | file | function |
 //! |---|---|---|
 //! | the order of all rules | `stop/mod.rs` | `answer_for` |
-//! | which other brokers count as down | `stop/mod.rs` | `absent` |
-//! | a node must prove that it is alive | `stop/proof.rs` | `judge` |
+//! | which other brokers count as down | `stop/mod.rs` | `silent_and_unseen_brokers` |
+//! | a node must prove that it is alive | `stop/proof.rs` | `mark_unproven_nodes` |
 //! | whether an outage is avoidable | `stop/forecast.rs` | `add` |
 //! | no: a second process would get the id | `stop/text.rs` | `second_process_objection` |
 //! | no: a leaving broker has replicas | `stop/text.rs` | `remaining_replicas_objection` |
@@ -121,7 +121,7 @@
 //! | unknown: a min ISR is not known | `stop/text.rs` | `unknown_min_isr_objection` |
 //! | unknown: a needed broker may be dead | `stop/text.rs` | `doubted_brokers_objection` |
 //! | unknown: old metadata, or a stalled quorum | `stop/mod.rs` | `downgrade_if_in_doubt` |
-//! | which nodes can restart together | `stop/waves.rs` | `waves` |
+//! | which nodes can restart together | `stop/waves.rs` | `restart_waves` |
 //!
 //! **`elect`**
 //!
@@ -141,7 +141,7 @@
 //!
 //! | question | file | function |
 //! |---|---|---|
-//! | what are the steps of a plan? | `plan/mod.rs` | `within` |
+//! | what are the steps of a plan? | `plan/mod.rs` | `with_disk_space` |
 //! | which brokers may get replicas? | `plan/mod.rs` | `planned_brokers` |
 //! | which partitions must stay as they are? | `plan/mod.rs` | `present_assignment` |
 //! | where do the replicas of a drained broker go? | `plan/placement.rs` | `drain` |
@@ -158,7 +158,7 @@
 //! | question | file | function |
 //! |---|---|---|
 //! | is a protection on at one controller? | `protections/judge.rs` | `check` |
-//! | on which topics is its access tested? | `protections/rights.rs` | `sample` |
+//! | on which topics is its access tested? | `protections/rights.rs` | `full_trial_sample` |
 //! | which access needs a new test? | `protections/doubts.rs` | `update` |
 //! | which ACL fixes a denial? | `protections/rights.rs` | `remedy_for_topics` |
 //! | which protections does the quorum lack? | `protections/mod.rs` | `gaps` |
@@ -201,17 +201,17 @@ pub mod stop;
 mod tests;
 mod verdict;
 
-pub use kraftd_core::controller::configs::min_isr::Defaults;
+pub use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 
 pub use self::checks::table::Check;
 pub use self::diagnosis::diagnose;
 pub use self::entry::Entry;
 pub use self::facts::cluster::{ClusterFacts, Suspects};
 pub use self::facts::condition::{ByCondition, Condition};
-pub use self::facts::counts::{Counts, Load};
+pub use self::facts::counts::{BrokerLoad, Counts};
 pub use self::facts::fact::Fact;
-pub use self::facts::layout::{THROTTLE_RATES, THROTTLED};
-pub use self::facts::listed::{Listed, PartitionName};
+pub use self::facts::layout::{THROTTLE_RATES, THROTTLED_REPLICAS_KEYS};
+pub use self::facts::listed::{PartitionList, PartitionName};
 pub use self::facts::quorum::QuorumView;
 pub use self::facts::since::Since;
 pub use self::facts::subject::Subject;

@@ -8,7 +8,7 @@ use kraftd_core::types::Timestamp;
 use kraftd_core::types::format::{age_ms, clock};
 
 use super::checks::table::Check;
-use super::context::Context;
+use super::context::OperationContext;
 use super::facts::cluster::PastProblem;
 use super::facts::subject::Subject;
 use super::finding::{Finding, Severity};
@@ -39,7 +39,7 @@ struct Occurrence {
 impl Recurrences {
     /// Records the problems of a verdict. The caller must do so every few seconds, with the verdict
     /// for the whole cluster.
-    pub fn note(&mut self, subject: &Subject<'_>, verdict: &Verdict) {
+    pub fn record_verdict(&mut self, subject: &Subject<'_>, verdict: &Verdict) {
         let now = subject.now;
         let mut earlier = std::mem::take(&mut self.seen);
         earlier.retain(|_, occurrence| occurrence.is_recent(now));
@@ -71,7 +71,7 @@ impl Recurrences {
     }
 
     /// The problems that have come back, and have not been absent for long enough since.
-    pub fn held(&self, now: Timestamp) -> Vec<PastProblem> {
+    pub fn recurring_problems(&self, now: Timestamp) -> Vec<PastProblem> {
         let occurrences = self.seen.values();
         let recurring =
             occurrences.filter(|occurrence| occurrence.has_returned && occurrence.is_recent(now));
@@ -118,13 +118,18 @@ fn finding_for_absent_problem(past: &PastProblem, now: Timestamp) -> Option<Find
         brokers: past.brokers.clone(),
         controller: past.controller,
         topics: past.topics.clone(),
-        ..Finding::new(Check::named(past.check)?, severity, text, RECURRENCE_ADVICE)
+        ..Finding::new(
+            Check::from_name(past.check)?,
+            severity,
+            text,
+            RECURRENCE_ADVICE,
+        )
     })
 }
 
 /// Whether the finding counts as an occurrence of a problem: it is observed at the moment, and is
 /// no normal part of an operation such as a restart.
-fn is_occurrence(context: &Context, finding: &Finding) -> bool {
+fn is_occurrence(context: &OperationContext, finding: &Finding) -> bool {
     let is_observed = finding.absent_since.is_none() && finding.severity < Severity::Unknown;
     is_observed && finding.check != Check::NotReady && !context.is_expected(finding)
 }

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use kraftd_core::types::format::{count, form, list};
 
 use super::checks::table::Check;
-use super::context::Context;
+use super::context::OperationContext;
 use super::coverage::Coverage;
 use super::entry::{self, Entry};
 use super::facts::condition::Condition;
-use super::facts::listed::Listed;
+use super::facts::listed::PartitionList;
 use super::finding::{Finding, Severity};
-use super::protections::mode::JavaMode;
-use super::remedies::Shared;
+use super::protections::mode::ProtectionsOff;
+use super::remedies::SharedRemedy;
 use super::remedies::explain::Explanation;
 
 /// The result of [`super::diagnose`]. Commands, pages and metrics can only read it.
@@ -26,7 +26,7 @@ pub struct Verdict {
     pub(super) findings: Vec<Finding>,
     pub(super) accepted: Vec<Finding>,
     /// The partitions in each [`Condition`], or `None` without metadata.
-    pub(super) affected: Option<[Listed; Condition::ALL.len()]>,
+    pub(super) affected: Option<[PartitionList; Condition::ALL.len()]>,
     pub(super) explanations: Vec<Explanation>,
     /// The checks that lack some of their facts.
     pub(super) unchecked: Vec<Check>,
@@ -35,8 +35,8 @@ pub struct Verdict {
     pub(super) gaps: Vec<String>,
     pub(super) blind_spots: Option<String>,
     /// Set if the operator has turned the protections off.
-    pub(super) mode: Option<JavaMode>,
-    pub(super) context: Context,
+    pub(super) mode: Option<ProtectionsOff>,
+    pub(super) context: OperationContext,
 }
 
 impl Verdict {
@@ -138,26 +138,26 @@ impl Verdict {
     }
 
     /// The remedies that several of the explained partitions have in common.
-    pub fn shared_remedies(&self) -> Vec<Shared<'_>> {
+    pub fn shared_remedies(&self) -> Vec<SharedRemedy<'_>> {
         let affected = self.affected.as_ref();
         let offline_count = affected.map_or(0, |lists| lists[Condition::Offline as usize].count);
         let remedies = self
             .explanations
             .iter()
             .flat_map(|explanation| &explanation.remedies);
-        Shared::find(remedies, offline_count)
+        SharedRemedy::find(remedies, offline_count)
     }
 
     /// The findings that say that messages may have been lost.
     pub fn losses(&self) -> impl Iterator<Item = &Finding> {
         self.findings
             .iter()
-            .filter(|finding| finding.check.is_loss())
+            .filter(|finding| finding.check.reports_message_loss())
     }
 
     /// The problems, grouped by node. Present problems come before recurring ones that are absent.
     pub fn entries(&self) -> Vec<Entry<'_>> {
-        entry::group(self.problems())
+        entry::group_by_node(self.problems())
     }
 
     /// The findings that are not only advice.

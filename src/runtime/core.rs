@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use foldhash::HashMap;
 use kraftd_core::controller::safeguards::CrashSignal;
-use kraftd_core::node::{Answer, Effect, Event, Node, Published};
+use kraftd_core::node::{Answer, Effect, Event, Node, PublishedState};
 use kraftd_core::raft::Response;
 use kraftd_core::types::{Instant, Offset, Ticket};
 use kraftd_shell::net::kubernetes;
@@ -133,7 +133,7 @@ impl Core {
             loader: Loader {
                 dir: live.dir().to_path_buf(),
                 core,
-                skips: node.only_observes(),
+                skips: node.is_observer(),
             },
             leader_watch: LeaderWatch::new(node.raft().key().id),
             leader_changed: Arc::new(AtomicU64::new(clock.now().instant.0)),
@@ -268,7 +268,7 @@ impl Core {
             }
         }
 
-        self.node.settle(self.clock.now(), &mut self.effects);
+        self.node.finish_events(self.clock.now(), &mut self.effects);
         self.execute();
         true
     }
@@ -328,7 +328,7 @@ impl Core {
         None
     }
 
-    fn publish(&mut self, published: Arc<Published>) {
+    fn publish(&mut self, published: Arc<PublishedState>) {
         let former = self.live.published().leader;
         if former != published.leader {
             let now = self.clock.now().instant;

@@ -12,7 +12,7 @@ use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use kraftd_core::node::{Answer, Published, Request};
+use kraftd_core::node::{Answer, PublishedState, Request};
 use kraftd_core::types::{Instant, NodeId, Ticket};
 use kraftd_shell::server::{self, core::Busy};
 use tokio::sync::{Semaphore, oneshot};
@@ -28,7 +28,7 @@ pub(super) struct CoreClient {
     /// The permits for queued requests, indexed by [`Lane`].
     permits: [Arc<Semaphore>; 2],
     tickets: AtomicU64,
-    published: Arc<ArcSwap<Published>>,
+    published: Arc<ArcSwap<PublishedState>>,
     leader_changed: Arc<AtomicU64>,
     clock: Clock,
 }
@@ -37,7 +37,7 @@ impl CoreClient {
     pub(super) fn new(
         sender: Sender<Message>,
         requests_max: usize,
-        published: Arc<ArcSwap<Published>>,
+        published: Arc<ArcSwap<PublishedState>>,
         core: &Core,
     ) -> Self {
         Self {
@@ -78,7 +78,7 @@ impl server::core::Core for CoreClient {
         Ok(receiver)
     }
 
-    fn published(&self) -> Arc<Published> {
+    fn published(&self) -> Arc<PublishedState> {
         self.published.load_full()
     }
 

@@ -12,7 +12,7 @@ use arc_swap::ArcSwap;
 use kraftd_core::controller::security::tokens::{self, TokenSecret};
 use kraftd_core::image::replayer::{Admission, OnFault, Replayer, Visitor};
 use kraftd_core::image::{Image, ScramCredential};
-use kraftd_core::node::Published;
+use kraftd_core::node::PublishedState;
 use kraftd_core::records::batch::RawRecord;
 use kraftd_core::records::{Record, VersionedRecord};
 use kraftd_core::types::scram::ScramMechanism;
@@ -26,14 +26,14 @@ use kraftd_shell::storage::reader::{Item, Role, Source};
 /// `delegation.token.secret.key` there are no tokens.
 #[must_use]
 pub(super) fn credentials(
-    published: Arc<ArcSwap<Published>>,
+    published: Arc<ArcSwap<PublishedState>>,
     secret: Option<TokenSecret>,
 ) -> Arc<dyn Credentials> {
     Arc::new(ClusterCredentials { published, secret })
 }
 
 struct ClusterCredentials {
-    published: Arc<ArcSwap<Published>>,
+    published: Arc<ArcSwap<PublishedState>>,
     secret: Option<TokenSecret>,
 }
 
@@ -41,7 +41,7 @@ impl Credentials for ClusterCredentials {
     fn scram(&self, mechanism: ScramMechanism, user: &str) -> Option<ScramCredential> {
         let published = self.published.load();
         let key = (user.to_owned(), mechanism.id());
-        published.quorum_access().scram().get(&key).cloned()
+        published.quorum_auth_image().scram().get(&key).cloned()
     }
 
     fn token(&self, id: &str) -> Option<TokenCredential> {
@@ -109,16 +109,20 @@ pub(super) fn of_own_log(
             if let Item::Batch { batch, .. } = item?
                 && batch.last_offset() >= end
             {
-                let _ = replayer.batch(&batch, &mut AccessRecords { from: end });
+                let _ = replayer.replay_batch(&batch, &mut AccessRecords { from: end });
             }
         }
     }
     // An open transaction will be aborted by the next leader.
-    let mut replayer = Replayer::new(replayer.image().settled().clone(), end, OnFault::Skip);
+    let mut replayer = Replayer::new(
+        replayer.image().without_open_transaction().clone(),
+        end,
+        OnFault::Skip,
+    );
     if replayer.image().features().metadata_version().is_none() {
         for record in bootstrap {
             // The leader reports an invalid record when it writes it.
-            let _ = replayer.record(&record.record, end);
+            let _ = replayer.replay_record(&record.record, end);
         }
     }
     Ok(replayer.into_image())
@@ -190,7 +194,7 @@ mod tests {
     }
 
     /// What a start without a snapshot finds in the directory.
-    fn started(dir: &Path) -> Published {
+    fn started(dir: &Path) -> PublishedState {
         let options = DirectoryOptions {
             node_id: NodeId(1),
             log_dirs: vec![dir.to_path_buf()],
@@ -206,13 +210,13 @@ mod tests {
         let bootstrap = &opened.bootstrap.records;
         let first = (&Image::empty(), Offset::ZERO);
         let own_log = of_own_log(&dir.join(PARTITION_DIR), first, bootstrap).unwrap();
-        Published {
-            own_log: Some(own_log),
-            ..Published::nothing()
+        PublishedState {
+            local_log_image: Some(own_log),
+            ..PublishedState::empty()
         }
     }
 
-    fn of(published: Published) -> Arc<dyn Credentials> {
+    fn of(published: PublishedState) -> Arc<dyn Credentials> {
         let published = Arc::new(ArcSwap::from_pointee(published));
         credentials(published, TokenSecret::new("not-a-secret"))
     }
@@ -270,7 +274,7 @@ mod tests {
 
         // The next leader did not have them.
         published.is_current = true;
-        published.own_log = None;
+        published.local_log_image = None;
         assert!(of(published).scram(MECHANISM, "late").is_none());
     }
 
@@ -286,7 +290,7 @@ mod tests {
         append(dir.path(), &[credential("old"), credential("new")]);
         append(dir.path(), &[removed, begin, credential("open")]);
         let published = started(dir.path());
-        let known = published.own_log.as_ref().unwrap().scram();
+        let known = published.local_log_image.as_ref().unwrap().scram();
         let names: Vec<_> = known.keys().map(|(name, _)| name.as_str()).collect();
         assert!(names.contains(&"new"), "{names:?}");
         assert!(
@@ -309,7 +313,7 @@ mod tests {
         append(dir.path(), &[record.into()]);
         let published = started(dir.path());
         let node = kraftd_core::image::ConfigResource::broker(NodeId(1));
-        let config = published.quorum_access().config(&node).unwrap();
+        let config = published.quorum_auth_image().config(&node).unwrap();
         assert!(config.iter().any(|pair| pair == (key, "new.pem")));
     }
 
@@ -343,7 +347,7 @@ mod tests {
             expiration_timestamp: 5,
             ..DelegationTokenRecord::default()
         });
-        let mut published = Published::nothing();
+        let mut published = PublishedState::empty();
         published.image.replay(&record, Offset(3)).unwrap();
         let token = of(published.clone()).token("id").unwrap();
         assert_eq!(token.owner.to_string(), "User:ann:1");

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use kraftd_core::image::Image;
-use kraftd_core::node::Published;
+use kraftd_core::node::PublishedState;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 use kraftd_shell::storage::listing;
@@ -56,7 +56,7 @@ enum Limit<'a> {
     /// The read goes up to the commit offset that the node found at its start.
     Backlog(Offset),
     /// The read goes up to the end of this image, which can save the replay.
-    Published(&'a Published),
+    Published(&'a PublishedState),
 }
 
 /// A change feed, and the reader of the log files that supply it.
@@ -197,7 +197,7 @@ impl Reader {
         can_wait && self.has_caught_up && unread >= BURST_RECORDS as i64
     }
 
-    fn read(&mut self, published: &Published, events: &mut Vec<Event>) -> anyhow::Result<()> {
+    fn read(&mut self, published: &PublishedState, events: &mut Vec<Event>) -> anyhow::Result<()> {
         match self.begin {
             Begin::Now if !published.is_current => return Ok(()),
             Begin::Now => (self.feed.from, self.begin) = (published.end, Begin::At(published.end)),
@@ -225,7 +225,7 @@ impl Reader {
     }
 
     /// Uses the node's image if that skips no event, so that the metadata is in memory only once.
-    fn share_image(&mut self, published: &Published) {
+    fn share_image(&mut self, published: &PublishedState) {
         let feed = &mut self.feed;
         if !published.has_open_transaction
             && (feed.end()..=feed.position()).contains(&published.end)

@@ -60,7 +60,7 @@ impl LeaderWatch {
             if is_due {
                 self.disk_warned = Some(now);
             }
-            return is_due.then(|| health::slow_disk("this node", ms));
+            return is_due.then(|| health::slow_disk_sentence("this node", ms));
         }
         if self
             .disk_warned

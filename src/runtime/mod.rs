@@ -54,8 +54,8 @@ use kraftd_shell::config::Config;
 use kraftd_shell::config::moved::AUTHORIZER;
 pub use kraftd_shell::server::LogLevels;
 use kraftd_shell::server::{self, Listening, OpenFiles};
-use kraftd_shell::storage::directory::{DirectoryOptions, Opened, PARTITION_DIR};
-use kraftd_shell::storage::{RESTORE, RepairOptions};
+use kraftd_shell::storage::directory::{DirectoryOptions, OpenedDirectories, PARTITION_DIR};
+use kraftd_shell::storage::{RESTORE_ADVICE, RepairOptions};
 pub use progress::PROGRESS_PERIOD;
 use tokio::signal::unix::Signal;
 use tokio::sync::watch;
@@ -150,7 +150,7 @@ struct Loaded {
 
 impl Start<'_> {
     /// Opens the directories, and adds the environment's options for what they contain.
-    async fn open(&mut self) -> anyhow::Result<Opened> {
+    async fn open(&mut self) -> anyhow::Result<OpenedDirectories> {
         let open = |options| shell::open(options, &self.channel.0, &self.thread);
         let opened = match open(self.directories.clone()).await? {
             Ok(opened) => opened,
@@ -308,7 +308,7 @@ fn halt_error(config: &Config, reason: &str, record: Option<Offset>) -> anyhow::
     anyhow!(
         "Stopped to prevent damage: {reason}{place}. If a newer release wrote the record, start \
          that release. Otherwise the metadata log in {} is damaged or belongs to another cluster. \
-         {RESTORE}",
+         {RESTORE_ADVICE}",
         dir.display()
     )
 }
@@ -317,7 +317,7 @@ fn halt_error(config: &Config, reason: &str, record: Option<Offset>) -> anyhow::
 /// log.
 async fn load_image(
     config: &Config,
-    opened: &Opened,
+    opened: &OpenedDirectories,
     thread: &CoreThread,
 ) -> anyhow::Result<FirstImage> {
     let newest = opened.recovered.snapshots.last().copied();

@@ -5,7 +5,7 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use kraftd_core::types::report::Volume;
-use kraftd_diagnosis::facts::digest::Digester;
+use kraftd_diagnosis::facts::digest::TopicDigestTracker;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
@@ -15,10 +15,10 @@ const PERIOD: Duration = Duration::from_secs(1);
 
 /// Keeps the free space and the topics in the node's report current, until the node ends.
 pub(super) async fn keep_current(live: Weak<Live>) {
-    let mut digester = Digester::default();
+    let mut digester = TopicDigestTracker::default();
     while let Some(live) = live.upgrade() {
         let dir = live.dir().to_path_buf();
-        let topics = digester.follow(&live.published());
+        let topics = digester.update(&live.published());
 
         // A hung disk must not block the other work of this thread.
         let volume = spawn_blocking(move || volume(&dir)).await.ok().flatten();

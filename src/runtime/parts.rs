@@ -9,7 +9,7 @@ use kraftd_core::controller::brokers::register_controller::{self, Registration};
 use kraftd_core::controller::configs::policies::Policies;
 use kraftd_core::controller::security::authorize::AuthorizerRules;
 use kraftd_core::image::Image;
-use kraftd_core::node::{Parts, REPLAYABLE_MS, RetentionRules, SnapshotRules, StoredFiles};
+use kraftd_core::node::{NodeParts, REPLAYABLE_MS, RetentionRules, SnapshotRules, StoredFiles};
 use kraftd_core::raft::{ControlRecord, Raft, RaftConfig, RecoveryOptions, VoterNode};
 use kraftd_core::records::ControllerEndpoint;
 use kraftd_core::types::features::{KRAFT_VERSION, METADATA_VERSION};
@@ -17,7 +17,7 @@ use kraftd_core::types::ids::base64url;
 use kraftd_core::types::{NodeId, Offset, ReplicaKey, Uuid};
 use kraftd_shell::config::moved::AUTHORIZER;
 use kraftd_shell::config::{self, Config, own_host};
-use kraftd_shell::storage::directory::{Opened, random_id};
+use kraftd_shell::storage::directory::{OpenedDirectories, random_id};
 
 use super::clock::Clock;
 
@@ -30,7 +30,8 @@ pub(super) struct FirstImage {
     pub(super) image: Image,
     /// The end of `image`, exclusive.
     pub(super) end: Offset,
-    /// The image with the credentials and ACLs of the local log; see [`Parts::own_log`].
+    /// The image with the credentials and ACLs of the local log; see
+    /// [`NodeParts::local_log_image`].
     pub(super) own_log: Option<Image>,
 }
 
@@ -40,12 +41,12 @@ pub(super) struct FirstImage {
 /// The quorum could never have a leader.
 pub(super) fn build(
     config: &Config,
-    opened: &Opened,
+    opened: &OpenedDirectories,
     first: FirstImage,
     ports: &HashMap<String, u16>,
     clock: Clock,
     recovery: Option<RecoveryOptions>,
-) -> anyhow::Result<Parts> {
+) -> anyhow::Result<NodeParts> {
     let mut endpoints = endpoints(config, ports);
     keep_recorded_hosts(config, opened, &mut endpoints);
     let settings = settings(config, &opened.cluster_id);
@@ -56,19 +57,19 @@ pub(super) fn build(
         clock.now().instant,
     );
     check_voters(config, opened, raft.voters())?;
-    Ok(Parts {
+    Ok(NodeParts {
         raft,
         image: first.image,
         image_end: first.end,
-        own_log: first.own_log,
+        local_log_image: first.own_log,
         registration: registration(&endpoints, &settings),
         bootstrap: opened.bootstrap.records_or_default(),
-        snapshots: SnapshotRules {
+        snapshot_rules: SnapshotRules {
             bytes_between: config.snapshots.record_bytes_between,
             interval_ms: config.snapshots.interval_ms,
             retention: retention(config),
         },
-        stored: StoredFiles {
+        stored_files: StoredFiles {
             snapshots: opened.recovered.stored.clone(),
             log_bytes: opened.recovered.log_bytes,
             free_bytes: opened.recovered.free_bytes,
@@ -78,7 +79,7 @@ pub(super) fn build(
     })
 }
 
-fn own_key(config: &Config, opened: &Opened) -> ReplicaKey {
+fn own_key(config: &Config, opened: &OpenedDirectories) -> ReplicaKey {
     ReplicaKey {
         id: config.node_id,
         directory: opened.directory_id,
@@ -86,7 +87,11 @@ fn own_key(config: &Config, opened: &Opened) -> ReplicaKey {
 }
 
 /// Checks that the quorum can have a leader. This node may be an observer.
-fn check_voters(config: &Config, opened: &Opened, voters: &[VoterNode]) -> anyhow::Result<()> {
+fn check_voters(
+    config: &Config,
+    opened: &OpenedDirectories,
+    voters: &[VoterNode],
+) -> anyhow::Result<()> {
     let id = config.node_id;
     let directory = opened.directory_id;
     let own = own_key(config, opened);
@@ -156,7 +161,11 @@ pub(super) fn endpoints(config: &Config, ports: &HashMap<String, u16>) -> Vec<co
 
 /// Where the config names no host for an endpoint, keeps a better one from the voters record in
 /// use.
-fn keep_recorded_hosts(config: &Config, opened: &Opened, endpoints: &mut [config::Endpoint]) {
+fn keep_recorded_hosts(
+    config: &Config,
+    opened: &OpenedDirectories,
+    endpoints: &mut [config::Endpoint],
+) {
     let mut newest_first = opened.recovered.control.iter().rev();
     let voters = newest_first.find_map(|(_, record)| match record {
         ControlRecord::Voters(voters) => Some(voters),
@@ -195,7 +204,7 @@ fn named(endpoints: &[config::Endpoint]) -> Vec<(String, String, u16)> {
 
 fn raft_config(
     config: &Config,
-    opened: &Opened,
+    opened: &OpenedDirectories,
     endpoints: &[config::Endpoint],
     seed: u64,
 ) -> RaftConfig {
@@ -301,12 +310,12 @@ fn registration(endpoints: &[config::Endpoint], settings: &Settings) -> Registra
         ..ControllerEndpoint::default()
     };
     let listeners = endpoints.iter().map(listener).collect();
-    register_controller::own(settings, random_id(), listeners)
+    register_controller::local_registration(settings, random_id(), listeners)
 }
 
 /// Whether a controller runs on the directory of a static quorum without knowing its voters. No
 /// reason to refuse the start: the quorum may have become dynamic in the meantime.
-fn lacks_static_voters(config: &Config, opened: &Opened, raft: &Raft) -> bool {
+fn lacks_static_voters(config: &Config, opened: &OpenedDirectories, raft: &Raft) -> bool {
     // Up to 4.3, `format` leaves the same files for a node that joins a dynamic quorum.
     let is_kind_known =
         opened.recovered.log_end > Offset::ZERO || opened.bootstrap.is_from_snapshot;
@@ -315,7 +324,7 @@ fn lacks_static_voters(config: &Config, opened: &Opened, raft: &Raft) -> bool {
 }
 
 /// Logs the identity of this node and the state of its log.
-pub(super) fn log_start(config: &Config, opened: &Opened, parts: &Parts) {
+pub(super) fn log_start(config: &Config, opened: &OpenedDirectories, parts: &NodeParts) {
     let raft = &parts.raft;
     let recovered = &opened.recovered;
     let voters: Vec<i32> = raft.voters().iter().map(|voter| voter.key.id.0).collect();

@@ -167,7 +167,7 @@ impl Prober {
     /// outweighs a failed test: some networks, truststores and lists of users admit every node but
     /// this one.
     async fn test_own_listener(&mut self, status: &Status) {
-        if status.was_called {
+        if status.has_election_request {
             return self.set(Reachability::Confirmed);
         }
         let Some(address) = self.own_address(status) else {

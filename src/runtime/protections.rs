@@ -11,10 +11,10 @@ use kraftd_core::controller::safeguards::{SafeguardPolicy, SickBrokerAction};
 use kraftd_core::image::{Broker, Image, ScanPosition};
 use kraftd_core::types::protection::{Sample, Standing, Trial};
 use kraftd_core::types::{BrokerEpoch, NodeId, Offset};
-use kraftd_diagnosis::protections::doubts::Doubts;
-use kraftd_diagnosis::protections::exemption::Exemption;
-use kraftd_diagnosis::protections::judge::{Means, without_directory_ids};
-use kraftd_diagnosis::protections::rights::{PATTERNS_TRIED, sample};
+use kraftd_diagnosis::protections::doubts::AccessDoubts;
+use kraftd_diagnosis::protections::exemption::CrashDetectionExemption;
+use kraftd_diagnosis::protections::judge::{ProtectionEvidence, brokers_without_directory_ids};
+use kraftd_diagnosis::protections::rights::{PATTERNS_PER_TRIAL_MAX, full_trial_sample};
 use kraftd_shell::config::Config;
 use kraftd_shell::config::keys::BROKER_CLIENT_LISTENER;
 use kraftd_shell::server::PeerSettings;
@@ -82,7 +82,7 @@ fn whole_sample(
 ) -> Sample {
     let none = BTreeSet::new();
     let passed = earlier.map_or(&none, |last| &last.passed);
-    sample(image, offset, broker, user(&trier.settings), passed)
+    full_trial_sample(image, offset, broker, user(&trier.settings), passed)
 }
 
 /// Stores `trial` as the broker's result. The terms that an earlier trial has passed still count,
@@ -118,7 +118,7 @@ pub async fn try_file(
     let policy = SafeguardPolicy::resolve(image, &settings);
     let mut trials = BTreeMap::new();
     let active = Vec::from_iter(image.brokers().values().filter(|broker| broker.is_active()));
-    let doubts = &Doubts::of(image, user(&login));
+    let doubts = &AccessDoubts::of(image, user(&login));
     let mut open = usize::MAX;
     let trier = trier(policy, &login, cluster_id);
 
@@ -139,15 +139,15 @@ pub async fn try_file(
         }
     }
 
-    let without_ids = &without_directory_ids(image);
-    Ok(Means {
+    let without_ids = &brokers_without_directory_ids(image);
+    Ok(ProtectionEvidence {
         policy,
         user: user(&login),
         authorizer: settings.authorizer.as_ref(),
         trials: &trials,
         doubts,
-        without_ids,
-        exemption: Exemption::find(image, &settings).as_ref(),
+        brokers_without_directory_ids: without_ids,
+        exemption: CrashDetectionExemption::find(image, &settings).as_ref(),
     }
     .standings())
 }
@@ -182,7 +182,7 @@ struct Attempt {
 struct Trials {
     attempts: BTreeMap<i32, Attempt>,
     results: BTreeMap<i32, Trial>,
-    doubts: Doubts,
+    doubts: AccessDoubts,
     running: JoinSet<(Arc<Broker>, Trial)>,
     /// The last trials could not cover all doubts about permissions.
     has_backlog: bool,
@@ -197,7 +197,7 @@ impl Trials {
         let before = self.results.len();
         self.results.retain(|id, _| self.attempts.contains_key(id));
         if self.results.len() < before {
-            self.doubts.compare_with(&self.results);
+            self.doubts.reset_to_trials(&self.results);
         }
     }
 
@@ -219,15 +219,19 @@ impl Trials {
 
             let sample = match (is_whole, is_short) {
                 (true, _) => whole_sample(trier, image, offset, broker, earlier),
-                (_, true) => {
-                    (self.doubts).sample(image, offset, broker, user(&trier.settings), &mut taken)
-                }
+                (_, true) => (self.doubts).short_trial_sample(
+                    image,
+                    offset,
+                    broker,
+                    user(&trier.settings),
+                    &mut taken,
+                ),
                 _ => continue,
             };
             self.running.spawn(trial(trier, broker, sample, earlier));
         }
 
-        self.has_backlog = taken.len() >= PATTERNS_TRIED;
+        self.has_backlog = taken.len() >= PATTERNS_PER_TRIAL_MAX;
     }
 
     /// Waits for the next round, and takes the results. With a backlog, that round begins as soon
@@ -289,7 +293,7 @@ impl Trials {
         }
         let last = self.attempts.insert(broker.id.0, attempt);
         if !trial.may_be_passing() || last.is_some_and(|last| last.is_open) {
-            self.doubts.learn(&mut trial);
+            self.doubts.record_trial(&mut trial);
             keep(&mut self.results, broker, trial);
         }
     }
@@ -347,7 +351,8 @@ struct DirectoryScan {
 impl DirectoryScan {
     fn renewed(&mut self, image: &Image) -> &[i32] {
         if self.at.is_none_or(|at| at.elapsed() > 4 * RETRY) {
-            (self.without_ids, self.at) = (without_directory_ids(image), Some(Instant::now()));
+            (self.without_ids, self.at) =
+                (brokers_without_directory_ids(image), Some(Instant::now()));
         }
         &self.without_ids
     }
@@ -356,17 +361,17 @@ impl DirectoryScan {
 /// The last search for exempt brokers.
 #[derive(Default)]
 struct ExemptionScan {
-    found: Option<Exemption>,
+    found: Option<CrashDetectionExemption>,
     next: Option<Instant>,
 }
 
 impl ExemptionScan {
     /// The exempt brokers. The search for them repeats so rarely that it takes about a thousandth
     /// of a core.
-    fn renewed(&mut self, image: &Image, settings: &Settings) -> Option<&Exemption> {
+    fn renewed(&mut self, image: &Image, settings: &Settings) -> Option<&CrashDetectionExemption> {
         let start = Instant::now();
         if self.next.is_none_or(|next| next <= start) {
-            self.found = Exemption::find(image, settings);
+            self.found = CrashDetectionExemption::find(image, settings);
             self.next = Some(start + (1_000 * start.elapsed()).min(4 * RETRY));
         }
         self.found.as_ref()
@@ -413,13 +418,13 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
 
         trials.forget_stopped(image);
         trials.pursue(image);
-        let means = Means {
+        let means = ProtectionEvidence {
             policy,
             user: user(login),
             authorizer: settings.authorizer.as_ref(),
             trials: &trials.results,
             doubts: &trials.doubts,
-            without_ids: directories.renewed(image),
+            brokers_without_directory_ids: directories.renewed(image),
             exemption: exempt.renewed(image, settings),
         };
         live.set_protections(means.standings(), image);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use kraftd_core::controller::security::tokens::TokenSecret;
 use kraftd_core::image::{ConfigResource, Image};
-use kraftd_core::node::Published;
+use kraftd_core::node::PublishedState;
 use kraftd_core::types::{NodeId, OneLine, Timestamp};
 use kraftd_shell::auth::ClientLogin;
 use kraftd_shell::config::{Config, Finding, Provided, Scope};
@@ -26,7 +26,7 @@ const REMOTE_PERIODS: u32 = 6;
 /// The security settings of a config, and the metadata that authentication uses.
 #[derive(Debug)]
 pub(super) struct Secured {
-    pub(super) published: Arc<ArcSwap<Published>>,
+    pub(super) published: Arc<ArcSwap<PublishedState>>,
     pub(super) security: Security,
     pub(super) http: Option<http::Settings>,
 }
@@ -36,7 +36,7 @@ pub(super) struct Secured {
 /// # Errors
 /// All findings, if at least one prevents the start.
 pub(super) fn secure(config: &Config) -> Result<(Secured, Vec<Finding>), Vec<Finding>> {
-    let published = Arc::new(ArcSwap::from_pointee(Published::nothing()));
+    let published = Arc::new(ArcSwap::from_pointee(PublishedState::empty()));
     let secret = config.token_secret.as_ref();
     let secret = secret.and_then(|it| TokenSecret::new(&it.0));
     let credentials = credentials::credentials(Arc::clone(&published), secret);
@@ -165,7 +165,7 @@ impl Values {
 async fn watch(
     mut all: Vec<Watched>,
     provided: Provided,
-    published: Arc<ArcSwap<Published>>,
+    published: Arc<ArcSwap<PublishedState>>,
     node: NodeId,
 ) {
     let mut period = interval(PERIOD);
@@ -181,7 +181,7 @@ async fn watch(
         // Files may be on a slow disk, and opening a store takes some milliseconds.
         let looked = tokio::task::spawn_blocking(move || {
             values.refresh();
-            let dynamic = changes(published.load().quorum_access(), node);
+            let dynamic = changes(published.load().quorum_auth_image(), node);
             for watched in &mut all {
                 watched.reload(&values.provided, &dynamic);
                 watched.warn_of_end(net::wall_clock());

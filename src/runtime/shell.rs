@@ -8,7 +8,7 @@ use anyhow::{Context as _, anyhow};
 use kraftd_core::node::Event;
 use kraftd_shell::config::Config;
 use kraftd_shell::net::aside::Runtimes;
-use kraftd_shell::storage::directory::{self, DirectoryOptions, Opened};
+use kraftd_shell::storage::directory::{self, DirectoryOptions, OpenedDirectories};
 use kraftd_shell::storage::{RepairOptions, StorageFault};
 use tokio::sync::oneshot::{self, error::RecvError};
 use tokio::time::timeout;
@@ -86,7 +86,7 @@ pub(super) async fn open(
     options: DirectoryOptions,
     sender: &Sender<Message>,
     thread: &CoreThread,
-) -> anyhow::Result<Result<Opened, StorageFault>> {
+) -> anyhow::Result<Result<OpenedDirectories, StorageFault>> {
     tracing::info!("opening {}", options.metadata_log_dir.display());
     let completions = sender.clone();
     let notify = move |completion| {

@@ -7,8 +7,8 @@ use std::sync::mpsc::Sender;
 use anyhow::{Context as _, anyhow};
 use kraftd_core::disk::StoredSnapshot;
 use kraftd_core::image::Image;
-use kraftd_core::image::replayer::{BadRecord, Incomplete, OnFault, Replayer, Visitor};
-use kraftd_core::node::{Event, FailedLoad, Loaded};
+use kraftd_core::image::replayer::{BadRecord, OnFault, Replayer, SkippedRecords, Visitor};
+use kraftd_core::node::{Event, FailedSnapshotLoad, ReplayedSnapshot};
 use kraftd_core::records::{DecodeError, Record, VersionedRecord};
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 use kraftd_shell::storage::named::NamedPath;
@@ -48,9 +48,9 @@ impl Loader {
         }
     }
 
-    fn notify(&self, id: OffsetAndEpoch, loaded: anyhow::Result<Loaded>) {
+    fn notify(&self, id: OffsetAndEpoch, loaded: anyhow::Result<ReplayedSnapshot>) {
         // The core only logs the error.
-        let loaded = loaded.map_err(|error| FailedLoad {
+        let loaded = loaded.map_err(|error| FailedSnapshotLoad {
             id,
             reason: format!("{error:#}"),
         });
@@ -69,13 +69,13 @@ pub fn load_whole<'a>(
     dir: impl Into<NamedPath<'a>>,
     id: OffsetAndEpoch,
     skips: bool,
-) -> anyhow::Result<Loaded> {
+) -> anyhow::Result<ReplayedSnapshot> {
     let dir = dir.into();
     let path = snapshot::path(dir.path, id);
-    let file = SnapshotFile::open(&path)?.named(dir.name_of(&path));
+    let file = SnapshotFile::open(&path)?.with_display_path(dir.name_of(&path));
     let summary = file.verify()?;
     let (image, incomplete) = load(dir, id, skips)?;
-    Ok(Loaded {
+    Ok(ReplayedSnapshot {
         stored: StoredSnapshot {
             id,
             bytes: file.bytes(),
@@ -104,11 +104,11 @@ pub(super) fn load<'a>(
     dir: impl Into<NamedPath<'a>>,
     id: OffsetAndEpoch,
     skips: bool,
-) -> anyhow::Result<(Image, Option<Incomplete>)> {
+) -> anyhow::Result<(Image, Option<SkippedRecords>)> {
     let dir = dir.into();
     let path = snapshot::path(dir.path, id);
     let name = dir.name_of(&path);
-    let file = SnapshotFile::open(&path)?.named(name.clone());
+    let file = SnapshotFile::open(&path)?.with_display_path(name.clone());
     let file_name = || name.display().to_string();
 
     let mut batches = file.batches();
@@ -156,7 +156,7 @@ impl Visitor for Numbered {
 }
 
 fn replay(replayer: &mut Replayer, batch: &Decoded, offset: Offset) -> anyhow::Result<()> {
-    replayer.in_runs(
+    replayer.replay_in_runs(
         &batch.records,
         |(_, record)| Some((record.as_ref().ok()?, offset)),
         |replayer, (number, record)| {

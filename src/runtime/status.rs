@@ -62,7 +62,7 @@ impl Reporter {
             published.role.clone(),
             published.epoch,
             leader,
-            published.active,
+            published.is_active,
             published.is_current,
         );
         if now.instant < self.next && state == self.last {
@@ -85,7 +85,7 @@ impl Reporter {
         status.protections = BTreeMap::clone(&self.probed.protections.load());
         status.is_kraftd.insert(status.node_id, true);
         status.refusals = refusals().report(status.node_id, tokio::time::Instant::now(), status.at);
-        status.expiring = Vec::from_iter(self.tls.iter().filter_map(|(name, tls)| {
+        status.expiring_certificates = Vec::from_iter(self.tls.iter().filter_map(|(name, tls)| {
             Some((
                 name.clone(),
                 tls.expiry().filter(|it| it.is_overdue(now.wall))?.end,
@@ -144,7 +144,7 @@ pub(super) fn report(live: &Live) -> NodeReport {
     NodeReport {
         refusals: refusals().report(status.node_id, tokio::time::Instant::now(), now),
         brokers: Some(brokers),
-        findings: kraftd_diagnosis::checks::node::for_commands(&status, applied, now),
+        findings: kraftd_diagnosis::checks::node::findings_to_report(&status, applied, now),
         ..live.report(&status)
     }
 }
@@ -177,7 +177,7 @@ fn add_described(
                 .leader
                 .map(|id| (id, described.local_status.is_some())),
         );
-        status.leader_answer = Some(described.clone());
+        status.leader_quorum_description = Some(described.clone());
         status.reported_at = Some(Timestamp(status.at.0.saturating_sub_unsigned(age_ms)));
 
         if let Some(own) = &described.local_status

@@ -78,7 +78,7 @@ fn is_restored(text: &str, written: Timestamp, now: Timestamp) -> anyhow::Result
 /// # Errors
 /// The refusal, with the value that accepts the damage if `--accept-lost-log` would.
 pub(super) fn check_damage_accepted(fault: StorageFault, dir: &Path) -> anyhow::Result<()> {
-    if !fault.offers_loss {
+    if !fault.offers_accept_lost_log {
         return Err(fault.into());
     }
 

@@ -10,7 +10,7 @@ use kraftd_core::node::{Replica, Status};
 use kraftd_core::types::silence::STOP_EVIDENCE_MS;
 use kraftd_core::types::{HostPort, NodeId, Uuid};
 use kraftd_diagnosis::checks::quorum;
-use kraftd_diagnosis::facts::node::{Heard, leadership};
+use kraftd_diagnosis::facts::node::{VoterQueryResult, leadership};
 use kraftd_diagnosis::facts::quorum::Contact;
 use kraftd_diagnosis::facts::voter::VoterFacts;
 use kraftd_diagnosis::health;
@@ -36,7 +36,7 @@ const DENIED_PAUSE: Duration = Duration::from_secs(600);
 struct Known {
     incarnation: Option<Uuid>,
     asked_at: Instant,
-    heard: Heard,
+    heard: VoterQueryResult,
     /// The view from the last successful query. A failed query does not outdate the implementation
     /// and the protections in it.
     last_view: Option<VoterFacts>,
@@ -52,7 +52,7 @@ impl Known {
                 {
                     REFUSED_PAUSE
                 }
-                _ if self.heard.under != leadership(status) => Duration::ZERO,
+                _ if self.heard.leadership_at_query != leadership(status) => Duration::ZERO,
                 Err(_) => pause.min(ALERT_PAUSE),
                 Ok(_) => pause,
             }
@@ -97,7 +97,7 @@ impl Absences {
 
 /// Whether the leader reports that the voter has missed several fetches.
 fn is_late(status: &Status, voter: &Replica) -> bool {
-    let contact = health::member(status, voter).contact(STOP_EVIDENCE_MS);
+    let contact = health::member_from_report(status, voter).contact(STOP_EVIDENCE_MS);
     health::leader_progress(status).is_some() && contact == Contact::NotFetching
 }
 
@@ -116,8 +116,9 @@ pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Ar
         });
 
         let findings = quorum::findings(&live.quorum_facts(&status), status.at);
-        let has_fault =
-            |voter: &Replica| health::fault(&status, voter).is_some() || is_late(&status, voter);
+        let has_fault = |voter: &Replica| {
+            health::replica_fault(&status, voter).is_some() || is_late(&status, voter)
+        };
         let is_alert =
             findings.iter().any(|found| found.is_problem()) || status.voters.iter().any(has_fault);
         let pause = if is_wanted {
@@ -148,8 +149,8 @@ pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Ar
 
         for (id, view) in queries.join_all().await {
             let last_view = view.clone().ok().or_else(|| known.remove(&id)?.last_view);
-            let heard = Heard {
-                under: leadership(&status),
+            let heard = VoterQueryResult {
+                leadership_at_query: leadership(&status),
                 view,
                 returned_ms: None,
             };
@@ -167,16 +168,21 @@ pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Ar
         let views = known
             .iter()
             .filter_map(|(id, old)| Some((*id, old.last_view.as_ref()?)));
-        let is_kraftd = views
-            .clone()
-            .filter_map(|(id, view)| view.implementation().map(|_| (id, view.own.is_some())));
+        let is_kraftd = views.clone().filter_map(|(id, view)| {
+            view.implementation()
+                .map(|_| (id, view.local_status.is_some()))
+        });
         probed.is_kraftd.store(Arc::new(is_kraftd.collect()));
-        let protections = views
-            .filter_map(|(id, view)| Some((id, view.own.as_ref()?.report.protections[..].into())));
+        let protections = views.filter_map(|(id, view)| {
+            Some((
+                id,
+                view.local_status.as_ref()?.report.protections[..].into(),
+            ))
+        });
         probed.protections.store(Arc::new(protections.collect()));
 
         let heard = known.iter().map(|(id, old)| {
-            let heard = Heard {
+            let heard = VoterQueryResult {
                 returned_ms: absences.elapsed_ms(*id),
                 ..old.heard.clone()
             };

@@ -1,7 +1,7 @@
 //! Plays one scene under steady writes, with Kafka's default times. A tick is two seconds.
 
 use kraftd_core::controller::Settings;
-use kraftd_core::controller::configs::own::stored;
+use kraftd_core::controller::configs::own::stored_default;
 use kraftd_core::image::{FoundPartition, Partition};
 use kraftd_core::keys::SICK_BROKERS;
 use kraftd_core::records::{NoOpRecord, Record};
@@ -108,7 +108,7 @@ pub(super) fn play(stage: &Stage, settings: &Settings, steps: &[Step]) -> [Vec<M
         play.apply(Event::Cure, at);
         play.brokers[at].planned.push_back(Action::Start);
     }
-    while stored(&play.controller.image, SICK_BROKERS).is_some() {
+    while stored_default(&play.controller.image, SICK_BROKERS).is_some() {
         assert!(play.ticks < deadline, "{steps:?} {:?}", stage.variant);
         play.tick();
     }
@@ -195,7 +195,7 @@ impl Play<'_> {
                         .iter()
                         .any(|id| self.data[at].replicas[*id as usize - 1].is_surprised),
                 takes_writes: self.data[at].acknowledged.len() > count,
-                is_leader_listed: stored(&image, SICK_BROKERS)
+                is_leader_listed: stored_default(&image, SICK_BROKERS)
                     .is_some_and(|it| it.parse() == Ok(leader)),
             });
         }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kraftd_core::types::{SplitMix, Uuid};
-use kraftd_shell::storage::fs::{FileSystem, Handle, Metadata, Mode, Site, Space};
+use kraftd_shell::storage::fs::{FileSystem, Handle, Metadata, Mode, Space, SyncCallSite};
 
 use super::inode::{Content, Inode, Link, Names};
 use super::tree::Tree;
@@ -33,14 +33,14 @@ pub(super) struct Machine {
     pub(super) process: u64,
     pub(super) locked: BTreeSet<u64>,
     /// The syncs of this site do nothing.
-    pub(super) ignored: Option<Site>,
+    pub(super) ignored: Option<SyncCallSite>,
     /// If present, it gets the tree before each call, and the site of a sync with work to do.
-    pub(super) history: Option<Vec<(Tree, Option<Site>)>>,
+    pub(super) history: Option<Vec<(Tree, Option<SyncCallSite>)>>,
 }
 
 impl Machine {
     /// Counts a call that changes or syncs something.
-    fn count(&mut self, site: Option<Site>) -> io::Result<()> {
+    fn count(&mut self, site: Option<SyncCallSite>) -> io::Result<()> {
         if let Some(history) = &mut self.history {
             history.push((self.tree.clone(), site));
         }
@@ -121,7 +121,7 @@ impl Machine {
         result
     }
 
-    fn sync(&mut self, inode: u64, site: Site) -> io::Result<()> {
+    fn sync(&mut self, inode: u64, site: SyncCallSite) -> io::Result<()> {
         self.syncs += 1;
         let result = self.count((!self.tree.inode(inode).is_durable()).then_some(site));
         let forgets = !self.is_dead && self.draw(4) > 0;
@@ -163,10 +163,10 @@ impl FileSystem for Shared {
         let mut machine = self.alive()?;
         let inode = match (machine.tree.find(path), mode) {
             (found, Mode::Read | Mode::Write) => found?,
-            (Err(_), _) | (_, Mode::New(_)) => {
+            (Err(_), _) | (_, Mode::CreateNew(_)) => {
                 machine.create(path, Inode::File(Content::default()))?
             }
-            (Ok(inode), Mode::Keep) => inode,
+            (Ok(inode), Mode::ReadWriteOrCreate) => inode,
             (Ok(inode), Mode::Truncate(_)) => machine.set_len(inode, 0).map(|()| inode)?,
         };
         if mode != Mode::Read {
@@ -296,7 +296,7 @@ impl Handle for Open {
         self.alive()?.set_len(self.inode, bytes)
     }
 
-    fn sync(&self, site: Site) -> io::Result<()> {
+    fn sync(&self, site: SyncCallSite) -> io::Result<()> {
         self.alive()?.sync(self.inode, site)
     }
 

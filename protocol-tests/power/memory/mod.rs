@@ -16,7 +16,7 @@ use kraftd_core::records::VersionedRecord;
 use kraftd_core::types::{ReplicaKey, SplitMix, Timestamp};
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::format::FirstSnapshot;
-use kraftd_shell::storage::fs::{self, FileSystem as _, Mode, Mounted, Site};
+use kraftd_shell::storage::fs::{self, FileSystem as _, Mode, Mounted, SyncCallSite};
 
 use self::calls::Shared;
 use self::inode::{Content, Inode};
@@ -157,13 +157,16 @@ impl Memory {
     }
 
     /// The syncs of this site do nothing, also in forks.
-    pub(crate) fn ignore_syncs(&self, site: Option<Site>) {
+    pub(crate) fn ignore_syncs(&self, site: Option<SyncCallSite>) {
         self.0.lock().ignored = site;
     }
 
     /// Runs `work`. Returns a fork from before each of its calls, with the site if that is a
     /// sync with work to do.
-    pub(crate) fn record<T>(&self, work: impl FnOnce() -> T) -> (T, Vec<(Self, Option<Site>)>) {
+    pub(crate) fn record<T>(
+        &self,
+        work: impl FnOnce() -> T,
+    ) -> (T, Vec<(Self, Option<SyncCallSite>)>) {
         self.0.lock().history = Some(Vec::new());
         let result = work();
         let mut machine = self.0.lock();
@@ -196,7 +199,7 @@ impl Memory {
 
     /// Appends to a file, which may be missing, without a sync.
     pub(crate) fn append(&self, path: &Path, bytes: &[u8]) {
-        let file = self.0.open(path, Mode::Keep).expect("a file");
+        let file = self.0.open(path, Mode::ReadWriteOrCreate).expect("a file");
         let written = file
             .metadata()
             .and_then(|it| file.write_all_at(bytes, it.bytes));

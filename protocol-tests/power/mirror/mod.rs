@@ -11,7 +11,7 @@ use kraftd::runtime::observer::mirror::{Mirror, Original, Progress};
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::node::RetentionRules;
 use kraftd_core::types::{Now, SplitMix};
-use kraftd_shell::storage::fs::Site;
+use kraftd_shell::storage::fs::SyncCallSite;
 
 use self::source::{Node, SOURCE};
 use super::download;
@@ -93,7 +93,7 @@ fn machine() -> Memory {
 }
 
 /// Returns the number of cuts. The syncs of `ignored` do nothing.
-fn live(seed: u64, ignored: Option<Site>) -> Result<usize, String> {
+fn live(seed: u64, ignored: Option<SyncCallSite>) -> Result<usize, String> {
     let (mut rng, mut memory, mut count) = (SplitMix::new(seed), machine(), 0);
     let (mut node, mut observer) = (Node::default(), Observer::default());
     observer.retention.bytes_max = [None, Some(0), Some(4_000)][seed as usize % 3];

@@ -10,8 +10,8 @@ use kraftd_core::records::{
     RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
 };
 use kraftd_core::types::{Epoch, NodeId, Offset, Timestamp, Uuid};
-use kraftd_diagnosis::facts::series::{DOWN, Period, Recorder};
-use kraftd_diagnosis::{Condition, Counts, Defaults};
+use kraftd_diagnosis::facts::series::{BROKERS_DOWN_INDEX, Period, SeriesRecorder};
+use kraftd_diagnosis::{Condition, Counts, MinIsrDefaults};
 
 use super::page::shows;
 use super::*;
@@ -87,7 +87,7 @@ fn series_has_the_counts_of_each_state() {
             ..Default::default()
         }),
     ];
-    let mut recorder = Recorder::new(Image::empty(), Offset::ZERO, Timestamp(0), None);
+    let mut recorder = SeriesRecorder::new(Image::empty(), Offset::ZERO, Timestamp(0), None);
     let (mut replayer, mut counts) = (Replayer::empty(OnFault::Stop), Counts::default());
     for (at, record) in (0..).step_by(2).zip(records) {
         for batch in [
@@ -95,13 +95,13 @@ fn series_has_the_counts_of_each_state() {
             batch(at + 1, at + 1, Record::NoOp(Default::default())),
         ] {
             recorder.add_batch(&batch);
-            replayer.batch(&batch, &mut ()).unwrap();
+            replayer.replay_batch(&batch, &mut ()).unwrap();
         }
-        let image = replayer.image().settled();
-        counts.update(image, Defaults::new(image, None));
-        let mut expected = Condition::ALL.map(|it| counts.of(it));
+        let image = replayer.image().without_open_transaction();
+        counts.update(image, MinIsrDefaults::new(image, None));
+        let mut expected = Condition::ALL.map(|it| counts.partitions_in(it));
         // A broker that has never served is not down.
-        expected[DOWN] = 0;
+        expected[BROKERS_DOWN_INDEX] = 0;
         assert_eq!(
             recorder.series.columns(period(at + 1, at + 1), 1)[0].levels(),
             expected,
@@ -112,14 +112,14 @@ fn series_has_the_counts_of_each_state() {
 
 #[test]
 fn full_series_keeps_its_peaks_and_a_clock_that_steps_back_restarts_it() {
-    let mut recorder = Recorder::new(Image::empty(), Offset::ZERO, Timestamp(0), None);
+    let mut recorder = SeriesRecorder::new(Image::empty(), Offset::ZERO, Timestamp(0), None);
     let spike = [topic(), partition(0, -1, &[1]), partition(0, 1, &[1, 2, 3])];
     let flaps = (0..10_000).map(|it| broker(it % 2 == 1));
     for (at, record) in (0..).zip(spike.into_iter().chain(flaps)) {
         recorder.add_batch(&batch(at, at * 1_000, record));
     }
     let (series, whole) = (&recorder.series, recorder.series.period.unwrap());
-    assert!(series.merged.is_some() && series.forgotten.is_some());
+    assert!(series.merged.is_some() && series.forgotten_until.is_some());
     assert_eq!(series.outages(whole)[&NodeId(1)].len(), 4_097);
     let columns = series.columns(whole, 100);
     assert_eq!(
@@ -132,7 +132,7 @@ fn full_series_keeps_its_peaks_and_a_clock_that_steps_back_restarts_it() {
 
 #[test]
 fn only_a_long_pause_before_an_election_is_a_silence() {
-    let mut recorder = Recorder::new(Image::empty(), Offset::ZERO, Timestamp(0), None);
+    let mut recorder = SeriesRecorder::new(Image::empty(), Offset::ZERO, Timestamp(0), None);
     for (at, (epoch, ms)) in (0..).zip([(1, 1), (1, 20_000), (2, 23_000), (3, 60_000)]) {
         let mut batch = BatchBuilder::data(Offset(at), Epoch(epoch), Timestamp(ms));
         batch.push(None, Some(&broker(false).at(0).encode().unwrap()));

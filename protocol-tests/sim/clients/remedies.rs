@@ -73,10 +73,10 @@ pub(crate) fn reassign(topic: &str, index: i32, ids: &[i32]) -> (i16, Request) {
 fn drain(image: &Image, id: i32) -> Vec<(i16, Request)> {
     let request = plan::Request {
         goal: Goal::Drain(&[id]),
-        selects: &|_| true,
+        includes_topic: &|_| true,
         ignores_racks: false,
         min_isr: None,
-        silent: &[],
+        silent_brokers: &[],
         quorum: &QuorumView::default(),
     };
     let moves = Plan::new(image, request)

@@ -5,10 +5,10 @@ use std::hash::Hasher;
 use std::path::Path;
 
 use kraftd_core::image::Image;
-use kraftd_core::image::gap::Gap;
+use kraftd_core::image::gap::EpochBump;
 use kraftd_core::types::{OffsetAndEpoch, Timestamp, Uuid, majority};
 use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::backup::rebuild::{Content, Quorum};
+use kraftd_shell::storage::backup::rebuild::{NewLogDirectory, Quorum};
 use kraftd_shell::storage::formats::origin_file;
 
 use super::voters::Voters;
@@ -32,7 +32,7 @@ enum Directory {
 struct Run {
     id: OffsetAndEpoch,
     time: Timestamp,
-    gap: Gap,
+    gap: EpochBump,
     quorum: Quorum,
 }
 
@@ -122,9 +122,9 @@ impl Voters {
                 voter.key.directory = Uuid::from_u128(5_000 + 100 * number + at);
             }
         }
-        let gap = Gap::between(written, time);
+        let gap = EpochBump::between(written, time);
         Run {
-            id: gap.after(source).expect("a sane clock"),
+            id: gap.snapshot_id_after(source).expect("a sane clock"),
             quorum: Quorum {
                 kraft_version: self.config.kraft_version,
                 voters,
@@ -140,11 +140,11 @@ impl Voters {
         if self.config.kraft_version > 0 {
             host.key = run.quorum.voters[at].key;
         }
-        let content = Content {
+        let content = NewLogDirectory {
             id: run.id,
             time: run.time,
             quorum: &run.quorum,
-            run: Some(origin_file::Run {
+            origin: Some(origin_file::LogOrigin {
                 start: run.id,
                 source,
                 is_behind: false,
@@ -155,7 +155,7 @@ impl Voters {
         let memory = Memory::new();
         let mounted = memory.mount();
         kraftd_shell::storage::fs::create_dir_all(&partition()).expect("a working disk");
-        let written = content.fill(Path::new(ROOT), &identity);
+        let written = content.write_files(Path::new(ROOT), &identity);
         written.expect("a working disk");
         memory.write_back();
         drop(mounted);

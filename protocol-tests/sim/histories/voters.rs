@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kraftd_core::controller::{Request, Settings};
 use kraftd_core::disk::Command;
 use kraftd_core::image::Image;
-use kraftd_core::node::{self, Answer, Effect, Event, Loaded, PeerAnswer};
+use kraftd_core::node::{self, Answer, Effect, Event, PeerAnswer, ReplayedSnapshot};
 use kraftd_core::raft::{self, CallFault, PeerRequest, RecoveryOptions};
 use kraftd_core::records::rpc::BrokerHeartbeatRequest;
 use kraftd_core::types::{
@@ -311,7 +311,7 @@ impl Voters {
             }
             Effect::LoadSnapshot(id) => {
                 let loaded = load(&self.hosts[at], id).map(Box::new);
-                let loaded = loaded.map_err(|reason| node::FailedLoad { id, reason });
+                let loaded = loaded.map_err(|reason| node::FailedSnapshotLoad { id, reason });
                 self.deliver(at, life, Event::SnapshotLoaded(loaded));
             }
             Effect::Halt { .. } if self.may_leave.contains(&at) => self.has_left = true,
@@ -366,7 +366,7 @@ impl Voters {
     }
 }
 
-fn load(host: &Host<()>, id: OffsetAndEpoch) -> Result<Loaded, String> {
+fn load(host: &Host<()>, id: OffsetAndEpoch) -> Result<ReplayedSnapshot, String> {
     let _mounted = host.disk.memory.mount();
     kraftd::runtime::load_snapshot(&crate::disk::partition(), id, false)
         .map_err(|error| format!("{error:#}"))

@@ -17,7 +17,7 @@ use kraftd_core::image::{FoundPartition, Image};
 use kraftd_core::node::Answer;
 use kraftd_core::types::{NodeId, PartitionId};
 use kraftd_diagnosis::Finding;
-use kraftd_diagnosis::elect::{Case, Outcome, Restored};
+use kraftd_diagnosis::elect::{Outcome, PartitionElection, RestoreResult};
 use kraftd_diagnosis::remedies::{Action, MayLose, Remedy};
 
 use crate::brokers::replica::{Key, is_unclean_allowed};
@@ -128,12 +128,12 @@ pub(crate) fn accepted(
     (!is_accepted).then_some("excused a refused remedy after its broker has changed")
 }
 
-pub(crate) fn elected(cases: &[Case], restored: &Restored) {
+pub(crate) fn elected(cases: &[PartitionElection], restored: &RestoreResult) {
     let is_worse = cases
         .iter()
-        .any(|it| matches!(it.outcome, Outcome::Worse(_)));
+        .any(|it| matches!(it.outcome, Outcome::WorseElected(_)));
     law!(
-        !is_worse && restored.foreign.is_empty(),
+        !is_worse && restored.changed_by_others.is_empty(),
         "elect: {cases:?} with {restored:?}"
     );
 }

@@ -75,7 +75,7 @@ impl Law {
             Effect::Send { request, .. } => {
                 !matches!(request, PeerRequest::Raft(Request::StatusQuery(_)))
             }
-            Effect::Publish(published) => published.active,
+            Effect::Publish(published) => published.is_active,
             _ => false,
         };
         law!(

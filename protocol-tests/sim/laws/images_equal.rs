@@ -85,7 +85,7 @@ impl Law {
     pub(crate) fn at(&self, end: Offset) -> &Image {
         let image = self.images.get(end.0 as usize);
         law!(image.is_some(), "an image at {end}, which is not committed");
-        self.images[end.0 as usize].settled()
+        self.images[end.0 as usize].without_open_transaction()
     }
 
     /// The committed images from `from` to `to`, both inclusive.

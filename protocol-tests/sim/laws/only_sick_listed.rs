@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_core::controller::Settings;
-use kraftd_core::controller::configs::own::stored;
+use kraftd_core::controller::configs::own::stored_default;
 use kraftd_core::controller::safeguards::BrokerList;
 use kraftd_core::image::Image;
 use kraftd_core::keys::{SICK_ACTION, SICK_BROKERS};
@@ -17,12 +17,14 @@ use crate::brokers::FIRST;
 pub(crate) const LISTED: &str = "sick broker listed";
 
 pub(crate) fn listed(image: &Image) -> Vec<i32> {
-    BrokerList(stored(image, SICK_BROKERS)).ids().collect()
+    BrokerList(stored_default(image, SICK_BROKERS))
+        .ids()
+        .collect()
 }
 
 pub(crate) fn has_action(image: &Image, settings: &Settings, action: &str) -> bool {
     let in_file = || settings.static_configs.get(SICK_ACTION).map(String::as_str);
-    stored(image, SICK_ACTION).or_else(in_file) == Some(action)
+    stored_default(image, SICK_ACTION).or_else(in_file) == Some(action)
 }
 
 pub(crate) fn may_act(image: &Image, settings: &Settings) -> bool {

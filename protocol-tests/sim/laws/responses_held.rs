@@ -107,7 +107,7 @@ impl Law {
             let shown = self.shown_commits.get(id).copied().unwrap_or_default();
             shown.min(node.raft().received_commit(*id)) < held.end
         };
-        let event = if !node.published().active {
+        let event = if !node.published().is_active {
             AT_THE_END
         } else if now >= held.limit {
             // A broker that was unfenced during the wait has missed the limit too.
@@ -132,7 +132,7 @@ impl Law {
     pub(crate) fn settled(&self, node: &Node, now: Instant) {
         for held in self.held.values() {
             law!(
-                now < held.limit && node.next_wakeup() <= held.limit && node.published().active,
+                now < held.limit && node.next_wakeup() <= held.limit && node.published().is_active,
                 "the response {} is held at {now:?}, with the limit {:?}",
                 held.response,
                 held.limit

@@ -41,7 +41,7 @@ pub(crate) fn holds(image: &Image, settings: &Settings, brokers: usize) -> [u64;
 fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
     let question = Question {
         nodes: Nodes::Ids(ids),
-        removes: false,
+        is_permanent: false,
         allows_unavoidable: false,
         min_isr: Some(1),
         lists_all: true,
@@ -54,7 +54,8 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
     });
     let answer = answer.expect("the brokers are registered");
     let is_yes = answer.reply == Reply::Yes;
-    let document: serde_json::Value = serde_json::from_slice(&answer.json().line()).expect("JSON");
+    let document: serde_json::Value =
+        serde_json::from_slice(&answer.json().into_line()).expect("JSON");
     let changes = document["changes"].as_array().expect("a list");
     let all = admin::partitions(before).zip(admin::partitions(after));
     for ((first, last), judged) in all.zip(admin::partitions(image)) {
@@ -110,7 +111,7 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
 /// The image after the controller has fenced these brokers, one after the other.
 fn fenced(image: &Image, settings: &Settings, ids: &[i32]) -> Image {
     let settings = &Settings {
-        slice: usize::MAX,
+        changes_per_step: usize::MAX,
         ..settings.clone()
     };
     let mut image = image.clone();

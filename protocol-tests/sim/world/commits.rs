@@ -1,6 +1,6 @@
 //! The laws about commits, published images and snapshots.
 
-use kraftd_core::node::{Loaded, Published};
+use kraftd_core::node::{PublishedState, ReplayedSnapshot};
 use kraftd_core::raft::RoleName;
 use kraftd_core::records::Record;
 use kraftd_core::types::{Offset, OffsetAndEpoch};
@@ -79,7 +79,7 @@ impl World {
         }
     }
 
-    pub(super) fn published(&self, published: &Published) {
+    pub(super) fn published(&self, published: &PublishedState) {
         let (offset, epoch) = (published.end, published.last_epoch);
         let what = "a published image";
         // The comparison is slow, and a wrong image stays wrong.
@@ -95,7 +95,7 @@ impl World {
     }
 
     /// Loads a snapshot file of this node as the product does, and compares it with the log.
-    pub(super) fn load(&self, at: usize, id: OffsetAndEpoch) -> Result<Loaded, String> {
+    pub(super) fn load(&self, at: usize, id: OffsetAndEpoch) -> Result<ReplayedSnapshot, String> {
         let _mounted = self.hosts[at].disk.memory.mount();
         let loaded = kraftd::runtime::load_snapshot(&crate::disk::partition(), id, false)
             .map_err(|error| format!("{error:#}"))?;

@@ -204,7 +204,7 @@ impl World {
         self.crash_in_turn(&[third, second, first]);
         self.brokers[first].copy_disks(&mut self.queries.rng);
         self.start_in_turn(&[second, first]);
-        self.wait(self.settings.compare_ms + 1_000);
+        self.wait(self.settings.log_comparison_ms + 1_000);
         self.until_in_sync();
         self.until_counted("held disk elected after a comparison");
         self.trust_a_copy([first, second, third]);

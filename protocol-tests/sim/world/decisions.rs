@@ -93,7 +93,7 @@ impl World {
             return;
         };
         let (node, mut cause) = (&process.node, watch.cause.take());
-        if !node.published().active {
+        if !node.published().is_active {
             if let Some(ledger) = &mut watch.ledger {
                 note_last_replies(ledger, effects, &self.open_requests, now);
             }
@@ -192,7 +192,7 @@ impl World {
             return;
         };
         let node = &process.node;
-        if !node.published().active || process.stopping {
+        if !node.published().is_active || process.stopping {
             return watch.ledger = None;
         }
         let (end, times) = (node.published().end, (now.instant.0, node.next_wakeup().0));

@@ -45,7 +45,7 @@ impl World {
         if self.is_life(at, life) {
             self.call_node(at, |process, now, effects| {
                 process.is_gathering = false;
-                process.node.settle(now, effects);
+                process.node.finish_events(now, effects);
             });
             self.watch_held_responses(at);
         }

@@ -3,7 +3,7 @@
 
 use kraftd_core::node::{Reachability, Status};
 use kraftd_core::types::majority;
-use kraftd_diagnosis::health::{Applied, why_not_ready};
+use kraftd_diagnosis::health::{LastApplied, why_not_ready};
 
 use super::World;
 use super::illness::{HUNG, Illness};
@@ -80,7 +80,7 @@ impl World {
                 continue;
             };
             let published = process.node.published();
-            let applied = Applied {
+            let applied = LastApplied {
                 offset: published.end.prev(),
                 time: published.last_timestamp,
             };

@@ -405,7 +405,7 @@ impl World {
         self.count_during_comparison("topic deletion during a comparison");
         self.request_at_once(6, deletion(SPARED.to_owned()));
         self.request_at_once(7, admin::create_on_all(SPARED, self.brokers.len()));
-        self.wait(self.settings.compare_ms + 1_000);
+        self.wait(self.settings.log_comparison_ms + 1_000);
         self.until_in_sync();
     }
 

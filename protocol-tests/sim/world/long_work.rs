@@ -45,7 +45,7 @@ impl Work {
 
     fn is_running_in(self, process: &Process) -> bool {
         let raft = process.node.raft();
-        let is_active = process.node.published().active;
+        let is_active = process.node.published().is_active;
         match self {
             Self::SnapshotWrite => {
                 let mut jobs = process.jobs.iter();

@@ -316,7 +316,8 @@ impl World {
             // With one record in a slice, a standby needs a timer for each batch of its backlog.
             let replayed_end = process.node.replayed_end();
             let replayed_before = std::mem::replace(&mut process.replayed_end, replayed_end);
-            let is_replaying = replayed_end > replayed_before && !process.node.published().active;
+            let is_replaying =
+                replayed_end > replayed_before && !process.node.published().is_active;
             if process.idle_wakes.1 >= 200 {
                 law!(is_replaying, "{at} requests endless timers");
                 process.idle_wakes.1 = 0;

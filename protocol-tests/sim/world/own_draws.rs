@@ -149,7 +149,7 @@ pub(super) fn settings(seed: u64, config: &Config, queries: &Queries) -> Setting
     let may_linger = config.kind == Kind::Random && seed >= FIRST_AILING_SEED;
     let mut settings = Settings {
         has_audit_records: has_audit_records(seed),
-        compare_ms: queries.compare_ms,
+        log_comparison_ms: queries.compare_ms,
         linger_ms: u64::from(may_linger) * pick(&mut rng, &[0, 0, 0, 2, 25]),
         ..config.cluster.settings()
     };

@@ -165,6 +165,6 @@ impl World {
         let late = Vec::from_iter(is_late.then_some(at));
         self.mute(&late, u64::MAX);
         self.come_back(at);
-        self.mute(&late, 4 * self.settings.compare_ms);
+        self.mute(&late, 4 * self.settings.log_comparison_ms);
     }
 }

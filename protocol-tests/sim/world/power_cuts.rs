@@ -106,7 +106,7 @@ impl World {
         order.insert(position_of_last_leader, outage.last);
         for at in order {
             self.start_in_turn(&[at]);
-            self.wait(BOOT_WAITS * self.settings.compare_ms);
+            self.wait(BOOT_WAITS * self.settings.log_comparison_ms);
         }
         self.until_all_kept(outage.last, &outage.messages);
     }
@@ -153,15 +153,15 @@ impl World {
         let others = Vec::from_iter(ALL.into_iter().filter(|at| *at != old));
         if is_loading {
             others.iter().for_each(|at| self.cut_tail(*at, 1));
-            let loaded_at = self.now + 2 * BOOT_WAITS * self.settings.compare_ms;
+            let loaded_at = self.now + 2 * BOOT_WAITS * self.settings.log_comparison_ms;
             let troubles = &mut self.brokers[old].troubles;
             (troubles.recovers_until, troubles.recovers_silently) = (loaded_at, false);
             self.bring_back(old);
-            self.wait(self.settings.compare_ms);
+            self.wait(self.settings.log_comparison_ms);
         }
         self.start_in_turn(&others);
         if !is_loading {
-            let limit = self.now + BOOT_WAITS * self.settings.compare_ms;
+            let limit = self.now + BOOT_WAITS * self.settings.log_comparison_ms;
             let has_leader = self.run_until(limit, |world| world.partition().1.leader() >= 0);
             law!(
                 has_leader,
@@ -204,7 +204,7 @@ impl World {
         self.cut_tail(outage.last, 1);
         self.start_in_turn(&[early, outage.last]);
         self.until_answered(early);
-        self.wait(self.settings.compare_ms);
+        self.wait(self.settings.log_comparison_ms);
         outage
     }
 
@@ -228,7 +228,7 @@ impl World {
         let (outage, early, late) = self.cut_power_of_one_first();
         self.brokers[outage.last].lose_disks(&mut self.queries.rng, &mut self.laws.messages);
         self.start_in_turn(&[early, outage.last]);
-        self.wait(self.settings.compare_ms);
+        self.wait(self.settings.log_comparison_ms);
         self.set_min_isr("1");
 
         self.start_in_turn(&[late]);

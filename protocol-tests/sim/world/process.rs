@@ -7,7 +7,7 @@ use kraftd_core::node;
 use kraftd_core::raft::Loss;
 use kraftd_core::types::{NodeId, Offset};
 use kraftd_shell::storage::StorageFault;
-use kraftd_shell::storage::directory::Opened;
+use kraftd_shell::storage::directory::OpenedDirectories;
 use kraftd_shell::storage::store::Store;
 
 use super::long_work::Interruption;
@@ -111,7 +111,7 @@ impl World {
 
     /// Opens the directory; `None` if the process ends before. If only the option helps, the
     /// operator sets it.
-    fn open(&mut self, at: usize, accept_lost_log: &mut bool) -> Option<Opened<Store>> {
+    fn open(&mut self, at: usize, accept_lost_log: &mut bool) -> Option<OpenedDirectories<Store>> {
         let disk = &self.hosts[at].disk;
         let memory = disk.memory.clone();
         if self.config.faults.crash > 0 && Chance(100).hits(&mut self.rng.faults) {
@@ -148,7 +148,7 @@ impl World {
         disk: &Disk,
         memory: &Memory,
         accept_lost_log: bool,
-    ) -> Result<Opened<Store>, StorageFault> {
+    ) -> Result<OpenedDirectories<Store>, StorageFault> {
         let mut opened = disk.open(memory, accept_lost_log)?;
         // Nodes without the pre-vote stand for Java's, which vote at once. A hostile peer could
         // make a new cluster wait for a leader that does not exist.

@@ -110,7 +110,7 @@ impl World {
                 let is_registered = known.is_some_and(|it| it.incarnation == process.incarnation);
                 (node.published().end, node.raft().log_end()) == (end, end)
                     && node.published().is_current
-                    && (is_registered || !registers || node.only_observes())
+                    && (is_registered || !registers || node.is_observer())
             });
             has_all || self.is_ahead(host)
         })

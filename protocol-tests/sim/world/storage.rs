@@ -272,7 +272,7 @@ impl World {
             return;
         }
         let loaded = self.load(at, id).map(Box::new);
-        let loaded = loaded.map_err(|reason| node::FailedLoad { id, reason });
+        let loaded = loaded.map_err(|reason| node::FailedSnapshotLoad { id, reason });
         self.count("snapshot loaded");
         if let Some(process) = &mut self.hosts[at].process {
             process.is_receiving = false;

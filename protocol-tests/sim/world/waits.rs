@@ -18,7 +18,7 @@ impl World {
         self.crash_in_turn(&[third, second, first]);
         self.wait(self.settings.session_timeout_ms + 500);
         self.start_in_turn(&[first]);
-        self.wait(self.settings.compare_ms);
+        self.wait(self.settings.log_comparison_ms);
         self.start_in_turn(&[second, third]);
         self.prove_slowly(order);
         self.load_logs(order, true);
@@ -36,13 +36,13 @@ impl World {
         let messages = self.acknowledge_more(first);
         self.crash_in_turn(&[third, second, first]);
         self.cut_tail(first, 1);
-        let ms = if is_silent { 24 } else { 12 } * self.settings.compare_ms;
+        let ms = if is_silent { 24 } else { 12 } * self.settings.log_comparison_ms;
         for at in [second, third] {
             let troubles = &mut self.brokers[at].troubles;
             (troubles.recovers_until, troubles.recovers_silently) = (self.now + ms, is_silent);
             self.bring_back(at);
         }
-        self.wait(2 * self.settings.compare_ms);
+        self.wait(2 * self.settings.log_comparison_ms);
         let leader = self.leaders().next();
         if let Some(leader) = leader.filter(|_| is_silent && !self.now.is_multiple_of(3)) {
             self.resign(leader);
@@ -61,7 +61,7 @@ impl World {
         self.wait(3 * self.settings.session_timeout_ms);
         self.crash_in_turn(&[first]);
         self.start_in_turn(&[first]);
-        self.wait(4 * self.settings.compare_ms);
+        self.wait(4 * self.settings.log_comparison_ms);
         for at in [third, second] {
             self.brokers[at].troubles.recovers_until = 0;
         }
@@ -87,8 +87,8 @@ impl World {
         self.crash_in_turn(&[third, first, second]);
         self.cut_tail(first, 1);
         self.start_in_turn(&[third, first]);
-        self.wait(COLD_WAITS * self.settings.compare_ms);
-        self.queries.proof_delay_ms = Some(self.settings.compare_ms + 100);
+        self.wait(COLD_WAITS * self.settings.log_comparison_ms);
+        self.queries.proof_delay_ms = Some(self.settings.log_comparison_ms + 100);
         self.set_unclean_elections(Some("true"));
         self.until_any_leader();
         self.set_unclean_elections(None);
@@ -108,7 +108,7 @@ impl World {
                 self.bring_back(at);
             }
             self.start_in_turn(running);
-            self.wait(waits * self.settings.compare_ms);
+            self.wait(waits * self.settings.log_comparison_ms);
             self.until_any_leader();
             for &at in loading {
                 self.brokers[at].troubles.recovers_until = 0;
@@ -125,7 +125,7 @@ impl World {
         self.cut_tail(first, 1);
         self.mute(&order, u64::MAX);
         self.start_in_turn(&[third, second, first]);
-        self.mute(&order, 5 * self.settings.compare_ms);
+        self.mute(&order, 5 * self.settings.log_comparison_ms);
         let leader = self.leaders().next();
         if let Some(leader) = leader.filter(|_| self.queries.rng.below(2) == 0) {
             self.resign(leader);
@@ -139,7 +139,7 @@ impl World {
     fn fail_before_a_power_cut(&mut self, order @ [first, second, third]: Order) {
         self.crash_in_turn(&[third, second, first]);
         self.start_in_turn(&[third, second]);
-        self.wait(COLD_WAITS * self.settings.compare_ms);
+        self.wait(COLD_WAITS * self.settings.log_comparison_ms);
         self.mute(&[second, third], u64::MAX);
         self.start_in_turn(&[first]);
         self.until_in_sync();

@@ -62,7 +62,7 @@ impl World {
             let mut replicas = self.brokers[0].replicas.values_mut();
             law!(replicas.any(|it| it.produce(-1)), "it leads nothing");
         }
-        let blind_ms = self.ailments.lag.ms * u64::from(self.settings.compare_ms == 0);
+        let blind_ms = self.ailments.lag.ms * u64::from(self.settings.log_comparison_ms == 0);
         let limit_ms = blind_ms + 3 * self.settings.session_timeout_ms;
         let has_lost = self.run_until(self.now + limit_ms, |it| it.led_by_first() == 0);
         law!(has_lost, "it leads after {limit_ms} ms of {ailment:?}");
@@ -122,7 +122,7 @@ impl World {
     fn fail_link_tests(&mut self) {
         let session_ms = self.settings.session_timeout_ms;
         let is_listed = |world: &Self| listed(world.laws.images.newest()) == [FIRST];
-        let has_queries = self.settings.compare_ms > 0;
+        let has_queries = self.settings.log_comparison_ms > 0;
 
         for evidence in [
             NewEvidence::Return,

@@ -12,7 +12,7 @@ use std::time::Duration;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::Image;
 use kraftd_diagnosis::checks::quorum::{self, lacks_leader};
-use kraftd_diagnosis::checks::source::of_obstacle;
+use kraftd_diagnosis::checks::source::finding_for_read_failure;
 use kraftd_diagnosis::context::HANDOVER_MS;
 use kraftd_diagnosis::facts::source::{Source, SourceKind};
 use kraftd_diagnosis::{Check, ClusterFacts, Finding};
@@ -249,7 +249,9 @@ impl<'a> Collector<'a> {
         mut obstacle: Option<Failure>,
         reports: Reports,
     ) -> Result<Observation, Failure> {
-        if let Some(failure) = obstacle.take_if(|failure| of_obstacle(failure).is_none()) {
+        if let Some(failure) =
+            obstacle.take_if(|failure| finding_for_read_failure(failure).is_none())
+        {
             return Err(failure);
         }
         let has_leader = direct.quorum.leader.is_some();

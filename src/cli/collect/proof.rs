@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use kraftd_common::Failure;
 use kraftd_diagnosis::ClusterFacts;
-use kraftd_diagnosis::stop::Proof;
+use kraftd_diagnosis::stop::LivenessProof;
 
 /// The pause between two reports for a proof, and its limit while leaders change.
 const POLL: Duration = Duration::from_millis(80);
@@ -13,14 +13,14 @@ const PROOF_MS_MAX: u64 = 10_000;
 pub(super) struct Reports {
     start: Instant,
     /// The proof so far; `None` if the command needs none.
-    proof: Option<Proof>,
+    proof: Option<LivenessProof>,
 }
 
 impl Reports {
     pub(super) fn new(needs_proof: bool) -> Self {
         Self {
             start: now(),
-            proof: needs_proof.then(Proof::default),
+            proof: needs_proof.then(LivenessProof::default),
         }
     }
 
@@ -34,7 +34,8 @@ impl Reports {
         let mut facts = query()?;
         let times = requested_ms..=elapsed_ms();
 
-        let is_proven = (self.proof.as_mut()).is_none_or(|own| own.judge(&mut facts.quorum, times));
+        let is_proven = (self.proof.as_mut())
+            .is_none_or(|own| own.mark_unproven_nodes(&mut facts.quorum, times));
         Ok((facts, is_proven || requested_ms > PROOF_MS_MAX))
     }
 

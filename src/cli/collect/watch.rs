@@ -82,7 +82,7 @@ impl Extent<'_> {
             SafeguardPolicy::resolve(image, &facts.quorum).sick_action() != SickBrokerAction::Off;
         let is_own_task = self.new_stalls
             || facts.quorum.leader.is_none()
-            || facts.quorum.needs_outside_watch(image);
+            || facts.quorum.needs_local_sampling(image);
         is_on && is_own_task && image.brokers().len() > 1
     }
 

@@ -100,7 +100,7 @@ pub(super) fn dump(
             Ok(source) => {
                 let unusable = source.unusable.iter();
                 complaints.extend(unusable.map(|fault| fault.to_string()));
-                complaints.extend(source.of_another_topic().map(|fault| fault.to_string()));
+                complaints.extend(source.wrong_topic_error().map(|fault| fault.to_string()));
                 if source.files().next().is_none() {
                     let place = path.display();
                     complaints.push(format!("{place} has neither a segment nor a checkpoint."));
@@ -204,7 +204,7 @@ impl Dump<'_> {
                 }
                 Ok(Item::Damage(damage)) => {
                     if damage.kind != DamageKind::TornTail {
-                        self.complain(&damage.sentence);
+                        self.complain(&damage.description);
                     }
                     self.printer.damage(&damage, out)?;
                 }

@@ -256,7 +256,12 @@ impl Printer {
             self.end_batch(out)?;
         }
         if !self.json {
-            return writeln!(out, "{}: {}", name(damage.kind), OneLine(&damage.sentence));
+            return writeln!(
+                out,
+                "{}: {}",
+                name(damage.kind),
+                OneLine(&damage.description)
+            );
         }
         let next = damage.next_batch.as_ref();
         let object = json!({
@@ -270,7 +275,7 @@ impl Printer {
                 "position": position,
                 "offset": offset.0,
             })),
-            "sentence": damage.sentence,
+            "sentence": damage.description,
         });
         writeln!(out, "{}", text(&object))
     }

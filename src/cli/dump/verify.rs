@@ -39,7 +39,7 @@ impl Verdict {
         match item {
             Ok(Item::Batch { position, batch }) => self.batch(file, position, &batch),
             Ok(Item::Damage(damage)) if is_being_written(file, &damage) => {}
-            Ok(Item::Damage(damage)) => self.add(name(damage.kind), damage.sentence),
+            Ok(Item::Damage(damage)) => self.add(name(damage.kind), damage.description),
             Err(fault) => self.add("io", fault.to_string()),
         }
     }

@@ -11,8 +11,10 @@ use clap::Args;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::Image;
 use kraftd_core::types::{ErrorCode, NodeId, PartitionId};
-use kraftd_diagnosis::elect::{self, Admin, Case, Options, Refusals, Reorder, Report, Restored};
-use kraftd_diagnosis::{ClusterFacts, Counts, Defaults, PartitionName, Scope, Subject};
+use kraftd_diagnosis::elect::{
+    self, Admin, Options, PartitionElection, Refusals, Reorder, Report, RestoreResult,
+};
+use kraftd_diagnosis::{ClusterFacts, Counts, MinIsrDefaults, PartitionName, Scope, Subject};
 use kraftd_shell::config::HostPort;
 use kraftd_shell::server::peer::{Changes, Connection};
 
@@ -127,7 +129,7 @@ pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
         ))
     };
     let earlier = cluster.saved.read()?;
-    let mut restored = Restored::default();
+    let mut restored = RestoreResult::default();
     if args.execute && !earlier.is_empty() {
         let now = cluster.read()?;
         elect::restore(&mut cluster, &now, earlier, &mut restored).map_err(unfinished)?;
@@ -150,7 +152,7 @@ pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
         file,
     };
     let text = if args.json {
-        found.json().line()
+        found.json().into_line()
     } else {
         let mut out = Text::for_stdout();
         for line in found.lines(args.all) {
@@ -181,11 +183,11 @@ fn compare(
     past: &Past,
     cluster_id: &str,
     facts: &ClusterFacts,
-) -> Result<Vec<Case>, Failure> {
+) -> Result<Vec<PartitionElection>, Failure> {
     let image = &past.image;
     let topic = args.topic.as_deref();
     let mut counts = Counts::default();
-    counts.update(image, Defaults::new(image, None));
+    counts.update(image, MinIsrDefaults::new(image, None));
     let subject = Subject {
         counts: &counts,
         timeline: &past.timeline,
@@ -196,7 +198,7 @@ fn compare(
         lists_all: true,
     };
 
-    if let Some(sentence) = subject.why_invalid() {
+    if let Some(sentence) = subject.why_scope_invalid() {
         return Err(FailureKind::NotFound.with(sentence));
     }
     if let Some(id) = args.broker.filter(|id| image.broker(NodeId(*id)).is_none()) {
@@ -239,7 +241,7 @@ fn compare(
         broker: args.broker,
     };
     let cases = offline.into_iter().map(|it| {
-        Case::new(&subject, it, options, |id| {
+        PartitionElection::new(&subject, it, options, |id| {
             answers.get(&(it.topic.id(), it.index, id)).cloned()
         })
     });

@@ -56,7 +56,7 @@ const OF_CLIENTS: [&str; 6] = [
 /// consumers.
 const STARTS: [&str; 4] = ["bootstrap.", "sasl.", "security.", "ssl."];
 const USUAL: [&str; 7] = [
-    acceptance::KEY,
+    acceptance::IGNORE_CONFIG,
     "default.api.timeout.ms",
     "request.timeout.ms",
     "sasl.jaas.config",
@@ -76,7 +76,7 @@ static JOINED: LazyLock<Regex> =
 const PUBLIC: [&str; 10] = [
     CONTROLLERS.key,
     BROKERS.key,
-    acceptance::KEY,
+    acceptance::IGNORE_CONFIG,
     "client.id",
     ".algorithm",
     ".location",
@@ -170,7 +170,9 @@ pub(super) fn read(file: PathBuf, name: &Path, role: Role) -> anyhow::Result<Sid
         })
     })?;
 
-    let rules = lines.into_iter().filter(|line| line.key == acceptance::KEY);
+    let rules = lines
+        .into_iter()
+        .filter(|line| line.key == acceptance::IGNORE_CONFIG);
     let ignore = rules
         .map(|line| line.value)
         .reduce(|first, next| format!("{first},{next}"));
@@ -236,7 +238,7 @@ fn mistake(line: &Line, role: Role) -> Option<String> {
                 role.key
             )
         }
-        _ if key == acceptance::KEY => {
+        _ if key == acceptance::IGNORE_CONFIG => {
             let error = line.value.parse::<Acceptance>().err()?;
             // The error quotes the value, which a stray backslash may have joined with a secret.
             if line.joined_at.is_some() {

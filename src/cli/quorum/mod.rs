@@ -12,9 +12,9 @@ use kraftd_common::reason::Reason;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_diagnosis::Check;
 use kraftd_diagnosis::Finding;
-use kraftd_diagnosis::checks::quorum::contradictions;
+use kraftd_diagnosis::checks::quorum::compare_controllers;
 use kraftd_diagnosis::facts::members::Quorum;
-use kraftd_diagnosis::facts::voter::Way;
+use kraftd_diagnosis::facts::voter::AnswerRoute;
 use kraftd_diagnosis::facts::voter::{Answer, Target};
 use kraftd_diagnosis::remedies::Bootstrap;
 
@@ -115,7 +115,7 @@ impl Route {
                 view: Err(Reason::Other(
                     "the broker returned no DescribeQuorum result".to_owned(),
                 )),
-                way: Way::Given,
+                route: AnswerRoute::Given,
                 ..first.clone()
             };
             let route = Self::Forwarded {
@@ -149,10 +149,10 @@ impl Route {
 
 fn judge(args: &QuorumArgs, remote: &Remote, answers: &[Answer]) -> Outcome {
     let quorum = Quorum::new(answers);
-    let findings = contradictions(&quorum, None);
+    let findings = compare_controllers(&quorum, None);
 
     let connection = remote.connection();
-    let at = Bootstrap::In(None, &connection);
+    let at = Bootstrap::Address(None, &connection);
     let now = jiff::Timestamp::now().as_millisecond();
     let text = if args.json {
         format!("{}\n", print::json(&quorum, &findings, at, now))

@@ -7,7 +7,7 @@ use kraftd_core::types::Timestamp;
 use kraftd_core::types::format::span;
 use kraftd_core::types::ids::base64url;
 use kraftd_diagnosis::facts::members::{Controller, Quorum};
-use kraftd_diagnosis::facts::quorum::Member;
+use kraftd_diagnosis::facts::quorum::MetadataReplica;
 use kraftd_diagnosis::facts::voter::{Implementation, VoterFacts};
 use kraftd_diagnosis::remedies::Bootstrap;
 use kraftd_diagnosis::{Check, Finding};
@@ -63,14 +63,14 @@ pub(super) fn json(
         "timestamp": now,
         "clusterId": quorum.cluster_id,
         "leaderId": quorum.leader().and_then(VoterFacts::leader).map(|id| id.0),
-        "epoch": quorum.newest().and_then(VoterFacts::epoch),
-        "highWatermark": quorum.newest().and_then(VoterFacts::high_watermark),
+        "epoch": quorum.most_current_view().and_then(VoterFacts::epoch),
+        "highWatermark": quorum.most_current_view().and_then(VoterFacts::high_watermark),
         "isDynamic": quorum.is_dynamic(),
         "controllers": Value::from_iter(controllers),
         "observers": Value::from_iter(quorum.observers.iter().map(|it| observer(quorum, it))),
         "findings": Value::from_iter(findings),
         "denied": denied(quorum),
-        "isOutside": quorum.is_outside,
+        "isOutside": quorum.is_outside_network,
     })
 }
 
@@ -79,7 +79,7 @@ fn controller<'a>(quorum: &Quorum<'a>, member: &Controller<'a>) -> Value {
     let progress = member.progress;
     let role = quorum.role(member);
     let direct = if quorum.is_forwarded() { None } else { view };
-    let unreachable = (!quorum.is_outside).then_some("unreachable");
+    let unreachable = (!quorum.is_outside_network).then_some("unreachable");
     let voters = view.map(|it| &it.voters).filter(|it| !it.is_empty());
 
     json!({
@@ -103,7 +103,7 @@ fn controller<'a>(quorum: &Quorum<'a>, member: &Controller<'a>) -> Value {
 
 /// One observer as JSON. A Java leader does not report what kind of node fetches, so the kind is
 /// then inferred from the id.
-fn observer(quorum: &Quorum<'_>, progress: &Member) -> Value {
+fn observer(quorum: &Quorum<'_>, progress: &MetadataReplica) -> Value {
     let kind = match progress.key.id {
         id if quorum.members.iter().any(|it| it.id == id) => "controller",
         id if id.0 >= Observer::FIRST_ID => "observer",
@@ -162,9 +162,9 @@ pub(super) fn text(
     let state = format!("epoch {epoch}, high watermark {high_watermark}{kind}");
     out.prose(
         0,
-        &match (quorum.newest(), quorum.leader()) {
+        &match (quorum.most_current_view(), quorum.leader()) {
             (None, _) => format!("No controller could be queried at {time}"),
-            (_, None) if quorum.is_outside => {
+            (_, None) if quorum.is_outside_network => {
                 format!("Cluster {cluster} at {time}: no leader reached, {state}")
             }
             (_, None) => format!("Cluster {cluster} at {time}: no leader found, {state}"),
@@ -187,7 +187,7 @@ pub(super) fn text(
     }
     let mut lines = Vec::new();
     let is_in_order = !findings.iter().any(Finding::is_problem);
-    match (is_in_order, quorum.is_outside) {
+    match (is_in_order, quorum.is_outside_network) {
         (true, false) => lines.push(
             "No problems in the quorum. `kraftd status` checks brokers and partitions.".to_owned(),
         ),
@@ -200,7 +200,7 @@ pub(super) fn text(
              forwarded by a broker."
                 .to_owned(),
         );
-    } else if quorum.is_outside {
+    } else if quorum.is_outside_network {
         let addresses = quorum.members.iter().filter_map(|it| it.address.as_ref());
         let hint = outside_hint(quorum, findings);
         lines.push(format!(

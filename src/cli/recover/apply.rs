@@ -14,9 +14,9 @@ use kraftd_shell::config::moved::{AUTHORIZER, NodeFile, ROLES, SERVERS, VOTERS};
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::files::Owner;
 use kraftd_shell::storage::backup::replace::Replacement;
-use kraftd_shell::storage::backup::staged::NewFile;
+use kraftd_shell::storage::backup::staged::NewConfigFile;
 use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use kraftd_shell::storage::formats::origin_file::Run;
+use kraftd_shell::storage::formats::origin_file::LogOrigin;
 use kraftd_shell::storage::fs::lock;
 use kraftd_shell::storage::listing::PARTITION_DIR;
 use rustix::process::geteuid;
@@ -105,7 +105,7 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
         risks::refuse_or_warn(node.risks(&folder), args.accept_loss)?;
     }
 
-    let file = new_config.map(|new| NewFile {
+    let file = new_config.map(|new| NewConfigFile {
         bytes: new.bytes(),
         has_new_secret: current_config
             .as_ref()
@@ -159,9 +159,9 @@ impl<'a> TargetNode<'a> {
             .filter(|other_id| *other_id != id)
         {
             bail!(
-                "{name} is the config of node {other_id}, but the folder is for node {id}: pass the \
-                 FOLDER and the server.properties of the same node. If {name} is a leftover that \
-                 no node uses, move it away, and this command writes a new one"
+                "{name} is the config of node {other_id}, but the folder is for node {id}: pass \
+                 the FOLDER and the server.properties of the same node. If {name} is a leftover \
+                 that no node uses, move it away, and this command writes a new one"
             );
         }
 
@@ -320,7 +320,7 @@ impl<'a> TargetNode<'a> {
             let was_controller = past.image.controllers().contains_key(&self.id);
             was_controller && folder.quorum.is_static() && !self.file.is_controller()
         };
-        Run::read(&self.dir.join(PARTITION_DIR)).is_ok_and(|run| run == Some(folder.run))
+        LogOrigin::read(&self.dir.join(PARTITION_DIR)).is_ok_and(|run| run == Some(folder.run))
             && !self.past.as_ref().is_some_and(may_have_forked)
     }
 
@@ -328,7 +328,7 @@ impl<'a> TargetNode<'a> {
     fn risks(&self, folder: &Folder<'_>) -> Vec<Risk> {
         let mut risks = Vec::new();
         if let Some(past) = &self.past
-            && let Some(lost) = folder.lacks(&self.dir, past)
+            && let Some(lost) = folder.describe_missing(&self.dir, past)
         {
             risks.push(Risk::NewerLog {
                 node: self.id,
@@ -370,7 +370,7 @@ impl<'a> TargetNode<'a> {
         &self,
         folder: &Folder<'_>,
         config: &Path,
-        file: Option<NewFile>,
+        file: Option<NewConfigFile>,
         owner: Option<Owner>,
     ) -> anyhow::Result<Vec<String>> {
         let config_path = config

@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use kraftd_core::image::gap::Gap;
+use kraftd_core::image::gap::EpochBump;
 use kraftd_core::types::{NodeId, OffsetAndEpoch, Timestamp};
 use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::backup::rebuild::{Content, Quorum};
-use kraftd_shell::storage::formats::origin_file::Run;
+use kraftd_shell::storage::backup::rebuild::{NewLogDirectory, Quorum};
+use kraftd_shell::storage::formats::origin_file::LogOrigin;
 
 use crate::cli::verified::{self, Phase};
 use crate::observer::history::change::Change;
@@ -14,21 +14,21 @@ use crate::observer::history::diff::Changes;
 use crate::observer::source::past::Past;
 
 /// The plan of a recovery or a move. It is complete before anything is written.
-pub(crate) struct Plan {
+pub(crate) struct NewQuorumPlan {
     pub(crate) cluster_id: String,
     /// The metadata that the new quorum starts with.
     pub(crate) kept: Past,
     /// The path and the metadata of the newest copy in `--compare`.
-    pub(crate) other: Option<(PathBuf, Past)>,
+    pub(crate) newest_compared: Option<(PathBuf, Past)>,
     /// The node whose log directory is the source. `None` if the metadata comes from a backup or a
     /// checkpoint.
-    pub(crate) owner: Option<NodeId>,
-    pub(crate) old: Quorum,
-    pub(crate) new: Quorum,
+    pub(crate) source_node: Option<NodeId>,
+    pub(crate) old_quorum: Quorum,
+    pub(crate) new_quorum: Quorum,
     /// The epoch bump that skips what the lost records can have used.
-    pub(crate) gap: Gap,
+    pub(crate) gap: EpochBump,
     /// The offset and the epoch at which the new log starts.
-    pub(crate) id: OffsetAndEpoch,
+    pub(crate) log_start: OffsetAndEpoch,
     pub(crate) now: Timestamp,
     /// The directory of `--to`.
     pub(crate) target: PathBuf,
@@ -52,21 +52,23 @@ pub(crate) const fn position(past: &Past) -> OffsetAndEpoch {
 
 /// Whether it is a loss if the new log lacks this change. Controllers register again in a new
 /// quorum, and the producer ids skip ahead, so those changes do not count.
-pub(crate) const fn matters(change: &Change) -> bool {
+pub(crate) const fn counts_as_loss(change: &Change) -> bool {
     !matches!(change, Change::Controller(..) | Change::ProducerIds(_))
 }
 
-impl Plan {
+impl NewQuorumPlan {
     /// Writes and verifies the directories of all voters.
     pub(crate) fn write(&self, phase: Phase) -> anyhow::Result<()> {
-        let content = Content {
-            id: self.id,
+        let content = NewLogDirectory {
+            id: self.log_start,
             time: self.now,
-            quorum: &self.new,
-            run: Some(Run {
-                start: self.id,
+            quorum: &self.new_quorum,
+            origin: Some(LogOrigin {
+                start: self.log_start,
                 source: position(&self.kept),
-                is_behind: self.loss().is_some_and(|(_, changes)| changes.any(matters)),
+                is_behind: self
+                    .loss()
+                    .is_some_and(|(_, changes)| changes.any(counts_as_loss)),
             }),
             records: &|sink| {
                 self.gap.emit(
@@ -76,7 +78,7 @@ impl Plan {
             },
         };
 
-        for voter in &self.new.voters {
+        for voter in &self.new_quorum.voters {
             let key = voter.key;
             let dir = self.directory(key.id);
             let identity = MetaProperties::new(self.cluster_id.clone(), key.id, key.directory);
@@ -88,7 +90,7 @@ impl Plan {
 
     /// The directory that is written for this node.
     pub(crate) fn directory(&self, id: NodeId) -> PathBuf {
-        if self.has_folders || self.new.voters.len() > 1 {
+        if self.has_folders || self.new_quorum.voters.len() > 1 {
             self.target.join(format!("node-{id}"))
         } else {
             self.target.clone()
@@ -98,10 +100,14 @@ impl Plan {
     /// The id of the only old voter, if it is also a broker and hands its complete log to other
     /// nodes. Nothing is lost in that case, because no other node can have later changes.
     pub(crate) fn combined_node(&self) -> Option<NodeId> {
-        self.owner.filter(|id| {
-            matches!(&self.old.voters[..], [only] if only.key.id == *id)
+        self.source_node.filter(|id| {
+            matches!(&self.old_quorum.voters[..], [only] if only.key.id == *id)
                 && self.kept.image.broker(*id).is_some()
-                && self.new.voters.iter().all(|voter| voter.key.id != *id)
+                && self
+                    .new_quorum
+                    .voters
+                    .iter()
+                    .all(|voter| voter.key.id != *id)
                 && !self.kept.lacks_records
                 && self.loss().is_none()
         })
@@ -110,7 +116,7 @@ impl Plan {
     /// The path of the compared copy and the changes that only it has, if that copy is newer than
     /// the source.
     pub(crate) fn loss(&self) -> Option<(&Path, Changes<'_>)> {
-        let (path, other) = self.other.as_ref()?;
+        let (path, other) = self.newest_compared.as_ref()?;
         let changes = Changes {
             before: (&self.kept.image, self.kept.provenance),
             after: (&other.image, other.provenance),

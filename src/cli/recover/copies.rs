@@ -12,7 +12,7 @@ use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
 use kraftd_shell::storage::fs::lock;
 use kraftd_shell::storage::listing::Location;
 
-use super::content::{Plan, recency};
+use super::content::{NewQuorumPlan, recency};
 use super::ports;
 use crate::cli::progress::phase;
 use crate::cli::report;
@@ -20,7 +20,7 @@ use crate::observer::source::origin::Origin;
 use crate::observer::tree::iso_time;
 
 /// One of the log directories that the user has passed to `kraftd move`.
-pub(super) struct Copy<'a> {
+pub(super) struct LogCopy<'a> {
     path: &'a Path,
     /// The node id and the directory id in the copy's `meta.properties`.
     pub(super) owner: ReplicaKey,
@@ -33,14 +33,14 @@ pub(super) struct Copy<'a> {
 pub(super) fn read(
     paths: &[PathBuf],
     allows_running: bool,
-) -> anyhow::Result<(Vec<Copy<'_>>, &Path)> {
+) -> anyhow::Result<(Vec<LogCopy<'_>>, &Path)> {
     let mut copies = Vec::new();
     let mut newest = None;
     for path in paths {
         let owner = read_owner(path, allows_running)?;
         let past = Origin::Files(path.clone()).load(None, &mut phase("Reading"))?;
         let committed = past.provenance.committed;
-        copies.push(Copy {
+        copies.push(LogCopy {
             path,
             owner,
             committed,
@@ -82,15 +82,15 @@ fn read_owner(source: &Path, allows_running: bool) -> anyhow::Result<ReplicaKey>
 /// Checks that the source has all committed records. A committed record is on a majority of the
 /// voters, so the newest log of any majority has it.
 pub(super) fn check_complete(
-    plan: &Plan,
+    plan: &NewQuorumPlan,
     source: &Path,
-    copies: &[Copy<'_>],
+    copies: &[LogCopy<'_>],
 ) -> anyhow::Result<()> {
     let source = source.display();
     if plan.kept.lacks_records {
         bail!("{source} lacks records: {}", plan.kept.notes.join("; "));
     }
-    let voters = &plan.old.voters;
+    let voters = &plan.old_quorum.voters;
     if voters.is_empty() {
         bail!("the metadata in {source} does not list the voters");
     }
@@ -131,9 +131,9 @@ pub(super) fn check_complete(
 
 /// Refuses while a node still listens. A running voter would commit more records, and a running
 /// broker would delete the topics that the copy lacks.
-pub(super) fn check_stopped(plan: &Plan) -> anyhow::Result<()> {
+pub(super) fn check_stopped(plan: &NewQuorumPlan) -> anyhow::Result<()> {
     let image = &plan.kept.image;
-    let voters = &plan.old.voters;
+    let voters = &plan.old_quorum.voters;
     let controllers = image.controllers().values();
     let controllers = controllers.flat_map(|node| ports::registered(node.id, &node.endpoints));
     let registered_ports = ports::of_brokers(image).chain(controllers);

@@ -9,10 +9,10 @@ use kraftd_shell::config::moved::NodeFile;
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::rebuild::Quorum;
 use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use kraftd_shell::storage::formats::origin_file::Run;
+use kraftd_shell::storage::formats::origin_file::LogOrigin;
 use kraftd_shell::storage::listing::PARTITION_DIR;
 
-use super::content::{matters, position};
+use super::content::{counts_as_loss, position};
 use crate::cli::progress::phase;
 use crate::cli::verified;
 use crate::observer::history::change::Change;
@@ -29,7 +29,7 @@ pub(super) struct Folder<'a> {
     pub(super) path: &'a Path,
     pub(super) identity: MetaProperties,
     /// Identifies the run of `move` or `recover` that has written the folder.
-    pub(super) run: Run,
+    pub(super) run: LogOrigin,
     /// The metadata in the folder's log.
     pub(super) past: Past,
     pub(super) quorum: Quorum,
@@ -42,7 +42,8 @@ impl<'a> Folder<'a> {
     pub(super) fn read(path: &'a Path) -> anyhow::Result<Self> {
         let name = path.display();
         let identity = MetaProperties::read(&path.join(META_PROPERTIES_FILE))?;
-        let (Some(identity), Some(run)) = (identity, Run::read(&path.join(PARTITION_DIR))?) else {
+        let (Some(identity), Some(run)) = (identity, LogOrigin::read(&path.join(PARTITION_DIR))?)
+        else {
             bail!(
                 "{name} is not a complete folder written by `kraftd move` or `kraftd recover` of \
                  this release: pass the directory that the command wrote for this node, such as \
@@ -80,7 +81,7 @@ impl<'a> Folder<'a> {
 
     /// Describes the metadata that the node's log in `dir` has and this folder lacks. Conflicting
     /// logs cannot be ranked by their ends, so a missing topic always counts.
-    pub(super) fn lacks(&self, dir: &Path, current: &Past) -> Option<String> {
+    pub(super) fn describe_missing(&self, dir: &Path, current: &Past) -> Option<String> {
         let mut topics = Vec::from_iter(current.image.topics());
         topics.retain(|topic| self.past.image.topic_by_id(topic.id()).is_none());
         let names = Vec::from_iter(topics.iter().take(5).map(|topic| topic.name()));
@@ -106,31 +107,31 @@ impl<'a> Folder<'a> {
 
         // If the log comes from an earlier recovery and nothing has happened since, its high offset
         // means nothing. It is only as new as the source of that recovery.
-        let earlier_run = Run::read(&dir.join(PARTITION_DIR)).ok().flatten();
+        let earlier_run = LogOrigin::read(&dir.join(PARTITION_DIR)).ok().flatten();
         let current_end = match earlier_run {
             Some(run) if is_idle(dir, current, run) => run.source,
             _ => position(current),
         };
 
-        rank(current_end) > rank(source) && has_changed(dir, source, current, matters)
+        rank(current_end) > rank(source) && has_changed(dir, source, current, counts_as_loss)
     }
 }
 
 /// Whether the log still ends where `run` has left it, so that no node has appended to it.
-pub(super) fn is_unused(past: &Past, run: Run) -> bool {
+pub(super) fn is_unused(past: &Past, run: LogOrigin) -> bool {
     past.provenance.offset.next() == run.start.offset
 }
 
 /// Whether no broker has joined the quorum of `run`, and no administrator has changed anything.
 /// Such a quorum only fences the absent brokers.
-fn is_idle(dir: &Path, current: &Past, run: Run) -> bool {
+fn is_idle(dir: &Path, current: &Past, run: LogOrigin) -> bool {
     let mut brokers = current.image.brokers().values();
     let start = OffsetAndEpoch {
         offset: run.start.offset.prev(),
         epoch: run.start.epoch,
     };
     let is_relevant = |change: &Change| {
-        matters(change) && !matches!(change, Change::Broker(..) | Change::Partition(_))
+        counts_as_loss(change) && !matches!(change, Change::Broker(..) | Change::Partition(_))
     };
     brokers.all(|broker| broker.epoch.0 < run.start.offset.0)
         && !has_changed(dir, start, current, is_relevant)

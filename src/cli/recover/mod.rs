@@ -19,7 +19,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use self::plan::{Request, check_target, prepare};
+use self::plan::{RecoveryRequest, check_target, prepare};
 use super::progress::phase;
 use super::{path, report};
 use crate::observer::source::origin::Origin;
@@ -62,7 +62,7 @@ pub(super) struct RecoverArgs {
 pub(super) fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
     let plan = Origin::Files(args.source.clone()).read(|source| {
         check_target(&args.to)?;
-        let plan = prepare(&Request {
+        let plan = prepare(&RecoveryRequest {
             source,
             to: &args.to,
             voters: &args.voters,

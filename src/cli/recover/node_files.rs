@@ -12,13 +12,13 @@ use kraftd_shell::config::moved::{
     self, AUTHORIZER, Checked, Derived, Files, NodeFile, Override, Target,
 };
 use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::backup::files::{copy_log, create_private, write_private};
+use kraftd_shell::storage::backup::files::{copy_log, create_private_dirs, write_private};
 use kraftd_shell::storage::backup::rebuild::Quorum;
 use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
 use kraftd_shell::storage::listing::PARTITION_DIR;
 
-use super::content::Plan;
-use super::copies::Copy;
+use super::content::NewQuorumPlan;
+use super::copies::LogCopy;
 use super::folder::NODE_FILE;
 use super::ports;
 use crate::cli::report;
@@ -63,7 +63,7 @@ pub(super) fn quorum(files: &Files) -> Quorum {
         is_static |= !listed.is_empty();
         let listed = listed.into_iter().map(|(id, address)| (id, Some(address)));
         for (id, address) in listed.chain([(*id, file.controller_address())]) {
-            let mut voter = Quorum::voter(id);
+            let mut voter = Quorum::voter_without_address(id);
             voter
                 .endpoints
                 .extend(address.map(|address| (listener.clone(), address.host, address.port)));
@@ -80,7 +80,7 @@ pub(super) fn quorum(files: &Files) -> Quorum {
 
 /// The new `server.properties` of all nodes that have a role after the move, with the results of
 /// their checks.
-pub(super) struct NewFiles<'a> {
+pub(super) struct NewConfigFiles<'a> {
     old: &'a Files,
     nodes: Vec<Derived<'a>>,
     /// The warnings about each node's file, and the errors that may exist only on this machine,
@@ -88,15 +88,20 @@ pub(super) struct NewFiles<'a> {
     findings: BTreeMap<NodeId, Vec<Finding>>,
 }
 
-impl<'a> NewFiles<'a> {
+impl<'a> NewConfigFiles<'a> {
     /// Derives the new files for a plan, and checks them against the plan's metadata.
     pub(super) fn of_plan(
         old: &'a Files,
-        plan: &Plan,
+        plan: &NewQuorumPlan,
         overrides: &[Override],
     ) -> anyhow::Result<Self> {
         let image = &plan.kept.image;
-        let is_voter = |id: NodeId| plan.new.voters.iter().any(|voter| voter.key.id == id);
+        let is_voter = |id: NodeId| {
+            plan.new_quorum
+                .voters
+                .iter()
+                .any(|voter| voter.key.id == id)
+        };
 
         // A new voter inherits its configs from its own file if it is a broker, and from an old
         // voter's.
@@ -105,7 +110,12 @@ impl<'a> NewFiles<'a> {
         if let Some(id) = brokers_without_file.iter().find(|id| is_voter(**id)) {
             bail!("voter {id} is a broker: also pass its server.properties with --config");
         }
-        let was_voter = |id: &NodeId| plan.old.voters.iter().any(|voter| voter.key.id == *id);
+        let was_voter = |id: &NodeId| {
+            plan.old_quorum
+                .voters
+                .iter()
+                .any(|voter| voter.key.id == *id)
+        };
         if !old
             .iter()
             .any(|(id, file)| file.is_controller() && was_voter(id))
@@ -116,7 +126,7 @@ impl<'a> NewFiles<'a> {
             );
         }
 
-        let new = Self::derive(old, &plan.new, overrides)?;
+        let new = Self::derive(old, &plan.new_quorum, overrides)?;
         for node in new.nodes.iter().filter(|node| node.file.is_controller()) {
             let warning = runtime::check_authorizer(image, node.file.get(AUTHORIZER))
                 .map_err(|why| anyhow!("node {}: {why:#}. Use --override for that", node.id))?;
@@ -187,10 +197,10 @@ impl<'a> NewFiles<'a> {
 
     /// Writes each node's new file into its folder. The files can hold secrets, so only the owner
     /// can read them.
-    pub(super) fn write(&self, plan: &Plan) -> anyhow::Result<()> {
+    pub(super) fn write(&self, plan: &NewQuorumPlan) -> anyhow::Result<()> {
         for node in &self.nodes {
             let dir = plan.directory(node.id);
-            create_private(&dir, None)?;
+            create_private_dirs(&dir, None)?;
             write_private(&dir.join(NODE_FILE), &node.file.bytes(), || Ok(()))?;
         }
         Ok(())
@@ -198,8 +208,16 @@ impl<'a> NewFiles<'a> {
 
     /// Gives each node that is only a broker a copy of the new log, so that it cannot start with
     /// the new config and an empty log.
-    pub(super) fn copy_logs(&self, plan: &Plan, copies: &[Copy<'_>]) -> anyhow::Result<()> {
-        let first = plan.new.voters.first().context("the quorum has no voter")?;
+    pub(super) fn copy_logs(
+        &self,
+        plan: &NewQuorumPlan,
+        copies: &[LogCopy<'_>],
+    ) -> anyhow::Result<()> {
+        let first = plan
+            .new_quorum
+            .voters
+            .first()
+            .context("the quorum has no voter")?;
         let log = plan.directory(first.key.id).join(PARTITION_DIR);
         for node in self.nodes.iter().filter(|node| !node.file.is_controller()) {
             let dir = plan.directory(node.id);

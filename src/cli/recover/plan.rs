@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::bail;
-use kraftd_core::image::gap::Gap;
+use kraftd_core::image::gap::EpochBump;
 use kraftd_core::types::OffsetAndEpoch;
 use kraftd_shell::net::wall_clock;
 use kraftd_shell::storage::MetaProperties;
@@ -14,7 +14,7 @@ use kraftd_shell::storage::fs::lock;
 use kraftd_shell::storage::listing::Location;
 use kraftd_shell::storage::named::NamedPath;
 
-use super::content::{Plan, recency};
+use super::content::{NewQuorumPlan, recency};
 use super::voters::VoterArgs;
 use crate::cli::past::Past;
 use crate::cli::progress::phase;
@@ -24,7 +24,7 @@ use crate::observer::source::origin::Origin;
 use crate::observer::tree::iso_time;
 
 /// The arguments of a recovery. `kraftd move` fills them in too.
-pub(super) struct Request<'a> {
+pub(super) struct RecoveryRequest<'a> {
     /// The copy of the metadata: a log directory, an unpacked backup or a checkpoint.
     pub(super) source: NamedPath<'a>,
     pub(super) to: &'a Path,
@@ -65,7 +65,7 @@ pub(super) fn check_target(dir: &Path) -> anyhow::Result<()> {
 }
 
 /// Reads the source and the copies to compare, and plans the new log. Writes nothing.
-pub(super) fn prepare(args: &Request<'_>) -> anyhow::Result<Plan> {
+pub(super) fn prepare(args: &RecoveryRequest<'_>) -> anyhow::Result<NewQuorumPlan> {
     let name = args.source.name;
     let root = Location::of(args.source.path).root;
     let is_locked = |root: &PathBuf| lock::is_held(root).unwrap_or(false);
@@ -92,7 +92,7 @@ pub(super) fn prepare(args: &Request<'_>) -> anyhow::Result<Plan> {
         identity.map_or((None, None), |meta| (meta.cluster_id, meta.node_id));
     let cluster_id = verified::cluster_id(source_cluster_id.as_deref(), args.cluster_id)?;
     check_cluster(args.from.unwrap_or(name), &kept, &cluster_id)?;
-    let voters = args.voters.apply(&old)?;
+    let voters = args.voters.new_voters(&old)?;
 
     let mut copies = args.compare.to_vec();
     copies.retain(|copy| copy != name);
@@ -124,20 +124,22 @@ pub(super) fn prepare(args: &Request<'_>) -> anyhow::Result<Plan> {
     }
 
     let is_from_log_dir = args.from.is_none() && name.is_dir();
-    let gap = Gap::between(last.time, capped_now);
-    Ok(Plan {
-        id: Gap::between(newest_record_time, capped_now).after(OffsetAndEpoch {
-            offset: last.offset,
-            epoch: last.epoch,
-        })?,
-        new: Quorum { voters, ..old },
-        owner: if is_from_log_dir { owner } else { None },
+    let gap = EpochBump::between(last.time, capped_now);
+    Ok(NewQuorumPlan {
+        log_start: EpochBump::between(newest_record_time, capped_now).snapshot_id_after(
+            OffsetAndEpoch {
+                offset: last.offset,
+                epoch: last.epoch,
+            },
+        )?,
+        new_quorum: Quorum { voters, ..old },
+        source_node: if is_from_log_dir { owner } else { None },
         target: args.to.to_owned(),
         has_folders: false,
         cluster_id,
         kept,
-        other: newest_copy,
-        old,
+        newest_compared: newest_copy,
+        old_quorum: old,
         gap,
         now,
     })

@@ -11,7 +11,7 @@ use kraftd_shell::config::moved::{SERVERS, VOTERS};
 use kraftd_shell::storage::backup::rebuild::Quorum;
 use serde_json::json;
 
-use super::content::Plan;
+use super::content::NewQuorumPlan;
 use crate::cli::verified;
 use crate::observer::tree::iso_time;
 
@@ -33,7 +33,7 @@ fn voter_list(quorum: &Quorum) -> String {
     Vec::from_iter(quorum.voters.iter().map(entry)).join(",")
 }
 
-impl Plan {
+impl NewQuorumPlan {
     /// Prints what is kept and what is written. The reports of `recover` and `move` both have it.
     pub(super) fn print_facts(&self, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "Cluster:    {}", OneLine(&self.cluster_id))?;
@@ -41,14 +41,22 @@ impl Plan {
         for note in &self.kept.notes {
             writeln!(out, "Note:       {}", OneLine(note))?;
         }
-        writeln!(out, "Old voters: {}", OneLine(&voter_list(&self.old)))?;
-        writeln!(out, "New voters: {}", OneLine(&voter_list(&self.new)))?;
+        writeln!(
+            out,
+            "Old voters: {}",
+            OneLine(&voter_list(&self.old_quorum))
+        )?;
+        writeln!(
+            out,
+            "New voters: {}",
+            OneLine(&voter_list(&self.new_quorum))
+        )?;
         writeln!(
             out,
             "New log:    from offset {}, epoch {}",
-            self.id.offset, self.id.epoch
+            self.log_start.offset, self.log_start.epoch
         )?;
-        for voter in &self.new.voters {
+        for voter in &self.new_quorum.voters {
             writeln!(
                 out,
                 "Directory:  {} for node {}",
@@ -94,7 +102,7 @@ impl Plan {
                 )?;
                 changes.write_text(out)
             }
-            None if self.other.is_some() => writeln!(
+            None if self.newest_compared.is_some() => writeln!(
                 out,
                 "No directory or backup in --compare has later changes."
             ),
@@ -108,7 +116,7 @@ impl Plan {
     pub(super) fn print_json(&self, is_dry_run: bool, out: &mut dyn Write) -> io::Result<()> {
         let voter_json =
             |voter: &VoterNode| json!({"id": voter.key.id.0, "address": address(voter)});
-        let new_voters = self.new.voters.iter().map(|voter| {
+        let new_voters = self.new_quorum.voters.iter().map(|voter| {
             let mut entry = voter_json(voter);
             entry["directory"] = self.directory(voter.key.id).to_string_lossy().into();
             entry
@@ -128,11 +136,11 @@ impl Plan {
             "dryRun": is_dry_run,
             "metadata": verified::summary_json(&self.kept),
             "notes": self.kept.notes,
-            "oldVoters": Vec::from_iter(self.old.voters.iter().map(voter_json)),
+            "oldVoters": Vec::from_iter(self.old_quorum.voters.iter().map(voter_json)),
             "newVoters": Vec::from_iter(new_voters),
-            "newLog": {"startOffset": self.id.offset.0, "epoch": self.id.epoch.0},
+            "newLog": {"startOffset": self.log_start.offset.0, "epoch": self.log_start.epoch.0},
             "newerCopy": loss.map(|(path, _)| path.to_string_lossy()),
-            "lost": self.other.is_some().then_some(lost),
+            "lost": self.newest_compared.is_some().then_some(lost),
         });
         writeln!(out, "{document}")
     }
@@ -163,8 +171,8 @@ impl Plan {
     pub(super) fn steps_by_hand(&self) -> Vec<String> {
         let ids =
             |quorum: &Quorum| BTreeSet::from_iter(quorum.voters.iter().map(|voter| voter.key.id));
-        let old = ids(&self.old);
-        let new = ids(&self.new);
+        let old = ids(&self.old_quorum);
+        let new = ids(&self.new_quorum);
         let brokers = BTreeSet::from_iter(self.kept.image.brokers().keys().copied());
 
         // A step is left out if it applies to no node.
@@ -172,7 +180,7 @@ impl Plan {
             let noun = form(ids.len(), "node", "nodes");
             (!ids.is_empty()).then(|| format!("On {noun} {}, {action}", format::list(&ids)))
         };
-        let key = if self.new.is_static() {
+        let key = if self.new_quorum.is_static() {
             VOTERS
         } else {
             SERVERS
@@ -209,7 +217,7 @@ impl Plan {
                 demoted_to_brokers,
                 "run `kraftd apply` too, with any of the new folders.",
             ),
-            Some(START.to_owned()),
+            Some(START_STEP.to_owned()),
         ];
         steps.into_iter().flatten().collect()
     }
@@ -222,7 +230,7 @@ const CARRIED_OVER: &str = "authorizer.class.name, super.users, allow.everyone.i
     unclean.leader.election.enable, and the other configs in docs/configs.md";
 
 /// The last step after every recovery or move.
-pub(super) const START: &str = "Start the voters, then the other brokers.";
+pub(super) const START_STEP: &str = "Start the voters, then the other brokers.";
 
 pub(super) fn print_steps(
     steps: impl IntoIterator<Item = String>,

@@ -10,11 +10,11 @@ use kraftd_core::types::OneLine;
 use kraftd_core::types::format::list;
 use kraftd_shell::config::moved::{Files, Override};
 
-use super::content::Plan;
-use super::copies::{self, Copy};
-use super::node_files::{self, NewFiles};
-use super::plan::{Request, check_target, prepare};
-use super::print::{START, print_steps};
+use super::content::NewQuorumPlan;
+use super::copies::{self, LogCopy};
+use super::node_files::{self, NewConfigFiles};
+use super::plan::{RecoveryRequest, check_target, prepare};
+use super::print::{START_STEP, print_steps};
 use super::voters::VoterArgs;
 use crate::cli::progress::phase;
 use crate::cli::{path, report};
@@ -64,8 +64,8 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
     // Without directories, this is a dry run that checks only the configs.
     if args.sources.is_empty() {
         let mut quorum = node_files::quorum(&files);
-        quorum.voters = voters.apply(&quorum)?;
-        let new_files = NewFiles::derive(&files, &quorum, &overrides)?;
+        quorum.voters = voters.new_voters(&quorum)?;
+        let new_files = NewConfigFiles::derive(&files, &quorum, &overrides)?;
         return Ok(report::print_lines(|out| {
             new_files.print(out)?;
             writeln!(
@@ -77,7 +77,7 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
     }
 
     let (copies, source) = copies::read(&args.sources, args.dry_run)?;
-    let mut plan = prepare(&Request {
+    let mut plan = prepare(&RecoveryRequest {
         source: source.into(),
         to: args.to.as_deref().unwrap_or_else(|| Path::new("NEW_DIR")),
         voters: &voters,
@@ -95,7 +95,7 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
     keep_directory_ids(&mut plan, &copies, &files)?;
     let new_files = plan
         .has_folders
-        .then(|| NewFiles::of_plan(&files, &plan, &overrides));
+        .then(|| NewConfigFiles::of_plan(&files, &plan, &overrides));
     let new_files = new_files.transpose()?;
 
     if !args.dry_run {
@@ -116,10 +116,19 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
 
 /// Gives each new voter that is also a broker its current directory id, because partitions refer to
 /// its directory by that id.
-fn keep_directory_ids(plan: &mut Plan, copies: &[Copy<'_>], files: &Files) -> anyhow::Result<()> {
+fn keep_directory_ids(
+    plan: &mut NewQuorumPlan,
+    copies: &[LogCopy<'_>],
+    files: &Files,
+) -> anyhow::Result<()> {
     let image = &plan.kept.image;
     let mut missing = Vec::new();
-    for key in plan.new.voters.iter_mut().map(|voter| &mut voter.key) {
+    for key in plan
+        .new_quorum
+        .voters
+        .iter_mut()
+        .map(|voter| &mut voter.key)
+    {
         if image.broker(key.id).is_none() {
             continue;
         }
@@ -131,7 +140,7 @@ fn keep_directory_ids(plan: &mut Plan, copies: &[Copy<'_>], files: &Files) -> an
     }
 
     // A static voter set has no directory ids.
-    if missing.is_empty() || plan.new.is_static() {
+    if missing.is_empty() || plan.new_quorum.is_static() {
         return Ok(());
     }
 
@@ -150,9 +159,9 @@ fn keep_directory_ids(plan: &mut Plan, copies: &[Copy<'_>], files: &Files) -> an
 }
 
 fn print(
-    plan: &Plan,
+    plan: &NewQuorumPlan,
     source: &Path,
-    new_files: Option<&NewFiles<'_>>,
+    new_files: Option<&NewConfigFiles<'_>>,
     is_dry_run: bool,
     out: &mut dyn Write,
 ) -> io::Result<()> {
@@ -197,5 +206,5 @@ fn print(
          path of the node's server.properties.",
         list(folders.map(|folder| folder.display().to_string()))
     );
-    print_steps([apply, START.to_owned()], out)
+    print_steps([apply, START_STEP.to_owned()], out)
 }

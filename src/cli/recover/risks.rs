@@ -64,8 +64,8 @@ impl Risk {
 }
 
 /// What a broker that has not stopped does when the new quorum starts.
-const DELETION: &str = "A running broker deletes the messages of each topic that the new quorum \
-    lacks, so stop all brokers before you start this node";
+const DELETION_WARNING: &str = "A running broker deletes the messages of each topic that the new \
+    quorum lacks, so stop all brokers before you start this node";
 
 /// Prints the fact, and the data that is at stake.
 impl fmt::Display for Risk {
@@ -86,21 +86,24 @@ impl fmt::Display for Risk {
             ),
             Self::RunningBroker(id, address) => write!(
                 f,
-                "broker {id} still listens at {address}. {DELETION}, unless that port belongs to a \
-                 proxy or to another cluster."
+                "broker {id} still listens at {address}. {DELETION_WARNING}, unless that port \
+                 belongs to a proxy or to another cluster."
             ),
             Self::ProbeFailed(why) => {
-                write!(f, "cannot check for running brokers: {why}. {DELETION}.")
+                write!(
+                    f,
+                    "cannot check for running brokers: {why}. {DELETION_WARNING}."
+                )
             }
             Self::UnreachableBrokers(ids) => write!(
                 f,
-                "cannot reach {} to check for a running process. {DELETION}.",
+                "cannot reach {} to check for a running process. {DELETION_WARNING}.",
                 broker_list(ids)
             ),
             Self::BrokersBesideVoter(ids, voter) => write!(
                 f,
-                "{} and voter {voter} are running. {DELETION}, unless voter {voter} already \
-                 belongs to the new quorum.",
+                "{} and voter {voter} are running. {DELETION_WARNING}, unless voter {voter} \
+                 already belongs to the new quorum.",
                 broker_list(ids)
             ),
         }

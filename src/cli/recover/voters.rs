@@ -54,12 +54,14 @@ fn parse_entry(id: &str, address: Option<&str>) -> Option<VoterEntry> {
 impl VoterArgs {
     /// Builds the new voter set. All voters get new directory ids, so that old disks do not count
     /// as voters.
-    pub(super) fn apply(&self, old: &Quorum) -> anyhow::Result<Vec<VoterNode>> {
+    pub(super) fn new_voters(&self, old: &Quorum) -> anyhow::Result<Vec<VoterNode>> {
         let mut voters = Vec::new();
         let mut addresses = BTreeSet::new();
         for (id, address) in self.entries(old)? {
             let old_voter = old.voters.iter().find(|voter| voter.key.id == id);
-            let mut voter = old_voter.cloned().unwrap_or_else(|| Quorum::voter(id));
+            let mut voter = old_voter
+                .cloned()
+                .unwrap_or_else(|| Quorum::voter_without_address(id));
             voter.key.directory = random_id();
             if let Some(HostPort { host, port }) = address {
                 // One listener is enough: a voter reports its others to the first leader.

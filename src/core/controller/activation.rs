@@ -1,7 +1,7 @@
 //! The first records of a new active controller.
 
 use super::View;
-use super::features::default_min_isr;
+use super::features::default_min_isr_record;
 use crate::image::ZkMigration;
 use crate::records::{
     AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, Record, VersionedRecord,
@@ -32,7 +32,7 @@ pub(crate) enum ActivationError {
 /// # Errors
 /// The reason why this controller must not lead: the log contains a transaction at a level without
 /// transactions, or there are no bootstrap records.
-pub(crate) fn records(
+pub(crate) fn activation_records(
     view: &View<'_>,
     bootstrap: &[VersionedRecord],
 ) -> Result<(Vec<VersionedRecord>, bool), ActivationError> {
@@ -44,7 +44,11 @@ pub(crate) fn records(
     }
 
     // The records of an open transaction are aborted, so an incomplete bootstrap is written again.
-    let finalized = view.image.settled().features().metadata_version();
+    let finalized = view
+        .image
+        .without_open_transaction()
+        .features()
+        .metadata_version();
     let level = match finalized {
         Some(level) => level,
         None => bootstrap_metadata_version(bootstrap)?,
@@ -80,7 +84,7 @@ pub(crate) fn records(
     records.extend_from_slice(bootstrap);
     // Eligible leader replicas need the same `min.insync.replicas` on all nodes (KIP-966).
     if bootstrap_feature_level(bootstrap, ELR_VERSION) > 0 {
-        records.push(default_min_isr(view));
+        records.push(default_min_isr_record(view));
     }
 
     if in_transaction {
@@ -125,7 +129,9 @@ mod tests {
 
     /// The names of the records, and whether they must be in one batch.
     fn written(world: &mut World, bootstrap: &[VersionedRecord]) -> (Vec<&'static str>, bool) {
-        let (records, atomic) = world.rule(|view, _| records(view, bootstrap)).unwrap();
+        let (records, atomic) = world
+            .rule(|view, _| activation_records(view, bootstrap))
+            .unwrap();
         let names = records.iter().map(|it| it.record.record_type().name);
         (names.collect(), atomic)
     }
@@ -167,7 +173,7 @@ mod tests {
                 let configs = &mut world.settings.static_configs;
                 configs.insert("min.insync.replicas".into(), file.into());
             }
-            let records = world.rule(|view, _| records(view, &bootstrap));
+            let records = world.rule(|view, _| activation_records(view, &bootstrap));
             let (records, _) = records.unwrap();
             match &records[records.len() - 2].record {
                 Record::Config(config) => {
@@ -187,7 +193,9 @@ mod tests {
         world.replay(&begin());
         world.replay(&bootstrap[0]);
         // The level in the open transaction is ignored.
-        let (records, atomic) = world.rule(|view, _| records(view, &bootstrap)).unwrap();
+        let (records, atomic) = world
+            .rule(|view, _| activation_records(view, &bootstrap))
+            .unwrap();
         let names: Vec<_> = records
             .iter()
             .map(|it| it.record.record_type().name)
@@ -214,7 +222,7 @@ mod tests {
         let mut world = World::at_level(33);
         assert_eq!(written(&mut world, &[]), (Vec::new(), true));
         world.replay(&begin());
-        let (records, _) = world.rule(|view, _| records(view, &[])).unwrap();
+        let (records, _) = world.rule(|view, _| activation_records(view, &[])).unwrap();
         match &records[..] {
             [only] => match &only.record {
                 Record::AbortTransaction(abort) => {
@@ -235,7 +243,7 @@ mod tests {
                 ..ZkMigrationStateRecord::default()
             };
             world.replay(&Record::ZkMigrationState(record).at(0));
-            let records = world.rule(|view, _| records(view, &[]));
+            let records = world.rule(|view, _| activation_records(view, &[]));
             assert_eq!(records, Ok((Vec::new(), true)), "state {state}");
         }
     }
@@ -243,7 +251,7 @@ mod tests {
     #[test]
     fn activation_fails_without_a_known_metadata_version() {
         for bootstrap in [vec![], vec![feature(METADATA_VERSION, 6)]] {
-            let records = World::empty().rule(|view, _| records(view, &bootstrap));
+            let records = World::empty().rule(|view, _| activation_records(view, &bootstrap));
             let message = records.unwrap_err().to_string();
             assert!(message.contains("metadata.version"));
         }

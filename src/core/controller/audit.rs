@@ -6,10 +6,12 @@
 use core::net::IpAddr;
 use std::fmt::{self, Display, Write as _};
 
-use super::security::authorize::{operation_name, pattern_name, permission_name, resource_name};
+use super::security::authorize::{
+    operation_name, pattern_name, permission_name, resource_type_name,
+};
 use super::topics::leftovers;
 use super::view::Context;
-use crate::controller::configs::own::APART;
+use crate::controller::configs::own::PLACEHOLDER_BROKER;
 use crate::image::{Acl, ConfigResource, Image, QuotaEntity, TopicRef};
 use crate::keys;
 use crate::records::audit::Audit;
@@ -35,19 +37,19 @@ const REDACTED: &str = "[redacted]";
 
 /// Whether the audit logger is enabled.
 #[must_use]
-pub fn is_logged() -> bool {
+pub fn is_enabled() -> bool {
     tracing::enabled!(target: TARGET, tracing::Level::INFO)
 }
 
 /// The sender of an administrative request, and the name of its API.
 #[derive(Clone, Debug)]
-pub struct Origin {
+pub struct RequestOrigin {
     principal: String,
     address: Option<IpAddr>,
     request: &'static str,
 }
 
-impl Origin {
+impl RequestOrigin {
     /// The origin of the request in `context`. `request` is the name of the API.
     #[must_use]
     pub fn new(context: &Context, request: &'static str) -> Self {
@@ -69,7 +71,7 @@ impl Origin {
 
     /// The audit record that precedes the request's `record_count` records in the metadata log.
     #[must_use]
-    pub fn record(&self, record_count: usize) -> VersionedRecord {
+    pub fn audit_record(&self, record_count: usize) -> VersionedRecord {
         let audit = Audit {
             principal: self.principal.clone(),
             address: self.address(),
@@ -94,13 +96,13 @@ impl Origin {
 
 /// A description of the changes of one request, as a text of limited size.
 #[derive(Debug, Default)]
-pub struct Summary {
+pub struct ChangeSummary {
     text: String,
     /// The number of changes that are not in `text`.
     omitted_count: usize,
 }
 
-impl Summary {
+impl ChangeSummary {
     /// Describes the changes that `records` make to `image`.
     #[must_use]
     pub fn of(records: &[VersionedRecord], image: &Image) -> Self {
@@ -121,14 +123,14 @@ impl Summary {
                 Record::NoOp(_) => {}
                 // The configs of a deleted topic are part of its deletion.
                 Record::Config(_) if is_deletion => {}
-                record if leftovers::is_removal(image, record) => {}
+                record if leftovers::is_config_removal(image, record) => {}
                 Record::Topic(topic) => summary.add(fmt::from_fn(|f| {
                     describe_created_topic(f, topic, later_records)
                 })),
                 // The partitions of a new topic are part of its creation.
                 Record::Partition(partition) => {
                     if let Some(topic) = image.topic_by_id(partition.topic_id) {
-                        let name = Text(topic.name());
+                        let name = EscapedText(topic.name());
                         let old = topic.partition_count();
                         let new = old + group.len();
                         summary.add(format_args!("topic {name}: partitions {old} -> {new}"));
@@ -141,7 +143,7 @@ impl Summary {
     }
 
     /// Adds the description of one change. The caller must wrap each text from a client in
-    /// [`Text`].
+    /// [`EscapedText`].
     pub fn add(&mut self, change: impl Display) {
         if self.text.len() >= LINE_BYTES {
             self.omitted_count += 1;
@@ -159,7 +161,7 @@ impl Summary {
     }
 }
 
-impl Display for Summary {
+impl Display for ChangeSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.omitted_count {
             0 => f.write_str(&self.text),
@@ -171,9 +173,9 @@ impl Display for Summary {
 /// A name or value that a client has chosen. Unless it is one plain word, it is quoted and escaped,
 /// so that it cannot pass for another change, field or line.
 #[derive(Clone, Copy, Debug)]
-pub struct Text<'a>(pub &'a str);
+pub struct EscapedText<'a>(pub &'a str);
 
-impl Display for Text<'_> {
+impl Display for EscapedText<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-:,*/@".contains(&byte);
         match self.0.char_indices().nth(TEXT_CHARS_MAX) {
@@ -191,7 +193,7 @@ fn format_broker_ids(broker_ids: &[i32]) -> String {
     }
 
     let ids: Vec<String> = broker_ids.iter().map(i32::to_string).collect();
-    Text(&ids.join(",")).to_string()
+    EscapedText(&ids.join(",")).to_string()
 }
 
 fn or_unset(value: Option<impl Display>) -> impl Display {
@@ -236,8 +238,8 @@ fn describe_record(f: &mut fmt::Formatter<'_>, record: &Record, image: &Image) -
         Record::DelegationToken(token) => describe_token(f, token, image),
         Record::RemoveDelegationToken(removal) => {
             let token = image.tokens().get(&removal.token_id);
-            let id = Text(&removal.token_id);
-            let owner = or_unset(token.map(|token| Text(&token.owner)));
+            let id = EscapedText(&removal.token_id);
+            let owner = or_unset(token.map(|token| EscapedText(&token.owner)));
             write!(f, "deleted delegation token {id} of {owner}")
         }
         Record::FeatureLevel(feature) => {
@@ -250,7 +252,7 @@ fn describe_record(f: &mut fmt::Formatter<'_>, record: &Record, image: &Image) -
             };
             let old = format_level(image.features().level(&feature.name));
             let new = format_level(feature.feature_level);
-            write!(f, "feature {} {old} -> {new}", Text(&feature.name))
+            write!(f, "feature {} {old} -> {new}", EscapedText(&feature.name))
         }
         Record::UnregisterBroker(removal) => write!(f, "unregistered broker {}", removal.broker_id),
         Record::UnregisterController(removal) => {
@@ -258,7 +260,11 @@ fn describe_record(f: &mut fmt::Formatter<'_>, record: &Record, image: &Image) -
         }
         Record::ClearElr(clearing) => match clearing.topic_name.as_str() {
             "" => f.write_str("cleared the eligible leader replicas of all topics"),
-            name => write!(f, "cleared the eligible leader replicas of {}", Text(name)),
+            name => write!(
+                f,
+                "cleared the eligible leader replicas of {}",
+                EscapedText(name)
+            ),
         },
         other => f.write_str(other.name()),
     }
@@ -289,7 +295,7 @@ fn describe_created_topic(
         _ => None,
     });
 
-    write!(f, "created topic {}", Text(&topic.name))?;
+    write!(f, "created topic {}", EscapedText(&topic.name))?;
     match replica_counts.next() {
         Some(replication_factor) => {
             describe_topic_size(f, 1 + replica_counts.count(), replication_factor)
@@ -299,7 +305,7 @@ fn describe_created_topic(
 }
 
 fn describe_deleted_topic(f: &mut fmt::Formatter<'_>, topic: TopicRef<'_>) -> fmt::Result {
-    write!(f, "deleted topic {}", Text(topic.name()))?;
+    write!(f, "deleted topic {}", EscapedText(topic.name()))?;
     let first = topic.partition(PartitionId(0));
     let replicas = first.map_or(0, |partition| partition.replicas().len());
     describe_topic_size(f, topic.partition_count(), replicas)
@@ -317,7 +323,7 @@ fn describe_partition_change(
     let Some((name, old)) = name_and_state else {
         return write!(f, "partition {index} of a new topic");
     };
-    write!(f, "partition {}-{index}", Text(name))?;
+    write!(f, "partition {}-{index}", EscapedText(name))?;
 
     let leader_as_list = |id: i32| Vec::from_iter((id >= 0).then_some(id));
     // In the record, a leader of -2 means that the leader does not change.
@@ -361,8 +367,10 @@ fn describe_config_change(
     };
     match record.resource_name.as_str() {
         "" => write!(f, "{noun} (default)")?,
-        name if (kind, name) == (APART.kind, &APART.name) => write!(f, "{noun} (default)")?,
-        name => write!(f, "{noun} {}", Text(name))?,
+        name if (kind, name) == (PLACEHOLDER_BROKER.kind, &PLACEHOLDER_BROKER.name) => {
+            write!(f, "{noun} (default)")?
+        }
+        name => write!(f, "{noun} {}", EscapedText(name))?,
     }
 
     let name = record.resource_name.clone();
@@ -372,12 +380,12 @@ fn describe_config_change(
         if is_secret {
             REDACTED.to_owned()
         } else {
-            Text(value).to_string()
+            EscapedText(value).to_string()
         }
     };
     let old = or_unset(old.and_then(|configs| configs.get(key)).map(format_value));
     let new = or_unset(record.value.as_deref().map(format_value));
-    write!(f, ": {} {old} -> {new}", Text(key))
+    write!(f, ": {} {old} -> {new}", EscapedText(key))
 }
 
 fn describe_quota_change(
@@ -392,28 +400,28 @@ fn describe_quota_change(
     f.write_str("quota of")?;
     for (kind, name) in &entity {
         match name {
-            Some(name) => write!(f, " {} {}", Text(kind), Text(name))?,
-            None => write!(f, " {} (default)", Text(kind))?,
+            Some(name) => write!(f, " {} {}", EscapedText(kind), EscapedText(name))?,
+            None => write!(f, " {} (default)", EscapedText(kind))?,
         }
     }
 
     let old = image.quotas().get(&entity);
     let old = or_unset(old.and_then(|quotas| quotas.get(&record.key)));
     let new = or_unset((!record.remove).then_some(record.value));
-    write!(f, ": {} {old} -> {new}", Text(&record.key))
+    write!(f, ": {} {old} -> {new}", EscapedText(&record.key))
 }
 
 fn describe_acl(f: &mut fmt::Formatter<'_>, verb: &str, acl: &Acl) -> fmt::Result {
     write!(
         f,
         "{verb} ACL {} {} {} on {} {} ({}) from {}",
-        Text(&acl.principal),
+        EscapedText(&acl.principal),
         permission_name(acl.permission_type),
         operation_name(acl.operation),
-        resource_name(acl.resource_type),
-        Text(&acl.resource_name),
+        resource_type_name(acl.resource_type),
+        EscapedText(&acl.resource_name),
         pattern_name(acl.pattern_type),
-        Text(&acl.host)
+        EscapedText(&acl.host)
     )
 }
 
@@ -427,7 +435,7 @@ fn describe_credential(
     write!(
         f,
         "{verb} the SCRAM-SHA-{bits} credential of {}",
-        Text(user)
+        EscapedText(user)
     )
 }
 
@@ -436,8 +444,8 @@ fn describe_token(
     record: &DelegationTokenRecord,
     image: &Image,
 ) -> fmt::Result {
-    let id = Text(&record.token_id);
-    let owner = Text(&record.owner);
+    let id = EscapedText(&record.token_id);
+    let owner = EscapedText(&record.owner);
     let new = iso_time(Timestamp(record.expiration_timestamp));
 
     match image.tokens().get(&record.token_id) {

@@ -95,7 +95,7 @@ pub fn is_refused_at_once(view: &View<'_>, context: &Context, request: &Request)
 
 /// Handles a request that is rejected because the controller is overloaded. A heartbeat still
 /// renews the session: a slow controller must not fence healthy brokers.
-pub fn note_undecided(view: &View<'_>, soft: &mut SoftState, request: &Request) {
+pub fn on_rejected_for_overload(view: &View<'_>, soft: &mut SoftState, request: &Request) {
     if let Request::BrokerHeartbeat(body) = request {
         heartbeat::renew_session(view, soft, body);
     }

@@ -11,7 +11,7 @@ use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
 use super::configs::topic;
 use super::levels::metadata_version;
-use super::{Decision, KraftUpgrade, Reply, View, bounded_items, text};
+use super::{Decision, KraftUpgrade, Reply, View, check_batch_item_limit, text};
 use crate::image::{ConfigResource, FeatureRange, configs};
 use crate::records::{ConfigRecord, FeatureLevelRecord, NoOpRecord, Record, VersionedRecord};
 use crate::types::features::{
@@ -113,7 +113,7 @@ pub(super) fn decide(
     version: i16,
     request: &UpdateFeaturesRequest,
 ) -> Result<Decision, ApiError> {
-    bounded_items(request.feature_updates.len())?;
+    check_batch_item_limit(request.feature_updates.len())?;
 
     let updates = request.feature_updates.iter();
     let updates: IndexMap<&str, &FeatureUpdateKey> = updates
@@ -124,7 +124,7 @@ pub(super) fn decide(
     let updates = as_hashed(updates);
     let mut records = match records_for_updates(view, &updates) {
         Ok(records) => records,
-        Err(error) => return Ok(Decision::only(refused(&error.to_string()))),
+        Err(error) => return Ok(Decision::reply_only(rejection_reply(&error.to_string()))),
     };
 
     let mut response = UpdateFeaturesResponse::default();
@@ -156,7 +156,7 @@ pub(super) fn decide(
 
 /// The reply to an UpdateFeatures request with an invalid update, because of which none is applied.
 #[must_use]
-pub fn refused(reason: &str) -> Reply {
+pub fn rejection_reply(reason: &str) -> Reply {
     let message = format!(
         "The update failed for all features since the following feature had an error: {reason}"
     );
@@ -325,7 +325,7 @@ fn check_dependencies(
 fn min_isr_records(view: &View<'_>) -> Vec<VersionedRecord> {
     let cluster_configs = view.image.config(&ConfigResource::all_brokers());
     let has_default = cluster_configs.is_some_and(|configs| configs.get(MIN_ISR).is_some());
-    let default = (!has_default).then(|| default_min_isr(view));
+    let default = (!has_default).then(|| default_min_isr_record(view));
 
     let deletions = view
         .image
@@ -338,7 +338,7 @@ fn min_isr_records(view: &View<'_>) -> Vec<VersionedRecord> {
 const MIN_ISR: &str = "min.insync.replicas";
 
 /// The record that makes this node's static `min.insync.replicas` the default of the cluster.
-pub(super) fn default_min_isr(view: &View<'_>) -> VersionedRecord {
+pub(super) fn default_min_isr_record(view: &View<'_>) -> VersionedRecord {
     min_isr_record("", Some(topic::static_min_isr(view.settings)))
 }
 

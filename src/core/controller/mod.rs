@@ -15,7 +15,7 @@
 //! 1. `shell/server/connection.rs` reads the frame. `shell/server/dispatch/mod.rs` decodes and
 //!    authorizes it by its row in `shell/wire/api_table.rs`. `shell/server/dispatch/submit.rs`
 //!    passes it to the node, which `runtime/core.rs` runs.
-//! 2. `controller_request` in `core/node/leader/mod.rs` checks that this node is the active
+//! 2. `handle_controller_request` in `core/node/leader/mod.rs` checks that this node is the active
 //!    controller and not overloaded. It calls [`decide`], which selects the handler.
 //! 3. `append` in `core/node/leader/append.rs` replays the decision's records on the working image,
 //!    and `propose` hands their batch to Raft. `core/node/leader/replies.rs` holds the reply back.
@@ -90,7 +90,7 @@
 //! | request | file | function | in Kafka |
 //! |---|---|---|---|
 //! | DescribeConfigs | `configs/describe.rs` | `describe` | ConfigHelper |
-//! | a change of log levels | `configs/loggers.rs` | `take` | RuntimeLoggerManager |
+//! | a change of log levels | `configs/loggers.rs` | `take_logger_changes` | RuntimeLoggerManager |
 //! | DescribeAcls | `security/acls/mod.rs` | `describe` | AclApis |
 //! | DescribeUserScramCredentials | `security/scram.rs` | `describe` | ScramImage |
 //! | DescribeDelegationToken | `security/tokens/describe.rs` | `describe` | KafkaApis (brokers) |
@@ -123,13 +123,13 @@
 //!
 //! | event | file | function | in Kafka |
 //! |---|---|---|---|
-//! | this node becomes active | `activation.rs` | `records` | ActivationRecordsGenerator |
+//! | an activation | `activation.rs` | `activation_records` | ActivationRecordsGenerator |
 //! | a heartbeat under overload | `brokers/heartbeat.rs` | `renew_session` | QuorumController |
 //! | a broker's connections close, or a port probe ends | `brokers/signs.rs` | `observe` | none |
 //! | a broker fetches the metadata log | `safeguards/events.rs` | `on_metadata_fetch` | none |
 //! | a broker answers a query about its logs | `safeguards/events.rs` | `on_answer` | none |
 //! | a request's records cannot be written | `brokers/heartbeat.rs` | `restore` | none |
-//! | a periodic task's records cannot be written | `periodic.rs` | `left_undone` | none |
+//! | a periodic task's records cannot be written | `periodic.rs` | `on_write_failed` | none |
 //! | an admin request gets its audit line | `audit.rs` | `log` | none |
 //! | `kraftd rehearse` reads a batch | `rehearsal/mod.rs` | `apply` | none |
 
@@ -161,14 +161,14 @@ use std::hash::Hash;
 use indexmap::IndexMap;
 use kafka_protocol::protocol::StrBytes;
 
-use self::partitions::elections::Round;
+use self::partitions::elections::ElectionRound;
 use self::partitions::leaders::ElectionType;
 use crate::image::Image;
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, ErrorCode, Instant, Now, SplitMix};
 
 pub use self::brokers::heartbeat::BrokerRollback;
-pub use self::dispatch::{decide, is_refused_at_once, note_undecided};
+pub use self::dispatch::{decide, is_refused_at_once, on_rejected_for_overload};
 pub use self::requests::{Reply, Request};
 pub use self::settings::Settings;
 
@@ -185,7 +185,7 @@ pub struct SoftState {
     /// The state of the safeguards, which kraftd adds to Kafka's rules for leaders and ISRs.
     pub safeguards: safeguards::Safeguards,
     /// The queue of requests that need more than one step.
-    pub works: works::WorkQueue,
+    pub unfinished_requests: works::WorkQueue,
     /// When the next NoOp record is due.
     pub noop_due: Instant,
     /// When the broker sessions are checked next. No session expires before that time.
@@ -193,13 +193,13 @@ pub struct SoftState {
     /// HMACs of delegation tokens, and the time of the next expiry check.
     pub tokens: security::tokens::Tokens,
     /// The token buckets of the `controller_mutation_rate` quota (KIP-599).
-    pub mutations: topics::mutation_quota::Buckets,
+    pub mutation_buckets: topics::mutation_quota::MutationBuckets,
     /// The rejected broker registrations that were logged recently, to avoid repeated lines.
-    rejections: brokers::rejection_log::RejectionLog,
+    rejected_registrations: brokers::rejection_log::RejectionLog,
     /// The schedule and progress of the periodic preferred leader elections.
-    preferred: Round,
+    preferred_elections: ElectionRound,
     /// The schedule and progress of the periodic unclean leader elections.
-    unclean: Round,
+    unclean_elections: ElectionRound,
 }
 
 impl SoftState {
@@ -213,14 +213,14 @@ impl SoftState {
             topic_configs: topics::topic_config_cache::TopicConfigCache::default(),
             handovers: brokers::handover::Handovers::new(image),
             safeguards: safeguards::Safeguards::new(settings, image, now.instant),
-            works: works::WorkQueue::default(),
+            unfinished_requests: works::WorkQueue::default(),
             noop_due: periodic::noop_due(settings, now.instant),
             fencing_due: now.instant.plus_ms(settings.session_timeout_ms),
             tokens: security::tokens::Tokens::new(settings, now.instant),
-            mutations: topics::mutation_quota::Buckets::default(),
-            rejections: brokers::rejection_log::RejectionLog::default(),
-            preferred: Round::new(ElectionType::Preferred, settings, now.instant),
-            unclean: Round::new(ElectionType::Unclean, settings, now.instant),
+            mutation_buckets: topics::mutation_quota::MutationBuckets::default(),
+            rejected_registrations: brokers::rejection_log::RejectionLog::default(),
+            preferred_elections: ElectionRound::new(ElectionType::Preferred, settings, now.instant),
+            unclean_elections: ElectionRound::new(ElectionType::Unclean, settings, now.instant),
         }
     }
 }
@@ -237,11 +237,11 @@ pub struct Decision {
     /// A new kraft.version, which the quorum stores outside of these records.
     pub kraft_version: Option<KraftUpgrade>,
     /// The remaining work if the request needs more steps. `records` then covers only this step.
-    pub unfinished: Option<works::Work>,
+    pub unfinished: Option<works::UnfinishedRequest>,
 }
 
 /// A change of kraft.version. The quorum checks it before any record of the decision is written; if
-/// it refuses, the reply is [`features::refused`].
+/// it refuses, the reply is [`features::rejection_reply`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KraftUpgrade {
     /// The requested kraft.version.
@@ -269,13 +269,13 @@ impl Decision {
 
     /// A decision whose records may be split into batches, so a failover can lose the later ones.
     #[must_use]
-    pub const fn loose(records: Vec<VersionedRecord>, reply: Reply) -> Self {
+    pub const fn non_atomic(records: Vec<VersionedRecord>, reply: Reply) -> Self {
         Self::new(records, reply, false)
     }
 
     /// A decision that only replies, and writes no records.
     #[must_use]
-    pub const fn only(reply: Reply) -> Self {
+    pub const fn reply_only(reply: Reply) -> Self {
         Self::new(Vec::new(), reply, true)
     }
 
@@ -284,11 +284,11 @@ impl Decision {
     fn unfinished(
         records: Vec<VersionedRecord>,
         reply: Reply,
-        remaining: impl Into<works::Work>,
+        remaining: impl Into<works::UnfinishedRequest>,
     ) -> Self {
         Self {
             unfinished: Some(remaining.into()),
-            ..Self::loose(records, reply)
+            ..Self::non_atomic(records, reply)
         }
     }
 }
@@ -298,14 +298,14 @@ pub const RECORDS_PER_OPERATION_MAX: usize = 10_000;
 
 // The records of one step must fit into one batch. A step can have two for each partition: an
 // election, and the rescue record that says why it departs from Kafka's choice.
-const _: () = assert!(2 * settings::SLICE <= RECORDS_PER_OPERATION_MAX);
+const _: () = assert!(2 * settings::CHANGES_PER_STEP <= RECORDS_PER_OPERATION_MAX);
 
 /// The maximum number of items in a request whose items may need no record, but still take time.
 /// This many items take some tens of milliseconds.
 pub const ITEMS_MAX: usize = 10 * RECORDS_PER_OPERATION_MAX;
 
 /// Rejects a request with more than [`RECORDS_PER_OPERATION_MAX`] items.
-fn bounded_items(count: usize) -> Result<(), ApiError> {
+fn check_batch_item_limit(count: usize) -> Result<(), ApiError> {
     check_limit(count, RECORDS_PER_OPERATION_MAX)
 }
 
@@ -315,18 +315,18 @@ fn check_item_limit(count: usize) -> Result<(), ApiError> {
 }
 
 /// Rejects an operation with more records than one atomic batch may have.
-fn bounded(records: &[VersionedRecord]) -> Result<(), ApiError> {
+fn check_record_limit(records: &[VersionedRecord]) -> Result<(), ApiError> {
     check_limit(records.len(), RECORDS_PER_OPERATION_MAX)
 }
 
 fn check_limit(count: usize, max: usize) -> Result<(), ApiError> {
     if count > max {
-        return Err(too_large());
+        return Err(too_large_error());
     }
     Ok(())
 }
 
-fn too_large() -> ApiError {
+fn too_large_error() -> ApiError {
     let message = "Unable to perform excessively large batch operation.";
     ApiError::new(ErrorCode::PolicyViolation, message)
 }

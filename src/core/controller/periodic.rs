@@ -13,13 +13,16 @@ use crate::types::Instant;
 /// continue.
 #[must_use]
 pub fn next_due(soft: &SoftState) -> Instant {
-    if soft.handovers.pending() || soft.works.pending() {
+    if soft.handovers.has_tasks() || soft.unfinished_requests.has_queued_requests() {
         return Instant(0);
     }
 
-    let elections_due = soft.preferred.due().min(soft.unclean.due());
+    let elections_due = soft
+        .preferred_elections
+        .due()
+        .min(soft.unclean_elections.due());
     let others_due = elections_due
-        .min(soft.tokens.due)
+        .min(soft.tokens.next_check)
         .min(soft.safeguards.due());
     soft.noop_due.min(soft.fencing_due).min(others_due)
 }
@@ -52,7 +55,7 @@ fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'
         return;
     }
 
-    if soft.tokens.due <= now {
+    if soft.tokens.next_check <= now {
         return records.extend(tokens::remove_expired(view, soft));
     }
     if soft.noop_due <= now {
@@ -62,18 +65,22 @@ fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'
         }
     }
 
-    let has_handover = soft.handovers.pending();
-    let outcome = soft
-        .safeguards
-        .step(view, &soft.brokers, &mut soft.works, has_handover, records);
+    let has_handover = soft.handovers.has_tasks();
+    let outcome = soft.safeguards.step(
+        view,
+        &soft.brokers,
+        &mut soft.unfinished_requests,
+        has_handover,
+        records,
+    );
     if outcome.needs_preferred_round {
-        soft.preferred.start(now);
+        soft.preferred_elections.start(now);
     }
     if outcome.has_used_step {
         return;
     }
 
-    for round in [&mut soft.preferred, &mut soft.unclean] {
+    for round in [&mut soft.preferred_elections, &mut soft.unclean_elections] {
         if round.due() <= now {
             return round.step(view, &mut soft.safeguards, records);
         }
@@ -86,16 +93,16 @@ fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'
         .step_demotion(view, records)
         .needs_preferred_round
     {
-        soft.preferred.start(now);
+        soft.preferred_elections.start(now);
     }
 }
 
 /// Called when the records of [`run`] could not be written and this controller stays active. A
 /// broker that should have been fenced gets another session and is fenced after it; the next
 /// heartbeat of a broker in controlled shutdown continues the shutdown.
-pub fn left_undone(view: &View<'_>, soft: &mut SoftState) {
+pub fn on_write_failed(view: &View<'_>, soft: &mut SoftState) {
     soft.brokers
-        .retry_unwritten(view.image, view.now.instant, view.next_offset);
+        .reset_after_failed_write(view.image, view.now.instant, view.next_offset);
 }
 
 /// Starts to fence all brokers whose session has expired.

@@ -5,7 +5,7 @@
 
 use kafka_protocol::protocol::StrBytes;
 
-use super::too_large;
+use super::too_large_error;
 use crate::types::ApiError;
 
 /// The approximate size limit of one response. It is enough for all configs of some 3,000 topics,
@@ -24,19 +24,19 @@ impl ResponseSize {
     pub(super) fn add(&mut self, bytes: usize) -> Result<(), ApiError> {
         self.0 = self.0.saturating_add(bytes);
         if self.0 > BYTES_MAX {
-            return Err(too_large());
+            return Err(too_large_error());
         }
         Ok(())
     }
 }
 
 /// The approximate size of an item with these texts, in memory and in the response.
-pub(super) fn bytes<'a>(texts: impl IntoIterator<Item = &'a str>) -> usize {
+pub(super) fn item_size<'a>(texts: impl IntoIterator<Item = &'a str>) -> usize {
     let text_bytes = texts.into_iter().map(str::len).sum::<usize>();
     128 + 2 * text_bytes
 }
 
 /// The approximate size of a response item with a name and an optional value.
-pub(super) fn bytes_of(name: &StrBytes, value: Option<&StrBytes>) -> usize {
-    bytes([name.as_str(), value.map_or("", |value| value.as_str())])
+pub(super) fn named_item_size(name: &StrBytes, value: Option<&StrBytes>) -> usize {
+    item_size([name.as_str(), value.map_or("", |value| value.as_str())])
 }

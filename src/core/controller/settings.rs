@@ -74,20 +74,21 @@ pub struct Settings {
     pub propagation_wait_ms: u64,
     /// How long an election after an unclean shutdown waits for the comparison of the replicas'
     /// logs, unless `kraftd.election.compare.ms` has a dynamic value.
-    pub compare_ms: u64,
+    pub log_comparison_ms: u64,
     /// The maximum number of partition changes in one step. No config sets it; the simulation
     /// lowers it, so that a small cluster needs several steps, too.
-    pub slice: usize,
+    pub changes_per_step: usize,
 }
 
 const LINGER_CONFIG: &str = "controller.quorum.append.linger.ms";
 const ELECTIONS_PER_RUN_CONFIG: &str = "leader.imbalance.election.max.per.run";
 
-/// The default of [`Settings::compare_ms`].
+/// The default of [`Settings::log_comparison_ms`].
 pub(super) const DEFAULT_COMPARE_MS: u64 = 5_000;
 
-/// The default of [`Settings::slice`]. A step with this many changes takes a few milliseconds.
-pub(super) const SLICE: usize = 2_000;
+/// The default of [`Settings::changes_per_step`]. A step with this many changes takes a few
+/// milliseconds.
+pub(super) const CHANGES_PER_STEP: usize = 2_000;
 
 impl Settings {
     /// Reads the settings from static configs that have passed validation. The caller adds the
@@ -147,10 +148,10 @@ impl Settings {
             policies: policies::Policies::default(),
             has_audit_records: properties.is_true("kraftd.audit.records"),
             propagation_wait_ms: properties.number("kraftd.broker.propagation.wait.ms"),
-            compare_ms: properties
+            log_comparison_ms: properties
                 .value(keys::COMPARE_MS)
                 .map_or(DEFAULT_COMPARE_MS, |_| properties.number(keys::COMPARE_MS)),
-            slice: SLICE,
+            changes_per_step: CHANGES_PER_STEP,
             static_configs,
         }
     }

@@ -15,55 +15,55 @@ use crate::types::{BrokerEpoch, Instant, NodeId, Ticket, Uuid};
 
 /// The remaining work of a request.
 #[derive(Clone, Debug)]
-pub struct Work(pub(super) Kind);
+pub struct UnfinishedRequest(pub(super) RemainingWork);
 
 /// The saved state of an unfinished request, by the kind of work that remains.
 #[derive(Clone, Debug)]
-pub(super) enum Kind {
-    AlterIsrs(Box<AlteringIsrs>),
-    Elect(Electing),
+pub(super) enum RemainingWork {
+    AlterIsrs(Box<PendingAlterPartition>),
+    Elect(PendingElectLeaders),
     /// An ElectLeaders request whose remaining elections wait for log comparisons.
-    Compare(Results),
-    Register(Box<Registering>),
-    Unregister(Unregistering),
+    AwaitLogComparison(ElectionResults),
+    Register(Box<PendingRegistration>),
+    Unregister(PendingUnregistration),
 }
 
-impl From<AlteringIsrs> for Work {
-    fn from(remaining: AlteringIsrs) -> Self {
-        Self(Kind::AlterIsrs(Box::new(remaining)))
+impl From<PendingAlterPartition> for UnfinishedRequest {
+    fn from(remaining: PendingAlterPartition) -> Self {
+        Self(RemainingWork::AlterIsrs(Box::new(remaining)))
     }
 }
 
-impl From<Electing> for Work {
-    fn from(remaining: Electing) -> Self {
-        Self(Kind::Elect(remaining))
+impl From<PendingElectLeaders> for UnfinishedRequest {
+    fn from(remaining: PendingElectLeaders) -> Self {
+        Self(RemainingWork::Elect(remaining))
     }
 }
 
-impl From<Results> for Work {
-    fn from(remaining: Results) -> Self {
-        Self(Kind::Compare(remaining))
+impl From<ElectionResults> for UnfinishedRequest {
+    fn from(remaining: ElectionResults) -> Self {
+        Self(RemainingWork::AwaitLogComparison(remaining))
     }
 }
 
-impl From<Registering> for Work {
-    fn from(remaining: Registering) -> Self {
-        Self(Kind::Register(Box::new(remaining)))
+impl From<PendingRegistration> for UnfinishedRequest {
+    fn from(remaining: PendingRegistration) -> Self {
+        Self(RemainingWork::Register(Box::new(remaining)))
     }
 }
 
-impl From<Unregistering> for Work {
-    fn from(remaining: Unregistering) -> Self {
-        Self(Kind::Unregister(remaining))
+impl From<PendingUnregistration> for UnfinishedRequest {
+    fn from(remaining: PendingUnregistration) -> Self {
+        Self(RemainingWork::Unregister(remaining))
     }
 }
 
 /// The unfinished requests, in the order in which they get their next step.
 #[derive(Clone, Debug, Default)]
 pub struct WorkQueue {
-    pub(super) queue: VecDeque<(Ticket, Work)>,
+    pub(super) queue: VecDeque<(Ticket, UnfinishedRequest)>,
     /// The ElectLeaders requests that wait for a log comparison, and need no step meanwhile.
-    pub(super) parked: Vec<(Ticket, Work)>,
+    pub(super) parked: Vec<(Ticket, UnfinishedRequest)>,
     /// Whether the last turn went to an unfinished request and not to periodic work.
     request_had_last_turn: bool,
 }
@@ -82,15 +82,15 @@ impl WorkQueue {
     /// several times meanwhile.
     const WAITING_ELECTIONS_MAX: usize = 16;
 
-    pub(super) fn pending(&self) -> bool {
+    pub(super) fn has_queued_requests(&self) -> bool {
         !self.queue.is_empty()
     }
 
-    fn isr_requests(&self) -> impl Iterator<Item = (Ticket, &AlteringIsrs)> {
+    fn isr_requests(&self) -> impl Iterator<Item = (Ticket, &PendingAlterPartition)> {
         self.queue
             .iter()
             .filter_map(|(ticket, work)| match &work.0 {
-                Kind::AlterIsrs(altering) => Some((*ticket, &**altering)),
+                RemainingWork::AlterIsrs(altering) => Some((*ticket, &**altering)),
                 _ => None,
             })
     }
@@ -103,35 +103,36 @@ impl WorkQueue {
     /// The unfinished AlterPartition requests, each with the number of its decided partitions.
     pub fn isr_progress(&self) -> impl Iterator<Item = (Ticket, usize)> {
         let requests = self.isr_requests();
-        requests.map(|(ticket, altering)| (ticket, altering.decided))
+        requests.map(|(ticket, altering)| (ticket, altering.decided_count))
     }
 
     /// The partial responses of all unfinished ElectLeaders requests.
-    fn elections(&self) -> impl Iterator<Item = &Results> {
+    fn election_results(&self) -> impl Iterator<Item = &ElectionResults> {
         self.queue
             .iter()
             .chain(&self.parked)
             .filter_map(|(_, work)| match &work.0 {
-                Kind::Elect(electing) => Some(&electing.results),
-                Kind::Compare(results) => Some(results),
+                RemainingWork::Elect(electing) => Some(&electing.results),
+                RemainingWork::AwaitLogComparison(results) => Some(results),
                 _ => None,
             })
     }
 
     /// Whether an ElectLeaders request has an election that waits for a log comparison.
-    pub(super) fn has_elections(&self) -> bool {
-        self.elections().any(|results| !results.waiting.is_empty())
+    pub(super) fn has_waiting_elections(&self) -> bool {
+        self.election_results()
+            .any(|results| !results.waiting.is_empty())
     }
 
     /// Moves the parked ElectLeaders requests back into the queue, so that they get another step.
-    pub(super) fn wake(&mut self) {
+    pub(super) fn requeue_parked(&mut self) {
         self.queue.extend(self.parked.drain(..));
     }
 
     /// Whether the queue has room for `request`, in case it needs several steps. The caller must
     /// check this before the first step, which may write records.
     #[must_use]
-    pub fn has_slot(&self, request: &Request) -> bool {
+    pub fn has_room_for(&self, request: &Request) -> bool {
         let isr_request_count = self.isr_requests().count();
         let has_slot = self.queue.len() - isr_request_count < Self::COUNT_MAX;
 
@@ -142,9 +143,9 @@ impl WorkQueue {
                 let scans = self
                     .queue
                     .iter()
-                    .filter(|(_, work)| matches!(work.0, Kind::Elect(_)));
+                    .filter(|(_, work)| matches!(work.0, RemainingWork::Elect(_)));
                 let may_scan = has_slot && scans.count() < Self::FULL_ELECTIONS_MAX;
-                let may_wait = self.elections().count() < Self::WAITING_ELECTIONS_MAX;
+                let may_wait = self.election_results().count() < Self::WAITING_ELECTIONS_MAX;
 
                 // A request without a list of partitions scans all of them. Only an unclean
                 // election (type 1) makes its request wait for a log comparison.
@@ -155,8 +156,8 @@ impl WorkQueue {
         }
     }
 
-    /// Queues a request for which [`Self::has_slot`] was true.
-    pub fn add(&mut self, ticket: Ticket, work: Work) {
+    /// Queues a request for which [`Self::has_room_for`] was true.
+    pub fn add(&mut self, ticket: Ticket, work: UnfinishedRequest) {
         self.queue.push_back((ticket, work));
     }
 
@@ -164,7 +165,7 @@ impl WorkQueue {
     /// alternate with periodic work.
     #[must_use]
     pub fn take_turn(&mut self) -> bool {
-        self.request_had_last_turn = self.pending() && !self.request_had_last_turn;
+        self.request_had_last_turn = self.has_queued_requests() && !self.request_had_last_turn;
         self.request_had_last_turn
     }
 
@@ -175,14 +176,14 @@ impl WorkQueue {
 
     /// Removes all unfinished requests, and returns their tickets.
     pub fn drain(&mut self) -> impl Iterator<Item = Ticket> {
-        self.wake();
+        self.requeue_parked();
         self.queue.drain(..).map(|(ticket, _)| ticket)
     }
 }
 
 /// An unfinished AlterPartition request, whose partitions are decided one slice per step.
 #[derive(Clone, Debug)]
-pub(in crate::controller) struct AlteringIsrs {
+pub(in crate::controller) struct PendingAlterPartition {
     pub(super) sender: NodeId,
     pub(super) epoch: BrokerEpoch,
     pub(super) version: i16,
@@ -193,26 +194,26 @@ pub(in crate::controller) struct AlteringIsrs {
     /// The topics of the request that have not been started.
     pub(super) topics: vec::IntoIter<alter_partition_request::TopicData>,
     /// The number of partitions in `results`.
-    pub(super) decided: usize,
+    pub(super) decided_count: usize,
 }
 
 /// An unfinished ElectLeaders request that names no partitions, and so applies to all of them.
 #[derive(Clone, Debug)]
-pub(in crate::controller) struct Electing {
+pub(in crate::controller) struct PendingElectLeaders {
     pub(super) kind: ElectionType,
     /// The number of leader changes found so far, during a first pass that checks whether there are
     /// too many for one operation. That pass writes nothing. `None` after it, or if it is not
     /// needed.
-    pub(super) count: Option<usize>,
+    pub(super) counted_changes: Option<usize>,
     pub(super) position: ScanPosition,
-    pub(super) results: Results,
+    pub(super) results: ElectionResults,
     /// The id of the last topic in `results`.
     pub(super) last_topic: Option<Uuid>,
 }
 
 /// The partial response to an unfinished ElectLeaders request.
 #[derive(Clone, Debug)]
-pub(in crate::controller) struct Results {
+pub(in crate::controller) struct ElectionResults {
     /// The results by topic. Like the Java controller's, the response to a request for all
     /// partitions lists every topic, in no particular order.
     pub(super) topics: Vec<ReplicaElectionResult>,
@@ -226,7 +227,7 @@ pub(in crate::controller) struct Results {
 /// step checks the request again. If it fails in the end, the previous incarnation has left some
 /// ISRs early; leaders add it again if it is still alive.
 #[derive(Clone, Debug)]
-pub(in crate::controller) struct Registering {
+pub(in crate::controller) struct PendingRegistration {
     pub(super) version: i16,
     /// The broker's registered epoch when the request arrived. An incarnation that has registered
     /// since then is newer, although it has no session before its first heartbeat.
@@ -239,22 +240,22 @@ pub(in crate::controller) struct Registering {
 /// registration is removed. Leaders may add it again meanwhile, but not as fast. If the last step
 /// is never reached, a live broker was out of sync for a moment.
 #[derive(Clone, Debug)]
-pub(in crate::controller) struct Unregistering {
+pub(in crate::controller) struct PendingUnregistration {
     pub(super) id: NodeId,
     pub(super) epoch: BrokerEpoch,
-    pub(super) phase: Phase,
+    pub(super) phase: UnregistrationPhase,
     pub(super) position: ScanPosition,
 }
 
 /// The passes over the partitions that an UnregisterBroker request makes, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Phase {
+pub(super) enum UnregistrationPhase {
     /// Counts the partition changes without writing them, to check that they are not too many.
-    Count(usize),
+    CountChanges(usize),
     /// Makes the deferred elections in which Kafka would elect this broker.
-    EndWaits,
+    RunDeferredElections,
     /// Visits each partition of the broker once, and removes the broker from its ISR.
-    Leave,
+    LeavePartitions,
     /// Removes the broker from the ISRs that it has joined again.
-    Rest,
+    LeaveRejoinedIsrs,
 }

@@ -62,7 +62,7 @@ impl View<'_> {
     /// The offset that the last of these records will get; the last offset of the log if there are
     /// none.
     #[must_use]
-    pub fn last_of(&self, records: &[VersionedRecord]) -> Offset {
+    pub fn last_offset_of(&self, records: &[VersionedRecord]) -> Offset {
         let count = i64::try_from(records.len()).unwrap_or(0);
         self.next_offset.plus(count).prev()
     }

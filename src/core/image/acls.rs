@@ -57,7 +57,7 @@ impl Acl {
     }
 
     /// Compares two ACLs with the same resource type and name, in the order of Kafka's authorizer.
-    fn order(&self, other: &Self) -> Ordering {
+    fn cmp_within_resource(&self, other: &Self) -> Ordering {
         let key = |acl: &Self| (acl.pattern_type, acl.operation);
         key(self)
             .cmp(&key(other))
@@ -77,12 +77,12 @@ impl Acl {
         let is_wildcard = |acl: &Self| !acl.is_prefixed() && acl.resource_name == WILDCARD;
         let is_other_single_name = !other.is_prefixed() && !is_wildcard(other);
         let is_wide_enough = is_other_single_name || self.is_prefixed() && other.is_prefixed();
-        is_wildcard(self) || is_wide_enough && self.is_about(&other.resource_name)
+        is_wildcard(self) || is_wide_enough && self.matches_name(&other.resource_name)
     }
 
     /// Whether the pattern matches the name of a resource.
     #[must_use]
-    pub fn is_about(&self, name: &str) -> bool {
+    pub fn matches_name(&self, name: &str) -> bool {
         let pattern = self.resource_name.as_str();
         match self.pattern_type {
             LITERAL => pattern == name || pattern == WILDCARD,
@@ -106,11 +106,11 @@ impl AclByResource {
 }
 
 impl Ord for AclByResource {
-    /// Compares by resource type and name, then by [`Acl::order`], then by id.
+    /// Compares by resource type and name, then by [`Acl::cmp_within_resource`], then by id.
     fn cmp(&self, other: &Self) -> Ordering {
         self.resource()
             .cmp(&other.resource())
-            .then_with(|| self.acl.order(&other.acl))
+            .then_with(|| self.acl.cmp_within_resource(&other.acl))
             .then_with(|| self.id.cmp(&other.id))
     }
 }
@@ -162,7 +162,7 @@ impl Acls {
         let wanted = (acl.resource_type, acl.resource_name.as_str());
         let order = |entry: &AclByResource| {
             let resource = entry.resource().cmp(&wanted);
-            resource.then_with(|| entry.acl.order(acl))
+            resource.then_with(|| entry.acl.cmp_within_resource(acl))
         };
         let position = self.by_name.locate(|entry| order(entry).is_lt());
         let first = self.by_name.iter_at(position).next();
@@ -173,20 +173,24 @@ impl Acls {
     /// first, then the wildcard ACLs of its type. As in Kafka's authorizer, wildcard ACLs do not
     /// match a longer name that begins with `*`. The cost does not depend on the number of other
     /// ACLs.
-    pub fn about<'a>(&'a self, resource_type: i8, name: &'a str) -> impl Iterator<Item = &'a Acl> {
-        self.about_for(resource_type, name, None)
+    pub fn matching<'a>(
+        &'a self,
+        resource_type: i8,
+        name: &'a str,
+    ) -> impl Iterator<Item = &'a Acl> {
+        self.matching_for_principals(resource_type, name, None)
     }
 
-    /// Like [`Self::about`], but skips most ACLs whose principal is not in `principals`, so that
+    /// Like [`Self::matching`], but skips most ACLs whose principal is not in `principals`, so that
     /// the cost does not depend on their number. The result is empty only if that of
-    /// [`Self::about`] is.
-    pub fn about_for<'a>(
+    /// [`Self::matching`] is.
+    pub fn matching_for_principals<'a>(
         &'a self,
         resource_type: i8,
         name: &'a str,
         principals: Option<[&str; 2]>,
     ) -> impl Iterator<Item = &'a Acl> {
-        let with_name = move |name| self.named_for(resource_type, name, principals);
+        let with_name = move |name| self.with_resource_name_for(resource_type, name, principals);
         let prefixes = PrefixNames {
             acls: self,
             resource_type,
@@ -197,7 +201,7 @@ impl Acls {
         // `*` can be a prefix of the name, but its literal ACLs must come last.
         let specific_acls = prefixes
             .flat_map(with_name)
-            .filter(move |acl| acl.is_about(name))
+            .filter(move |acl| acl.matches_name(name))
             .filter(|acl| acl.pattern_type != LITERAL || acl.resource_name != WILDCARD);
 
         let wildcard_applies = name == WILDCARD || !name.starts_with(WILDCARD);
@@ -206,9 +210,9 @@ impl Acls {
         specific_acls.chain(wildcard_acls.filter(|acl| acl.pattern_type == LITERAL))
     }
 
-    /// The ACLs of [`Self::named`]. After a few ACLs whose principal is not in `principals`, it
-    /// skips ahead to the next one that is.
-    fn named_for<'a>(
+    /// The ACLs of [`Self::with_resource_name`]. After a few ACLs whose principal is not in
+    /// `principals`, it skips ahead to the next one that is.
+    fn with_resource_name_for<'a>(
         &'a self,
         resource_type: i8,
         name: &'a str,
@@ -260,7 +264,7 @@ impl Acls {
     }
 
     /// The ACLs with exactly this resource type and name and any pattern type, each with its id.
-    pub fn named<'a>(
+    pub fn with_resource_name<'a>(
         &'a self,
         resource_type: i8,
         name: &'a str,
@@ -382,14 +386,14 @@ mod tests {
                 let key = |acl: &Acl| {
                     (acl.resource_name.clone(), acl.pattern_type, acl.operation)
                 };
-                let mut found: Vec<_> = acls.about(2, &name).map(key).collect();
+                let mut found: Vec<_> = acls.matching(2, &name).map(key).collect();
                 let all = acls.by_id().values();
                 let is_skipped = |acl: &Acl| {
                     let whole = name == WILDCARD || !name.starts_with(WILDCARD);
                     acl.pattern_type == LITERAL && acl.resource_name == WILDCARD && !whole
                 };
                 let wanted = all.filter(|acl| {
-                    acl.resource_type == 2 && acl.is_about(&name) && !is_skipped(acl)
+                    acl.resource_type == 2 && acl.matches_name(&name) && !is_skipped(acl)
                 });
                 let mut wanted: Vec<_> = wanted.map(|acl| key(acl)).collect();
                 found.sort();
@@ -417,9 +421,9 @@ mod tests {
         };
         let found: Vec<_> = names.by_ref().collect();
         assert_eq!(found, ["topic-777", "top"]);
-        assert_eq!(acls.about(2, "topic-777").count(), 2);
-        assert_eq!(acls.about(2, "topic-7777").count(), 1);
-        assert_eq!(acls.about(3, "topic-777").count(), 0);
+        assert_eq!(acls.matching(2, "topic-777").count(), 2);
+        assert_eq!(acls.matching(2, "topic-7777").count(), 1);
+        assert_eq!(acls.matching(3, "topic-777").count(), 0);
         assert!(!acls.contains(&acl(2, "topic-777", 4, 3)));
     }
 
@@ -440,16 +444,16 @@ mod tests {
         for own in ["User:1", "User:500", "User:999", "User:x", "Group:a"] {
             let principals = [own, "User:*"];
             let is_own = |it: &&Acl| principals.contains(&&*it.principal);
-            let found = Vec::from_iter(acls.about_for(2, "t", Some(principals)));
+            let found = Vec::from_iter(acls.matching_for_principals(2, "t", Some(principals)));
             assert!(
                 found.len() <= 6 * (2 + 2 * OTHER_PRINCIPALS_MAX),
                 "{}",
                 found.len()
             );
-            let all = acls.about(2, "t").filter(is_own);
+            let all = acls.matching(2, "t").filter(is_own);
             assert!(found.into_iter().filter(is_own).eq(all), "{own}");
         }
-        let for_no_user = acls.about_for(2, "t", Some([""; 2]));
+        let for_no_user = acls.matching_for_principals(2, "t", Some([""; 2]));
         let names = Vec::from_iter(for_no_user.map(|acl| acl.resource_name.as_str()));
         assert_eq!(
             names,
@@ -480,7 +484,7 @@ mod tests {
         assert!(acls.by_id.unshared(&fork.by_id).count() < 600);
         assert!(acls.by_name.unshared(&fork.by_name).count() < 600);
         assert_eq!((fork.by_id.len(), acls.by_name.len()), (20_000, 20_000));
-        assert_eq!(acls.named(2, "topic-0").count(), 10_000);
-        assert_eq!(fork.named(2, "topic-1").count(), 1);
+        assert_eq!(acls.with_resource_name(2, "topic-0").count(), 10_000);
+        assert_eq!(fork.with_resource_name(2, "topic-1").count(), 1);
     }
 }

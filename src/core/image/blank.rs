@@ -14,7 +14,7 @@ impl Image {
     #[must_use]
     pub fn is_blank(&self, partition: FoundPartition<'_>, broker: i32) -> bool {
         let key = (partition.topic.id(), partition.index.0);
-        let mut blank_replicas = self.blank.get(&key).into_iter().flatten();
+        let mut blank_replicas = self.blank_replicas.get(&key).into_iter().flatten();
         blank_replicas.any(|replica| {
             replica.broker == broker
                 && replica.old_directory != partition.state.directory_of(broker)
@@ -65,18 +65,18 @@ impl Image {
         if let Some(mut replicas) = blanked {
             // A replica that is already blank keeps its entry, which names the directory with its
             // data.
-            let already_blank = self.blank.get(&key).map_or(&[][..], Vec::as_slice);
+            let already_blank = self.blank_replicas.get(&key).map_or(&[][..], Vec::as_slice);
             replicas.retain(|new| already_blank.iter().all(|old| old.broker != new.broker));
             replicas.extend(already_blank);
-            self.blank.insert(key, replicas);
+            self.blank_replicas.insert(key, replicas);
         }
 
         // With a leader, the replicas of the partition can be filled.
-        if record.leader >= 0 && !self.blank.is_empty() {
-            self.blank.remove(&key);
+        if record.leader >= 0 && !self.blank_replicas.is_empty() {
+            self.blank_replicas.remove(&key);
             // If all partitions have a leader, any remaining entries belong to deleted topics.
             if self.leaderless_count() == 0 {
-                self.blank = Default::default();
+                self.blank_replicas = Default::default();
             }
         }
     }

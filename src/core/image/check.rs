@@ -57,7 +57,7 @@ impl Image {
         let mut sum = 0_i64;
         for (slot, topic) in self.topics_in_slots() {
             recounted.count(slot, topic.partitions().map(|(_, state)| state), 1);
-            sum = sum.wrapping_add(topics::summand(topic.id()));
+            sum = sum.wrapping_add(topics::topic_id_summand(topic.id()));
         }
 
         let stored = &self.topics.tallies;
@@ -92,8 +92,8 @@ impl Image {
         for (slot, topic) in
             (topics.slot_range()).filter_map(|slot| Some((slot, topics.slot(slot)?)))
         {
-            let brokers = topics.named.get(slot);
-            let leaders = topics.leaders.get(slot);
+            let brokers = topics.broker_filters.get(slot);
+            let leaders = topics.leader_filters.get(slot);
             for (index, partition) in self.view(topic).partitions() {
                 let mut ids = partition.replicas().iter().chain(partition.elr());
                 if !leaders.may_contain(partition.leader())
@@ -146,7 +146,7 @@ fn check_partition(partition: Partition<'_>) -> Result<(), String> {
         ));
     }
 
-    let directories = (partition.pools.directories).value(partition.rest().directories);
+    let directories = (partition.pools.directories).value(partition.rare_fields().directories);
     let directories = directories.len();
     if directories != replicas.len() {
         return Err(format!("{directories} directories of {replicas:?}"));

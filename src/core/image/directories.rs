@@ -18,14 +18,14 @@ const DIRECTORIES_MAX: usize = 128;
 
 /// The directory of one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Place {
+pub(super) enum DirectoryRef {
     /// The position among the known directories of the replica's broker.
     Position(u8),
     /// The id of a directory for which [`KnownDirectories`] had no room.
     Id(Uuid),
 }
 
-pub(super) type Places = SmallVec<[Place; 3]>;
+pub(super) type DirectoryRefs = SmallVec<[DirectoryRef; 3]>;
 
 /// The directories of the replicas of a partition.
 pub type Directories = SmallVec<[Uuid; 4]>;
@@ -36,7 +36,7 @@ pub(super) struct KnownDirectories(Arc<IndexMap<i32, SmallVec<[Uuid; 2]>, FixedS
 
 impl KnownDirectories {
     /// The compact form of a broker's directory. Adds the directory to the known ones if it is new.
-    pub(super) fn place(&mut self, broker: i32, id: Uuid) -> Place {
+    pub(super) fn intern(&mut self, broker: i32, id: Uuid) -> DirectoryRef {
         let known = self
             .0
             .get(&broker)
@@ -47,20 +47,20 @@ impl KnownDirectories {
             .unwrap_or(known.len());
         if position == known.len() {
             if position == DIRECTORIES_MAX || (position == 0 && self.0.len() == BROKERS_MAX) {
-                return Place::Id(id);
+                return DirectoryRef::Id(id);
             }
             let by_broker = Arc::make_mut(&mut self.0);
             by_broker.entry(broker).or_default().push(id);
         }
-        Place::Position(position as u8)
+        DirectoryRef::Position(position as u8)
     }
 
-    /// The id of the directory for which [`Self::place`] has returned `place`, with the same
+    /// The id of the directory for which [`Self::intern`] has returned `place`, with the same
     /// broker.
-    pub(super) fn id(&self, broker: i32, place: Place) -> Uuid {
+    pub(super) fn id(&self, broker: i32, place: DirectoryRef) -> Uuid {
         match place {
-            Place::Position(position) => self.0[&broker][usize::from(position)],
-            Place::Id(id) => id,
+            DirectoryRef::Position(position) => self.0[&broker][usize::from(position)],
+            DirectoryRef::Id(id) => id,
         }
     }
 }
@@ -74,13 +74,13 @@ mod tests {
         let mut known = KnownDirectories::default();
         let of_one = (0..200).map(|id| (7, id));
         let all = Vec::from_iter(of_one.chain((0..11_000).map(|broker| (broker, 5))));
-        let mut place = |(broker, id): &(i32, u128)| known.place(*broker, Uuid::from_u128(*id));
+        let mut place = |(broker, id): &(i32, u128)| known.intern(*broker, Uuid::from_u128(*id));
         let places = Vec::from_iter(all.iter().map(&mut place));
         assert_eq!(Vec::from_iter(all.iter().map(place)), places);
         for ((broker, id), place) in all.into_iter().zip(&places) {
             assert_eq!(known.id(broker, *place), Uuid::from_u128(id));
         }
-        let whole = places.iter().filter(|it| matches!(it, Place::Id(_)));
+        let whole = places.iter().filter(|it| matches!(it, DirectoryRef::Id(_)));
         assert_eq!(whole.count(), 72 + 1_000);
     }
 }

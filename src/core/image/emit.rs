@@ -23,7 +23,7 @@ use crate::types::features::{ELR_VERSION, MetadataVersion};
 use crate::types::{PartitionId, ids};
 
 /// The descriptions of the parts of an image that its records omit, for a log message.
-pub type Losses = BTreeSet<&'static str>;
+pub type OmittedParts = BTreeSet<&'static str>;
 
 /// Creates the records for one metadata.version.
 struct Emitter<'a> {
@@ -31,7 +31,7 @@ struct Emitter<'a> {
     version: MetadataVersion,
     /// Whether eligible leader replicas are written.
     writes_elr: bool,
-    losses: Losses,
+    losses: OmittedParts,
 }
 
 /// Passes the records of up to `count` partitions to `sink`. Returns the position of the next
@@ -57,8 +57,8 @@ impl Image {
     /// Passes the records of a snapshot to `sink`, and returns what they omit. Replaying them on an
     /// empty image gives the image of [`Self::settled`]. The record versions are those of the
     /// image's metadata.version, or of the lowest one if it has none.
-    pub fn emit(&self, sink: &mut dyn FnMut(VersionedRecord)) -> Losses {
-        let image = self.settled();
+    pub fn emit(&self, sink: &mut dyn FnMut(VersionedRecord)) -> OmittedParts {
+        let image = self.without_open_transaction();
         let mut emitter = Emitter::new(image, sink);
         emitter.emit_features(image);
         emitter.emit_registrations(image);
@@ -81,7 +81,7 @@ impl<'a> Emitter<'a> {
             sink,
             version,
             writes_elr: version.is_elr_supported() && image.features.level(ELR_VERSION) >= 1,
-            losses: Losses::new(),
+            losses: OmittedParts::new(),
         }
     }
 

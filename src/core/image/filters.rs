@@ -7,9 +7,9 @@ use super::store::table::Table;
 
 /// A Bloom filter of broker ids: it contains every added broker, and possibly others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct BrokerBits<const WORDS: usize>([u32; WORDS]);
+pub(super) struct BrokerFilter<const WORDS: usize>([u32; WORDS]);
 
-impl<const WORDS: usize> BrokerBits<WORDS> {
+impl<const WORDS: usize> BrokerFilter<WORDS> {
     pub(super) const EMPTY: Self = Self([0; WORDS]);
 
     /// The two bits of a broker id, each as the index of a word and a mask.
@@ -38,20 +38,23 @@ impl<const WORDS: usize> BrokerBits<WORDS> {
 }
 
 /// The filter for the brokers of a whole topic, with 256 bits.
-pub(super) type TopicBits = BrokerBits<8>;
+pub(super) type TopicBrokerFilter = BrokerFilter<8>;
 
 /// A filter for the topic in each slot. The filters are contiguous, so a search reads little
 /// memory.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Filters(Table<TopicBits>);
+pub(super) struct TopicFilters(Table<TopicBrokerFilter>);
 
-impl Filters {
-    pub(super) fn get(&self, slot: usize) -> TopicBits {
-        self.0.get(slot).copied().unwrap_or(TopicBits::EMPTY)
+impl TopicFilters {
+    pub(super) fn get(&self, slot: usize) -> TopicBrokerFilter {
+        self.0
+            .get(slot)
+            .copied()
+            .unwrap_or(TopicBrokerFilter::EMPTY)
     }
 
     /// Sets the filter of a slot, which must exist already or directly follow the last one.
-    pub(super) fn set(&mut self, slot: usize, bits: TopicBits) {
+    pub(super) fn set(&mut self, slot: usize, bits: TopicBrokerFilter) {
         match self.0.get_mut(slot) {
             Some(filter) => *filter = bits,
             None => _ = self.0.push(bits),

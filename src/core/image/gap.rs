@@ -30,7 +30,7 @@ const PRODUCER_IDS_PER_EPOCH: i64 = 1_000_000;
 
 /// Raises epochs by one for each second, offsets and producer ids by one for each millisecond.
 #[derive(Clone, Copy, Debug)]
-pub struct Gap {
+pub struct EpochBump {
     /// The milliseconds since [`Timestamp::ORIGIN`]. No raised offset or producer id is lower.
     clock_ms: i64,
     /// The age of the surviving metadata plus a margin. Offsets and producer ids grow by at least
@@ -41,12 +41,12 @@ pub struct Gap {
 /// The snapshot id after an epoch bump would leave too few offsets or epochs for the quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the new offset {offset} or epoch {epoch} is too high: check the clock")]
-pub struct GapTooLarge {
+pub struct EpochBumpTooLarge {
     pub offset: Offset,
     pub epoch: Epoch,
 }
 
-impl Gap {
+impl EpochBump {
     /// The epoch bump at the time `now`, for metadata whose newest record is from `written`.
     pub fn between(written: Timestamp, now: Timestamp) -> Self {
         let written = written.max(ORIGIN);
@@ -78,11 +78,14 @@ impl Gap {
     }
 
     /// The id of the new snapshot, for surviving metadata that ends at `last`.
-    pub fn after(self, last: OffsetAndEpoch) -> Result<OffsetAndEpoch, GapTooLarge> {
+    pub fn snapshot_id_after(
+        self,
+        last: OffsetAndEpoch,
+    ) -> Result<OffsetAndEpoch, EpochBumpTooLarge> {
         let offset = Offset(self.raise_offset(last.offset.0));
         let epoch = Epoch(self.raise_epoch(last.epoch.0));
         if epoch > Epoch::FAR || offset.0 > i64::MAX / 2 {
-            return Err(GapTooLarge { offset, epoch });
+            return Err(EpochBumpTooLarge { offset, epoch });
         }
         Ok(OffsetAndEpoch { offset, epoch })
     }
@@ -102,7 +105,7 @@ impl Gap {
 
     /// The records that raise the epochs of up to `count` partitions in a running quorum, and the
     /// position of the next piece.
-    pub fn piece(
+    pub fn next_partition_records(
         self,
         image: &Image,
         from: ScanPosition,
@@ -173,9 +176,9 @@ fn producer_ids_record(next_producer_id: i64) -> VersionedRecord {
 mod tests {
     use super::*;
 
-    fn gap(written: i64, now: i64) -> Gap {
+    fn gap(written: i64, now: i64) -> EpochBump {
         let minute = |it: i64| Timestamp(ORIGIN.0 + it * 60_000);
-        Gap::between(minute(written), minute(now))
+        EpochBump::between(minute(written), minute(now))
     }
 
     #[test]
@@ -191,15 +194,15 @@ mod tests {
         const YEAR_S: i32 = 365 * 86_400;
         let ahead = 41 * YEAR_S;
         assert_eq!(
-            Gap::of_leader(Epoch(ahead + 10_001)).raise_epoch(ahead),
+            EpochBump::of_leader(Epoch(ahead + 10_001)).raise_epoch(ahead),
             ahead + 10_001
         );
         assert_eq!(
-            Gap::of_leader(Epoch(YEAR_S)).raise_epoch(ahead),
+            EpochBump::of_leader(Epoch(YEAR_S)).raise_epoch(ahead),
             ahead + 10_000
         );
         assert_eq!(
-            Gap::of_leader(Epoch(YEAR_S)).raise_epoch(YEAR_S),
+            EpochBump::of_leader(Epoch(YEAR_S)).raise_epoch(YEAR_S),
             YEAR_S + 10
         );
         let added = gap(0, i64::from(ahead) / 60).raise_epoch(ahead) - ahead;
@@ -240,7 +243,7 @@ mod tests {
         assert!(gap(100, -100).raise_epoch(7) > 7);
         assert!(
             gap(100, 100_000_000)
-                .after(OffsetAndEpoch::BOOTSTRAP)
+                .snapshot_id_after(OffsetAndEpoch::BOOTSTRAP)
                 .is_err()
         );
     }

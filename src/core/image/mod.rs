@@ -67,7 +67,7 @@ pub use brokers::{Broker, BrokerPhase, FeatureRange, unique_endpoints};
 pub use configs::{ConfigMap, ConfigResource};
 pub use controllers::Controller;
 pub use directories::Directories;
-pub use emit::Losses;
+pub use emit::OmittedParts;
 pub use features::Features;
 pub use quotas::{QuotaEntity, QuotaValues, quota_record};
 pub use replay::ReplayFault;
@@ -104,7 +104,7 @@ pub struct Image {
     controllers: Arc<BTreeMap<NodeId, Controller>>,
     topics: Topics,
     /// The blank replicas of each partition, by topic id and index; see [`Self::is_blank`].
-    blank: OrderedMap<(Uuid, i32), Vec<BlankReplica>>,
+    blank_replicas: OrderedMap<(Uuid, i32), Vec<BlankReplica>>,
     configs: Configs,
     quotas: OrderedMap<QuotaEntity, QuotaValues>,
     next_producer_id: Option<i64>,
@@ -145,7 +145,9 @@ impl TopicSet {
     /// The slots whose topic was created or deleted between this set and `later`, some of them
     /// twice. Both sets must come from the same process. See [`Image::topic_in_slot`].
     pub fn changed_slots<'a>(&'a self, later: &'a Self) -> impl Iterator<Item = usize> {
-        self.0.only_here(&later.0).chain(later.0.only_here(&self.0))
+        self.0
+            .positions_missing_in(&later.0)
+            .chain(later.0.positions_missing_in(&self.0))
     }
 }
 
@@ -230,12 +232,12 @@ impl Image {
     /// How many partitions are not led by their first replica.
     #[must_use]
     pub fn not_led_by_preferred_count(&self) -> usize {
-        self.topics.tallies.unpreferred
+        self.topics.tallies.not_led_by_preferred
     }
 
     /// How many replicas a broker will have once all reassignments have ended.
     #[must_use]
-    pub fn kept_replicas(&self, broker: i32) -> usize {
+    pub fn kept_replica_count(&self, broker: i32) -> usize {
         self.topics.tallies.kept_replicas(broker)
     }
 
@@ -389,7 +391,7 @@ impl Image {
 
     /// The image without the records of an open transaction. Published images and snapshots use it.
     #[must_use]
-    pub fn settled(&self) -> &Self {
+    pub fn without_open_transaction(&self) -> &Self {
         match &self.transaction {
             Some(open) => &open.before,
             None => self,
@@ -419,7 +421,7 @@ impl PartialEq for Image {
             && self.features == other.features
             && self.brokers == other.brokers
             && self.controllers == other.controllers
-            && quotas::same(&self.quotas, &other.quotas)
+            && quotas::same_quotas(&self.quotas, &other.quotas)
             && self.next_producer_id == other.next_producer_id
             && self.acls == other.acls
             && self.scram == other.scram

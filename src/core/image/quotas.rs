@@ -48,7 +48,7 @@ pub(super) fn same_values(a: &QuotaValues, b: &QuotaValues) -> bool {
 }
 
 /// Whether two images have the same entities, each with the [`same_values`].
-pub(super) fn same(
+pub(super) fn same_quotas(
     a: &OrderedMap<QuotaEntity, QuotaValues>,
     b: &OrderedMap<QuotaEntity, QuotaValues>,
 ) -> bool {

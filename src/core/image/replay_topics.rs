@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use uuid::Uuid;
 
-use super::filters::BrokerBits;
-use super::rows::{AS_REPLICAS, BrokerList, PartitionRow, Pools, Rest};
+use super::filters::BrokerFilter;
+use super::rows::{BrokerList, ISR_EQUALS_REPLICAS, PartitionRow, Pools, RareFields};
 use super::topics::Topics;
 use super::{Image, Partition, ReplayFault};
 use crate::records::{
@@ -68,7 +68,7 @@ impl Image {
 
     /// Replays the leading `records` that add the next partitions of one topic, and returns their
     /// number. It stops at an unusual or invalid record, which is left to [`Self::replay`]. See
-    /// [`super::replayer::Replayer::in_runs`].
+    /// [`super::replayer::Replayer::replay_in_runs`].
     pub(super) fn append_partitions<'a>(
         &mut self,
         records: impl Iterator<Item = &'a Record>,
@@ -91,7 +91,11 @@ impl Image {
         {
             let [replicas, isr, elr, leader] = broker_lists(record);
             // An ISR that equals the replicas adds no broker to the filters.
-            let isr = if row.isr == AS_REPLICAS { &[] } else { isr };
+            let isr = if row.isr == ISR_EQUALS_REPLICAS {
+                &[]
+            } else {
+                isr
+            };
             new_rows.push(row, &[replicas, isr, elr, leader]);
         }
 
@@ -144,11 +148,11 @@ impl Image {
         for slot in slots {
             for (index, row) in rows_with_elr(&self.topics, slot) {
                 let pools = &mut self.topics.pools;
-                let mut rest = *pools.rest.value(row.rest);
+                let mut rest = *pools.rare_fields.value(row.rare_fields);
                 rest.elr = 0;
                 rest.last_known_elr = 0;
                 let cleared = PartitionRow {
-                    rest: pools.rest.intern(&rest),
+                    rare_fields: pools.rare_fields.intern(&rest),
                     partition_epoch: row.partition_epoch.wrapping_add(1),
                     ..row
                 };
@@ -205,7 +209,7 @@ fn new_row(record: &PartitionRecord, pools: &mut Pools) -> Result<PartitionRow, 
         [] => 0,
         _ => pools.lists.intern(list),
     });
-    let rest = Rest {
+    let rest = RareFields {
         directories: pools.intern_directories(&record.replicas, &directories),
         adding,
         removing,
@@ -217,8 +221,8 @@ fn new_row(record: &PartitionRecord, pools: &mut Pools) -> Result<PartitionRow, 
     Ok(PartitionRow {
         replicas: pools.replicas.intern(&*record.replicas),
         isr: pools.intern_isr(&record.replicas, &record.isr),
-        rest: pools.rest.intern(&rest),
-        brokers: BrokerBits::EMPTY,
+        rare_fields: pools.rare_fields.intern(&rest),
+        brokers: BrokerFilter::EMPTY,
         leader: record.leader,
         leader_epoch: record.leader_epoch,
         partition_epoch: record.partition_epoch,
@@ -232,7 +236,7 @@ fn changed_row(
     record: &PartitionChangeRecord,
     pools: &mut Pools,
 ) -> Result<PartitionRow, ReplayFault> {
-    let mut rest = *pools.rest.value(row.rest);
+    let mut rest = *pools.rare_fields.value(row.rare_fields);
     let recovery = record.leader_recovery_state;
     if recovery != RECOVERY_UNCHANGED {
         rest.recovering = is_recovering(recovery).ok_or_else(|| ReplayFault::InvalidValue {
@@ -269,7 +273,7 @@ fn changed_row(
     update_list(&mut rest.removing, &record.removing_replicas);
     update_list(&mut rest.elr, &record.eligible_leader_replicas);
     update_list(&mut rest.last_known_elr, &record.last_known_elr);
-    row.rest = pools.rest.intern(&rest);
+    row.rare_fields = pools.rare_fields.intern(&rest);
 
     if record.leader != LEADER_UNCHANGED {
         row.leader = record.leader;
@@ -309,7 +313,7 @@ fn directories_for<'a>(
 /// The rows with an ELR or a last known ELR of the topic in `slot`, each with its partition index.
 fn rows_with_elr(topics: &Topics, slot: usize) -> Vec<(u32, PartitionRow)> {
     let rows = topics.slot(slot).into_iter().flat_map(|topic| topic.rows());
-    rows.filter(|(_, row)| topics.pools.rest.value(row.rest).has_elr())
+    rows.filter(|(_, row)| topics.pools.rare_fields.value(row.rare_fields).has_elr())
         .map(|(id, row)| (id.0.cast_unsigned(), *row))
         .collect()
 }

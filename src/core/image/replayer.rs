@@ -21,7 +21,7 @@ pub enum OnFault {
     Stop,
     /// The replay skips a feature level that this release does not know, and otherwise stops.
     SkipLevels,
-    /// The replay counts the bad record in [`Incomplete`] and continues, so it never returns an
+    /// The replay counts the bad record in [`SkippedRecords`] and continues, so it never returns an
     /// error.
     Skip,
 }
@@ -32,12 +32,12 @@ pub struct BadRecord {
     pub offset: Offset,
     /// The name of the record's type, if the record could be decoded.
     pub record: Option<&'static str>,
-    pub cause: Cause,
+    pub cause: BadRecordCause,
 }
 
 /// Why a record cannot be replayed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Cause {
+pub enum BadRecordCause {
     /// This release cannot decode the bytes.
     Unreadable(DecodeError),
     /// The record is invalid for the image, for example because it names an unknown topic.
@@ -51,7 +51,7 @@ impl BadRecord {
     /// changes no broker and no partition, so a diagnosis can continue without it.
     pub fn is_unknown_level(&self) -> bool {
         match &self.cause {
-            Cause::Invalid(ReplayFault::FeatureLevelUnknown { name, level }) => {
+            BadRecordCause::Invalid(ReplayFault::FeatureLevelUnknown { name, level }) => {
                 name != METADATA_VERSION || *level > MetadataVersion::LATEST_TESTING.level()
             }
             _ => false,
@@ -76,7 +76,7 @@ impl fmt::Display for BadRecord {
 
 impl std::error::Error for BadRecord {}
 
-impl fmt::Display for Cause {
+impl fmt::Display for BadRecordCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unreadable(error) => error.fmt(f),
@@ -88,21 +88,21 @@ impl fmt::Display for Cause {
 
 /// The records that an image lacks, because this release cannot apply them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Incomplete {
+pub struct SkippedRecords {
     /// The offset of the first skipped record.
     pub first_offset: Offset,
     /// How many records were skipped.
     pub skipped: u64,
     /// How many of the skipped records set an unknown feature level.
-    pub levels: u64,
+    pub skipped_feature_levels: u64,
     /// Why the first records were skipped.
     pub reasons: Vec<String>,
 }
 
-impl Incomplete {
+impl SkippedRecords {
     /// Whether brokers, partitions or other content may be outdated.
     pub const fn lacks_content(&self) -> bool {
-        self.skipped > self.levels
+        self.skipped > self.skipped_feature_levels
     }
 }
 
@@ -131,7 +131,8 @@ pub trait Visitor {
     /// Called after a record was replayed, with the image that contains it.
     fn after(&mut self, _image: &Image, _record: &Record, _offset: Offset) {}
 
-    /// Called for a bad record that the replay skips. Returns the reason to keep in [`Incomplete`].
+    /// Called for a bad record that the replay skips. Returns the reason to keep in
+    /// [`SkippedRecords`].
     fn skip(&mut self, bad: &BadRecord) -> String {
         bad.to_string()
     }
@@ -146,7 +147,7 @@ pub struct Replayer {
     end: Offset,
     time: Timestamp,
     on_fault: OnFault,
-    incomplete: Option<Incomplete>,
+    incomplete: Option<SkippedRecords>,
 }
 
 impl Replayer {
@@ -168,7 +169,7 @@ impl Replayer {
 
     /// Sets the timestamp of the initial image, and the records that it already lacks.
     #[must_use]
-    pub fn with_past(self, time: Timestamp, incomplete: Option<Incomplete>) -> Self {
+    pub fn with_initial_state(self, time: Timestamp, incomplete: Option<SkippedRecords>) -> Self {
         Self {
             time,
             incomplete,
@@ -195,12 +196,16 @@ impl Replayer {
         self.time
     }
 
-    pub const fn incomplete(&self) -> Option<&Incomplete> {
+    pub const fn incomplete(&self) -> Option<&SkippedRecords> {
         self.incomplete.as_ref()
     }
 
     /// Replays a batch of the log. A control batch only advances the end offset and the timestamp.
-    pub fn batch(&mut self, batch: &Batch, visitor: &mut impl Visitor) -> Result<(), BadRecord> {
+    pub fn replay_batch(
+        &mut self,
+        batch: &Batch,
+        visitor: &mut impl Visitor,
+    ) -> Result<(), BadRecord> {
         self.replay_records_of(batch, visitor)?;
         self.advance(batch.end_offset(), batch.max_timestamp());
         Ok(())
@@ -208,14 +213,14 @@ impl Replayer {
 
     /// Replays one record. For a record of a snapshot, `offset` is the last offset that the
     /// snapshot contains.
-    pub fn record(&mut self, record: &Record, offset: Offset) -> Result<(), BadRecord> {
+    pub fn replay_record(&mut self, record: &Record, offset: Offset) -> Result<(), BadRecord> {
         self.visit(Ok(record), offset, &mut ())
     }
 
     /// Replays `items` in order. Consecutive new partitions of one topic are replayed together,
     /// which is faster and covers most records of a snapshot. Every other item goes to
     /// `replay_one`.
-    pub fn in_runs<T, E>(
+    pub fn replay_in_runs<T, E>(
         &mut self,
         mut items: &[T],
         record_of: impl Fn(&T) -> Option<(&Record, Offset)>,
@@ -244,8 +249,8 @@ impl Replayer {
         count
     }
 
-    /// Like [`Self::record`], but with a visitor. `decoded` is the record, or the reason why it
-    /// could not be decoded.
+    /// Like [`Self::replay_record`], but with a visitor. `decoded` is the record, or the reason why
+    /// it could not be decoded.
     pub fn visit(
         &mut self,
         decoded: Result<&Record, &DecodeError>,
@@ -254,7 +259,7 @@ impl Replayer {
     ) -> Result<(), BadRecord> {
         let applied = match decoded {
             Ok(record) => self.apply(record, offset, visitor),
-            Err(why) => Err(Cause::Unreadable(why.clone())),
+            Err(why) => Err(BadRecordCause::Unreadable(why.clone())),
         };
         let Err(cause) = applied else { return Ok(()) };
 
@@ -271,7 +276,7 @@ impl Replayer {
 
         self.count_skipped(offset, visitor.skip(&bad_record));
         if let Some(incomplete) = &mut self.incomplete {
-            incomplete.levels += u64::from(bad_record.is_unknown_level());
+            incomplete.skipped_feature_levels += u64::from(bad_record.is_unknown_level());
         }
         Ok(())
     }
@@ -307,24 +312,26 @@ impl Replayer {
         record: &Record,
         offset: Offset,
         visitor: &mut impl Visitor,
-    ) -> Result<(), Cause> {
+    ) -> Result<(), BadRecordCause> {
         match visitor.before(&self.image, record, offset) {
             Admission::Replay => {
-                self.image.replay(record, offset).map_err(Cause::Invalid)?;
+                self.image
+                    .replay(record, offset)
+                    .map_err(BadRecordCause::Invalid)?;
                 visitor.after(&self.image, record, offset);
             }
             Admission::Ignore => {}
-            Admission::Reject(why) => return Err(Cause::Rejected(why)),
+            Admission::Reject(why) => return Err(BadRecordCause::Rejected(why)),
         }
         self.end = offset.next();
         Ok(())
     }
 
     fn count_skipped(&mut self, offset: Offset, reason: String) {
-        let incomplete = self.incomplete.get_or_insert_with(|| Incomplete {
+        let incomplete = self.incomplete.get_or_insert_with(|| SkippedRecords {
             first_offset: offset,
             skipped: 0,
-            levels: 0,
+            skipped_feature_levels: 0,
             reasons: Vec::new(),
         });
         incomplete.skipped += 1;

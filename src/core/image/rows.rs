@@ -7,8 +7,8 @@ use smallvec::SmallVec;
 use uuid::Uuid;
 
 use super::configs::ConfigMap;
-use super::directories::{KnownDirectories, Place, Places};
-use super::filters::BrokerBits;
+use super::directories::{DirectoryRef, DirectoryRefs, KnownDirectories};
+use super::filters::BrokerFilter;
 use super::store::intern::Pool;
 use super::store::table::Table;
 use crate::types::{NodeId, PartitionId};
@@ -18,12 +18,12 @@ use crate::types::{NodeId, PartitionId};
 pub(super) struct PartitionRow {
     /// The id of the list of replicas in [`Pools::replicas`].
     pub(super) replicas: u32,
-    /// The id of the ISR in [`Pools::lists`], or [`AS_REPLICAS`].
+    /// The id of the ISR in [`Pools::lists`], or [`ISR_EQUALS_REPLICAS`].
     pub(super) isr: u32,
-    /// The id of the remaining fields in [`Pools::rest`].
-    pub(super) rest: u32,
+    /// The id of the remaining fields in [`Pools::rare_fields`].
+    pub(super) rare_fields: u32,
     /// A filter that contains every replica, ISR or ELR member and the leader of the partition.
-    pub(super) brokers: BrokerBits<1>,
+    pub(super) brokers: BrokerFilter<1>,
     pub(super) leader: i32,
     pub(super) leader_epoch: i32,
     pub(super) partition_epoch: i32,
@@ -32,12 +32,12 @@ pub(super) struct PartitionRow {
 const _: () = assert!(size_of::<PartitionRow>() == 28);
 
 /// The value of [`PartitionRow::isr`] for an ISR that equals the list of replicas.
-pub(super) const AS_REPLICAS: u32 = u32::MAX;
+pub(super) const ISR_EQUALS_REPLICAS: u32 = u32::MAX;
 
 /// The fields of a partition that have few different values, and are therefore interned together.
 /// Its lists of brokers are ids in [`Pools::lists`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Rest {
+pub(super) struct RareFields {
     /// The id of the replicas' directories in [`Pools::directories`].
     pub(super) directories: u32,
     pub(super) adding: u32,
@@ -47,7 +47,7 @@ pub(super) struct Rest {
     pub(super) recovering: bool,
 }
 
-impl Rest {
+impl RareFields {
     /// The ids of all four lists of brokers.
     pub(super) const fn lists(self) -> [u32; 4] {
         [self.adding, self.removing, self.elr, self.last_known_elr]
@@ -59,7 +59,7 @@ impl Rest {
     }
 }
 
-impl From<&Self> for Rest {
+impl From<&Self> for RareFields {
     fn from(rest: &Self) -> Self {
         *rest
     }
@@ -76,9 +76,9 @@ pub(super) struct Pools {
     pub(super) replicas: Pool<BrokerList>,
     /// The other lists of brokers: ISRs, ELRs, and the replicas that reassignments add or remove.
     pub(super) lists: Pool<BrokerList>,
-    pub(super) directories: Pool<Places>,
+    pub(super) directories: Pool<DirectoryRefs>,
     pub(super) known_directories: KnownDirectories,
-    pub(super) rest: Pool<Rest>,
+    pub(super) rare_fields: Pool<RareFields>,
 }
 
 impl Default for Pools {
@@ -87,9 +87,9 @@ impl Default for Pools {
         Self {
             replicas: lists.clone(),
             lists,
-            directories: Pool::starting_with::<[Place]>(Places::new()),
+            directories: Pool::starting_with::<[DirectoryRef]>(DirectoryRefs::new()),
             known_directories: KnownDirectories::default(),
-            rest: Pool::starting_with::<Rest>(Rest::default()),
+            rare_fields: Pool::starting_with::<RareFields>(RareFields::default()),
         }
     }
 }
@@ -100,30 +100,30 @@ impl Pools {
         self.replicas.is_prefix_of(&other.replicas)
             && self.lists.is_prefix_of(&other.lists)
             && self.directories.is_prefix_of(&other.directories)
-            && self.rest.is_prefix_of(&other.rest)
+            && self.rare_fields.is_prefix_of(&other.rare_fields)
             && self.known_directories == other.known_directories
     }
 
     /// Interns the directories of these replicas, and returns the id of the list.
     pub(super) fn intern_directories(&mut self, replicas: &[i32], directories: &[Uuid]) -> u32 {
-        let mut places = Places::new();
+        let mut places = DirectoryRefs::new();
         for (broker, id) in replicas.iter().zip(directories) {
-            places.push(self.known_directories.place(*broker, *id));
+            places.push(self.known_directories.intern(*broker, *id));
         }
         self.directories.intern(&*places)
     }
 
-    /// Interns an ISR and returns its id, or [`AS_REPLICAS`] if it equals the replicas.
+    /// Interns an ISR and returns its id, or [`ISR_EQUALS_REPLICAS`] if it equals the replicas.
     pub(super) fn intern_isr(&mut self, replicas: &[i32], isr: &[i32]) -> u32 {
         if isr.iter().eq(replicas) {
-            AS_REPLICAS
+            ISR_EQUALS_REPLICAS
         } else {
             self.lists.intern(isr)
         }
     }
 
-    /// The list of brokers with this id. The lists of [`Rest`] are usually empty, which needs no
-    /// lookup.
+    /// The list of brokers with this id. The lists of [`RareFields`] are usually empty, which needs
+    /// no lookup.
     #[inline]
     pub(super) fn list(&self, id: u32) -> &[i32] {
         if id == 0 { &[] } else { self.lists.value(id) }

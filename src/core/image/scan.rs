@@ -70,7 +70,7 @@ pub struct ScanPosition {
 enum RowFilter {
     All,
     /// The rows that may have this broker as their leader, as a replica or in their ELR.
-    Naming(NodeId),
+    Involving(NodeId),
     /// The rows with this leader.
     LedBy(NodeId),
 }
@@ -80,7 +80,7 @@ impl RowFilter {
     fn admits(self, row: &PartitionRow) -> bool {
         match self {
             Self::All => true,
-            Self::Naming(id) => row.brokers.may_contain(id.0),
+            Self::Involving(id) => row.brokers.may_contain(id.0),
             Self::LedBy(id) => row.leader == id.0,
         }
     }
@@ -112,8 +112,8 @@ impl Scan<'_> {
         let row_filter = self.row_filter;
         let slots = std::iter::from_fn(|| match row_filter {
             RowFilter::All => self.slots.next(),
-            RowFilter::Naming(id) => topics.named.next(&mut self.slots, id.0),
-            RowFilter::LedBy(id) => topics.leaders.next(&mut self.slots, id.0),
+            RowFilter::Involving(id) => topics.broker_filters.next(&mut self.slots, id.0),
+            RowFilter::LedBy(id) => topics.leader_filters.next(&mut self.slots, id.0),
         });
         let slots: SmallVec<[usize; TOPICS_PER_GROUP]> = slots.take(TOPICS_PER_GROUP).collect();
         let used_slots = slots
@@ -298,7 +298,7 @@ impl Image {
         broker: NodeId,
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
-        self.scan_from(RowFilter::Naming(broker), from, is_in_isr_or_elr(broker))
+        self.scan_from(RowFilter::Involving(broker), from, is_in_isr_or_elr(broker))
             .take(self.membership_count(broker))
     }
 
@@ -313,19 +313,19 @@ impl Image {
         &self,
         broker: NodeId,
     ) -> impl Iterator<Item = FoundPartition<'_>> {
-        self.scan(RowFilter::Naming(broker), move |state| {
+        self.scan(RowFilter::Involving(broker), move |state| {
             state.replicas().contains(&broker.0)
         })
     }
 
     /// The partitions with a replica on one of `brokers`, and some others. The scan reads few lists
-    /// of replicas, so it suits a rule that looks at each [`Partition::shape`] only once.
+    /// of replicas, so it suits a rule that looks at each [`Partition::state_key`] only once.
     pub fn partitions_possibly_on(
         &self,
         brokers: &[i32],
     ) -> impl Iterator<Item = FoundPartition<'_>> {
         let row_filter = match brokers {
-            [only] => RowFilter::Naming(NodeId(*only)),
+            [only] => RowFilter::Involving(NodeId(*only)),
             _ => RowFilter::All,
         };
         self.scan(row_filter, |state| {
@@ -360,7 +360,8 @@ impl Image {
         from: ScanPosition,
     ) -> Option<ScanPosition> {
         let is_in_isr = |partition: Partition<'_>| {
-            RowFilter::Naming(broker).admits(partition.row) && partition.isr().contains(&broker.0)
+            RowFilter::Involving(broker).admits(partition.row)
+                && partition.isr().contains(&broker.0)
         };
         let find_from = |start| {
             let mut matches = self.scan_from(RowFilter::LedBy(NodeId::NONE), start, is_in_isr);
@@ -386,7 +387,7 @@ impl Image {
         directories: &[Uuid],
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
-        self.scan_from(RowFilter::Naming(broker), from, |_| true)
+        self.scan_from(RowFilter::Involving(broker), from, |_| true)
             .filter(is_in_directories(broker, directories))
     }
 
@@ -408,11 +409,11 @@ impl Image {
         candidates.filter(|partition| partition.state.reassigning())
     }
 
-    /// The partitions for which [`Partition::is_whole`] is false. The scan reads only the topics
-    /// that have one.
-    pub fn partitions_not_whole(&self) -> impl Iterator<Item = FoundPartition<'_>> {
-        let candidates = self.partitions_of(&self.topics.tallies.not_whole);
-        candidates.filter(|partition| !partition.state.is_whole())
+    /// The partitions for which [`Partition::is_fully_in_sync`] is false. The scan reads only the
+    /// topics that have one.
+    pub fn partitions_not_fully_in_sync(&self) -> impl Iterator<Item = FoundPartition<'_>> {
+        let candidates = self.partitions_of(&self.topics.tallies.not_fully_in_sync);
+        candidates.filter(|partition| !partition.state.is_fully_in_sync())
     }
 
     /// All partitions of the topics that have a count in `counts`.
@@ -433,7 +434,7 @@ impl Image {
         is_wanted: impl Fn(Partition<'a>) -> bool,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'a>)> {
         let end = self.topics.slot_range().end;
-        let row_filter = RowFilter::Naming(broker);
+        let row_filter = RowFilter::Involving(broker);
         let start = from.slot.min(end);
         let candidates =
             self.rows(row_filter, start..end, 0)
@@ -521,7 +522,7 @@ mod tests {
             }
         }
         let visited = Cell::new(0);
-        let found = image.scan(RowFilter::Naming(NodeId(7)), |it| {
+        let found = image.scan(RowFilter::Involving(NodeId(7)), |it| {
             visited.set(visited.get() + 1);
             it.leader() == 7
         });

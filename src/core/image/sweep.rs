@@ -6,14 +6,14 @@
 //!
 //! * A value that is interned during a sweep is marked. So rows that change after they were checked
 //!   contain only marked values.
-//! * The [`Rest`] values of rows are dropped before the lists to which they refer.
+//! * The [`RareFields`] values of rows are dropped before the lists to which they refer.
 //!
 //! A sweep starts when the new values of a pool outnumber those that the last sweep kept, plus one
 //! for every sixteen rows. This limits both the cost per record and the number of unused values.
 //! Clones of an image keep their values and their own progress of the sweep.
 
-use super::directories::Place;
-use super::rows::{AS_REPLICAS, PartitionRow, Pools, Rest, Topic};
+use super::directories::DirectoryRef;
+use super::rows::{ISR_EQUALS_REPLICAS, PartitionRow, Pools, RareFields, Topic};
 use super::topics::{Sweep, Topics};
 
 /// The number of rows to mark per replayed record. A step always finishes its last topic.
@@ -29,19 +29,21 @@ impl Topics {
                 self.pools.replicas.begin_sweep();
                 self.pools.lists.begin_sweep();
                 self.pools.directories.begin_sweep();
-                self.pools.rest.begin_sweep();
+                self.pools.rare_fields.begin_sweep();
                 self.sweep = Sweep::Marking { slot: 0 };
             }
             Sweep::Idle => {}
             Sweep::Marking { slot } => self.mark_next_rows(slot),
             Sweep::Dropping => {
-                // The lists wait until the `Rest` values are swept, which refer to them. Then `&`
-                // lets all three pools advance in each step.
+                // The lists wait until the `RareFields` values are swept, which refer to them. Then
+                // `&` lets all three pools advance in each step.
                 let pools = &mut self.pools;
-                let is_done = pools.rest.drop_some::<Rest>(VALUES_PER_STEP)
+                let is_done = pools.rare_fields.drop_some::<RareFields>(VALUES_PER_STEP)
                     && pools.lists.drop_some::<[i32]>(VALUES_PER_STEP)
                         & pools.replicas.drop_some::<[i32]>(VALUES_PER_STEP)
-                        & pools.directories.drop_some::<[Place]>(VALUES_PER_STEP);
+                        & pools
+                            .directories
+                            .drop_some::<[DirectoryRef]>(VALUES_PER_STEP);
                 if is_done {
                     self.sweep = Sweep::Idle;
                 }
@@ -63,7 +65,7 @@ impl Topics {
         pools.lists.is_sweep_due(rows)
             || pools.replicas.is_sweep_due(rows)
             || pools.directories.is_sweep_due(rows)
-            || pools.rest.is_sweep_due(rows)
+            || pools.rare_fields.is_sweep_due(rows)
     }
 
     /// Marks the values of the next rows, from the topic in `slot` on. After the last topic, it
@@ -76,7 +78,7 @@ impl Topics {
                 marked_rows += 1;
                 pools.replicas.mark_live(row.replicas);
                 pools.lists.mark_live(isr_list_id(row));
-                pools.rest.mark_live(row.rest);
+                pools.rare_fields.mark_live(row.rare_fields);
             }
             slot += 1;
         }
@@ -85,13 +87,13 @@ impl Topics {
             return;
         }
 
-        // All rows are marked. The lists and directories of the marked `Rest` values are in use
-        // too.
+        // All rows are marked. The lists and directories of the marked `RareFields` values are in
+        // use too.
         let Pools {
             replicas,
             lists,
             directories,
-            rest,
+            rare_fields: rest,
             ..
         } = &mut self.pools;
         for (id, fields) in rest.values().enumerate() {
@@ -117,16 +119,16 @@ impl Topics {
             replicas: pools.replicas.unmarked(),
             lists: pools.lists.unmarked(),
             directories: pools.directories.unmarked(),
-            rest: pools.rest.unmarked(),
+            rare_fields: pools.rare_fields.unmarked(),
         };
 
         for (_, row) in self.in_slot_order().flat_map(Topic::rows) {
             used.replicas[row.replicas as usize] = true;
             used.lists[isr_list_id(row) as usize] = true;
-            used.rest[row.rest as usize] = true;
+            used.rare_fields[row.rare_fields as usize] = true;
         }
 
-        let rest = pools.rest.values().zip(&used.rest);
+        let rest = pools.rare_fields.values().zip(&used.rare_fields);
         for (fields, _) in rest.filter(|(_, is_used)| **is_used) {
             used.directories[fields.directories as usize] = true;
             for id in fields.lists() {
@@ -145,7 +147,7 @@ impl Topics {
             ("replicas", pools.replicas.has_all(&used.replicas)),
             ("lists", pools.lists.has_all(&used.lists)),
             ("directories", pools.directories.has_all(&used.directories)),
-            ("other fields", pools.rest.has_all(&used.rest)),
+            ("other fields", pools.rare_fields.has_all(&used.rare_fields)),
         ];
 
         for (name, has_all) in checks {
@@ -162,7 +164,11 @@ impl Topics {
 /// The id of the row's ISR in [`Pools::lists`]. An ISR that equals the replicas is not stored
 /// there, and gets the id of the empty list.
 const fn isr_list_id(row: &PartitionRow) -> u32 {
-    if row.isr == AS_REPLICAS { 0 } else { row.isr }
+    if row.isr == ISR_EQUALS_REPLICAS {
+        0
+    } else {
+        row.isr
+    }
 }
 
 /// For every id of each pool, whether a row uses it.
@@ -170,5 +176,5 @@ struct UsedIds {
     replicas: Vec<bool>,
     lists: Vec<bool>,
     directories: Vec<bool>,
-    rest: Vec<bool>,
+    rare_fields: Vec<bool>,
 }

@@ -107,9 +107,9 @@ pub(super) struct Tallies {
     pub(super) partitions: usize,
     pub(super) leaderless: usize,
     /// The number of partitions that are not led by their first replica.
-    pub(super) unpreferred: usize,
-    /// For each topic, the partitions for which [`Partition::is_whole`] is false.
-    pub(super) not_whole: CountsBySlot,
+    pub(super) not_led_by_preferred: usize,
+    /// For each topic, the partitions for which [`Partition::is_fully_in_sync`] is false.
+    pub(super) not_fully_in_sync: CountsBySlot,
     pub(super) reassigning: CountsBySlot,
     /// For each topic, the partitions with eligible or last known eligible leader replicas.
     pub(super) with_elr: CountsBySlot,
@@ -158,7 +158,9 @@ impl Tallies {
     /// Updates the counts for a partition of the topic in `slot` that has changed from `old` to
     /// `new`.
     pub(super) fn change(&mut self, slot: usize, old: Partition<'_>, new: Partition<'_>) {
-        if old.row.replicas != new.row.replicas || old.rest().removing != new.rest().removing {
+        if old.row.replicas != new.row.replicas
+            || old.rare_fields().removing != new.rare_fields().removing
+        {
             self.kept.add(new.kept_replicas(), 1);
             self.kept.add(old.kept_replicas(), -1);
         }
@@ -175,7 +177,7 @@ impl Tallies {
     #[inline]
     fn count_members(&mut self, partition: Partition<'_>, sign: i8) {
         self.eligible.add(partition.elr().iter().copied(), sign);
-        if partition.is_whole() {
+        if partition.is_fully_in_sync() {
             return;
         }
 
@@ -192,11 +194,12 @@ impl Tallies {
         for (count, delta) in [
             (&mut self.partitions, deltas.partitions),
             (&mut self.leaderless, deltas.leaderless),
-            (&mut self.unpreferred, deltas.unpreferred),
+            (&mut self.not_led_by_preferred, deltas.not_led_by_preferred),
         ] {
             *count = count.saturating_add_signed(delta as isize);
         }
-        self.not_whole.adjust(slot, deltas.not_whole);
+        self.not_fully_in_sync
+            .adjust(slot, deltas.not_fully_in_sync);
         self.reassigning.adjust(slot, deltas.reassigning);
         self.with_elr.adjust(slot, deltas.with_elr);
     }
@@ -207,8 +210,8 @@ impl Tallies {
 struct CountDeltas {
     partitions: i32,
     leaderless: i32,
-    unpreferred: i32,
-    not_whole: i32,
+    not_led_by_preferred: i32,
+    not_fully_in_sync: i32,
     reassigning: i32,
     with_elr: i32,
 }
@@ -219,10 +222,10 @@ impl CountDeltas {
         let delta_if = |applies: bool| i32::from(sign) * i32::from(applies);
         self.partitions += delta_if(true);
         self.leaderless += delta_if(partition.leader() == NodeId::NONE.0);
-        self.unpreferred += delta_if(!partition.led_by_preferred());
-        self.with_elr += delta_if(partition.rest().has_elr());
-        if !partition.is_whole() {
-            self.not_whole += delta_if(true);
+        self.not_led_by_preferred += delta_if(!partition.led_by_preferred());
+        self.with_elr += delta_if(partition.rare_fields().has_elr());
+        if !partition.is_fully_in_sync() {
+            self.not_fully_in_sync += delta_if(true);
             self.reassigning += delta_if(partition.reassigning());
         }
     }

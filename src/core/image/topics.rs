@@ -4,7 +4,7 @@ use smallvec::SmallVec;
 use uuid::Uuid;
 
 use super::configs::ConfigMap;
-use super::filters::{Filters, TopicBits};
+use super::filters::{TopicBrokerFilter, TopicFilters};
 use super::rows::{PartitionRow, Pools, Topic};
 use super::store::index::{Index, hash_of};
 use super::store::slots::Slots;
@@ -16,18 +16,19 @@ pub(super) struct NewRows {
     slot: usize,
     topic_id: Uuid,
     /// The partition index of the first new row.
-    first: usize,
+    first_index: usize,
     rows: SmallVec<[PartitionRow; 16]>,
     /// The topic's filter of brokers, including those of the new rows.
-    brokers: TopicBits,
+    brokers: TopicBrokerFilter,
     /// The topic's filter of leaders, including those of the new rows.
-    leaders: TopicBits,
+    leaders: TopicBrokerFilter,
 }
 
 impl NewRows {
     /// Whether this partition directly follows the rows that were collected so far.
     pub(super) fn is_next(&self, topic_id: Uuid, index: i32) -> bool {
-        topic_id == self.topic_id && usize::try_from(index) == Ok(self.first + self.rows.len())
+        topic_id == self.topic_id
+            && usize::try_from(index) == Ok(self.first_index + self.rows.len())
     }
 
     /// Adds the next row. `broker_lists` has all brokers that it names, for the filters.
@@ -49,10 +50,10 @@ pub(super) struct Topics {
     slots: Slots<Topic>,
     /// For each topic, a filter that contains every replica, ISR or ELR member and leader of its
     /// partitions.
-    pub(super) named: Filters,
+    pub(super) broker_filters: TopicFilters,
     /// For each topic, a filter that contains the leaders of its partitions, and -1 if one has no
     /// leader.
-    pub(super) leaders: Filters,
+    pub(super) leader_filters: TopicFilters,
     by_name: Index,
     pub(super) by_id: Index,
     /// The topics by folded name. It has only names with `.` or `_`, because others cannot collide.
@@ -69,12 +70,12 @@ pub(super) struct Topics {
 
 /// The name with `_` for every `.`: topics with equal folded names would have the same metric
 /// names, so Kafka rejects the second one.
-pub(super) fn folded(name: &str) -> String {
+pub(super) fn folded_topic_name(name: &str) -> String {
     name.replace('.', "_")
 }
 
 /// What a topic with this id adds to [`Topics::id_sum`].
-pub(super) fn summand(id: Uuid) -> i64 {
+pub(super) fn topic_id_summand(id: Uuid) -> i64 {
     let (high, low) = id.as_u64_pair();
     (high ^ low).cast_signed()
 }
@@ -139,11 +140,11 @@ impl Topics {
         if !can_collide(name) {
             return Vec::new();
         }
-        let folded_name = folded(name);
+        let folded_name = folded_topic_name(name);
         self.by_folded_name
             .candidates(hash_of(folded_name.as_str()))
             .filter_map(|slot| self.slot(slot))
-            .filter(|topic| &*topic.name != name && folded(&topic.name) == folded_name)
+            .filter(|topic| &*topic.name != name && folded_topic_name(&topic.name) == folded_name)
             .collect()
     }
 
@@ -151,15 +152,15 @@ impl Topics {
     pub(super) fn add(&mut self, name: &str, id: Uuid, config: Option<ConfigMap>) {
         let slot = self.slots.add(Topic::new(name, id, config));
         self.last_slot = slot;
-        self.id_sum = self.id_sum.wrapping_add(summand(id));
-        self.named.set(slot, TopicBits::EMPTY);
-        self.leaders.set(slot, TopicBits::EMPTY);
+        self.id_sum = self.id_sum.wrapping_add(topic_id_summand(id));
+        self.broker_filters.set(slot, TopicBrokerFilter::EMPTY);
+        self.leader_filters.set(slot, TopicBrokerFilter::EMPTY);
 
         self.by_name.insert(hash_of(name), slot);
         self.by_id.insert(hash_of(&id), slot);
         if can_collide(name) {
             self.by_folded_name
-                .insert(hash_of(folded(name).as_str()), slot);
+                .insert(hash_of(folded_topic_name(name).as_str()), slot);
         }
     }
 
@@ -176,12 +177,12 @@ impl Topics {
         let pools = &self.pools;
         let partitions = topic.rows().map(|(_, row)| Partition { row, pools });
         self.tallies.count(slot, partitions, -1);
-        self.id_sum = self.id_sum.wrapping_sub(summand(topic.id));
+        self.id_sum = self.id_sum.wrapping_sub(topic_id_summand(topic.id));
 
         self.by_name.remove(hash_of(&*topic.name), slot);
         self.by_id.remove(hash_of(&topic.id), slot);
         if can_collide(&topic.name) {
-            let hash = hash_of(folded(&topic.name).as_str());
+            let hash = hash_of(folded_topic_name(&topic.name).as_str());
             self.by_folded_name.remove(hash, slot);
         }
         Some(topic)
@@ -199,10 +200,10 @@ impl Topics {
         Some(NewRows {
             slot,
             topic_id,
-            first: topic.len(),
+            first_index: topic.len(),
             rows: SmallVec::new(),
-            brokers: self.named.get(slot),
-            leaders: self.leaders.get(slot),
+            brokers: self.broker_filters.get(slot),
+            leaders: self.leader_filters.get(slot),
         })
     }
 
@@ -216,8 +217,8 @@ impl Topics {
         }
 
         topic.dense.extend(&new_rows.rows);
-        self.named.set(new_rows.slot, new_rows.brokers);
-        self.leaders.set(new_rows.slot, new_rows.leaders);
+        self.broker_filters.set(new_rows.slot, new_rows.brokers);
+        self.leader_filters.set(new_rows.slot, new_rows.leaders);
         self.last_slot = new_rows.slot;
 
         let pools = &self.pools;
@@ -254,7 +255,7 @@ impl Topics {
             }
         }
         if !new_brokers.is_empty() {
-            self.named.add(slot, &new_brokers);
+            self.broker_filters.add(slot, &new_brokers);
         }
 
         self.last_slot = slot;
@@ -264,14 +265,14 @@ impl Topics {
             // A Bloom filter cannot remove the old leader, but that of a small topic is cheap to
             // rebuild.
             Some(_) if topic.first_rows().len() == topic.len() => {
-                let mut leaders = TopicBits::EMPTY;
+                let mut leaders = TopicBrokerFilter::EMPTY;
                 topic
                     .first_rows()
                     .iter()
                     .for_each(|row| leaders.add(row.leader));
-                self.leaders.set(slot, leaders);
+                self.leader_filters.set(slot, leaders);
             }
-            _ => self.leaders.add(slot, &[row.leader]),
+            _ => self.leader_filters.add(slot, &[row.leader]),
         }
 
         let pools = &self.pools;

@@ -4,7 +4,7 @@ use uuid::Uuid;
 
 use super::configs::ConfigMap;
 use super::directories::Directories;
-use super::rows::{AS_REPLICAS, PartitionRow, Pools, Rest, Topic};
+use super::rows::{ISR_EQUALS_REPLICAS, PartitionRow, Pools, RareFields, Topic};
 use crate::types::PartitionId;
 
 /// A topic of an image.
@@ -128,9 +128,14 @@ impl<'a> Partition<'a> {
     /// A cheap key for the state of the partition: two partitions of one image with the same key
     /// differ at most in their epochs.
     #[must_use]
-    pub const fn shape(self) -> [u32; 4] {
+    pub const fn state_key(self) -> [u32; 4] {
         let row = self.row;
-        [row.replicas, row.isr, row.rest, row.leader.cast_unsigned()]
+        [
+            row.replicas,
+            row.isr,
+            row.rare_fields,
+            row.leader.cast_unsigned(),
+        ]
     }
 
     /// The assigned brokers; the first one is the preferred leader.
@@ -145,7 +150,7 @@ impl<'a> Partition<'a> {
     #[inline]
     pub fn isr(self) -> &'a [i32] {
         match self.row.isr {
-            AS_REPLICAS => self.replicas(),
+            ISR_EQUALS_REPLICAS => self.replicas(),
             id => self.pools.lists.value(id),
         }
     }
@@ -156,7 +161,7 @@ impl<'a> Partition<'a> {
     pub fn directories(self) -> Directories {
         let known_directories = &self.pools.known_directories;
         let replicas = self.replicas().iter();
-        let pairs = replicas.zip(self.pools.directories.value(self.rest().directories));
+        let pairs = replicas.zip(self.pools.directories.value(self.rare_fields().directories));
         pairs
             .map(|(broker, place)| known_directories.id(*broker, *place))
             .collect()
@@ -166,14 +171,14 @@ impl<'a> Partition<'a> {
     #[must_use]
     #[inline]
     pub fn adding(self) -> &'a [i32] {
-        self.pools.list(self.rest().adding)
+        self.pools.list(self.rare_fields().adding)
     }
 
     /// Replicas that a reassignment removes; [`Self::replicas`] still contains them.
     #[must_use]
     #[inline]
     pub fn removing(self) -> &'a [i32] {
-        self.pools.list(self.rest().removing)
+        self.pools.list(self.rare_fields().removing)
     }
 
     /// The replicas that stay after a reassignment.
@@ -188,14 +193,14 @@ impl<'a> Partition<'a> {
     #[must_use]
     #[inline]
     pub fn elr(self) -> &'a [i32] {
-        self.pools.list(self.rest().elr)
+        self.pools.list(self.rare_fields().elr)
     }
 
     /// The last known members of the ELR, for an election without other candidates (KIP-966).
     #[must_use]
     #[inline]
     pub fn last_known_elr(self) -> &'a [i32] {
-        self.pools.list(self.rest().last_known_elr)
+        self.pools.list(self.rare_fields().last_known_elr)
     }
 
     /// The broker id of the leader, or -1 if there is none.
@@ -220,7 +225,7 @@ impl<'a> Partition<'a> {
     #[must_use]
     #[inline]
     pub fn recovering(self) -> bool {
-        self.rest().recovering
+        self.rare_fields().recovering
     }
 
     /// Whether a change from this state to `leader` is an election that may lose acknowledged
@@ -236,7 +241,7 @@ impl<'a> Partition<'a> {
     #[must_use]
     #[inline]
     pub fn reassigning(self) -> bool {
-        let rest = self.rest();
+        let rest = self.rare_fields();
         rest.adding != 0 || rest.removing != 0
     }
 
@@ -253,7 +258,7 @@ impl<'a> Partition<'a> {
         let place = self
             .pools
             .directories
-            .value(self.rest().directories)
+            .value(self.rare_fields().directories)
             .get(position)?;
         Some(self.pools.known_directories.id(broker, *place))
     }
@@ -262,19 +267,19 @@ impl<'a> Partition<'a> {
     /// running. This is fast, because it reads no list.
     #[must_use]
     #[inline]
-    pub fn is_whole(self) -> bool {
-        self.row.isr == AS_REPLICAS && self.leader() >= 0 && !self.reassigning()
+    pub fn is_fully_in_sync(self) -> bool {
+        self.row.isr == ISR_EQUALS_REPLICAS && self.leader() >= 0 && !self.reassigning()
     }
 
     /// Whether the partition has no reassignment and no (last known) eligible leader replicas.
     #[must_use]
-    pub fn is_plain(self) -> bool {
-        self.rest().lists() == [0; 4]
+    pub fn has_no_reassignment_or_elr(self) -> bool {
+        self.rare_fields().lists() == [0; 4]
     }
 
     #[inline]
-    pub(super) fn rest(self) -> Rest {
-        *self.pools.rest.value(self.row.rest)
+    pub(super) fn rare_fields(self) -> RareFields {
+        *self.pools.rare_fields.value(self.row.rare_fields)
     }
 }
 

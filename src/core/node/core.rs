@@ -2,17 +2,19 @@
 
 use bytes::Bytes;
 
-use super::disk::{DiskQueue, ReadRange, Reading};
-use super::histories::{self, other_quorum, other_run};
-use super::interface::{Answer, Effect, Event, Parts, PeerAnswer, Published, Request, RequestMeta};
+use super::disk::{DiskQueue, ReadPurpose, ReadRange};
+use super::histories::{self, other_quorum_message, other_restore_message};
+use super::interface::{
+    Answer, Effect, Event, NodeParts, PeerAnswer, PublishedState, Request, RequestMeta,
+};
 use super::leader::activation::Activation;
 use super::leader::audit::AuditLog;
-use super::leader::leading::Leading;
+use super::leader::leading::LeaderStage;
 use super::leader::propagation::Propagation;
 use super::leader::writer::Writer;
 use super::leadership::leadership_inputs;
 use super::load::incomplete::log_skipped;
-use super::load::replayer::{NodeImage, Policy};
+use super::load::replayer::{NodeImage, ReplayPolicy};
 use super::load::start_check::StartCheck;
 use super::metadata::Metadata;
 use super::register::Registrar;
@@ -22,10 +24,10 @@ use super::status::Status;
 use super::status::counters::Counters;
 use super::status::vitals::Vitals;
 use crate::controller::Settings;
-use crate::controller::audit::Origin;
+use crate::controller::audit::RequestOrigin;
 use crate::controller::safeguards::PortProber;
 use crate::disk::{Command, Completion, SnapshotPart};
-use crate::image::replayer::Incomplete;
+use crate::image::replayer::SkippedRecords;
 use crate::raft::{self, CallFault, Input, Output, PeerResponse, Raft, RaftError, Response, Write};
 use crate::types::features::METADATA_VERSION;
 use crate::types::{
@@ -42,33 +44,33 @@ pub struct Node {
     pub(super) start_check: StartCheck,
     pub(super) registrar: Registrar,
     pub(super) activation: Activation,
-    pub(super) leading: Leading,
+    pub(super) leader_stage: LeaderStage,
     /// The prober of broker listeners while this node is a standby. On the active controller, the
     /// soft state owns it.
-    pub(super) ports: PortProber,
+    pub(super) standby_prober: PortProber,
     pub(super) audit: AuditLog,
     pub(super) propagation: Propagation,
     /// How often this node has skipped periodic work with invalid records. `Some` only if such work
     /// has ended its last leadership.
-    pub(super) skipped_work: Option<u64>,
+    pub(super) skipped_periodic_tasks: Option<u64>,
     /// Whether the replay of committed batches from memory continues at the next [`Event::WakeUp`].
     pub(super) is_replay_paused: bool,
     pub(super) counters: Counters,
     vitals: Vitals,
     /// Whether a graceful shutdown has begun.
-    pub(super) stopping: bool,
+    pub(super) is_stopping: bool,
     /// Whether a fatal error has stopped this node, so that it ignores all events.
-    pub(super) halted: bool,
+    pub(super) is_halted: bool,
 }
 
 impl Node {
     /// Creates a controller. Its first event must be [`Event::WakeUp`].
-    pub fn new(parts: Parts) -> Self {
+    pub fn new(parts: NodeParts) -> Self {
         let supported = parts.settings.supported_features.get(METADATA_VERSION);
         let metadata_version_max = supported.map_or(i16::MAX, |(_, max)| *max);
         Self::with_policy(
             parts,
-            Policy::Strict {
+            ReplayPolicy::Strict {
                 metadata_version_max,
             },
             None,
@@ -77,20 +79,24 @@ impl Node {
 
     /// Creates an observer, which never registers and skips records that it cannot apply.
     /// `incomplete` describes the records that the initial image already lacks.
-    pub fn observer(parts: Parts, incomplete: Option<Incomplete>) -> Self {
+    pub fn observer(parts: NodeParts, incomplete: Option<SkippedRecords>) -> Self {
         log_skipped(incomplete.as_ref(), None);
-        Self::with_policy(parts, Policy::Skip, incomplete)
+        Self::with_policy(parts, ReplayPolicy::Skip, incomplete)
     }
 
     /// Whether this node was created with [`Self::observer`].
-    pub fn only_observes(&self) -> bool {
-        self.metadata.working().policy() == Policy::Skip
+    pub fn is_observer(&self) -> bool {
+        self.metadata.working().policy() == ReplayPolicy::Skip
     }
 
-    fn with_policy(parts: Parts, policy: Policy, incomplete: Option<Incomplete>) -> Self {
+    fn with_policy(
+        parts: NodeParts,
+        policy: ReplayPolicy,
+        incomplete: Option<SkippedRecords>,
+    ) -> Self {
         // The snapshot at offset 0 is the bootstrap snapshot, which has no records of the log.
         let newest_snapshot = parts
-            .stored
+            .stored_files
             .snapshots
             .last()
             .filter(|snapshot| snapshot.id.offset > Offset::ZERO);
@@ -102,36 +108,36 @@ impl Node {
 
         Self {
             start_check: StartCheck::new(&first_image, parts.raft.log_end()),
-            metadata: Metadata::new(first_image, parts.own_log, &parts.raft),
+            metadata: Metadata::new(first_image, parts.local_log_image, &parts.raft),
             propagation: Propagation::new(parts.settings.propagation_wait_ms),
             raft: parts.raft,
             settings: parts.settings,
             disk: DiskQueue::new(),
-            snapshots: Snapshots::new(parts.snapshots, parts.image_end, parts.stored),
+            snapshots: Snapshots::new(parts.snapshot_rules, parts.image_end, parts.stored_files),
             registrar: Registrar::new(parts.registration),
             activation: Activation::new(parts.bootstrap, parts.seed),
-            leading: Leading::No,
-            ports: PortProber::default(),
+            leader_stage: LeaderStage::NotLeader,
+            standby_prober: PortProber::default(),
             audit: AuditLog::default(),
-            skipped_work: None,
+            skipped_periodic_tasks: None,
             is_replay_paused: false,
             counters: Counters::default(),
             vitals: Vitals::default(),
-            stopping: false,
-            halted: false,
+            is_stopping: false,
+            is_halted: false,
         }
     }
 
     /// Handles a single event.
     pub fn step(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
         self.process_event(now, event, effects);
-        self.settle(now, effects);
+        self.finish_events(now, effects);
     }
 
     /// Handles one of several events that are available at once. Their records share a batch; call
-    /// [`Self::settle`] after the last event.
+    /// [`Self::finish_events`] after the last event.
     pub fn process_event(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
-        if self.halted {
+        if self.is_halted {
             return;
         }
 
@@ -149,41 +155,41 @@ impl Node {
                 ticket,
                 arrived,
                 request,
-            } => self.request_received(now, (ticket, arrived), *request, effects),
-            Event::Disk(completion) => self.disk_completed(now, completion, effects),
+            } => self.handle_request(now, (ticket, arrived), *request, effects),
+            Event::Disk(completion) => self.handle_disk_completion(now, completion, effects),
             Event::WakeUp => {
-                self.drive(now, Input::WakeUp, effects);
+                self.drive_raft(now, Input::WakeUp, effects);
                 if self.is_replay_paused {
                     self.replay_more(now, effects);
                 }
-                self.continue_gap(now, effects);
+                self.continue_epoch_bump(now, effects);
                 self.run_periodic(now, effects);
                 self.check_retention(now, effects);
                 self.register_self(now, effects);
             }
             Event::Answered { call, outcome } => {
-                self.peer_responded(now, call, outcome, effects);
+                self.handle_peer_response(now, call, outcome, effects);
             }
             Event::PeerFound { peer, pre_vote } => {
-                self.drive(now, Input::PeerFound { peer, pre_vote }, effects);
+                self.drive_raft(now, Input::PeerFound { peer, pre_vote }, effects);
             }
-            Event::Connecting(call) => self.drive(now, Input::Connecting(call), effects),
-            Event::Receiving(call) => self.drive(now, Input::Receiving(call), effects),
-            Event::PeerLost { peer } => self.drive(now, Input::PeerLost { peer }, effects),
+            Event::Connecting(call) => self.drive_raft(now, Input::Connecting(call), effects),
+            Event::Receiving(call) => self.drive_raft(now, Input::Receiving(call), effects),
+            Event::PeerLost { peer } => self.drive_raft(now, Input::PeerLost { peer }, effects),
             Event::PeerUnreachable { peer } => {
-                self.drive(now, Input::PeerUnreachable { peer }, effects);
+                self.drive_raft(now, Input::PeerUnreachable { peer }, effects);
             }
             Event::Registered(outcome) => {
-                self.registrar.registered(now, outcome);
+                self.registrar.on_response(now, outcome);
                 self.register_self(now, effects);
             }
-            Event::SnapshotLoaded(loaded) => self.snapshot_loaded(now, loaded, effects),
-            Event::Broker(signal) => self.observe_broker(now, *signal, effects),
-            Event::LogEnds(answer) => self.log_ends_received(now, &answer),
-            Event::SnapshotRequested => self.snapshot_requested(now, effects),
+            Event::SnapshotLoaded(loaded) => self.handle_loaded_snapshot(now, loaded, effects),
+            Event::Broker(signal) => self.handle_crash_signal(now, *signal, effects),
+            Event::LogEnds(answer) => self.handle_log_ends(now, &answer),
+            Event::SnapshotRequested => self.handle_snapshot_request(now, effects),
             Event::Shutdown => {
-                self.stopping = true;
-                self.drive(now, Input::Shutdown, effects);
+                self.is_stopping = true;
+                self.drive_raft(now, Input::Shutdown, effects);
             }
         }
     }
@@ -191,13 +197,14 @@ impl Node {
     /// Finishes a group of events; call it after the last available one. It proposes the open
     /// batch, unless the log is being written: the next write would wait for that write anyway, and
     /// further decisions can join the batch meanwhile.
-    pub fn settle(&mut self, now: Now, effects: &mut Vec<Effect>) {
+    pub fn finish_events(&mut self, now: Now, effects: &mut Vec<Effect>) {
         if self.raft.is_leader() {
-            self.vitals.leader_seen(&self.raft, &mut self.counters, now);
+            self.vitals
+                .record_leader_contact(&self.raft, &mut self.counters, now);
         }
 
-        self.watch_ports(now, effects);
-        if let Leading::Active { soft, .. } = &mut self.leading {
+        self.probe_as_standby(now, effects);
+        if let LeaderStage::Active { soft, .. } = &mut self.leader_stage {
             let queries = soft.safeguards.take_comparison_queries().into_iter();
             let queries = queries.chain(soft.safeguards.take_monitor_queries());
             effects.extend(queries.map(|query| Effect::Query(Box::new(query))));
@@ -212,7 +219,7 @@ impl Node {
     }
 
     /// Passes a request to the controller or to raft.
-    fn request_received(
+    fn handle_request(
         &mut self,
         now: Now,
         (ticket, arrived): (Ticket, Instant),
@@ -231,7 +238,7 @@ impl Node {
                     version,
                     context,
                 };
-                return self.controller_request(now, meta, request, effects);
+                return self.handle_controller_request(now, meta, request, effects);
             }
             Request::Raft { listener, request } => (listener, request),
             Request::VoterChange {
@@ -243,13 +250,13 @@ impl Node {
                     let answer = Answer::Raft(response);
                     return effects.push(Effect::Reply { ticket, answer });
                 }
-                let origin = Origin::new(&context, context.request);
-                self.audit.voter_requested(ticket, origin, &request);
+                let origin = RequestOrigin::new(&context, context.request);
+                self.audit.on_voter_request(ticket, origin, &request);
                 (listener, request)
             }
         };
 
-        self.leading.note_fetch(&request, now);
+        self.leader_stage.note_fetch(&request, now);
         self.vitals.note_request(&request);
         let fetcher = match &request {
             raft::Request::Fetch(fetch) => Some(fetch.replica.id),
@@ -261,7 +268,7 @@ impl Node {
             listener,
             request,
         };
-        self.drive(now, input, effects);
+        self.drive_raft(now, input, effects);
         if let Some(id) = fetcher {
             self.propagation.on_fetch(now.instant, id, &self.raft);
         }
@@ -290,7 +297,7 @@ impl Node {
     }
 
     /// Validates the response of another controller, and passes it to raft.
-    fn peer_responded(
+    fn handle_peer_response(
         &mut self,
         now: Now,
         call: CallId,
@@ -310,9 +317,10 @@ impl Node {
         };
 
         // The response can move raft to a newer epoch, so the epochs are compared afterwards.
-        self.drive(now, Input::Answered { call, outcome }, effects);
+        self.drive_raft(now, Input::Answered { call, outcome }, effects);
         if served_in_epoch == Some(self.raft.epoch()) {
-            self.vitals.leader_seen(&self.raft, &mut self.counters, now);
+            self.vitals
+                .record_leader_contact(&self.raft, &mut self.counters, now);
         }
 
         // A response without new records can make the image current, and no commit publishes that.
@@ -326,20 +334,22 @@ impl Node {
         if self.start_check.is_running() {
             return Instant::NEVER;
         }
-        if self.stopping {
+        if self.is_stopping {
             return self.raft.next_wakeup();
         }
 
         // `Instant(0)` requests a wake-up at once.
-        let work_due = match &self.leading {
+        let work_due = match &self.leader_stage {
             _ if self.is_replay_paused => Instant(0),
-            Leading::Active { soft, .. } if self.can_run_periodic() => self.periodic_due(soft),
-            Leading::Activating { .. } if self.can_run_periodic() => Instant(0),
-            _ if self.stands_by() => self.ports.due(),
+            LeaderStage::Active { soft, .. } if self.can_run_periodic() => {
+                self.periodic_due_at(soft)
+            }
+            LeaderStage::Activating { .. } if self.can_run_periodic() => Instant(0),
+            _ if self.is_current_standby() => self.standby_prober.due(),
             _ => Instant::NEVER,
         };
 
-        let writer = self.leading.writer();
+        let writer = self.leader_stage.writer();
         self.raft
             .next_wakeup()
             .min(self.snapshots.next_check())
@@ -354,7 +364,7 @@ impl Node {
     }
 
     /// The state for readers, which they need before the first [`Effect::Publish`].
-    pub const fn published(&self) -> &Published {
+    pub const fn published(&self) -> &PublishedState {
         self.metadata.published()
     }
 
@@ -365,17 +375,19 @@ impl Node {
         let raft = &self.raft;
         let metadata = &self.metadata;
         let mut status = Status {
-            only_observes: self.only_observes(),
-            is_stopping: self.stopping,
-            heartbeat_ages_ms: self.leading.heartbeat_ages(metadata.working().image(), now),
-            notes: self.notes(now),
-            topics: self.topics_of_split(),
+            is_observer: self.is_observer(),
+            is_stopping: self.is_stopping,
+            heartbeat_ages_ms: self
+                .leader_stage
+                .heartbeat_ages(metadata.working().image(), now),
+            notes: self.broker_notes(now),
+            conflict_topic_count: self.conflict_topic_count(),
             counters: self.counters.clone(),
             ..Status::of_quorum(raft, &self.settings, now)
         };
 
-        metadata.describe(&mut status);
-        self.snapshots.describe(now, &mut status);
+        metadata.fill_status(&mut status);
+        self.snapshots.fill_status(now, &mut status);
         self.vitals
             .sample(raft, metadata, &self.snapshots, now, &mut status);
         status
@@ -393,7 +405,7 @@ impl Node {
     }
 
     /// Gives an input to raft and executes its outputs.
-    pub(super) fn drive(&mut self, now: Now, input: Input, effects: &mut Vec<Effect>) {
+    pub(super) fn drive_raft(&mut self, now: Now, input: Input, effects: &mut Vec<Effect>) {
         // Earlier decisions go first. A lingering batch stays open only if the input cannot take
         // its offsets or drop it.
         if self.raft.must_follow_proposals(&input) {
@@ -405,25 +417,32 @@ impl Node {
         // Raft cannot read the image, so it first gets the config and the facts that it needs from
         // it.
         let mut outputs = Vec::new();
-        let is_active = self.leading.is_active();
+        let is_active = self.leader_stage.is_active();
         for setting in leadership_inputs(&self.raft, self.published(), &self.settings, is_active) {
             self.raft.handle(now, setting, &mut outputs);
         }
-        if let Some(facts) = histories::input(&self.raft, self.newest_image()) {
+        if let Some(facts) = histories::awaited_input(&self.raft, self.newest_image()) {
             self.raft.handle(now, facts, &mut outputs);
         }
 
         self.raft.handle(now, input, &mut outputs);
-        self.execute(now, outputs, effects);
+        self.execute_raft_outputs(now, outputs, effects);
     }
 
     /// Executes raft's outputs in order. An output that halts the node discards the later ones.
-    pub(super) fn execute(&mut self, now: Now, outputs: Vec<Output>, effects: &mut Vec<Effect>) {
+    pub(super) fn execute_raft_outputs(
+        &mut self,
+        now: Now,
+        outputs: Vec<Output>,
+        effects: &mut Vec<Effect>,
+    ) {
         for output in outputs {
             match output {
-                Output::Write { token, write, then } => self.write(token, write, then, effects),
+                Output::Write { token, write, then } => {
+                    self.submit_write(token, write, then, effects)
+                }
                 Output::Reply { ticket, response } => {
-                    self.raft_replied(now, ticket, response, effects)
+                    self.send_raft_response(now, ticket, response, effects)
                 }
                 Output::ServeFetch {
                     ticket,
@@ -466,10 +485,10 @@ impl Node {
                     bytes,
                     size,
                 }))),
-                Output::QuorumChanged => self.quorum_changed(now, effects),
-                Output::Committed(end) => self.records_committed(now, end, effects),
+                Output::QuorumChanged => self.handle_quorum_change(now, effects),
+                Output::Committed(end) => self.handle_commit(now, end, effects),
                 Output::BecameLeader { epoch } => {
-                    self.leading = Leading::Elected(epoch);
+                    self.leader_stage = LeaderStage::Elected(epoch);
                     self.replay_more(now, effects);
                 }
                 Output::LostLeadership { .. } => self.lose_leadership(effects),
@@ -477,10 +496,10 @@ impl Node {
                     return self.halt(two_leaders_message(epoch, leaders), None, effects);
                 }
                 Output::OtherQuorum { member } => {
-                    return self.halt(other_quorum(member), None, effects);
+                    return self.halt(other_quorum_message(member), None, effects);
                 }
                 Output::OtherRestore { voters } => {
-                    return self.halt(other_run(&voters), None, effects);
+                    return self.halt(other_restore_message(&voters), None, effects);
                 }
                 Output::MayStop => {
                     effects.push(Effect::Disk(Command::Close));
@@ -492,7 +511,7 @@ impl Node {
 
     /// Sends a response of raft, after adding the parts of the local status that raft does not
     /// know.
-    fn raft_replied(
+    fn send_raft_response(
         &mut self,
         now: Now,
         ticket: Ticket,
@@ -502,23 +521,25 @@ impl Node {
         if let Response::DescribeQuorum(described) = &mut response
             && let Some(local_status) = &mut described.local_status
         {
-            local_status.notes = self.notes(now);
-            local_status.topics = self.topics_of_split();
+            local_status.notes = self.broker_notes(now);
+            local_status.topics = self.conflict_topic_count();
         }
         if let Response::Vote(vote) = &mut response
             && let Some(local_status) = &mut vote.local_status
         {
-            local_status.members =
-                histories::members(&self.leading, self.metadata.committed().image());
+            local_status.members = histories::registered_brokers(
+                &self.leader_stage,
+                self.metadata.committed().image(),
+            );
         }
 
-        self.audit.raft_responded(ticket);
+        self.audit.on_raft_response(ticket);
         let answer = Answer::Raft(response);
         effects.push(Effect::Reply { ticket, answer });
     }
 
     /// Publishes the new state of the quorum, and registers with a new leader if necessary.
-    fn quorum_changed(&mut self, now: Now, effects: &mut Vec<Effect>) {
+    fn handle_quorum_change(&mut self, now: Now, effects: &mut Vec<Effect>) {
         if !self.raft.is_leader() {
             self.disk.cancel_fetches(effects);
         }
@@ -527,11 +548,17 @@ impl Node {
     }
 
     /// Submits a write of raft to the disk. The outputs in `then` wait until it is durable.
-    fn write(&mut self, token: Token, write: Write, then: Vec<Output>, effects: &mut Vec<Effect>) {
+    fn submit_write(
+        &mut self,
+        token: Token,
+        write: Write,
+        then: Vec<Output>,
+        effects: &mut Vec<Effect>,
+    ) {
         self.start_check.note_write(&write);
         if let Write::AppendControl { first, records, .. } = &write {
             let voters = self.raft.voters_at(*first);
-            self.audit.control_appended(*first, voters, records);
+            self.audit.on_control_records(*first, voters, records);
         }
 
         let command = self.disk.write(token, write, then);
@@ -548,49 +575,56 @@ impl Node {
                 &mut self.counters.fetched_records
             };
             record_counter.add(end.0.abs_diff(first.0));
-            self.snapshots.log_appended(batches.len());
+            self.snapshots.on_log_append(batches.len());
         }
         effects.push(Effect::Disk(command));
     }
 
-    fn disk_completed(&mut self, now: Now, completion: Completion, effects: &mut Vec<Effect>) {
+    fn handle_disk_completion(
+        &mut self,
+        now: Now,
+        completion: Completion,
+        effects: &mut Vec<Effect>,
+    ) {
         match completion {
             Completion::Appended(token)
             | Completion::QuorumStateSaved(token)
-            | Completion::LogRestarted { token } => self.written(now, token, effects),
+            | Completion::LogRestarted { token } => self.handle_durable_write(now, token, effects),
             Completion::Truncated {
                 token,
                 removed_bytes,
             } => {
-                self.snapshots.log_truncated(removed_bytes);
-                self.written(now, token, effects);
+                self.snapshots.on_log_truncation(removed_bytes);
+                self.handle_durable_write(now, token, effects);
             }
             Completion::LogStartMoved {
                 token,
                 removed_bytes,
             } => {
-                self.written(now, token, effects);
-                self.log_start_moved(now, removed_bytes, effects);
+                self.handle_durable_write(now, token, effects);
+                self.handle_moved_log_start(now, removed_bytes, effects);
             }
             Completion::SnapshotPartWritten { id, end } => {
-                self.drive(now, Input::SnapshotPartWritten { id, end }, effects);
+                self.drive_raft(now, Input::SnapshotPartWritten { id, end }, effects);
             }
             Completion::SnapshotReceived { id, outcome } => {
-                self.snapshot_received(now, id, outcome, effects);
+                self.handle_received_snapshot(now, id, outcome, effects);
             }
-            Completion::Read { token, batches } => self.read(now, token, batches, effects),
+            Completion::Read { token, batches } => {
+                self.handle_completed_read(now, token, batches, effects)
+            }
             Completion::SnapshotRead { token, chunk } => {
-                match self.disk.snapshot_read(token, chunk) {
+                match self.disk.complete_snapshot_read(token, chunk) {
                     Some(reply) => effects.push(reply),
                     None => self.halt_for_completion(token, effects),
                 }
             }
             Completion::SnapshotWritten { stored, free_bytes } => {
                 self.snapshots.stored.free_bytes = free_bytes;
-                self.snapshot_written(now, stored, effects);
+                self.handle_written_snapshot(now, stored, effects);
             }
             Completion::SnapshotNotWritten { id, reason } => {
-                self.snapshots.not_written(now.instant, id, &reason);
+                self.snapshots.on_write_failure(now.instant, id, &reason);
             }
             Completion::Closed => {}
             Completion::Failed(reason) => self.halt(reason, None, effects),
@@ -598,12 +632,12 @@ impl Node {
     }
 
     /// Tells raft that a write is durable, and executes the outputs that waited for it.
-    fn written(&mut self, now: Now, token: Token, effects: &mut Vec<Effect>) {
-        let Some((raft_token, waiting_outputs)) = self.disk.written(token) else {
+    fn handle_durable_write(&mut self, now: Now, token: Token, effects: &mut Vec<Effect>) {
+        let Some((raft_token, waiting_outputs)) = self.disk.complete_write(token) else {
             return self.halt_for_completion(token, effects);
         };
-        self.drive(now, Input::Written(raft_token), effects);
-        self.execute(now, waiting_outputs, effects);
+        self.drive_raft(now, Input::Written(raft_token), effects);
+        self.execute_raft_outputs(now, waiting_outputs, effects);
     }
 
     /// Halts because the disk has completed a command that this node is not waiting for.
@@ -613,9 +647,15 @@ impl Node {
     }
 
     /// Passes the batches that the disk has read to the fetch, replay or check that asked for them.
-    fn read(&mut self, now: Now, token: Token, batches: Bytes, effects: &mut Vec<Effect>) {
+    fn handle_completed_read(
+        &mut self,
+        now: Now,
+        token: Token,
+        batches: Bytes,
+        effects: &mut Vec<Effect>,
+    ) {
         match self.disk.end_read(token) {
-            Some(Reading::Fetch {
+            Some(ReadPurpose::Fetch {
                 ticket,
                 response,
                 from,
@@ -623,10 +663,12 @@ impl Node {
                 let answer = Answer::Raft(self.raft.fetch_with(response, from, batches));
                 effects.push(Effect::Reply { ticket, answer });
             }
-            Some(Reading::Replay { from }) => self.replay_read(now, from, batches, effects),
-            Some(Reading::StartCheck) => self.check_batches(now, batches, effects),
-            Some(Reading::Cancelled) => {}
-            Some(Reading::Snapshot { .. }) | None => self.halt_for_completion(token, effects),
+            Some(ReadPurpose::Replay { from }) => {
+                self.replay_read_batches(now, from, batches, effects)
+            }
+            Some(ReadPurpose::StartCheck) => self.continue_start_check(now, batches, effects),
+            Some(ReadPurpose::Cancelled) => {}
+            Some(ReadPurpose::Snapshot { .. }) | None => self.halt_for_completion(token, effects),
         }
     }
 
@@ -638,7 +680,7 @@ impl Node {
         effects: &mut Vec<Effect>,
     ) {
         tracing::error!("{reason}");
-        self.halted = true;
+        self.is_halted = true;
         effects.push(Effect::Halt { reason, record });
     }
 }

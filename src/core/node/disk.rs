@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::interface::{Answer, Effect};
-use super::tail::Tail;
+use super::tail::LogTail;
 use crate::disk::{self, Command, SnapshotChunk};
 use crate::raft::{
     FetchResponse, FetchSnapshotResponse, Output, Raft, RaftError, Response, SnapshotSlice, Write,
@@ -15,13 +15,14 @@ use crate::types::{ErrorCode, Offset, Ticket, Token};
 
 /// The limit of open reads, so that the core never waits for space in the disk's queue. The number
 /// of connections does not bound them, because peers can disconnect before their reads complete.
-pub(super) const READINGS_MAX: usize = 1_000;
+pub(super) const OPEN_READS_MAX: usize = 1_000;
 
 /// With this many open writes, the disk counts as falling behind, long before its queue is full.
 pub(super) const BACKLOG_WRITES: usize = 16;
 
 /// The limit of durable batches in memory: about ten steps with the most partition changes
-/// (`Settings::slice`). A replica that is further behind gets its records from the page cache.
+/// (`Settings::changes_per_step`). A replica that is further behind gets its records from the page
+/// cache.
 const TAIL_BYTES_MAX: usize = 1 << 20;
 
 /// A write that is not durable yet.
@@ -35,7 +36,7 @@ struct OpenWrite {
 }
 
 /// The purpose of an open read.
-pub(super) enum Reading {
+pub(super) enum ReadPurpose {
     /// The records complete the response to a Fetch request.
     Fetch {
         ticket: Ticket,
@@ -68,18 +69,18 @@ pub(super) struct ReadRange {
 /// The commands that the disk has not completed, and the newest batches.
 pub(super) struct DiskQueue {
     last_token: u64,
-    writes: BTreeMap<Token, OpenWrite>,
-    readings: BTreeMap<Token, Reading>,
-    tail: Tail,
+    open_writes: BTreeMap<Token, OpenWrite>,
+    open_reads: BTreeMap<Token, ReadPurpose>,
+    tail: LogTail,
 }
 
 impl DiskQueue {
     pub(super) const fn new() -> Self {
         Self {
             last_token: 0,
-            writes: BTreeMap::new(),
-            readings: BTreeMap::new(),
-            tail: Tail::new(TAIL_BYTES_MAX),
+            open_writes: BTreeMap::new(),
+            open_reads: BTreeMap::new(),
+            tail: LogTail::new(TAIL_BYTES_MAX),
         }
     }
 
@@ -89,20 +90,20 @@ impl DiskQueue {
     }
 
     pub(super) fn is_writing(&self) -> bool {
-        !self.writes.is_empty()
+        !self.open_writes.is_empty()
     }
 
     pub(super) fn has_backlog(&self) -> bool {
-        self.writes.len() >= BACKLOG_WRITES
+        self.open_writes.len() >= BACKLOG_WRITES
     }
 
     pub(super) fn is_reading_for_replay(&self) -> bool {
-        let mut readings = self.readings.values();
-        readings.any(|reading| matches!(reading, Reading::Replay { .. }))
+        let mut readings = self.open_reads.values();
+        readings.any(|reading| matches!(reading, ReadPurpose::Replay { .. }))
     }
 
     /// The batch that begins at `first`, if it is in memory.
-    pub(super) fn batch(&self, first: Offset) -> Option<Bytes> {
+    pub(super) fn cached_batch(&self, first: Offset) -> Option<Bytes> {
         self.tail.batch(first)
     }
 
@@ -146,7 +147,7 @@ impl DiskQueue {
             }
             Write::Truncate { end } => {
                 self.tail.truncate(end);
-                for write in self.writes.values_mut() {
+                for write in self.open_writes.values_mut() {
                     write.end = write.end.map(|append_end| append_end.min(end));
                 }
                 Command::Truncate { token, end }
@@ -170,14 +171,14 @@ impl DiskQueue {
             raft_token,
             waiting_outputs: then,
         };
-        self.writes.insert(token, write);
+        self.open_writes.insert(token, write);
         command
     }
 
     /// Completes a write. Returns raft's token and the outputs that waited for it, or `None` if no
     /// such write is open.
-    pub(super) fn written(&mut self, token: Token) -> Option<(Token, Vec<Output>)> {
-        let write = self.writes.remove(&token)?;
+    pub(super) fn complete_write(&mut self, token: Token) -> Option<(Token, Vec<Output>)> {
+        let write = self.open_writes.remove(&token)?;
         if let Some(end) = write.end {
             self.tail.trim(end);
         }
@@ -188,29 +189,33 @@ impl DiskQueue {
     /// log.
     pub(super) fn forget_log(&mut self) {
         self.tail.clear();
-        for write in self.writes.values_mut() {
+        for write in self.open_writes.values_mut() {
             write.end = None;
         }
     }
 
-    pub(super) fn begin_read(&mut self, purpose: Reading) -> Token {
+    pub(super) fn begin_read(&mut self, purpose: ReadPurpose) -> Token {
         let token = self.next_token();
-        self.readings.insert(token, purpose);
+        self.open_reads.insert(token, purpose);
         token
     }
 
-    pub(super) fn end_read(&mut self, token: Token) -> Option<Reading> {
-        self.readings.remove(&token)
+    pub(super) fn end_read(&mut self, token: Token) -> Option<ReadPurpose> {
+        self.open_reads.remove(&token)
     }
 
     /// Completes a read of a snapshot. Returns the reply to its FetchSnapshot request, or `None` if
     /// no such read is open.
-    pub(super) fn snapshot_read(&mut self, token: Token, chunk: SnapshotChunk) -> Option<Effect> {
-        let Some(Reading::Snapshot {
+    pub(super) fn complete_snapshot_read(
+        &mut self,
+        token: Token,
+        chunk: SnapshotChunk,
+    ) -> Option<Effect> {
+        let Some(ReadPurpose::Snapshot {
             ticket,
             mut response,
             position,
-        }) = self.readings.remove(&token)
+        }) = self.open_reads.remove(&token)
         else {
             return None;
         };
@@ -239,8 +244,8 @@ impl DiskQueue {
 
     /// Responds to all fetches that wait for the disk, because this node no longer leads.
     pub(super) fn cancel_fetches(&mut self, effects: &mut Vec<Effect>) {
-        for reading in self.readings.values_mut() {
-            let Reading::Fetch {
+        for reading in self.open_reads.values_mut() {
+            let ReadPurpose::Fetch {
                 ticket, response, ..
             } = reading
             else {
@@ -251,7 +256,7 @@ impl DiskQueue {
                 ticket: *ticket,
                 answer,
             });
-            *reading = Reading::Cancelled;
+            *reading = ReadPurpose::Cancelled;
         }
     }
 
@@ -266,8 +271,8 @@ impl DiskQueue {
     ) {
         let records = self.tail.read(range.from, range.until, range.max_bytes);
         let from = range.from;
-        if records.is_none() && self.readings.len() < READINGS_MAX {
-            let reading = Reading::Fetch {
+        if records.is_none() && self.open_reads.len() < OPEN_READS_MAX {
+            let reading = ReadPurpose::Fetch {
                 ticket,
                 response,
                 from,
@@ -284,7 +289,7 @@ impl DiskQueue {
     pub(super) fn submit_read(
         &mut self,
         range: ReadRange,
-        purpose: Reading,
+        purpose: ReadPurpose,
         effects: &mut Vec<Effect>,
     ) {
         let token = self.begin_read(purpose);
@@ -306,14 +311,14 @@ impl DiskQueue {
         max_bytes: usize,
         effects: &mut Vec<Effect>,
     ) {
-        if self.readings.len() >= READINGS_MAX {
+        if self.open_reads.len() >= OPEN_READS_MAX {
             response.error = RaftError::Top(ErrorCode::BrokerNotAvailable);
             let answer = Answer::Raft(Response::FetchSnapshot(response));
             return effects.push(Effect::Reply { ticket, answer });
         }
 
         let id = response.id;
-        let reading = Reading::Snapshot {
+        let reading = ReadPurpose::Snapshot {
             ticket,
             response,
             position,

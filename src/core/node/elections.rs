@@ -10,7 +10,7 @@ use crate::records::rescue::Rescue;
 use crate::types::{Offset, OneLine, PartitionId};
 
 /// A record about an election that is replayed, but not published yet.
-pub(super) struct Elected {
+pub(super) struct ReplayedElection {
     offset: Offset,
     kind: ElectionKind,
 }
@@ -25,10 +25,10 @@ enum ElectionKind {
     Rescue { is_unclean: bool },
 }
 
-impl Elected {
+impl ReplayedElection {
     /// The election that `record` makes or announces, if any. `image` is the state before the
     /// record.
-    pub(super) fn by(record: &Record, offset: Offset, image: &Image) -> Option<Self> {
+    pub(super) fn from_record(record: &Record, offset: Offset, image: &Image) -> Option<Self> {
         let Record::PartitionChange(change) = record else {
             let is_unclean = Rescue::of(record)?.is_unclean;
             let kind = ElectionKind::Rescue { is_unclean };
@@ -66,12 +66,12 @@ impl Elected {
 
 /// The elections that wait for their commit.
 #[derive(Default)]
-pub(super) struct Elections(VecDeque<Elected>);
+pub(super) struct PendingElections(VecDeque<ReplayedElection>);
 
-impl Elections {
+impl PendingElections {
     /// Adds replayed elections. A rescue counts as unclean only if Kafka's election would have been
     /// unclean.
-    pub(super) fn add(&mut self, elections: impl IntoIterator<Item = Elected>) {
+    pub(super) fn add(&mut self, elections: impl IntoIterator<Item = ReplayedElection>) {
         for elected in elections {
             let follows_clean_rescue = self.0.back().is_some_and(|last| {
                 matches!(last.kind, ElectionKind::Rescue { is_unclean: false })
@@ -91,7 +91,9 @@ impl Elections {
     /// Removes the elections below `end`. With `counters`, it also counts them and logs the unclean
     /// ones.
     pub(super) fn commit(&mut self, end: Offset, mut counters: Option<&mut Counters>) {
-        while let Some(Elected { offset, kind }) = self.0.pop_front_if(|first| first.offset < end) {
+        while let Some(ReplayedElection { offset, kind }) =
+            self.0.pop_front_if(|first| first.offset < end)
+        {
             match (&mut counters, kind) {
                 (None, _) => {}
                 (Some(counters), ElectionKind::Eligible) => counters.elr_elections += 1,

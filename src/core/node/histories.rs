@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::leader::leading::Leading;
+use super::leader::leading::LeaderStage;
 use crate::image::Image;
 use crate::raft::{Input, Raft};
 use crate::types::conflict::{Member, Registration};
@@ -10,7 +10,7 @@ use crate::types::{NodeId, Uuid};
 
 /// The facts about the metadata that raft is waiting for, if any. `image` is the newest image of
 /// the local log.
-pub(super) fn input(raft: &Raft, image: &Image) -> Option<Input> {
+pub(super) fn awaited_input(raft: &Raft, image: &Image) -> Option<Input> {
     if raft.needs_brokers_with_replicas() {
         let replicas = image
             .partitions()
@@ -30,8 +30,8 @@ pub(super) fn input(raft: &Raft, image: &Image) -> Option<Input> {
 
 /// The registered brokers, each with whether the active controller has heard from it. `None` unless
 /// this node is the active controller.
-pub(super) fn members(leading: &Leading, committed: &Image) -> Option<Vec<Member>> {
-    let Leading::Active { soft, .. } = leading else {
+pub(super) fn registered_brokers(leading: &LeaderStage, committed: &Image) -> Option<Vec<Member>> {
+    let LeaderStage::Active { soft, .. } = leading else {
         return None;
     };
     Some(Vec::from_iter(committed.brokers().values().map(|broker| {
@@ -40,13 +40,13 @@ pub(super) fn members(leading: &Leading, committed: &Image) -> Option<Vec<Member
                 broker: broker.id,
                 incarnation: broker.incarnation,
             },
-            is_heard: soft.brokers.is_heard(broker.id),
+            is_heard: soft.brokers.has_reported_offset(broker.id),
         }
     })))
 }
 
 /// The message with which a sole voter halts when it finds that `member` belongs to another quorum.
-pub(super) fn other_quorum(member: NodeId) -> String {
+pub(super) fn other_quorum_message(member: NodeId) -> String {
     format!(
         "This node is the only voter of a quorum without topics, but node {member} belongs to \
          another quorum of the same cluster. One of the two nodes was formatted with --standalone \
@@ -58,7 +58,7 @@ pub(super) fn other_quorum(member: NodeId) -> String {
 }
 
 /// The message with which a node halts when `voters` come from another run of a restore.
-pub(super) fn other_run(voters: &[NodeId]) -> String {
+pub(super) fn other_restore_message(voters: &[NodeId]) -> String {
     format!(
         "The directory of this node comes from a different run of `kraftd move` or `kraftd \
          recover` than the logs of these voters: {}. Two runs can erase each other's changes. If \

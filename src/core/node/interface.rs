@@ -8,7 +8,7 @@ use crate::controller::safeguards::{CrashSignal, PortProbe};
 use crate::controller::{self, Settings};
 use crate::disk::{Command, Completion, StoredSnapshot};
 use crate::image::Image;
-use crate::image::replayer::Incomplete;
+use crate::image::replayer::SkippedRecords;
 use crate::raft::{self, CallFault, ControlRecord, Peer, PeerName, PeerRequest, Raft, RoleName};
 use crate::records::VersionedRecord;
 use crate::types::log_end::{LogAnswer, LogQuery};
@@ -53,7 +53,7 @@ pub enum Event {
     /// The result of [`Effect::Register`].
     Registered(Result<ErrorCode, CallFault>),
     /// The result of [`Effect::LoadSnapshot`].
-    SnapshotLoaded(Result<Box<Loaded>, FailedLoad>),
+    SnapshotLoaded(Result<Box<ReplayedSnapshot>, FailedSnapshotLoad>),
     /// Evidence from the network for or against the crash of a broker.
     Broker(Box<CrashSignal>),
     /// The result of [`Effect::Query`].
@@ -153,7 +153,7 @@ pub enum Effect {
     /// Keep connections to exactly these nodes open.
     KeepOpen(Vec<Peer>),
     /// Give this state to all readers, in place of the previous one.
-    Publish(Box<Published>),
+    Publish(Box<PublishedState>),
     /// Stop the process at once, because continuing could damage the metadata.
     Halt {
         reason: String,
@@ -185,7 +185,7 @@ pub(super) struct RequestMeta {
 
 /// The state that readers outside of the core see.
 #[derive(Clone, Debug)]
-pub struct Published {
+pub struct PublishedState {
     /// The committed metadata as of `end`.
     pub image: Image,
     /// The end offset of the records in `image`, exclusive.
@@ -212,7 +212,7 @@ pub struct Published {
     /// The finalized kraft.version.
     pub kraft_version: i16,
     /// Whether this node is the active controller.
-    pub active: bool,
+    pub is_active: bool,
     /// Whether `image` has caught up since the process started: it has reached the high watermark
     /// of this node as the leader, or the one that the leader reported. Until then, ACLs and
     /// credentials may be missing. As in Kafka's authorizer, it stays true if the image lags later.
@@ -220,14 +220,15 @@ pub struct Published {
     pub is_current: bool,
     /// Whether the records come from the files of another node, and so may not be committed.
     pub is_provisional: bool,
-    /// The image with the ACLs and credentials of the whole local log ([`Parts::own_log`]). `None`
-    /// once `image` is current or comes from the leader's snapshot.
-    pub own_log: Option<Image>,
+    /// The image with the ACLs and credentials of the whole local log
+    /// ([`NodeParts::local_log_image`]). `None` once `image` is current or comes from the leader's
+    /// snapshot.
+    pub local_log_image: Option<Image>,
 }
 
-impl Published {
+impl PublishedState {
     /// The empty state that readers see before the node has started.
-    pub fn nothing() -> Self {
+    pub fn empty() -> Self {
         Self {
             image: Image::empty(),
             end: Offset::ZERO,
@@ -242,41 +243,41 @@ impl Published {
             leader_endpoint: None,
             epoch: Epoch(0),
             kraft_version: 0,
-            active: false,
+            is_active: false,
             is_current: false,
             is_provisional: false,
-            own_log: None,
+            local_log_image: None,
         }
     }
 
     /// The image for authentication and authorization between controllers. They need it before
     /// there is a leader, and so before the committed image is known.
-    pub fn quorum_access(&self) -> &Image {
-        self.own_log.as_ref().unwrap_or(&self.image)
+    pub fn quorum_auth_image(&self) -> &Image {
+        self.local_log_image.as_ref().unwrap_or(&self.image)
     }
 }
 
 /// A snapshot from the leader that the shell has replayed into an image.
 #[derive(Debug)]
-pub struct Loaded {
+pub struct ReplayedSnapshot {
     pub stored: StoredSnapshot,
     pub image: Image,
     /// The snapshot's control records with kraft.version and the voters. Empty at kraft.version 0.
     pub control: Vec<ControlRecord>,
     /// The records that an observer skipped.
-    pub incomplete: Option<Incomplete>,
+    pub incomplete: Option<SkippedRecords>,
 }
 
 /// A snapshot of the leader that could not be replayed.
 #[derive(Debug)]
-pub struct FailedLoad {
+pub struct FailedSnapshotLoad {
     pub id: OffsetAndEpoch,
     /// The message for the operator.
     pub reason: String,
 }
 
 /// Everything that a node needs at its start.
-pub struct Parts {
+pub struct NodeParts {
     pub raft: Raft,
     /// The image of the newest snapshot, or the empty one.
     pub image: Image,
@@ -284,10 +285,10 @@ pub struct Parts {
     pub image_end: Offset,
     /// `image` with the ACLs and SCRAM credentials of the whole log on disk, committed or not;
     /// `None` if they are not needed.
-    pub own_log: Option<Image>,
-    pub snapshots: SnapshotRules,
+    pub local_log_image: Option<Image>,
+    pub snapshot_rules: SnapshotRules,
     /// The snapshots and the size of the log on disk.
-    pub stored: StoredFiles,
+    pub stored_files: StoredFiles,
     pub settings: Settings,
     /// Records that the first active controller of an empty log writes.
     pub bootstrap: Vec<VersionedRecord>,

@@ -1,6 +1,6 @@
 //! Passes `kraftd.leadership` to raft.
 
-use super::interface::Published;
+use super::interface::PublishedState;
 use crate::controller::Settings;
 use crate::controller::configs::own;
 use crate::raft::{Input, Raft};
@@ -9,7 +9,7 @@ use crate::raft::{Input, Raft};
 /// Usually there are none.
 pub(super) fn leadership_inputs(
     raft: &Raft,
-    published: &Published,
+    published: &PublishedState,
     settings: &Settings,
     is_active: bool,
 ) -> Vec<Input> {

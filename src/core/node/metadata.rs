@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-use super::elections::{Elected, Elections};
-use super::interface::{Effect, Published};
+use super::elections::{PendingElections, ReplayedElection};
+use super::interface::{Effect, PublishedState};
 use super::load::incomplete::log_skipped;
 use super::load::replayer::NodeImage;
 use super::status::Status;
@@ -17,7 +17,7 @@ use crate::records::batch::Batch;
 use crate::types::{Epoch, NodeId, Now, Offset};
 
 /// Why a replay stopped.
-pub(super) enum Stop {
+pub(super) enum ReplayStop {
     /// All given batches are replayed.
     AtEnd,
     /// The next batch is not completely committed.
@@ -32,29 +32,29 @@ pub(super) struct Metadata {
     /// The image of the committed records that were published last, including an open transaction.
     committed: NodeImage,
     /// The state that readers see.
-    published: Published,
+    published: PublishedState,
     /// All records below this offset are committed.
     high_watermark: Offset,
     /// The high watermark that the leader reported last.
-    reported: Option<Offset>,
+    reported_high_watermark: Option<Offset>,
     /// The elections in `working` that are not published yet.
-    elected: Elections,
+    pending_elections: PendingElections,
 }
 
 impl Metadata {
     /// Starts with `first_image`, the image of the newest snapshot. For `own_log`, see
-    /// [`super::Parts::own_log`].
+    /// [`super::Parts::local_log_image`].
     pub(super) fn new(first_image: NodeImage, own_log: Option<Image>, raft: &Raft) -> Self {
         let end = first_image.end();
-        let published = Published {
-            image: first_image.image().settled().clone(),
+        let published = PublishedState {
+            image: first_image.image().without_open_transaction().clone(),
             end,
             features_end: end,
-            own_log,
+            local_log_image: own_log,
             last_epoch: raft.epoch_of(end.prev()),
             last_timestamp: first_image.timestamp(),
             log_start: raft.log_start(),
-            ..Published::nothing()
+            ..PublishedState::empty()
         };
 
         Self {
@@ -62,8 +62,8 @@ impl Metadata {
             committed: first_image,
             published,
             high_watermark: end,
-            reported: None,
-            elected: Elections::default(),
+            reported_high_watermark: None,
+            pending_elections: PendingElections::default(),
         }
     }
 
@@ -75,7 +75,7 @@ impl Metadata {
         &self.committed
     }
 
-    pub(super) const fn published(&self) -> &Published {
+    pub(super) const fn published(&self) -> &PublishedState {
         &self.published
     }
 
@@ -84,8 +84,8 @@ impl Metadata {
     }
 
     /// The high watermark that the leader reported last.
-    pub(super) const fn reported(&self) -> Option<Offset> {
-        self.reported
+    pub(super) const fn reported_high_watermark(&self) -> Option<Offset> {
+        self.reported_high_watermark
     }
 
     /// Whether the working image has all committed records.
@@ -128,14 +128,21 @@ impl Metadata {
             && response.hint.epoch >= epoch
             && response.high_watermark >= 0
         {
-            self.reported = Some(Offset(response.high_watermark));
+            self.reported_high_watermark = Some(Offset(response.high_watermark));
         }
     }
 
     /// Replays a record of this leader on the working image.
-    pub(super) fn replay_own(&mut self, record: &Record, offset: Offset) -> Result<(), BadRecord> {
-        self.elected
-            .add(Elected::by(record, offset, self.working.image()));
+    pub(super) fn replay_leader_record(
+        &mut self,
+        record: &Record,
+        offset: Offset,
+    ) -> Result<(), BadRecord> {
+        self.pending_elections.add(ReplayedElection::from_record(
+            record,
+            offset,
+            self.working.image(),
+        ));
         self.working.replay_record(record, offset)
     }
 
@@ -146,35 +153,38 @@ impl Metadata {
 
     /// Returns to `earlier`, an image without the decision that starts at `begin`.
     pub(super) fn undo(&mut self, begin: Offset, earlier: NodeImage) {
-        self.elected.discard_from(begin);
+        self.pending_elections.discard_from(begin);
         self.working = earlier;
     }
 
     /// Returns to the committed image, because the leadership has ended.
     pub(super) fn discard_uncommitted(&mut self) {
-        self.elected = Elections::default();
+        self.pending_elections = PendingElections::default();
         self.working = self.committed.clone();
     }
 
     /// Replays the batches in `bytes` on the working image, as far as they are committed. The error
     /// has the offset that cannot be replayed, and the reason.
-    pub(super) fn replay_batches(&mut self, mut bytes: Bytes) -> Result<Stop, (Offset, String)> {
+    pub(super) fn replay_batches(
+        &mut self,
+        mut bytes: Bytes,
+    ) -> Result<ReplayStop, (Offset, String)> {
         loop {
             let next = Batch::take_from(&mut bytes);
             let next = next.map_err(|error| (self.working.end(), error.to_string()))?;
             let Some(batch) = next else {
-                return Ok(Stop::AtEnd);
+                return Ok(ReplayStop::AtEnd);
             };
 
             if batch.last_offset() < self.working.end() {
                 continue;
             }
             if batch.last_offset() >= self.high_watermark {
-                return Ok(Stop::NotCommitted);
+                return Ok(ReplayStop::NotCommitted);
             }
 
             let elected = self.working.replay_batch(&batch)?;
-            self.elected.add(elected);
+            self.pending_elections.add(elected);
         }
     }
 
@@ -192,7 +202,9 @@ impl Metadata {
     /// the snapshot also replaces the local log.
     pub(super) fn adopt_snapshot(&mut self, image: NodeImage, replaces_log: bool) {
         self.working = image;
-        if self.working.image().settled().features() == self.published.image.features() {
+        if self.working.image().without_open_transaction().features()
+            == self.published.image.features()
+        {
             self.working.keep_features_end(self.published.features_end);
         }
         if replaces_log {
@@ -200,9 +212,9 @@ impl Metadata {
         }
 
         // The reported high watermark is older than the snapshot.
-        self.reported = None;
+        self.reported_high_watermark = None;
         self.published.is_current = false;
-        self.published.own_log = None;
+        self.published.local_log_image = None;
     }
 
     /// Whether the published image has caught up with the quorum, but is not yet marked as current.
@@ -226,17 +238,17 @@ impl Metadata {
 
         // Elections that a node replays while it catches up are not reported. Otherwise every
         // restart would raise the alarm for old elections again.
-        self.elected
+        self.pending_elections
             .commit(end, self.published.is_current.then_some(&mut *counters));
 
-        let image = committed.image().settled().clone();
+        let image = committed.image().without_open_transaction().clone();
         let is_current = self.published.is_current || self.has_caught_up(&image, end, raft);
         let own_log = if is_current {
             None
         } else {
-            self.published.own_log.take()
+            self.published.local_log_image.take()
         };
-        self.published = Published {
+        self.published = PublishedState {
             features_end: committed.features_end(),
             last_epoch,
             last_timestamp: committed.timestamp(),
@@ -250,10 +262,10 @@ impl Metadata {
             leader_endpoint: raft.leader_peer().map(|peer| (peer.host, peer.port)),
             epoch: raft.epoch(),
             kraft_version: raft.kraft_version().cast_signed(),
-            active,
+            is_active: active,
             is_current,
             is_provisional: false,
-            own_log,
+            local_log_image: own_log,
         };
 
         log_skipped(committed.incomplete(), self.committed.incomplete());
@@ -270,7 +282,7 @@ impl Metadata {
         let committed = if raft.is_leader() {
             raft.active_epoch().and_then(|_| raft.high_watermark())
         } else {
-            self.reported
+            self.reported_high_watermark
         };
         let has_records =
             image.features().metadata_version().is_some() || self.working.incomplete().is_some();
@@ -278,10 +290,10 @@ impl Metadata {
     }
 
     /// Adds the state of the metadata to `status`.
-    pub(super) fn describe(&self, status: &mut Status) {
-        status.is_active = self.published.active;
+    pub(super) fn fill_status(&self, status: &mut Status) {
+        status.is_active = self.published.is_active;
         status.is_current = self.published.is_current;
-        status.high_watermark = status.high_watermark.max(self.reported);
+        status.high_watermark = status.high_watermark.max(self.reported_high_watermark);
         status.incomplete = self.committed.incomplete().cloned();
         status.counters.metadata_errors += status
             .incomplete
@@ -290,7 +302,7 @@ impl Metadata {
     }
 
     #[cfg(test)]
-    pub(super) const fn set_policy(&mut self, policy: super::load::replayer::Policy) {
+    pub(super) const fn set_policy(&mut self, policy: super::load::replayer::ReplayPolicy) {
         self.working.set_policy(policy);
     }
 }

@@ -42,7 +42,8 @@ mod tests;
 pub use crate::raft::Loss;
 pub use core::Node;
 pub use interface::{
-    Answer, Effect, Event, FailedLoad, Loaded, Parts, PeerAnswer, Published, Request,
+    Answer, Effect, Event, FailedSnapshotLoad, NodeParts, PeerAnswer, PublishedState,
+    ReplayedSnapshot, Request,
 };
 pub use responses::validate;
 pub use snapshots::retention::{REPLAYABLE_MS, RetentionRules, StoredFiles};

@@ -19,7 +19,7 @@ pub(super) fn send_probes(prober: &mut PortProber, effects: &mut Vec<Effect>) {
 
 /// Gives a standby's prober, and the ids of the replicas that have fetched from this leader, to the
 /// soft state of the new active controller.
-pub(super) fn hand_over_ports(prober: PortProber, soft: &mut SoftState, raft: &Raft, now: Now) {
+pub(super) fn hand_over_prober(prober: PortProber, soft: &mut SoftState, raft: &Raft, now: Now) {
     let (voters, observers) = raft.replicas(now).unwrap_or_default();
     let replicas = voters.iter().chain(&observers);
     let fetchers = replicas.filter(|replica| replica.last_fetch >= 0);

@@ -39,7 +39,7 @@ impl Attempts {
 }
 
 /// How a registration reaches the active controller.
-pub(super) enum Route {
+pub(super) enum RegistrationRoute {
     /// This node is the active controller.
     Local,
     /// The request goes to this leader.
@@ -85,7 +85,12 @@ impl Registrar {
     }
 
     /// Begins an attempt, if one is due and the leader is known.
-    pub(super) fn attempt(&mut self, raft: &Raft, is_active: bool, now: Instant) -> Option<Route> {
+    pub(super) fn begin_attempt(
+        &mut self,
+        raft: &Raft,
+        is_active: bool,
+        now: Instant,
+    ) -> Option<RegistrationRoute> {
         let epoch = raft.epoch();
         if self.attempts.epoch != Some(epoch) {
             self.reset();
@@ -101,9 +106,9 @@ impl Registrar {
         // Without a known leader no retry is scheduled. The next change of the quorum triggers one.
         self.attempts.retry_at = None;
         let route = if is_active {
-            Route::Local
+            RegistrationRoute::Local
         } else {
-            Route::Remote(raft.leader_peer()?)
+            RegistrationRoute::Remote(raft.leader_peer()?)
         };
 
         tracing::debug!(epoch = epoch.0, "Registering this controller");
@@ -114,14 +119,14 @@ impl Registrar {
 
     /// Backs off after this node, as the active controller, has failed to write its own
     /// registration.
-    pub(super) fn failed_locally(&mut self, error: &ApiError, now: Instant) {
+    pub(super) fn on_local_failure(&mut self, error: &ApiError, now: Instant) {
         self.attempts.back_off(now);
         tracing::warn!("Cannot register this controller yet: {error}");
     }
 
     /// Handles the outcome of a registration request ([`super::Event::Registered`]), and backs off
     /// after a failure.
-    pub(super) fn registered(&mut self, now: Now, outcome: Result<ErrorCode, CallFault>) {
+    pub(super) fn on_response(&mut self, now: Now, outcome: Result<ErrorCode, CallFault>) {
         let attempts = &mut self.attempts;
         if outcome == Ok(ErrorCode::None) {
             tracing::info!("Registered this controller with the active controller");

@@ -18,13 +18,13 @@ struct CachedBatch {
 }
 
 /// The most recent batches of the log, with contiguous offsets.
-pub(crate) struct Tail {
+pub(crate) struct LogTail {
     entries: VecDeque<CachedBatch>,
     bytes: usize,
     bytes_max: usize,
 }
 
-impl Tail {
+impl LogTail {
     /// Creates an empty tail. Only batches that are not durable can make it exceed `bytes_max`.
     pub(crate) const fn new(bytes_max: usize) -> Self {
         Self {
@@ -125,8 +125,8 @@ impl Tail {
 mod tests {
     use super::*;
 
-    fn tail_of(batches: &[(i64, i64, usize)]) -> Tail {
-        let mut tail = Tail::new(10);
+    fn tail_of(batches: &[(i64, i64, usize)]) -> LogTail {
+        let mut tail = LogTail::new(10);
         for &(first, end, len) in batches {
             tail.push(
                 Offset(first),

@@ -5,7 +5,7 @@ use kraftd_common::{Failure, FailureKind};
 use super::{Operation, Resource};
 
 /// What the user asks about, from the flags of `kraftd access` or the parameters of the API.
-pub struct Intent<'a> {
+pub struct ClientIntent<'a> {
     pub operation: Option<Operation>,
     pub is_producer: bool,
     pub is_consumer: bool,
@@ -14,7 +14,7 @@ pub struct Intent<'a> {
     pub resources: Vec<Resource<'a>>,
 }
 
-impl<'a> Intent<'a> {
+impl<'a> ClientIntent<'a> {
     /// The permissions to check, of which there is at least one. For a producer or a consumer, they
     /// include DESCRIBE: READ and WRITE imply it, but an ACL can deny it. They omit
     /// IDEMPOTENT_WRITE, because a producer that may write to a topic may also get a producer id.

@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::security::authorize::{
-    ALLOW, AuthorizerRules, Host, Reason, WILDCARD, decide, is_for, is_to, operation_name,
-    pattern_name, permission_name, resource_name,
+    ALLOW, AuthorizerRules, Host, Reason, WILDCARD, decide, matches_operation, matches_principal,
+    operation_name, pattern_name, permission_name, resource_type_name,
 };
 pub use kraftd_core::controller::security::authorize::{Operation, Resource};
 use kraftd_core::image::{Acl, Acls};
@@ -22,8 +22,8 @@ use kraftd_core::types::{OneLine, Principal, Timestamp, Uuid, quote};
 use serde_json::{Value, json};
 
 use self::deciding_nodes::DecidingNodes;
-pub use self::intent::Intent;
-use crate::checks::agreement::Nodes;
+pub use self::intent::ClientIntent;
+use crate::checks::agreement::NodeIdsByRole;
 
 /// The pattern type of an ACL that matches all names with a prefix.
 const PREFIXED: i8 = 4;
@@ -38,7 +38,7 @@ pub struct Question<'a> {
     pub operation: Operation,
     pub resource: Resource<'a>,
     /// The other permissions that the client needs as well. Empty if there is no principal.
-    pub also: Vec<(Operation, Resource<'a>)>,
+    pub further_permissions: Vec<(Operation, Resource<'a>)>,
     /// The client's IP address, if it is known.
     pub host: Option<IpAddr>,
     /// The value of `super.users`, if the user has stated it.
@@ -52,7 +52,7 @@ pub struct Question<'a> {
 pub struct Evidence<'a> {
     pub acls: &'a Acls,
     /// Returns when the ACL with this id was added, if the known history reaches back that far.
-    pub added: &'a dyn Fn(Uuid) -> Option<Timestamp>,
+    pub time_added: &'a dyn Fn(Uuid) -> Option<Timestamp>,
     pub now: Timestamp,
     /// Why the ACLs may be outdated or incomplete. It makes every answer "unknown".
     pub doubt: Option<&'a str>,
@@ -127,7 +127,11 @@ impl Grant {
 impl Answer {
     /// Turns a denial into "unknown" if one of the `unsecured` nodes may handle the request. Those
     /// nodes have no authorizer, so they allow everything.
-    pub fn doubt_denial(&mut self, question: &Question<'_>, unsecured: &Nodes) {
+    pub fn doubt_denial_without_authorizer(
+        &mut self,
+        question: &Question<'_>,
+        unsecured: &NodeIdsByRole,
+    ) {
         if self.allowed != Some(false) {
             return;
         }
@@ -241,8 +245,8 @@ pub fn parse_super_users(text: &str) -> Result<BTreeSet<String>, Failure> {
 
 /// Describes an ACL in one line, such as `User:alice ALLOW READ on topic orders`.
 #[must_use]
-pub fn describe(acl: &Acl) -> String {
-    let kind = resource_name(acl.resource_type)
+pub fn describe_acl(acl: &Acl) -> String {
+    let kind = resource_type_name(acl.resource_type)
         .to_lowercase()
         .replace('_', " ");
     let name = &acl.resource_name;
@@ -278,7 +282,7 @@ fn is_host_name(acl: &Acl) -> bool {
 
 /// Why an ACL that looks as if it applied to the resource `name` does not.
 fn why_never_matches(acl: &Acl, name: &str) -> Option<&'static str> {
-    if acl.is_about(name) {
+    if acl.matches_name(name) {
         return is_host_name(acl).then_some("its host is not an IP address");
     }
     let (before_star, _) = acl.resource_name.split_once('*')?;
@@ -297,7 +301,7 @@ impl Question<'_> {
     #[must_use]
     pub fn answer(&self, evidence: Evidence<'_>) -> Answer {
         let mut answer = self.answer_for_request(evidence);
-        for &(operation, resource) in &self.also {
+        for &(operation, resource) in &self.further_permissions {
             answer = answer.and(self.answer_for_other(operation, resource, evidence));
         }
 
@@ -388,7 +392,7 @@ impl Question<'_> {
     /// The authorizer's decision on the question's resource alone, with the assumptions behind it.
     fn answer_for_resource(&self, nodes: DecidingNodes, evidence: Evidence<'_>) -> Answer {
         let (kind, name) = self.resource.parts();
-        let entries: Vec<&Acl> = evidence.acls.about(kind, name).collect();
+        let entries: Vec<&Acl> = evidence.acls.matching(kind, name).collect();
         let rules = self.rules();
         let mut answer = match &self.principal {
             Some(principal) => {
@@ -442,7 +446,7 @@ impl Question<'_> {
                 principal,
                 self.operation,
                 |acl| match &host {
-                    Some(host) => host.is_in(acl),
+                    Some(host) => host.is_matched_by(acl),
                     None if is_host_name(acl) => false,
                     // In the best case, each ALLOW for one host matches; in the worst, each DENY.
                     None => acl.host == WILDCARD || (acl.permission_type == ALLOW) == is_best_case,
@@ -496,10 +500,10 @@ impl Question<'_> {
         let host = self.host.map(Host::new);
         for acl in entries
             .iter()
-            .filter(|acl| is_for(acl, principal) && !is_host_name(acl))
+            .filter(|acl| matches_principal(acl, principal) && !is_host_name(acl))
         {
-            let applies =
-                is_to(acl, self.operation) && host.as_ref().is_none_or(|host| host.is_in(acl));
+            let applies = matches_operation(acl, self.operation)
+                && host.as_ref().is_none_or(|host| host.is_matched_by(acl));
             let allows = acl.permission_type == ALLOW;
             let relation = match (answer.allowed, deciding) {
                 (None, _) if applies => "It matches",
@@ -518,7 +522,9 @@ impl Question<'_> {
         let (kind, name) = self.resource.parts();
         let acls = evidence.acls.by_id().values();
         let allowing = acls.filter(|acl| acl.resource_type == kind && acl.permission_type == ALLOW);
-        for acl in allowing.filter(|acl| is_for(acl, principal) && is_to(acl, self.operation)) {
+        for acl in allowing.filter(|acl| {
+            matches_principal(acl, principal) && matches_operation(acl, self.operation)
+        }) {
             let note = why_never_matches(acl, name)
                 .map(|why| format!("Never matches, as {why}: {}.", cite(acl)));
             answer.notes.extend(note);
@@ -572,7 +578,10 @@ impl Question<'_> {
         entries: &[&'a Acl],
     ) -> Vec<ListedPrincipal<'a>> {
         let mut acls_by_principal: BTreeMap<&str, Vec<&Acl>> = BTreeMap::new();
-        for acl in entries.iter().filter(|acl| is_to(acl, self.operation)) {
+        for acl in entries
+            .iter()
+            .filter(|acl| matches_operation(acl, self.operation))
+        {
             acls_by_principal
                 .entry(&acl.principal)
                 .or_default()
@@ -598,7 +607,7 @@ impl Question<'_> {
             let deciding = if allowed == Some(true) { worst } else { best };
             let reason = match deciding {
                 Reason::SuperUser => "a super user".to_owned(),
-                Reason::Entry(acl) => describe(acl),
+                Reason::Entry(acl) => describe_acl(acl),
                 Reason::Default(_) if entries.is_empty() => "the resource has no ACL".to_owned(),
                 Reason::Default(_) => "no ACL allows it".to_owned(),
             };
@@ -637,13 +646,15 @@ impl ListedPrincipal<'_> {
 
 /// Adds the JSON of an ACL to `cited`, and returns the ACL in words, with the time it was added.
 fn cite(acl: &Acl, evidence: Evidence<'_>, cited: &mut Vec<Value>) -> String {
-    let mut named = evidence.acls.named(acl.resource_type, &acl.resource_name);
+    let mut named = evidence
+        .acls
+        .with_resource_name(acl.resource_type, &acl.resource_name);
     let added = named
         .find(|(_, stored)| ***stored == *acl)
-        .and_then(|(id, _)| (evidence.added)(*id));
+        .and_then(|(id, _)| (evidence.time_added)(*id));
 
     cited.push(json!({
-        "resourceType": resource_name(acl.resource_type),
+        "resourceType": resource_type_name(acl.resource_type),
         "resourceName": acl.resource_name,
         "patternType": pattern_name(acl.pattern_type),
         "principal": acl.principal,
@@ -654,7 +665,7 @@ fn cite(acl: &Acl, evidence: Evidence<'_>, cited: &mut Vec<Value>) -> String {
     }));
 
     let when = added.map(|time| format!(" (added {})", clock(time, evidence.now)));
-    describe(acl) + &when.unwrap_or_default()
+    describe_acl(acl) + &when.unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Permissions on other resources that a client also needs, or that are enough instead.
 
-use kraftd_core::controller::security::authorize::{is_for, is_to};
+use kraftd_core::controller::security::authorize::{matches_operation, matches_principal};
 use kraftd_core::image::Acl;
 
 use super::{
@@ -15,11 +15,11 @@ impl Question<'_> {
         evidence.acls.in_order().filter(move |acl| {
             acl.resource_type == kind
                 && acl.permission_type == ALLOW
-                && is_to(acl, self.operation)
+                && matches_operation(acl, self.operation)
                 && self
                     .principal
                     .as_ref()
-                    .is_some_and(|principal| is_for(acl, principal))
+                    .is_some_and(|principal| matches_principal(acl, principal))
         })
     }
 
@@ -55,7 +55,7 @@ impl Question<'_> {
         if answer.allowed == Some(false)
             || principal.is_none_or(|name| rules.super_users.contains(&name))
             || self
-                .also
+                .further_permissions
                 .iter()
                 .any(|(_, resource)| resource.parts().0 == kind)
         {
@@ -108,7 +108,7 @@ impl Question<'_> {
             .into_iter()
             .chain(names)
             .max_by_key(|name| {
-                let entries = Vec::from_iter(evidence.acls.about(kind, name));
+                let entries = Vec::from_iter(evidence.acls.matching(kind, name));
                 Answer::rank(allowed_for_all_addresses(
                     write_question.decide_for_addresses(&rules, principal, &entries),
                 ))

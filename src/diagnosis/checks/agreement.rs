@@ -9,8 +9,8 @@ use kraftd_core::types::quote;
 
 use super::table::Check;
 use crate::facts::cluster::ClusterFacts;
-use crate::facts::quorum::Member;
-use crate::facts::settings::{AUTHORIZER, SHARED};
+use crate::facts::quorum::MetadataReplica;
+use crate::facts::settings::{AUTHORIZER, SHARED_CONFIGS};
 use crate::facts::subject::Subject;
 use crate::facts::subject::brokers_have;
 use crate::finding::{Finding, Severity};
@@ -21,13 +21,13 @@ const FETCH_AGE_MS_MAX: u64 = 1_500;
 
 /// Node ids, grouped by role.
 #[derive(Default)]
-pub struct Nodes {
+pub struct NodeIdsByRole {
     pub brokers: Vec<i32>,
     pub controllers: Vec<i32>,
 }
 
 /// The nodes that are known to have an authorizer or, if `has_authorizer` is false, to have none.
-pub fn with_authorizer(facts: &ClusterFacts, has_authorizer: bool) -> Nodes {
+pub fn with_authorizer(facts: &ClusterFacts, has_authorizer: bool) -> NodeIdsByRole {
     let brokers = facts
         .brokers
         .iter()
@@ -38,7 +38,7 @@ pub fn with_authorizer(facts: &ClusterFacts, has_authorizer: bool) -> Nodes {
             .is_some_and(|class| !class.is_empty())
             == has_authorizer
     });
-    Nodes {
+    NodeIdsByRole {
         brokers: brokers.map(|(id, _)| *id).collect(),
         controllers: controllers.map(|(id, _)| *id).collect(),
     }
@@ -49,13 +49,17 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         MIN_ISR,
         "A topic without an override uses its leader's value; kraftd assumes the highest.",
     );
-    let keys = SHARED.into_iter().chain([min_isr]);
-    let differing = keys.filter_map(|(key, consequence)| difference(subject, key, consequence));
-    authorizer(subject).into_iter().chain(differing).collect()
+    let keys = SHARED_CONFIGS.into_iter().chain([min_isr]);
+    let differing =
+        keys.filter_map(|(key, consequence)| config_difference_finding(subject, key, consequence));
+    authorizer_finding(subject)
+        .into_iter()
+        .chain(differing)
+        .collect()
 }
 
 /// Reports nodes that disagree on whether the cluster has an authorizer.
-fn authorizer(subject: &Subject<'_>) -> Option<Finding> {
+fn authorizer_finding(subject: &Subject<'_>) -> Option<Finding> {
     let unguarded = with_authorizer(subject.facts, false);
     let guarded = with_authorizer(subject.facts, true);
     let has_acls = !subject.image().acls().by_id().is_empty();
@@ -66,11 +70,11 @@ fn authorizer(subject: &Subject<'_>) -> Option<Finding> {
     let is_known_without_acls = !has_acls && broker_view.is_none_or(|view| view.knows_acls);
     let is_minority = (1..unguarded.brokers.len()).contains(&guarded.brokers.len());
     if is_known_without_acls && guarded.controllers.is_empty() && is_minority {
-        return Some(stray_authorizer(&guarded.brokers));
+        return Some(unexpected_authorizer_finding(&guarded.brokers));
     }
 
     if !guarded.brokers.is_empty() || !guarded.controllers.is_empty() {
-        return missing_authorizer(&unguarded.brokers, &unguarded.controllers);
+        return missing_authorizer_finding(&unguarded.brokers, &unguarded.controllers);
     }
 
     // No node is known to have an authorizer. If nothing is known of the brokers, ACLs suggest that
@@ -89,7 +93,11 @@ fn authorizer(subject: &Subject<'_>) -> Option<Finding> {
 
 /// Reports that the nodes have different values for the config `key`. `consequence` starts the
 /// advice.
-fn difference(subject: &Subject<'_>, key: &str, consequence: &str) -> Option<Finding> {
+fn config_difference_finding(
+    subject: &Subject<'_>,
+    key: &str,
+    consequence: &str,
+) -> Option<Finding> {
     let controllers = subject.facts.controller_settings.iter();
     let controllers = controllers
         .map(|(id, settings)| ("controller", *id, settings.get(key).map(String::as_str)));
@@ -125,7 +133,7 @@ fn difference(subject: &Subject<'_>, key: &str, consequence: &str) -> Option<Fin
 
 /// The finding for the few brokers that have an authorizer in a cluster without ACLs. Copying their
 /// config to the other nodes would lock the clients out everywhere.
-fn stray_authorizer(brokers: &[i32]) -> Finding {
+fn unexpected_authorizer_finding(brokers: &[i32]) -> Finding {
     let text = format!(
         "{} an authorizer, unlike most brokers. The cluster has no ACL, so such a broker may deny \
          all clients.",
@@ -143,7 +151,7 @@ fn stray_authorizer(brokers: &[i32]) -> Finding {
 }
 
 /// Reports the nodes without an authorizer, in a cluster in which other nodes have one.
-fn missing_authorizer(brokers: &[i32], controllers: &[i32]) -> Option<Finding> {
+fn missing_authorizer_finding(brokers: &[i32], controllers: &[i32]) -> Option<Finding> {
     let text = match (controllers.len(), brokers) {
         (0, []) => return None,
         (0, _) => format!(
@@ -174,9 +182,12 @@ fn missing_authorizer(brokers: &[i32], controllers: &[i32]) -> Option<Finding> {
 }
 
 /// Reports that a voter is fetching, and so is another process with the same node id.
-pub fn shared_id(voter: &Member, observers: &[Member]) -> Option<Finding> {
+pub fn shared_id_finding(
+    voter: &MetadataReplica,
+    observers: &[MetadataReplica],
+) -> Option<Finding> {
     let is_fetching =
-        |member: &Member| member.fetch_age_ms.is_some_and(|ms| ms <= FETCH_AGE_MS_MAX);
+        |member: &MetadataReplica| member.fetch_age_ms.is_some_and(|ms| ms <= FETCH_AGE_MS_MAX);
     if !is_fetching(voter) {
         return None;
     }

@@ -11,7 +11,7 @@ use kraftd_core::types::{NodeId, NoteKind};
 use super::table::Check;
 use crate::facts::since::Since;
 use crate::facts::subject::Subject;
-use crate::facts::survey::Lists;
+use crate::facts::survey::ListsByCondition;
 use crate::facts::timeline::BrokerEvent;
 use crate::finding::{Finding, Severity};
 use crate::plan::check_drain;
@@ -27,7 +27,7 @@ const GHOST_ADVICE: &str = "The broker has no replicas, but it can be assigned n
 const DEAD_BROKER_GUIDE: &str = "docs/guide/emergencies.md#a-broker-is-dead-for-good";
 
 /// Builds the finding for a broker that is down. `lists` has the partitions that it affects.
-pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &Lists) -> Finding {
+pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) -> Finding {
     let since = match subject.timeline.broker_state(id) {
         Some((time, _)) => Some(Since::exactly(time)),
         None => subject.timeline.before_start(),
@@ -42,7 +42,7 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &Lists) -> Finding 
             ..Finding::advice(Check::GhostBroker, text, GHOST_ADVICE)
         }
     } else {
-        let mut finding = outage(subject, id, text);
+        let mut finding = outage_finding(subject, id, text);
         if may_be_retired {
             add_retirement_advice(subject, id, lists, &mut finding);
         }
@@ -74,7 +74,10 @@ fn describe_state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> Strin
             {
                 format!("Broker {id} stopped responding, and was fenced at {time}.")
             }
-            _ => format!("Broker {id} {} at {time}.", subject.words(id, event)),
+            _ => format!(
+                "Broker {id} {} at {time}.",
+                subject.describe_event(id, event)
+            ),
         };
     }
 
@@ -88,10 +91,10 @@ fn describe_state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> Strin
 }
 
 /// Builds the finding for a broker that is expected to return, with the advice to bring it back.
-fn outage(subject: &Subject<'_>, id: i32, text: String) -> Finding {
+fn outage_finding(subject: &Subject<'_>, id: i32, text: String) -> Finding {
     let mut actions = Vec::new();
     let mut advice = String::new();
-    if let Some((starts, since)) = subject.restarts(id) {
+    if let Some((starts, since)) = subject.restart_loop(id) {
         let since = clock(since, subject.now);
         advice +=
             &format!("It has started {starts} times since {since}: its log says why it exits. ");
@@ -155,7 +158,7 @@ fn next_step(subject: &Subject<'_>, id: i32) -> String {
     // The controller notes a crash after it has found the broker's port closed.
     let has_exited = BrokerPhase::of(registration) == BrokerPhase::ShutDown
         || subject.quorum().has_note(NodeId(id), NoteKind::Crashed);
-    match subject.facts.port(id) {
+    match subject.facts.port_symptom(id) {
         Some(PortSymptom::Silent) => format!(
             "The port of {name} accepts connections, but does not respond. Check its log, garbage \
              collection and disks, and any proxy or firewall in front of it."
@@ -232,7 +235,12 @@ fn broker_with_same_address(subject: &Subject<'_>, node: NodeId) -> Option<NodeI
 }
 
 /// Adds to the advice what to do if the broker was retired and does not return.
-fn add_retirement_advice(subject: &Subject<'_>, id: i32, lists: &Lists, finding: &mut Finding) {
+fn add_retirement_advice(
+    subject: &Subject<'_>,
+    id: i32,
+    lists: &ListsByCondition,
+    finding: &mut Finding,
+) {
     // A reassignment can move only partitions with a leader.
     let [offline, with_leader @ ..] = lists;
     let movable = Vec::from_iter(

@@ -5,23 +5,23 @@ use kraftd_core::types::format::{clock, list};
 use kraftd_core::types::report::Stage;
 
 use super::outages;
-use super::table::{Check, Trait};
+use super::table::{Check, CheckTrait};
 use crate::facts::subject::Subject;
 use crate::finding::{Finding, Severity};
 
 /// Makes each observed cause as severe as the worst finding about its brokers, so that it comes
 /// first. Then replaces the actions whose premise kraftd has seen to be false.
-pub(crate) fn connect(subject: &Subject<'_>, findings: &mut [Finding]) {
+pub(crate) fn connect_findings(subject: &Subject<'_>, findings: &mut [Finding]) {
     for index in 0..findings.len() {
         let finding = &findings[index];
-        if finding.check.has(Trait::Cause) && finding.severity < Severity::Unknown {
+        if finding.check.has(CheckTrait::Cause) && finding.severity < Severity::Unknown {
             connect_cause(subject, findings, index);
         }
     }
 
     for finding in findings {
         for remedy in &mut finding.remedies {
-            remedy.action = subject.checked(remedy.action.clone());
+            remedy.action = subject.action_or_inspection(remedy.action.clone());
         }
         finding.remedies.dedup();
     }
@@ -33,14 +33,14 @@ fn connect_cause(subject: &Subject<'_>, findings: &mut [Finding], cause_index: u
     let mut cause = findings[cause_index].clone();
     for other in findings.iter_mut() {
         let is_consequence = other.is_problem()
-            && !other.check.has(Trait::Cause)
+            && !other.check.has(CheckTrait::Cause)
             && other.brokers.iter().any(|id| cause.brokers.contains(id));
         if !is_consequence {
             continue;
         }
 
         cause.severity = cause.severity.min(other.severity);
-        if cause.check.has(Trait::Explains) && is_guess(subject, other) {
+        if cause.check.has(CheckTrait::Explains) && is_guess(subject, other) {
             other.advice = format!("Fix the cause ({}) first, then check again.", cause.check);
             other.remedies.clone_from(&cause.remedies);
         }
@@ -58,16 +58,16 @@ fn is_guess(subject: &Subject<'_>, finding: &Finding) -> bool {
             .get(id)
             .is_some_and(|diagnosis| !diagnosis.illness.is_grave())
     };
-    finding.check.has(Trait::Guess)
+    finding.check.has(CheckTrait::Guess)
         || (finding.check == Check::BrokerSick && finding.brokers.iter().all(has_vague_diagnosis))
 }
 
 /// Describes what kraftd saw just before a broker or its log directory failed, and since. The
 /// findings that reported those observations have ended with the failure. Each sentence ends with a
 /// space.
-pub(super) fn possible_causes(subject: &Subject<'_>, id: i32, is_down: bool) -> String {
+pub(super) fn describe_possible_causes(subject: &Subject<'_>, id: i32, is_down: bool) -> String {
     let mut sentences = String::new();
-    if let Some(disk) = subject.facts.filled_disk(id) {
+    if let Some(disk) = subject.facts.nearly_full_disk(id) {
         sentences += &format!(
             "Its disk with {} was {} % full at the last check, so enlarge that volume first. ",
             list(&disk.paths),
@@ -87,7 +87,7 @@ pub(super) fn possible_causes(subject: &Subject<'_>, id: i32, is_down: bool) -> 
         as_of: fenced_at,
         ..*subject
     };
-    if outages::flood(&subject_at_failure).is_some() {
+    if outages::producer_flood_finding(&subject_at_failure).is_some() {
         sentences += "Just before the failure, new producers flooded the brokers, which can \
                       exhaust the heap: stop that application first. ";
     }

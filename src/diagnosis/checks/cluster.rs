@@ -9,11 +9,11 @@ use kraftd_core::node::Replica;
 use kraftd_core::types::format::{age_ms, clock, count, examples, form, number};
 use kraftd_core::types::{PartitionId, quote};
 
-use super::elections::{self, LOSS_MS};
+use super::elections::{self, LOSS_REPORT_WINDOW_MS};
 use super::table::Check;
 use crate::applications;
-use crate::facts::counts::Load;
-use crate::facts::layout::INTERNAL;
+use crate::facts::counts::BrokerLoad;
+use crate::facts::layout::INTERNAL_TOPICS;
 use crate::facts::needs::Need;
 use crate::facts::since::Since;
 use crate::facts::subject::{Subject, brokers_have};
@@ -29,7 +29,7 @@ const FLAPPING_WINDOW_MS: u64 = 3_600_000;
 /// A count for each broker that should be balanced, and the finding if it is not.
 struct SkewCheck {
     check: Check,
-    count: fn(&Load) -> usize,
+    count: fn(&BrokerLoad) -> usize,
     /// What is counted, as the start of the finding's text.
     counted: &'static str,
     advice: &'static str,
@@ -37,7 +37,7 @@ struct SkewCheck {
 
 const REPLICA_SKEW: SkewCheck = SkewCheck {
     check: Check::ReplicaSkew,
-    count: Load::replicas,
+    count: BrokerLoad::replicas,
     counted: "Replicas",
     advice: "`kraftd plan --balance` plans the reassignments that even them out. It balances \
              replica counts, not bytes.",
@@ -53,33 +53,33 @@ const LEADER_SKEW: SkewCheck = SkewCheck {
 
 pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let single_findings = [
-        missing_racks(subject),
-        missing_listener(subject),
-        shared_listener(subject),
-        skew(subject, &REPLICA_SKEW),
-        skew(subject, &LEADER_SKEW),
-        not_preferred(subject),
-        few_voters(subject),
-        guard_off(subject),
-        cordoned(subject),
-        migration(subject),
-        elections::unclean(subject),
-        elections::rescued(subject),
-        elections::emptied(subject),
+        missing_rack_finding(subject),
+        missing_listener_finding(subject),
+        shared_address_finding(subject),
+        skew_finding(subject, &REPLICA_SKEW),
+        skew_finding(subject, &LEADER_SKEW),
+        leaders_not_preferred_finding(subject),
+        few_voters_finding(subject),
+        shutdown_guard_off_finding(subject),
+        cordoned_brokers_finding(subject),
+        zk_migration_finding(subject),
+        elections::unclean_elections_finding(subject),
+        elections::rescued_partitions_finding(subject),
+        elections::emptied_partitions_finding(subject),
     ];
 
     single_findings
         .into_iter()
         .flatten()
-        .chain(flapping(subject))
+        .chain(flapping_findings(subject))
         .chain(super::comparisons::findings(subject))
-        .chain(restarting(subject))
-        .chain(deleted_internal_topics(subject))
+        .chain(restart_loop_findings(subject))
+        .chain(deleted_internal_topic_findings(subject))
         .collect()
 }
 
 /// Reports the brokers without a rack, if others have one.
-fn missing_racks(subject: &Subject<'_>) -> Option<Finding> {
+fn missing_rack_finding(subject: &Subject<'_>) -> Option<Finding> {
     let registered = subject.image().brokers();
     // Before Kafka 4.0, the brokers report only the id of a fenced broker, so its rack is unknown.
     let described = registered
@@ -101,7 +101,7 @@ fn missing_racks(subject: &Subject<'_>) -> Option<Finding> {
 
 /// Reports the listener that the fewest active brokers lack. Clients of that listener get no leader
 /// for the partitions of these brokers.
-fn missing_listener(subject: &Subject<'_>) -> Option<Finding> {
+fn missing_listener_finding(subject: &Subject<'_>) -> Option<Finding> {
     let active = subject
         .image()
         .brokers()
@@ -139,7 +139,7 @@ fn missing_listener(subject: &Subject<'_>) -> Option<Finding> {
 
 /// Reports active brokers that advertise the same address. The cause is a copied
 /// `server.properties`, or `localhost` on several machines.
-fn shared_listener(subject: &Subject<'_>) -> Option<Finding> {
+fn shared_address_finding(subject: &Subject<'_>) -> Option<Finding> {
     let mut brokers_by_address = BTreeMap::<_, BTreeSet<i32>>::new();
     let registered = subject.image().brokers().values();
     for broker in registered.filter(|broker| broker.is_active()) {
@@ -175,7 +175,7 @@ struct BrokerCount {
 }
 
 /// Reports the fullest and the emptiest broker of the most uneven rack.
-fn skew(subject: &Subject<'_>, skew_check: &SkewCheck) -> Option<Finding> {
+fn skew_finding(subject: &Subject<'_>, skew_check: &SkewCheck) -> Option<Finding> {
     // Racks of different sizes cannot have equal counts, so brokers are compared within a rack.
     let mut racks: BTreeMap<Option<&str>, Vec<BrokerCount>> = BTreeMap::new();
     let registered = subject.image().brokers().values();
@@ -221,13 +221,13 @@ fn skew(subject: &Subject<'_>, skew_check: &SkewCheck) -> Option<Finding> {
 
 /// Reports the partitions that are not led by their preferred replica, although its broker is ready
 /// to lead.
-fn not_preferred(subject: &Subject<'_>) -> Option<Finding> {
+fn leaders_not_preferred_finding(subject: &Subject<'_>) -> Option<Finding> {
     let loads = subject.counts.brokers.iter();
     let sick = subject.quorum().sick(subject.image());
 
     // A broker that still copies replicas should not lead yet.
-    let is_ready_to_lead = |id: i32, load: &Load| {
-        load.out_of_sync == 0 && !subject.demoted().contains(id) && !sick.contains(&id)
+    let is_ready_to_lead = |id: i32, load: &BrokerLoad| {
+        load.out_of_sync == 0 && !subject.demoted_brokers().contains(id) && !sick.contains(&id)
     };
     let waiting = Vec::from_iter(
         loads.filter(|(id, load)| load.displaced > 0 && is_ready_to_lead(**id, load)),
@@ -272,7 +272,7 @@ fn not_preferred(subject: &Subject<'_>) -> Option<Finding> {
     })
 }
 
-fn few_voters(subject: &Subject<'_>) -> Option<Finding> {
+fn few_voters_finding(subject: &Subject<'_>) -> Option<Finding> {
     let voters = subject.quorum().voters.len();
     let text = format!(
         "The quorum has {}, so it cannot tolerate the loss of any controller.",
@@ -285,19 +285,19 @@ fn few_voters(subject: &Subject<'_>) -> Option<Finding> {
 
 /// Reports a dynamic config that turns the shutdown guard off. It is set for a stop of the whole
 /// cluster, and outlives that stop.
-fn guard_off(subject: &Subject<'_>) -> Option<Finding> {
-    let resource = own::place(subject.image(), SHUTDOWN_GUARD);
+fn shutdown_guard_off_finding(subject: &Subject<'_>) -> Option<Finding> {
+    let resource = own::resource_for_default(subject.image(), SHUTDOWN_GUARD);
     let text =
         format!("A cluster-wide dynamic config turns the shutdown guard off: {SHUTDOWN_GUARD}=0.");
     let advice = "After the maintenance, remove the dynamic config so that the controllers' \
                   static config applies again:";
-    (own::stored(subject.image(), SHUTDOWN_GUARD)? == "0").then(|| Finding {
+    (own::stored_default(subject.image(), SHUTDOWN_GUARD)? == "0").then(|| Finding {
         remedies: vec![Action::DeleteConfigs(resource, vec![SHUTDOWN_GUARD.to_owned()]).into()],
         ..Finding::advice(Check::GuardOff, text, advice)
     })
 }
 
-fn cordoned(subject: &Subject<'_>) -> Option<Finding> {
+fn cordoned_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
     let registered = subject.image().brokers().values();
     let brokers = Vec::from_iter(
         registered
@@ -317,7 +317,7 @@ fn cordoned(subject: &Subject<'_>) -> Option<Finding> {
     })
 }
 
-fn migration(subject: &Subject<'_>) -> Option<Finding> {
+fn zk_migration_finding(subject: &Subject<'_>) -> Option<Finding> {
     let state = match subject.image().zk_migration() {
         ZkMigration::Done => return None,
         ZkMigration::Waiting => "waits for the brokers (PRE_MIGRATION)",
@@ -330,19 +330,19 @@ fn migration(subject: &Subject<'_>) -> Option<Finding> {
 
 /// Reports the internal topics that were deleted in the last 24 hours. Brokers create such a topic
 /// again, empty, so nothing else shows the loss.
-fn deleted_internal_topics(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    const CONSEQUENCES: [&str; INTERNAL.len()] = [
+fn deleted_internal_topic_findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
+    const CONSEQUENCES: [&str; INTERNAL_TOPICS.len()] = [
         "Consumer groups have lost their offsets, and resume according to auto.offset.reset",
         "Open transactions can hang, and block consumers with read_committed",
     ];
-    let topics = INTERNAL.into_iter().zip(CONSEQUENCES);
+    let topics = INTERNAL_TOPICS.into_iter().zip(CONSEQUENCES);
     topics.filter_map(|(name, consequence)| {
         let since = subject.timeline.internal_topic_deletion(name)?;
 
         // With broker access only, a topic also vanishes when an ACL hides it.
         let may_be_hidden =
             subject.image().topic_by_name(name).is_none() && subject.lacks(Need::AllTopics);
-        if may_be_hidden || age_ms(since.time, subject.as_of) >= LOSS_MS {
+        if may_be_hidden || age_ms(since.time, subject.as_of) >= LOSS_REPORT_WINDOW_MS {
             return None;
         }
 
@@ -358,7 +358,7 @@ fn deleted_internal_topics(subject: &Subject<'_>) -> impl Iterator<Item = Findin
         let advice = format!(
             "`kraftd history --topic {name}` shows what happened. Tell the owners of the \
              clients.{}",
-            applications::after_loss([name].into_iter())
+            applications::loss_consequences([name].into_iter())
         );
         Some(Finding {
             since: Some(since),
@@ -370,7 +370,7 @@ fn deleted_internal_topics(subject: &Subject<'_>) -> impl Iterator<Item = Findin
 
 /// Reports the unfenced brokers that keep restarting. While such a broker is down, `broker-down`
 /// says the same.
-fn restarting(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
+fn restart_loop_findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let unfenced = subject
         .image()
         .brokers()
@@ -378,7 +378,7 @@ fn restarting(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
         .filter(|broker| !broker.fenced);
     unfenced.filter_map(|broker| {
         let id = broker.id.0;
-        let (starts, first_start) = subject.restarts(id)?;
+        let (starts, first_start) = subject.restart_loop(id)?;
 
         let text = format!(
             "Broker {id} has started {starts} times since {}.",
@@ -405,13 +405,13 @@ struct FlappingFollower {
 
 /// Reports the followers that keep falling out of sync, or else the leader that they have in
 /// common.
-fn flapping(subject: &Subject<'_>) -> Vec<Finding> {
+fn flapping_findings(subject: &Subject<'_>) -> Vec<Finding> {
     let image = subject.image();
     let mut leaders = BTreeSet::new();
     let mut followers = Vec::new();
     for id in image.brokers().keys() {
         let history = subject.timeline.broker(id.0);
-        let exits = history.into_iter().flat_map(|history| &history.exits);
+        let exits = history.into_iter().flat_map(|history| &history.isr_exits);
         let recent = Vec::from_iter(
             exits.filter(|(time, _)| age_ms(*time, subject.as_of) < FLAPPING_WINDOW_MS),
         );

@@ -7,7 +7,9 @@ use kraftd_core::records::comparison::Doubt;
 use kraftd_core::types::format::{age_ms, clock, count, examples, form};
 use kraftd_core::types::{NodeId, NoteKind, PartitionId};
 
-use super::elections::{LOSS_MS, effect_on_applications, recent, with_topics};
+use super::elections::{
+    LOSS_REPORT_WINDOW_MS, effect_on_applications, recent_elections, with_election_topics,
+};
 use super::table::Check;
 use crate::facts::layout::TRANSACTIONS;
 use crate::facts::listed::PartitionName;
@@ -17,7 +19,10 @@ use crate::finding::Finding;
 use crate::remedies::Action;
 
 /// The advice for a broker that is down, if an election waits for the end of its start.
-pub(super) fn of_loading_broker(subject: &Subject<'_>, finding: &Finding) -> Option<String> {
+pub(super) fn advice_for_loading_broker(
+    subject: &Subject<'_>,
+    finding: &Finding,
+) -> Option<String> {
     let id = *finding.brokers.first()?;
     let is_awaited = subject.quorum().has_note(NodeId(id), NoteKind::Awaited);
     // A broker that the finding says to stop must not be waited for.
@@ -35,7 +40,7 @@ pub(super) fn of_loading_broker(subject: &Subject<'_>, finding: &Finding) -> Opt
 
 /// Further sentences of advice that name the brokers for which a comparison waits. Empty if the
 /// controller names none, as kraftd 0.4.0 does.
-pub(super) fn awaited(subject: &Subject<'_>) -> String {
+pub(super) fn describe_awaited_brokers(subject: &Subject<'_>) -> String {
     let is_active = |id: &NodeId| subject.image().broker(*id).is_some_and(Broker::is_active);
     let awaited_brokers = subject.notes(NoteKind::Awaited).map(|noted| noted.broker);
     let (running, fenced): (Vec<_>, Vec<_>) = awaited_brokers.partition(is_active);
@@ -60,19 +65,22 @@ pub(super) fn awaited(subject: &Subject<'_>) -> String {
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let doubts = Doubt::ALL.map(Some).into_iter().chain([None]);
-    let outcomes = doubts.filter_map(|doubt| ended(subject, doubt));
-    outcomes.chain(transactions(subject))
+    let outcomes = doubts.filter_map(|doubt| ended_comparisons_finding(subject, doubt));
+    outcomes.chain(transactions_at_risk_finding(subject))
 }
 
 /// Reports the comparisons of the last 24 hours that have ended with this `doubt`. With `None`,
 /// those that have left no doubt.
-fn ended(subject: &Subject<'_>, doubt: Option<Doubt>) -> Option<Finding> {
-    let elections = recent(subject, subject.timeline.endings.by_doubt.get(&doubt)?);
+fn ended_comparisons_finding(subject: &Subject<'_>, doubt: Option<Doubt>) -> Option<Finding> {
+    let elections = recent_elections(
+        subject,
+        subject.timeline.comparison_outcomes.by_doubt.get(&doubt)?,
+    );
     let newest = elections.first()?;
 
     let affected = elections.iter().flat_map(|latest| {
         let times = latest.election.times.iter();
-        let times = times.filter(|(_, time)| age_ms(**time, subject.as_of) < LOSS_MS);
+        let times = times.filter(|(_, time)| age_ms(**time, subject.as_of) < LOSS_REPORT_WINDOW_MS);
         times.map(|(index, _)| (latest.topic, PartitionId(*index)))
     });
     let total = affected.clone().count();
@@ -127,22 +135,22 @@ fn ended(subject: &Subject<'_>, doubt: Option<Doubt>) -> Option<Finding> {
         partitions,
         ..Finding::advice(check, text, &advice)
     };
-    Some(with_topics(subject, &elections, finding))
+    Some(with_election_topics(subject, &elections, finding))
 }
 
 /// Warns that transactions may hang after a recent election that can have lost messages. Partitions
 /// are elected one by one, so nothing keeps a topic and its transaction coordinator in step.
-fn transactions(subject: &Subject<'_>) -> Option<Finding> {
+fn transactions_at_risk_finding(subject: &Subject<'_>) -> Option<Finding> {
     subject.image().topic_by_name(TRANSACTIONS)?;
 
     let timeline = subject.timeline;
     let compared = timeline
-        .endings
+        .comparison_outcomes
         .by_doubt
         .values()
-        .flat_map(|topics| recent(subject, topics));
-    let unclean = recent(subject, &timeline.unclean).into_iter();
-    let rescued = recent(subject, &timeline.rescues).into_iter();
+        .flat_map(|topics| recent_elections(subject, topics));
+    let unclean = recent_elections(subject, &timeline.unclean_elections).into_iter();
+    let rescued = recent_elections(subject, &timeline.rescues).into_iter();
     let (time, topic) = (compared.map(|latest| (latest.time, latest.topic)))
         .chain(unclean.map(|latest| (latest.time, latest.topic)))
         .chain(rescued.map(|latest| (latest.time, latest.topic)))

@@ -13,8 +13,11 @@ use crate::finding::{Finding, Severity};
 use crate::remedies::Action;
 
 pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    let replication = listeners(subject).or_else(|| no_replication(subject));
-    let findings = [timers(subject), replication].into_iter().flatten();
+    let replication =
+        inter_broker_listener_finding(subject).or_else(|| replication_broken_finding(subject));
+    let findings = [heartbeat_interval_finding(subject), replication]
+        .into_iter()
+        .flatten();
     findings.filter(|finding| subject.concerns(&finding.brokers))
 }
 
@@ -29,7 +32,7 @@ fn degraded_finding(check: Check, brokers: Vec<i32>, text: String, advice: &str)
 
 /// The numeric value of the config `key` at each broker that has reported it, including fenced
 /// brokers.
-pub(super) fn numbers<'a>(
+pub(super) fn numeric_config_by_broker<'a>(
     subject: &Subject<'a>,
     key: &'a str,
 ) -> impl Iterator<Item = (i32, usize)> + use<'a> {
@@ -39,13 +42,14 @@ pub(super) fn numbers<'a>(
 
 /// Reports the brokers whose heartbeat interval is not shorter than the active controller's session
 /// timeout.
-fn timers(subject: &Subject<'_>) -> Option<Finding> {
+fn heartbeat_interval_finding(subject: &Subject<'_>) -> Option<Finding> {
     let leader_configs = subject
         .facts
         .controller_settings
         .get(&subject.quorum().leader?.0)?;
     let session_ms: usize = leader_configs.get(SESSION)?.parse().ok()?;
-    let too_slow = numbers(subject, HEARTBEAT).filter(|(_, interval)| *interval >= session_ms);
+    let too_slow = numeric_config_by_broker(subject, HEARTBEAT)
+        .filter(|(_, interval)| *interval >= session_ms);
     let (brokers, intervals): (Vec<_>, Vec<_>) = too_slow.unzip();
 
     let text = format!(
@@ -95,7 +99,7 @@ fn describe_listener(endpoint: &Endpoint) -> String {
 }
 
 /// Reports the smallest group of brokers that lack a listener over which other brokers replicate.
-fn listeners(subject: &Subject<'_>) -> Option<Finding> {
+fn inter_broker_listener_finding(subject: &Subject<'_>) -> Option<Finding> {
     let active = subject
         .image()
         .brokers()
@@ -136,7 +140,7 @@ fn listeners(subject: &Subject<'_>) -> Option<Finding> {
 
 /// Reports that no active broker replicates. Disks do not all fail together, so the cause is
 /// something that the brokers share.
-fn no_replication(subject: &Subject<'_>) -> Option<Finding> {
+fn replication_broken_finding(subject: &Subject<'_>) -> Option<Finding> {
     let image = subject.image();
     let diagnoses = subject.quorum().diagnoses();
     let replicates_nothing = |id: &i32| {

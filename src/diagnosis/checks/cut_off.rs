@@ -17,7 +17,7 @@ use crate::remedies::Action;
 impl ClusterFacts {
     /// If broker `id` is fenced but responds, returns the property with which it finds the
     /// controllers, or an empty string if that is unknown.
-    pub fn cut_off(&self, image: &Image, id: i32) -> Option<&str> {
+    pub fn controller_list_if_cut_off(&self, image: &Image, id: i32) -> Option<&str> {
         let is_fenced = BrokerPhase::of(image.broker(NodeId(id))) == BrokerPhase::Fenced;
         // The controller keeps a sick broker fenced on purpose.
         if !is_fenced || self.quorum.has_note(NodeId(id), NoteKind::Sick) {
@@ -94,7 +94,9 @@ fn leader_address(subject: &Subject<'_>) -> Option<String> {
 
 /// Reports broker `id` if it is running, but fenced because it cannot reach the active controller.
 pub(super) fn finding(subject: &Subject<'_>, id: i32) -> Option<Finding> {
-    let property = subject.facts.cut_off(subject.image(), id)?;
+    let property = subject
+        .facts
+        .controller_list_if_cut_off(subject.image(), id)?;
     if subject.is_starting(id) {
         return None;
     }

@@ -18,10 +18,10 @@ use crate::facts::survey::Scope;
 use crate::finding::Finding;
 
 /// For how long a past loss of messages is reported.
-pub(super) const LOSS_MS: u64 = 24 * 3_600_000;
+pub(super) const LOSS_REPORT_WINDOW_MS: u64 = 24 * 3_600_000;
 
 /// The latest election of some kind in a topic.
-pub(super) struct Last<'a, T> {
+pub(super) struct LatestElection<'a, T> {
     pub topic: TopicRef<'a>,
     pub time: Timestamp,
     /// What the timeline has recorded about the election.
@@ -30,18 +30,20 @@ pub(super) struct Last<'a, T> {
 
 /// Selects the elections of the last 24 hours whose topic exists and is in the scope. The newest is
 /// first.
-pub(super) fn recent<'a, T>(
+pub(super) fn recent_elections<'a, T>(
     subject: &Subject<'a>,
     by_topic: &'a BTreeMap<Uuid, (Timestamp, T)>,
-) -> Vec<Last<'a, T>> {
+) -> Vec<LatestElection<'a, T>> {
     let elections = by_topic.iter().filter_map(|(id, (time, election))| {
         let topic = subject.image().topic_by_id(*id)?;
         let is_out_of_scope = matches!(subject.scope, Scope::Topic(only) if only != topic.name());
-        (!is_out_of_scope && age_ms(*time, subject.as_of) < LOSS_MS).then_some(Last {
-            topic,
-            time: *time,
-            election,
-        })
+        (!is_out_of_scope && age_ms(*time, subject.as_of) < LOSS_REPORT_WINDOW_MS).then_some(
+            LatestElection {
+                topic,
+                time: *time,
+                election,
+            },
+        )
     });
 
     let mut elections = Vec::from_iter(elections);
@@ -50,9 +52,9 @@ pub(super) fn recent<'a, T>(
 }
 
 /// Adds the topics of these elections to the finding, and the time of the newest election.
-pub(super) fn with_topics<T>(
+pub(super) fn with_election_topics<T>(
     subject: &Subject<'_>,
-    elections: &[Last<'_, T>],
+    elections: &[LatestElection<'_, T>],
     finding: Finding,
 ) -> Finding {
     let topics = elections.iter().take(subject.listed_max());
@@ -64,21 +66,22 @@ pub(super) fn with_topics<T>(
 }
 
 /// What a loss in these elections means for applications, as further sentences.
-pub(super) fn effect_on_applications<T>(elections: &[Last<'_, T>]) -> String {
-    applications::after_loss(elections.iter().map(|latest| latest.topic.name()))
+pub(super) fn effect_on_applications<T>(elections: &[LatestElection<'_, T>]) -> String {
+    applications::loss_consequences(elections.iter().map(|latest| latest.topic.name()))
 }
 
 /// Reports the unclean elections of the last 24 hours.
-pub(super) fn unclean(subject: &Subject<'_>) -> Option<Finding> {
-    let elections = recent(subject, &subject.timeline.unclean);
+pub(super) fn unclean_elections_finding(subject: &Subject<'_>) -> Option<Finding> {
+    let elections = recent_elections(subject, &subject.timeline.unclean_elections);
     let latest = elections.first()?;
 
     let topic = latest.topic.name();
     let index = latest.election;
-    let outcome = subject
-        .timeline
-        .endings
-        .outcome(latest.topic.id(), *index, latest.time);
+    let outcome =
+        subject
+            .timeline
+            .comparison_outcomes
+            .outcome(latest.topic.id(), *index, latest.time);
     let ends_with_since = outcome.is_none();
     let outcome = outcome.map_or_else(String::new, |clause| format!(", in which {clause}"));
     let text = format!(
@@ -98,13 +101,13 @@ pub(super) fn unclean(subject: &Subject<'_>) -> Option<Finding> {
         ends_with_since,
         ..Finding::advice(Check::RecentUncleanElection, text, &advice)
     };
-    Some(with_topics(subject, &elections, finding))
+    Some(with_election_topics(subject, &elections, finding))
 }
 
 /// The evidence that the broker of a replica with a changed directory id has lost a log directory.
 fn directory_loss(
     subject: &Subject<'_>,
-    latest: &Last<'_, DirectoryChange>,
+    latest: &LatestElection<'_, DirectoryChange>,
 ) -> Option<DirectoryLoss> {
     let change = *latest.election;
     let partition = latest.topic.partition(PartitionId(change.partition))?;
@@ -116,8 +119,8 @@ fn directory_loss(
 
 /// Reports the partitions whose only replica has started in another log directory in the last 24
 /// hours.
-pub(super) fn emptied(subject: &Subject<'_>) -> Option<Finding> {
-    let mut elections = recent(subject, &subject.timeline.directory_changes);
+pub(super) fn emptied_partitions_finding(subject: &Subject<'_>) -> Option<Finding> {
+    let mut elections = recent_elections(subject, &subject.timeline.directory_changes);
     elections.retain(|latest| directory_loss(subject, latest).is_some());
 
     let latest = elections.first()?;
@@ -141,13 +144,13 @@ pub(super) fn emptied(subject: &Subject<'_>) -> Option<Finding> {
         effect_on_applications(&elections)
     );
     let finding = Finding::advice(Check::PartitionEmptied, text, &advice);
-    Some(with_topics(subject, &elections, finding))
+    Some(with_election_topics(subject, &elections, finding))
 }
 
 /// Reports the elections of the last 24 hours in which kraftd chose a more complete replica than
 /// Kafka would have.
-pub(super) fn rescued(subject: &Subject<'_>) -> Option<Finding> {
-    let elections = recent(subject, &subject.timeline.rescues);
+pub(super) fn rescued_partitions_finding(subject: &Subject<'_>) -> Option<Finding> {
+    let elections = recent_elections(subject, &subject.timeline.rescues);
     let latest = elections.first()?;
 
     let topic = latest.topic.name();
@@ -173,7 +176,7 @@ pub(super) fn rescued(subject: &Subject<'_>) -> Option<Finding> {
         ""
     };
     let unclean = elections.iter().filter(|latest| latest.election.is_unclean);
-    let applications = applications::after_loss(unclean.map(|latest| latest.topic.name()));
+    let applications = applications::loss_consequences(unclean.map(|latest| latest.topic.name()));
     let advice = format!(
         "`kraftd history --topic {topic}` lists the elections. Kafka would have elected broker {}, \
          whose log {cause}. kraftd cannot keep a message that none of the responding replicas \
@@ -182,5 +185,5 @@ pub(super) fn rescued(subject: &Subject<'_>) -> Option<Finding> {
     );
 
     let finding = Finding::advice(Check::RecentRescue, text, &advice);
-    Some(with_topics(subject, &elections, finding))
+    Some(with_election_topics(subject, &elections, finding))
 }

@@ -9,13 +9,13 @@ use kraftd_core::types::format::examples;
 use super::table::Check;
 use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::Finding;
-use crate::protections::rights::is_unlisted;
+use crate::protections::rights::has_no_acl;
 
 /// Reports the brokers that the controller authorizes only because the cluster resource has no ACL.
 pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
     let notes = subject.notes(NoteKind::NoSuperUser);
     let brokers = Vec::from_iter(notes.clone().map(|noted| noted.broker.0));
-    if brokers.is_empty() || !is_unlisted(subject.image().acls(), Resource::Cluster) {
+    if brokers.is_empty() || !has_no_acl(subject.image().acls(), Resource::Cluster) {
         return None;
     }
 

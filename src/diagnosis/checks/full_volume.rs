@@ -20,7 +20,7 @@ const ADVICE: &str = "A controller stops if it cannot write, and a broker takes 
 
 /// Reports a full volume under the log directory from which the metadata was read. Returns `None`
 /// if the metadata has another source.
-pub(super) fn of_source(subject: &Subject<'_>) -> Option<Finding> {
+pub(super) fn finding_for_source(subject: &Subject<'_>) -> Option<Finding> {
     let SourceKind::Files { volume, .. } = subject.facts.source.kind else {
         return None;
     };

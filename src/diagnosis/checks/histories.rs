@@ -10,7 +10,7 @@ use crate::remedies::Action;
 
 /// What a voter on one side of the conflict reports of its metadata log.
 #[derive(Clone, Copy, Debug)]
-pub struct Side {
+pub struct ConflictSide {
     pub log_end: Offset,
     /// The number of topics in that log, if the voter reports it.
     pub topics: Option<usize>,
@@ -19,7 +19,7 @@ pub struct Side {
 /// Reports voter `id`, which has halted for a conflict while the other voters go on. Returns `None`
 /// if the whole quorum halts. That cannot happen with a Java voter, which adopts neither the
 /// conflict nor the operator's choice.
-pub fn stopped_voter(
+pub fn halted_voter_finding(
     conflict: HistoryConflict,
     id: NodeId,
     topics: Option<usize>,
@@ -68,9 +68,12 @@ pub fn stopped_voter(
 
 /// The finding for a quorum that has halted, with the choices of the log to keep. `side_of` looks
 /// up what a voter reports.
-pub fn finding(conflict: HistoryConflict, side_of: impl Fn(NodeId) -> Option<Side>) -> Finding {
+pub fn halted_quorum_finding(
+    conflict: HistoryConflict,
+    side_of: impl Fn(NodeId) -> Option<ConflictSide>,
+) -> Finding {
     let [first_side, second_side] = conflict.sides.map(|id| match side_of(id) {
-        Some(Side { log_end, topics }) => {
+        Some(ConflictSide { log_end, topics }) => {
             let topics = topics.map(|topics| format!("{} and ", count(topics, "topic")));
             let topics = topics.unwrap_or_default();
             let end = number(log_end);

@@ -6,13 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_common::layers::Place;
-use kraftd_core::controller::partitions::election::UNCLEAN;
+use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::types::format::{EXAMPLES_MAX, examples, form};
 use kraftd_core::types::{NodeId, quote};
 
 use super::table::Check;
-use crate::facts::broker::Difference;
+use crate::facts::broker::ConfigDifference;
 use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::finding::Finding;
@@ -33,7 +33,7 @@ const THREAD_COUNT_CONFIGS: [&str; 10] = [
 ];
 
 /// How one config of a topic differs at each broker, by broker id.
-type DifferenceByBroker<'a> = BTreeMap<i32, &'a Difference>;
+type DifferenceByBroker<'a> = BTreeMap<i32, &'a ConfigDifference>;
 
 /// Returns one finding for each broker whose broker configs differ, and one for each topic whose
 /// configs differ at some broker.
@@ -47,8 +47,8 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         }
 
         // The metadata may have changed since the broker reported its configs.
-        let measured = facts.in_force.value().into_iter().flatten();
-        let current = measured.filter(|difference| difference.holds(subject, id));
+        let measured = facts.config_differences.value().into_iter().flatten();
+        let current = measured.filter(|difference| difference.still_applies(subject, id));
         let (of_broker, of_topics): (Vec<_>, Vec<_>) =
             current.partition(|difference| difference.topic.is_empty());
 
@@ -74,10 +74,10 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     findings
 }
 
-impl Difference {
+impl ConfigDifference {
     /// What the broker applies now, and what it will apply once it agrees with the metadata.
     fn before_and_after(&self) -> [Option<&str>; 2] {
-        [&self.in_force, &self.logged].map(|value| match value.as_str() {
+        [&self.effective_value, &self.metadata_value].map(|value| match value.as_str() {
             "" => self.default.as_deref(),
             value => Some(value),
         })
@@ -92,7 +92,7 @@ impl Difference {
 }
 
 /// The sentence that says why no command corrects these configs. Empty if there are none.
-fn deletion_warning(undecided: &[&Difference]) -> String {
+fn deletion_warning(undecided: &[&ConfigDifference]) -> String {
     if undecided.is_empty() {
         return String::new();
     }
@@ -111,15 +111,15 @@ fn deletion_warning(undecided: &[&Difference]) -> String {
 }
 
 /// Lists the first differences as clauses, such as `retention.ms is 1000 instead of none`.
-fn describe_differences(differences: &[&Difference]) -> String {
+fn describe_differences(differences: &[&ConfigDifference]) -> String {
     let display_value = |value: &str| match value {
         "" => "none".to_owned(),
         _ => quote(value),
     };
     let clauses = differences.iter().take(EXAMPLES_MAX).map(|difference| {
         let key = quote(&difference.key);
-        let in_force = display_value(&difference.in_force);
-        let logged = display_value(&difference.logged);
+        let in_force = display_value(&difference.effective_value);
+        let logged = display_value(&difference.metadata_value);
         format!("{key} is {in_force} instead of {logged}")
     });
     let more = if differences.len() > EXAMPLES_MAX {
@@ -131,7 +131,7 @@ fn describe_differences(differences: &[&Difference]) -> String {
 }
 
 /// Builds the finding for one topic. `differences` has each difference with the id of its broker.
-fn topic_finding(image: &Image, topic: &str, differences: &[(i32, &Difference)]) -> Finding {
+fn topic_finding(image: &Image, topic: &str, differences: &[(i32, &ConfigDifference)]) -> Finding {
     let mut brokers = Vec::from_iter(differences.iter().map(|(id, _)| *id));
     brokers.dedup();
     let examples_by_key = BTreeMap::from_iter(
@@ -153,7 +153,7 @@ fn topic_finding(image: &Image, topic: &str, differences: &[(i32, &Difference)])
     let mut inherited_by_key = BTreeMap::<&str, DifferenceByBroker<'_>>::new();
     for (id, difference) in differences
         .iter()
-        .filter(|(_, difference)| difference.logged.is_empty())
+        .filter(|(_, difference)| difference.metadata_value.is_empty())
     {
         inherited_by_key
             .entry(&difference.key)
@@ -203,7 +203,7 @@ fn topic_finding(image: &Image, topic: &str, differences: &[(i32, &Difference)])
         brokers,
         topics: vec![topic.into()],
         remedies,
-        ..Finding::of(Check::SettingDiverged, text, &advice)
+        ..Finding::degraded_or_advice(Check::SettingDiverged, text, &advice)
     }
 }
 
@@ -225,7 +225,7 @@ fn interim_value(
 ) -> Option<String> {
     // A broker's value of this config has no effect, but the controller would follow the topic's
     // value.
-    if key == UNCLEAN {
+    if key == UNCLEAN_ELECTION_CONFIG {
         return Some("false".to_owned());
     }
 
@@ -235,7 +235,7 @@ fn interim_value(
     let has_all_defaults = replicas.iter().all(|id| inherited.contains_key(id));
     match retention::unlimited_value(key) {
         None => defaults.next(),
-        Some(_) if has_all_defaults => defaults.max_by_key(|value| retention::limit(value)),
+        Some(_) if has_all_defaults => defaults.max_by_key(|value| retention::parse_limit(value)),
         // Another broker may keep its messages longer than any of these.
         Some(unlimited) => Some(unlimited.to_string()),
     }
@@ -243,16 +243,16 @@ fn interim_value(
 
 /// The furthest that one change can take a thread count towards the value that the broker has
 /// refused. `None` for other configs, and if one change is enough.
-fn next_thread_count(difference: &Difference) -> Option<u32> {
-    let current: u32 = difference.in_force.parse().ok()?;
-    let wanted: u32 = difference.logged.parse().ok()?;
+fn next_thread_count(difference: &ConfigDifference) -> Option<u32> {
+    let current: u32 = difference.effective_value.parse().ok()?;
+    let wanted: u32 = difference.metadata_value.parse().ok()?;
     let reachable = wanted.clamp(current / 2, current.saturating_mul(2));
     (THREAD_COUNT_CONFIGS.contains(&&*difference.key) && reachable != wanted).then_some(reachable)
 }
 
 /// If the broker still applies a dynamic config that the metadata has removed, returns the resource
 /// from which it was removed.
-fn removed_from(image: &Image, id: i32, difference: &Difference) -> Option<ConfigResource> {
+fn removed_from(image: &Image, id: i32, difference: &ConfigDifference) -> Option<ConfigResource> {
     let resource = match difference.source? {
         Place::Broker => ConfigResource::broker(NodeId(id)),
         Place::Cluster => ConfigResource::all_brokers(),
@@ -265,7 +265,11 @@ fn removed_from(image: &Image, id: i32, difference: &Difference) -> Option<Confi
 }
 
 /// Builds the finding for the broker configs that differ at broker `id`.
-fn broker_finding(subject: &Subject<'_>, id: i32, mut differences: Vec<&Difference>) -> Finding {
+fn broker_finding(
+    subject: &Subject<'_>,
+    id: i32,
+    mut differences: Vec<&ConfigDifference>,
+) -> Finding {
     let image = subject.image();
     // The text shows only the first differences, so the refused thread counts go first.
     differences.sort_by_key(|difference| next_thread_count(difference).is_none());
@@ -286,12 +290,15 @@ fn broker_finding(subject: &Subject<'_>, id: i32, mut differences: Vec<&Differen
     Finding {
         brokers: vec![id],
         remedies,
-        ..Finding::of(Check::SettingDiverged, text, &advice)
+        ..Finding::degraded_or_advice(Check::SettingDiverged, text, &advice)
     }
 }
 
 /// The advice and the remedies for a broker that has rejected its dynamic configs.
-fn advice_for_rejected_configs(id: i32, differences: &[&Difference]) -> (String, Vec<Remedy>) {
+fn advice_for_rejected_configs(
+    id: i32,
+    differences: &[&ConfigDifference],
+) -> (String, Vec<Remedy>) {
     let mut advice = "A broker that rejects one dynamic config applies none of them, so the \
                       retention in its server.properties can delete messages."
         .to_owned();
@@ -341,7 +348,7 @@ fn advice_for_rejected_configs(id: i32, differences: &[&Difference]) -> (String,
 fn advice_for_removed_configs(
     subject: &Subject<'_>,
     id: i32,
-    differences: &[&Difference],
+    differences: &[&ConfigDifference],
 ) -> (String, Vec<Remedy>) {
     let image = subject.image();
     let (undecided, harmless): (Vec<_>, Vec<_>) = differences
@@ -366,7 +373,7 @@ fn advice_for_removed_configs(
     // Any change of a resource makes the brokers read all of its configs again. So one removal
     // would also remove the configs that need a decision, and a cluster-wide one at every broker.
     for (&broker, facts) in &subject.facts.brokers {
-        let differences = facts.in_force.value().into_iter().flatten();
+        let differences = facts.config_differences.value().into_iter().flatten();
         for difference in differences
             .filter(|difference| difference.topic.is_empty() && difference.needs_decision())
         {

@@ -8,7 +8,7 @@ use kraftd_core::keys::BROKER;
 use kraftd_core::types::format::count;
 use kraftd_core::types::quote;
 
-use super::conflicts::numbers;
+use super::conflicts::numeric_config_by_broker;
 use super::table::Check;
 use crate::facts::layout::{TRANSACTIONS, is_refused, is_too_small};
 use crate::facts::meter::OFFSETS_TOPIC;
@@ -24,7 +24,7 @@ const SHARES_TOPIC: &str = "__share_group_state";
 const SHARE_VERSION: &str = "share.version";
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    let consumer_groups = impossible_topic(
+    let consumer_groups = impossible_topic_finding(
         subject,
         Check::GroupsImpossible,
         "consumer group",
@@ -35,7 +35,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     // Nearly every cluster has consumer groups, but many have no transactions or share groups. So
     // their topics are only advice.
     let check = Check::InternalTopicImpossible;
-    let transactions = impossible_topic(
+    let transactions = impossible_topic_finding(
         subject,
         check,
         "transaction",
@@ -43,7 +43,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
         TRANSACTIONS_REPLICAS,
     );
     let share_groups = if subject.image().features().level(SHARE_VERSION) > 0 {
-        impossible_topic(subject, check, "share group", SHARES_TOPIC, SHARES_REPLICAS)
+        impossible_topic_finding(subject, check, "share group", SHARES_TOPIC, SHARES_REPLICAS)
     } else {
         None
     };
@@ -51,14 +51,14 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     [consumer_groups, transactions, share_groups]
         .into_iter()
         .flatten()
-        .chain(small_limit(subject))
-        .chain(refused_value(subject))
+        .chain(size_limit_finding(subject))
+        .chain(refused_segment_size_finding(subject))
 }
 
 /// Reports an internal `topic` that the brokers cannot create, because its replication factor in
 /// the config `key` exceeds the number of brokers. Brokers create it for the first client that
 /// needs it.
-fn impossible_topic(
+fn impossible_topic_finding(
     subject: &Subject<'_>,
     check: Check,
     feature: &str,
@@ -67,7 +67,9 @@ fn impossible_topic(
 ) -> Option<Finding> {
     let image = subject.image();
     let broker_count = image.brokers().len();
-    let replicas = numbers(subject, key).map(|(_, replicas)| replicas).min()?;
+    let replicas = numeric_config_by_broker(subject, key)
+        .map(|(_, replicas)| replicas)
+        .min()?;
     if replicas <= broker_count || image.topic_by_name(topic).is_some() {
         return None;
     }
@@ -84,7 +86,7 @@ fn impossible_topic(
 
     // A finding that is only advice is left out if the scope is one topic or broker.
     let is_in_scope = !check.is_advice() || subject.scope == Scope::Cluster;
-    is_in_scope.then(|| Finding::of(check, text, &advice))
+    is_in_scope.then(|| Finding::degraded_or_advice(check, text, &advice))
 }
 
 /// A broker config with a harmful value, from `server.properties` or from the metadata.
@@ -172,7 +174,7 @@ fn first_static_config(
 }
 
 /// Reports a limit on the size of messages or segments that rejects almost every write.
-fn small_limit(subject: &Subject<'_>) -> Option<Finding> {
+fn size_limit_finding(subject: &Subject<'_>) -> Option<Finding> {
     let config = first_wrong_config(subject, |key, value| {
         SIZE_LIMITS.contains(&key) && is_too_small(value)
     })?;
@@ -201,7 +203,7 @@ fn small_limit(subject: &Subject<'_>) -> Option<Finding> {
 }
 
 /// Reports a segment size that Kafka 3.9 accepts, but Kafka 4.4 refuses.
-fn refused_value(subject: &Subject<'_>) -> Option<Finding> {
+fn refused_segment_size_finding(subject: &Subject<'_>) -> Option<Finding> {
     let config = first_wrong_config(subject, |key, value| is_refused(BROKER, key, value))?;
 
     let HarmfulConfig {

@@ -34,8 +34,8 @@ pub(crate) fn add_findings(
             continue;
         };
 
-        reaches_any_broker |= broker.entrance.value().is_some();
-        let (step, reason) = match broker.entrance.gap() {
+        reaches_any_broker |= broker.new_connection.value().is_some();
+        let (step, reason) = match broker.new_connection.gap() {
             Some(reason @ Reason::Failed(call)) => (Some(call.step), reason),
             Some(reason @ Reason::NoListener(_)) => (None, reason),
             _ => continue,
@@ -48,7 +48,7 @@ pub(crate) fn add_findings(
             let hangs = finding.check == Check::BrokerSick && step == Some(CallStep::Request);
             finding.brokers == [id]
                 && (hangs || finding.check == Check::BrokerSilent)
-                && !acceptance.covers(finding, subject.now)
+                && !acceptance.accepts(finding, subject.now)
         };
         match findings.iter_mut().find(explains_failure) {
             Some(finding) => finding.advice += &format!(" {}", describe_failure(&[id], reason)),

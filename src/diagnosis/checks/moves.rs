@@ -10,24 +10,24 @@ use kraftd_core::types::format::{EXAMPLES_MAX, count, form, number};
 
 use super::table::Check;
 use crate::facts::condition::Condition;
-use crate::facts::layout::{THROTTLE_RATES, THROTTLED};
-use crate::facts::listed::Listed;
+use crate::facts::layout::{THROTTLE_RATES, THROTTLED_REPLICAS_KEYS};
+use crate::facts::listed::PartitionList;
 use crate::facts::progress;
 use crate::facts::since::Since;
 use crate::facts::subject::{Subject, brokers_have};
-use crate::facts::survey::{Lists, Survey};
+use crate::facts::survey::{ListsByCondition, PartitionSurvey};
 use crate::finding::Finding;
 use crate::remedies::Action;
-use crate::remedies::explain::earliest;
+use crate::remedies::explain::earliest_onset;
 
 /// The configs that throttle the replication between brokers: the leader's and the follower's rate.
-pub(super) const RATES: [&str; 2] = [THROTTLE_RATES[0], THROTTLE_RATES[1]];
+pub(super) const INTER_BROKER_RATES: [&str; 2] = [THROTTLE_RATES[0], THROTTLE_RATES[1]];
 
 /// Reports stuck and running reassignments, and throttles that no reassignment needs.
-pub(crate) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
+pub(crate) fn findings(subject: &Subject<'_>, survey: &PartitionSurvey) -> Vec<Finding> {
     let reassigning = &survey.affected[Condition::Reassigning as usize];
     let running_finding = if reassigning.count > survey.stuck.count {
-        running(subject, reassigning)
+        running_reassignments_finding(subject, reassigning)
     } else {
         None
     };
@@ -36,15 +36,15 @@ pub(crate) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
     // could fill its target disk at once.
     let is_moving_between_disks = subject.facts.disks().any(|disk| !disk.copies.is_empty());
     let removable_rates = if is_moving_between_disks {
-        &RATES[..]
+        &INTER_BROKER_RATES[..]
     } else {
         &THROTTLE_RATES
     };
 
     let findings = [
-        stuck(subject, &survey.stuck),
+        stuck_reassignments_finding(subject, &survey.stuck),
         running_finding,
-        throttles(subject, removable_rates),
+        leftover_throttle_finding(subject, removable_rates),
     ];
     findings.into_iter().flatten().collect()
 }
@@ -53,16 +53,16 @@ pub(crate) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
 /// text, `detail` follows "being reassigned".
 fn reassignment_finding(
     subject: &Subject<'_>,
-    listed: &Listed,
+    listed: &PartitionList,
     check: Check,
     detail: &str,
     advice: &str,
 ) -> Option<Finding> {
     listed.names().next()?;
 
-    let mut lists = Lists::default();
+    let mut lists = ListsByCondition::default();
     lists[Condition::Reassigning as usize] = listed.clone();
-    let since = earliest(subject, &lists);
+    let since = earliest_onset(subject, &lists);
     let text = format!(
         "{} {} being reassigned{}{detail}: {}.",
         count(listed.count, "partition"),
@@ -83,7 +83,10 @@ fn reassignment_finding(
 }
 
 /// Reports the running reassignments, with their throttle and their progress.
-fn running(subject: &Subject<'_>, reassigning: &Listed) -> Option<Finding> {
+fn running_reassignments_finding(
+    subject: &Subject<'_>,
+    reassigning: &PartitionList,
+) -> Option<Finding> {
     let throttle = lowest_throttle(subject, reassigning);
     let detail = throttle
         .map(|rate| format!(", with a throttle of {} bytes/s", number(rate)))
@@ -103,11 +106,12 @@ fn running(subject: &Subject<'_>, reassigning: &Listed) -> Option<Finding> {
 }
 
 /// The lowest replication throttle that applies to these reassignments, in bytes/s.
-fn lowest_throttle(subject: &Subject<'_>, reassigning: &Listed) -> Option<u64> {
+fn lowest_throttle(subject: &Subject<'_>, reassigning: &PartitionList) -> Option<u64> {
     // A rate applies only on its broker, and only to topics that list throttled replicas.
     let mut throttled_brokers = BTreeSet::<i32>::new();
     for FoundPartition { topic, state, .. } in subject.partitions(reassigning) {
-        let replica_lists = THROTTLED.map(|key| topic.config().and_then(|config| config.get(key)));
+        let replica_lists =
+            THROTTLED_REPLICAS_KEYS.map(|key| topic.config().and_then(|config| config.get(key)));
         if replica_lists
             .into_iter()
             .flatten()
@@ -127,7 +131,8 @@ fn lowest_throttle(subject: &Subject<'_>, reassigning: &Listed) -> Option<u64> {
         .image()
         .configs_of(configs::BROKER)
         .filter(|(name, _)| applies(name));
-    let rates = broker_configs.flat_map(|(_, config)| RATES.map(|key| config.get(key)));
+    let rates =
+        broker_configs.flat_map(|(_, config)| INTER_BROKER_RATES.map(|key| config.get(key)));
     rates
         .filter_map(|rate| rate?.trim().parse::<u64>().ok())
         .min()
@@ -137,7 +142,7 @@ fn lowest_throttle(subject: &Subject<'_>, reassigning: &Listed) -> Option<u64> {
 /// whether one of them is stuck.
 fn progress_advice(
     subject: &Subject<'_>,
-    reassigning: &Listed,
+    reassigning: &PartitionList,
     is_throttled: bool,
 ) -> (Check, String) {
     let targets = BTreeSet::from_iter(
@@ -154,8 +159,9 @@ fn progress_advice(
     // Stuck targets come first, then those without an estimate, then those with the most time left.
     measurements.sort_by_key(|progress| (!progress.is_stuck, progress.left_ms().map(Reverse)));
     let slowest = measurements.iter().take(3);
-    let sentences =
-        String::from_iter(slowest.map(|measurement| progress::sentence(measurement) + " "));
+    let sentences = String::from_iter(
+        slowest.map(|measurement| progress::describe_progress(measurement) + " "),
+    );
 
     let (check, opening) = match measurements.first() {
         None => (
@@ -176,7 +182,7 @@ fn progress_advice(
 }
 
 /// Reports the reassignments whose leader or target broker is down.
-fn stuck(subject: &Subject<'_>, stuck: &Listed) -> Option<Finding> {
+fn stuck_reassignments_finding(subject: &Subject<'_>, stuck: &PartitionList) -> Option<Finding> {
     // A cancellation deletes the new replicas. Unless an old one is in sync, the controller refuses
     // it, or makes an unclean election where the topic allows that.
     let keeps_messages = |state: Partition<'_>| {
@@ -210,8 +216,8 @@ fn stuck(subject: &Subject<'_>, stuck: &Listed) -> Option<Finding> {
 
 /// Reports the brokers that have one of the throttle configs in `rates` although no reassignment is
 /// running.
-pub(super) fn throttles(subject: &Subject<'_>, rates: &[&str]) -> Option<Finding> {
-    if subject.counts.of(Condition::Reassigning) > 0 {
+pub(super) fn leftover_throttle_finding(subject: &Subject<'_>, rates: &[&str]) -> Option<Finding> {
+    if subject.counts.partitions_in(Condition::Reassigning) > 0 {
         return None;
     }
 
@@ -232,7 +238,7 @@ pub(super) fn throttles(subject: &Subject<'_>, rates: &[&str]) -> Option<Finding
 
         let id = name.parse::<i32>().ok();
         brokers.extend(id);
-        has_disk_rate |= keys.iter().any(|key| !RATES.contains(key));
+        has_disk_rate |= keys.iter().any(|key| !INTER_BROKER_RATES.contains(key));
         has_cluster_default |= id.is_none();
 
         // kafka-configs.sh would wait for a broker that is not running.

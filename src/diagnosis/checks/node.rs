@@ -9,13 +9,13 @@ use kraftd_core::types::{BrokerNote, NodeId, NoteKind, Timestamp};
 
 use super::table::Check;
 use crate::context::quorum::is_between_leaders;
-use crate::facts::node::OwnNode;
+use crate::facts::node::LocalNode;
 use crate::facts::since::Since;
 use crate::finding::{Finding, Severity};
-use crate::health::{self, Applied};
+use crate::health::{self, LastApplied};
 
 /// Summarizes what is online, such as `2 of 3 brokers, 30 partitions online`.
-pub fn online(image: &Image) -> String {
+pub fn describe_online(image: &Image) -> String {
     let unfenced_brokers = image
         .brokers()
         .values()
@@ -40,17 +40,17 @@ pub fn overview(status: &Status, image: &Image, now: Timestamp) -> String {
     if status.source.is_some() {
         return format!(
             "{}. A log directory does not show whether the voters are running.",
-            online(image)
+            describe_online(image)
         );
     }
     let Some(leader) = status.leader else {
-        return no_leader(status, now);
+        return describe_missing_leader(status, now);
     };
 
     let mut voters = count(status.voters.len(), "voter");
     if health::leader_progress(status).is_some() {
         let fetching = status.voters.iter().filter(|voter| voter.log_end.is_some());
-        let in_sync = fetching.filter(|voter| health::fault(status, voter).is_none());
+        let in_sync = fetching.filter(|voter| health::replica_fault(status, voter).is_none());
         voters = format!("{} of {voters} in sync", in_sync.count());
     }
 
@@ -60,12 +60,12 @@ pub fn overview(status: &Status, image: &Image, now: Timestamp) -> String {
         is_exact: status.last_election.is_some() || leader == status.node_id,
     };
     let since = Since::clause(Some(since), now);
-    let online = online(image);
+    let online = describe_online(image);
     format!("Controller {leader} leads{since}. {voters}, {online}.")
 }
 
 /// Says since when this node has had no leader, and which voters do not respond.
-pub(super) fn no_leader(status: &Status, now: Timestamp) -> String {
+pub(super) fn describe_missing_leader(status: &Status, now: Timestamp) -> String {
     let missing = Vec::from_iter(health::missing_voters(status).map(|(voter, _)| voter.id));
     let missing = match &missing[..] {
         [] => String::new(),
@@ -74,26 +74,29 @@ pub(super) fn no_leader(status: &Status, now: Timestamp) -> String {
     };
 
     let since = clock(status.leader_since, now);
-    let majority = health::majority(status);
+    let majority = health::majority_sentence(status);
     format!("This node has had no leader since {since}. {missing}{majority}")
 }
 
 /// The findings of the running node about itself.
-pub fn findings(node: &OwnNode, now: Timestamp) -> Vec<Finding> {
+pub fn findings(node: &LocalNode, now: Timestamp) -> Vec<Finding> {
     // The finding of conflicting metadata logs already explains the state of this node.
     let mut findings = if node.status.conflict.is_some() {
         Vec::new()
     } else {
-        of_node(&node.status, node.applied, now)
+        metadata_view_findings(&node.status, node.applied, now)
     };
 
-    findings.extend(of_certificates(node.expiring.iter().cloned(), now));
+    findings.extend(certificate_findings(
+        node.expiring_certificates.iter().cloned(),
+        now,
+    ));
     findings
 }
 
 /// Reports this node's certificates. `expiring` has the listeners whose certificate is overdue for
 /// a renewal, each with its expiry time.
-fn of_certificates(
+fn certificate_findings(
     expiring: impl Iterator<Item = (String, Timestamp)>,
     now: Timestamp,
 ) -> impl Iterator<Item = Finding> {
@@ -114,15 +117,22 @@ fn of_certificates(
 
 /// The findings that this node reports in its DescribeQuorum response, because no command can make
 /// them from outside.
-pub fn for_commands(status: &Status, applied: Applied, now: Timestamp) -> Vec<OwnFinding> {
-    let mut findings = of_node(status, applied, now);
+pub fn findings_to_report(
+    status: &Status,
+    applied: LastApplied,
+    now: Timestamp,
+) -> Vec<OwnFinding> {
+    let mut findings = metadata_view_findings(status, applied, now);
 
     // A command judges the followers itself. A new leader is not ready for a moment, so that counts
     // only once it is the active controller.
     let is_leader = status.leader == Some(status.node_id);
     findings.retain(|finding| is_leader && (status.is_active || finding.check != Check::NotReady));
 
-    findings.extend(of_certificates(status.expiring.iter().cloned(), now));
+    findings.extend(certificate_findings(
+        status.expiring_certificates.iter().cloned(),
+        now,
+    ));
     Vec::from_iter(findings.into_iter().map(|finding| OwnFinding {
         check: finding.check.name().to_owned(),
         severity: finding.severity.key().to_owned(),
@@ -131,10 +141,10 @@ pub fn for_commands(status: &Status, applied: Applied, now: Timestamp) -> Vec<Ow
     }))
 }
 
-/// Converts a finding that controller `id` has reported, as the reverse of [`for_commands`]. A
-/// check that only a later release knows counts as `not-ready`.
-pub fn of_reported(id: NodeId, reported: &OwnFinding) -> Finding {
-    let check = Check::named(&reported.check)
+/// Converts a finding that controller `id` has reported, as the reverse of [`findings_to_report`].
+/// A check that only a later release knows counts as `not-ready`.
+pub fn finding_from_report(id: NodeId, reported: &OwnFinding) -> Finding {
+    let check = Check::from_name(&reported.check)
         .filter(|check| !check.is_advice())
         .unwrap_or(Check::NotReady);
     let severity = if reported.severity == Severity::Critical.key() {
@@ -152,7 +162,7 @@ pub fn of_reported(id: NodeId, reported: &OwnFinding) -> Finding {
 
 /// Turns the active controller's note about a held shutdown or a refused registration into a
 /// finding, with the note as its text.
-pub fn of_note(note: &BrokerNote) -> Option<Finding> {
+pub fn finding_from_note(note: &BrokerNote) -> Option<Finding> {
     let (check, advice) = match note.kind() {
         NoteKind::Delayed => (
             Check::ShutdownHeld,
@@ -174,7 +184,7 @@ pub fn of_note(note: &BrokerNote) -> Option<Finding> {
 }
 
 /// Reports whether this node's view of the metadata is stale, stalled or incomplete.
-fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
+fn metadata_view_findings(status: &Status, applied: LastApplied, now: Timestamp) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut add = |check, severity, text: String, advice: &str| {
         findings.push(Finding::new(check, severity, text, advice));
@@ -198,7 +208,7 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
 
         // Do not repeat the stall. A slow disk has a finding of its own, unless this node only
         // observes.
-        let is_reported_as_slow_disk = status.disk_overdue_ms.is_some() && !status.only_observes;
+        let is_reported_as_slow_disk = status.disk_overdue_ms.is_some() && !status.is_observer;
         let not_ready = health::why_not_ready(status, applied, now)
             .filter(|reason| Some(reason) != stalled.as_ref());
 

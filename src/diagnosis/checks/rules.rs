@@ -3,7 +3,7 @@
 
 use kraftd_core::controller::configs::own;
 use kraftd_core::controller::levels::metadata_version;
-use kraftd_core::controller::partitions::rules::Rules;
+use kraftd_core::controller::partitions::rules::ElectionRules;
 use kraftd_core::controller::safeguards::{self, BrokerList, SafeguardPolicy};
 use kraftd_core::image::FoundPartition;
 use kraftd_core::keys::{
@@ -14,7 +14,7 @@ use kraftd_core::types::format::{examples, form, list, number};
 use kraftd_core::types::{BrokerNote, NoteKind, quote};
 
 use super::table::Check;
-use crate::facts::counts::Load;
+use crate::facts::counts::BrokerLoad;
 use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::{Finding, Severity};
 use crate::remedies::Action;
@@ -24,19 +24,21 @@ const LIMIT_WARN_PERCENT: usize = 90;
 
 impl<'a> Subject<'a> {
     /// The safeguard configs as the active controller applies them.
-    pub(crate) fn policy(&self) -> SafeguardPolicy<'a> {
+    pub(crate) fn safeguard_policy(&self) -> SafeguardPolicy<'a> {
         SafeguardPolicy::resolve(self.image(), self.quorum())
     }
 
     /// The rules by which the active controller elects partition leaders.
-    pub(crate) fn rules(&self) -> Rules<'a> {
+    pub(crate) fn election_rules(&self) -> ElectionRules<'a> {
         self.quorum().rules(self.image())
     }
 
     /// The value of a safeguard config: the dynamic one, or else the active controller's static
     /// one. An empty value counts as none.
     fn safeguard_config(&self, key: &str) -> Option<&'a str> {
-        self.policy().value(key).filter(|text| !text.is_empty())
+        self.safeguard_policy()
+            .value(key)
+            .filter(|text| !text.is_empty())
     }
 
     /// The notes of one kind that the active controller, or this process, has about brokers.
@@ -51,37 +53,43 @@ impl<'a> Subject<'a> {
     }
 
     /// Whether the controller is configured to move leadership off sick brokers.
-    pub(crate) fn has_failover(&self) -> bool {
-        self.policy().sick_action() == safeguards::SickBrokerAction::Failover
+    pub(crate) fn has_sick_broker_failover(&self) -> bool {
+        self.safeguard_policy().sick_action() == safeguards::SickBrokerAction::Failover
     }
 
-    pub fn demoted(&self) -> BrokerList<'a> {
-        self.policy().demoted()
+    pub fn demoted_brokers(&self) -> BrokerList<'a> {
+        self.safeguard_policy().demoted()
     }
 }
 
 pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let checks = [
-        new_disks,
-        unknown_disks,
-        trusted_disks,
-        demoted,
-        unused_patterns,
-        partitions,
-        replicas,
-        ignored,
-        unwatched,
+        replaced_disks_finding,
+        missing_directory_ids_finding,
+        trusted_disks_finding,
+        demoted_brokers_finding,
+        unused_patterns_finding,
+        partition_limit_finding,
+        replica_limit_finding,
+        ignored_by_java_finding,
+        crash_detection_finding,
         crate::protections::finding,
         super::first_acl::finding,
     ];
     let findings = checks.map(|check| check(subject));
-    findings.into_iter().flatten().chain(unqueried(subject))
+    findings
+        .into_iter()
+        .flatten()
+        .chain(query_failure_findings(subject))
 }
 
 /// Gives the finding the command that removes the config `key`, if that config is dynamic.
 fn with_config_removal(subject: &Subject<'_>, key: &str, finding: Finding) -> Finding {
-    let removal = Action::DeleteConfigs(own::place(subject.image(), key), vec![key.to_owned()]);
-    let is_dynamic = own::stored(subject.image(), key).is_some();
+    let removal = Action::DeleteConfigs(
+        own::resource_for_default(subject.image(), key),
+        vec![key.to_owned()],
+    );
+    let is_dynamic = own::stored_default(subject.image(), key).is_some();
     Finding {
         remedies: Vec::from_iter(is_dynamic.then(|| removal.into())),
         ..finding
@@ -89,7 +97,7 @@ fn with_config_removal(subject: &Subject<'_>, key: &str, finding: Finding) -> Fi
 }
 
 /// Reports the brokers with a new disk whose replicas could otherwise lead an offline partition.
-fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
+fn replaced_disks_finding(subject: &Subject<'_>) -> Option<Finding> {
     let image = subject.image();
     let has_held_replica = |id: &i32| {
         image.partitions_without_leader().any(
@@ -135,20 +143,21 @@ fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
 
 /// Reports brokers on which the controller cannot recognize a replaced disk. A replica without a
 /// directory id is held offline only if its broker replaces all registered directories.
-fn unknown_disks(subject: &Subject<'_>) -> Option<Finding> {
+fn missing_directory_ids_finding(subject: &Subject<'_>) -> Option<Finding> {
     let image = subject.image();
     let quorum = subject.quorum();
     let is_led_by_kraftd = !quorum.java_voters.contains(&quorum.leader?);
     if !is_led_by_kraftd
         || image.brokers().len() <= 1
-        || subject.policy().is_off_by_opt_out(TRUSTED_DISKS)
+        || subject.safeguard_policy().is_off_by_opt_out(TRUSTED_DISKS)
     {
         return None;
     }
 
     let unprotected = image.brokers().values().filter(|broker| {
         let load = subject.counts.brokers.get(&broker.id.0);
-        broker.directories.len() != 1 && load.is_some_and(Load::has_replicas_without_directory)
+        broker.directories.len() != 1
+            && load.is_some_and(BrokerLoad::has_replicas_without_directory)
     });
     let brokers = Vec::from_iter(unprotected.map(|broker| broker.id.0));
     if brokers.is_empty() {
@@ -171,10 +180,10 @@ fn unknown_disks(subject: &Subject<'_>) -> Option<Finding> {
     })
 }
 
-fn trusted_disks(subject: &Subject<'_>) -> Option<Finding> {
+fn trusted_disks_finding(subject: &Subject<'_>) -> Option<Finding> {
     // Only a dynamic value needs a reminder. A static one is a lasting choice, and so is any value
     // while the protections are off.
-    let policy = subject.policy();
+    let policy = subject.safeguard_policy();
     let value = policy
         .dynamic(TRUSTED_DISKS)
         .filter(|list| !list.is_empty() && policy.protections_enabled())?;
@@ -192,8 +201,8 @@ fn trusted_disks(subject: &Subject<'_>) -> Option<Finding> {
     ))
 }
 
-fn demoted(subject: &Subject<'_>) -> Option<Finding> {
-    let brokers = Vec::from_iter(subject.demoted().ids());
+fn demoted_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
+    let brokers = Vec::from_iter(subject.demoted_brokers().ids());
     if brokers.is_empty() {
         return None;
     }
@@ -226,9 +235,12 @@ fn demoted(subject: &Subject<'_>) -> Option<Finding> {
 
 /// Reports the patterns of protected topics that match no topic. A pattern such as `prod-*` is
 /// valid, but does not protect the topic `prod-orders`.
-fn unused_patterns(subject: &Subject<'_>) -> Option<Finding> {
+fn unused_patterns_finding(subject: &Subject<'_>) -> Option<Finding> {
     let configured = subject.safeguard_config(PROTECTED_TOPICS)?;
-    let patterns = subject.counts.matches.unused(subject.image(), configured);
+    let patterns = subject
+        .counts
+        .matches
+        .unmatched_patterns(subject.image(), configured);
 
     let quoted = Vec::from_iter(patterns.iter().map(|pattern| quote(pattern)));
     let unused = examples(&quoted, patterns.len());
@@ -239,7 +251,12 @@ fn unused_patterns(subject: &Subject<'_>) -> Option<Finding> {
 }
 
 /// Reports that `count` is near the limit in the config `key`. `usage` starts the text.
-fn near_limit(subject: &Subject<'_>, key: &str, count: usize, usage: String) -> Option<Finding> {
+fn near_limit_finding(
+    subject: &Subject<'_>,
+    key: &str,
+    count: usize,
+    usage: String,
+) -> Option<Finding> {
     let max: usize = subject.safeguard_config(key)?.parse().ok()?;
     let text = format!("{usage}; {key} is {}.", number(max));
     let advice = "The controller refuses partitions beyond the limit. Delete topics, add brokers, \
@@ -248,9 +265,9 @@ fn near_limit(subject: &Subject<'_>, key: &str, count: usize, usage: String) -> 
         .then(|| Finding::advice(Check::PartitionLimit, text, advice))
 }
 
-fn partitions(subject: &Subject<'_>) -> Option<Finding> {
+fn partition_limit_finding(subject: &Subject<'_>) -> Option<Finding> {
     let count = subject.image().partition_count();
-    near_limit(
+    near_limit_finding(
         subject,
         PARTITIONS_MAX,
         count,
@@ -259,11 +276,11 @@ fn partitions(subject: &Subject<'_>) -> Option<Finding> {
 }
 
 /// Checks the limit of replicas for each broker at the broker that has the most.
-fn replicas(subject: &Subject<'_>) -> Option<Finding> {
+fn replica_limit_finding(subject: &Subject<'_>) -> Option<Finding> {
     let loads = subject.counts.brokers.iter();
     let (count, id) = loads.map(|(id, load)| (load.replicas(), *id)).max()?;
 
-    let finding = near_limit(
+    let finding = near_limit_finding(
         subject,
         BROKER_PARTITIONS_MAX,
         count,
@@ -276,12 +293,12 @@ fn replicas(subject: &Subject<'_>) -> Option<Finding> {
 }
 
 /// Reports the configured safeguards that a Java voter would ignore as the active controller.
-fn ignored(subject: &Subject<'_>) -> Option<Finding> {
+fn ignored_by_java_finding(subject: &Subject<'_>) -> Option<Finding> {
     let keys = Vec::from_iter(
-        own::RULES
+        own::LEADER_ENFORCED_CONFIGS
             .into_iter()
             .filter(|key| subject.safeguard_config(key).is_some())
-            .filter(|key| *key != SICK_ACTION || subject.has_failover()),
+            .filter(|key| *key != SICK_ACTION || subject.has_sick_broker_failover()),
     );
     let java_voters = &subject.quorum().java_voters;
 
@@ -351,10 +368,10 @@ fn query_failure_and_fix(kind: NoteKind, detail: &str) -> (String, String) {
 
 /// Reports the brokers that the controller cannot query for a replica comparison: one finding for
 /// each kind of failure, with the details of its first broker.
-fn unqueried(subject: &Subject<'_>) -> Vec<Finding> {
+fn query_failure_findings(subject: &Subject<'_>) -> Vec<Finding> {
     use NoteKind::*;
 
-    if subject.policy().compare_ms() == 0 {
+    if subject.safeguard_policy().compare_ms() == 0 {
         return Vec::new();
     }
 
@@ -398,7 +415,7 @@ fn unqueried(subject: &Subject<'_>) -> Vec<Finding> {
 
 /// Reports the brokers whose crash the controller cannot detect, because it reaches none of their
 /// listeners.
-fn unwatched(subject: &Subject<'_>) -> Option<Finding> {
+fn crash_detection_finding(subject: &Subject<'_>) -> Option<Finding> {
     let notes = subject.notes(NoteKind::Unwatched);
     let brokers = Vec::from_iter(notes.clone().map(|noted| noted.broker.0));
     if brokers.is_empty() {

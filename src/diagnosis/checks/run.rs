@@ -2,17 +2,17 @@
 
 use super::table::Rule;
 use crate::acceptance::Acceptance;
-use crate::context::{Context, frozen};
+use crate::context::{OperationContext, frozen};
 use crate::facts::subject::Subject;
-use crate::facts::survey::{Scope, Survey};
+use crate::facts::survey::{PartitionSurvey, Scope};
 use crate::finding::Finding;
 
 /// The input of every rule: the cluster, and what was derived from it once for all rules.
 #[derive(Clone, Copy)]
-pub(crate) struct Input<'a> {
+pub(crate) struct RuleInput<'a> {
     pub(crate) subject: &'a Subject<'a>,
-    pub(crate) context: &'a Context,
-    pub(crate) survey: &'a Survey,
+    pub(crate) context: &'a OperationContext,
+    pub(crate) survey: &'a PartitionSurvey,
     pub(crate) acceptance: &'a Acceptance,
 }
 
@@ -28,7 +28,7 @@ enum ScopeFilter {
 }
 
 /// Runs one rule, which adds its findings to those of the earlier rules.
-type RuleFn = fn(Input<'_>, &mut Vec<Finding>);
+type RuleFn = fn(RuleInput<'_>, &mut Vec<Finding>);
 
 macro_rules! rules {
     ($($rule:ident $filter:ident $run:expr;)*) => {
@@ -68,12 +68,12 @@ rules! {
     Listeners ByRule |input, out| {
         super::listeners::add_findings(input.subject, input.acceptance, out);
     };
-    Causes ByRule |input, out| super::causes::connect(input.subject, out);
+    Causes ByRule |input, out| super::causes::connect_findings(input.subject, out);
     SecondProcess ByRule |input, out| super::second_process::add_findings(input.subject, out);
 }
 
 /// Runs all rules, and returns their findings for the requested scope.
-pub(crate) fn run_rules(input: Input<'_>) -> Vec<Finding> {
+pub(crate) fn run_rules(input: RuleInput<'_>) -> Vec<Finding> {
     let subject = input.subject;
     let names_scope = |finding: &Finding| match subject.scope {
         Scope::Cluster => true,

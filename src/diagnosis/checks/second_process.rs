@@ -4,14 +4,14 @@
 use kraftd_core::image::Image;
 use kraftd_core::types::{BrokerNote, NoteKind, quote};
 
-use super::table::{Check, Trait};
+use super::table::{Check, CheckTrait};
 use crate::facts::quorum::QuorumView;
 use crate::facts::subject::Subject;
 use crate::finding::{Finding, Severity};
 
 /// Whether the refused process may be the one with the broker's data. That happens if a process
 /// with an empty disk has won the id after a crash of the broker.
-pub(crate) fn may_have_the_data(quorum: &QuorumView, noted: &BrokerNote) -> bool {
+pub(crate) fn refused_process_may_have_data(quorum: &QuorumView, noted: &BrokerNote) -> bool {
     quorum.has_note(noted.broker, NoteKind::NewDisk)
 }
 
@@ -52,7 +52,7 @@ pub(crate) fn add_findings(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
     for noted in subject.notes(NoteKind::SecondProcess) {
         let id = noted.broker.0;
         let mut new_finding = finding(subject.image(), noted);
-        if may_have_the_data(subject.quorum(), noted) {
+        if refused_process_may_have_data(subject.quorum(), noted) {
             new_finding.advice = format!(
                 "The registered process runs on a new disk, so the refused process may have the \
                  old disk of broker {id}. Keep its directories, and see the finding about the disk."
@@ -66,7 +66,7 @@ pub(crate) fn add_findings(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
             .filter(|other| other.brokers.contains(&id))
         {
             new_finding.severity = new_finding.severity.min(other.severity);
-            if other.check.has(Trait::Restarts) {
+            if other.check.has(CheckTrait::Restarts) {
                 other.remedies.clear();
                 other.advice =
                     format!("First stop the second process with node.id {id}, then check again.");

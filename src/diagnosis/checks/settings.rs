@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::controller::configs::own;
 use kraftd_core::controller::configs::releases::{has_kafka_3, why_unreadable};
-use kraftd_core::controller::partitions::election::UNCLEAN;
+use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::keys::{self, BROKER, Mode};
 use kraftd_core::records::readings::Settings;
@@ -15,14 +15,24 @@ use kraftd_core::types::quote;
 use super::table::Check;
 use crate::facts::condition::Condition;
 use crate::facts::needs::Need;
-use crate::facts::settings::{ControllerSettings, DEFAULT_REPLICAS, OF_CONTROLLER, OF_NEW_TOPICS};
+use crate::facts::settings::{
+    CONTROLLER_CONFIGS, ControllerSettings, DEFAULT_REPLICAS, NEW_TOPIC_CONFIGS,
+};
 use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::Finding;
 use crate::remedies::Action;
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    let findings = [invalid, not_dynamic, tool_blocked].map(|check| check(subject.image()));
-    findings.into_iter().flatten().chain(in_vain(subject))
+    let findings = [
+        invalid_value_finding,
+        read_only_config_finding,
+        configs_tool_blocked_finding,
+    ]
+    .map(|check| check(subject.image()));
+    findings
+        .into_iter()
+        .flatten()
+        .chain(overridden_config_findings(subject))
 }
 
 /// A config key with its value.
@@ -95,7 +105,7 @@ fn overrides(settings: &Settings, active_controller: Option<&ControllerSettings>
     let misplaced = settings
         .values
         .iter()
-        .filter(|config| config.is_in_file && OF_CONTROLLER.contains(&&*config.key));
+        .filter(|config| config.is_in_file && CONTROLLER_CONFIGS.contains(&&*config.key));
     let by_controller = misplaced.filter_map(|config| {
         let controller_value = active_controller?
             .get(&config.key)
@@ -118,7 +128,7 @@ fn overrides(settings: &Settings, active_controller: Option<&ControllerSettings>
 
 /// Reports the properties in the brokers' `server.properties` that have no effect, because a
 /// different value applies. Brokers with the same override share a finding.
-fn in_vain(subject: &Subject<'_>) -> Vec<Finding> {
+fn overridden_config_findings(subject: &Subject<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let active_controller = facts
         .quorum
@@ -140,7 +150,7 @@ fn in_vain(subject: &Subject<'_>) -> Vec<Finding> {
     let all_in_sync = !subject.lacks(Need::Log)
         && Condition::ALL
             .into_iter()
-            .all(|condition| subject.counts.of(condition) == 0);
+            .all(|condition| subject.counts.partitions_in(condition) == 0);
 
     brokers_by_override
         .into_iter()
@@ -210,7 +220,7 @@ fn advice_for_override(overridden: &Override, all_in_sync: bool) -> (&'static st
             "Correct server.properties. If you remove the dynamic config instead, brokers can \
              delete messages that they now retain."
         }
-        OverrideSource::Broker | OverrideSource::Cluster if key == UNCLEAN => {
+        OverrideSource::Broker | OverrideSource::Cluster if key == UNCLEAN_ELECTION_CONFIG => {
             "Correct server.properties. If you remove the dynamic config instead, the controllers' \
              server.properties decides whether unclean elections are enabled; the brokers' value \
              has no effect."
@@ -229,7 +239,7 @@ fn advice_for_override(overridden: &Override, all_in_sync: bool) -> (&'static st
              the brokers' server.properties: with fewer replicas, fewer broker failures take a \
              partition offline or lose its messages."
         }
-        OverrideSource::Controller if OF_NEW_TOPICS.contains(&&**key) => {
+        OverrideSource::Controller if NEW_TOPIC_CONFIGS.contains(&&**key) => {
             "A broker uses this config only for topics that it creates automatically. For other \
              new topics, set it in the controllers' server.properties, and restart them one at a \
              time."
@@ -238,7 +248,9 @@ fn advice_for_override(overridden: &Override, all_in_sync: bool) -> (&'static st
             "Only a Java controller loads this class, and only if the class is set in the \
              controller's server.properties."
         }
-        OverrideSource::Controller if key == UNCLEAN && value.eq_ignore_ascii_case("true") => {
+        OverrideSource::Controller
+            if key == UNCLEAN_ELECTION_CONFIG && value.eq_ignore_ascii_case("true") =>
+        {
             "Remove the property from the brokers' server.properties. Do not copy it to the \
              controllers: there it would let all topics lose acknowledged messages."
         }
@@ -283,7 +295,7 @@ fn describe_configs(configs: &[DynamicConfig<'_>]) -> String {
 }
 
 /// Reports the dynamic configs whose value the brokers cannot parse.
-fn invalid(image: &Image) -> Option<Finding> {
+fn invalid_value_finding(image: &Image) -> Option<Finding> {
     let invalid_configs = dynamic_configs(image)
         .filter(|(_, key, value)| why_unreadable(image, key, value).is_some());
     let invalid_configs = Vec::from_iter(invalid_configs);
@@ -298,7 +310,7 @@ fn invalid(image: &Image) -> Option<Finding> {
 }
 
 /// Reports the read-only configs that are set dynamically.
-fn not_dynamic(image: &Image) -> Option<Finding> {
+fn read_only_config_finding(image: &Image) -> Option<Finding> {
     let is_read_only =
         |key| keys::find(key).is_some_and(|definition| definition.mode == Mode::ReadOnly);
     let read_only_configs =
@@ -317,7 +329,7 @@ fn not_dynamic(image: &Image) -> Option<Finding> {
 
 /// Reports the cluster-wide `kraftd.*` configs that keep `kafka-configs.sh` of Kafka 3.9 from
 /// changing other defaults.
-fn tool_blocked(image: &Image) -> Option<Finding> {
+fn configs_tool_blocked_finding(image: &Image) -> Option<Finding> {
     let defaults = image.config(&ConfigResource::all_brokers())?.iter();
     let hidden = Vec::from_iter(defaults.filter(|(key, _)| key.starts_with(own::PREFIX)));
     if hidden.is_empty() || !has_kafka_3(image) {
@@ -331,10 +343,15 @@ fn tool_blocked(image: &Image) -> Option<Finding> {
     );
 
     let movable = hidden.iter().filter(|(key, value)| {
-        own::is_apart(image, key) && why_unreadable(image, key, value).is_none()
+        own::uses_placeholder_broker(image, key) && why_unreadable(image, key, value).is_none()
     });
     let remedies = Vec::from_iter(movable.map(|&(key, value)| {
-        Action::SetConfig(own::APART.clone(), key.to_owned(), value.to_owned()).into()
+        Action::SetConfig(
+            own::PLACEHOLDER_BROKER.clone(),
+            key.to_owned(),
+            value.to_owned(),
+        )
+        .into()
     }));
     let mut advice = "Put these configs into the controllers' server.properties, restart the \
                       controllers, and remove all of the dynamic values with one --delete-config."
@@ -372,14 +389,14 @@ mod tests {
             ),
             (
                 OverrideSource::Controller,
-                UNCLEAN,
+                UNCLEAN_ELECTION_CONFIG,
                 ["TRUE", "false"],
                 "lose",
                 false,
             ),
             (
                 OverrideSource::Controller,
-                UNCLEAN,
+                UNCLEAN_ELECTION_CONFIG,
                 ["false", "true"],
                 "set it in the controllers",
                 false,

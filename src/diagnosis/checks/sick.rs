@@ -13,12 +13,12 @@ use kraftd_core::types::{Diagnosis, Illness, NodeId};
 
 use super::table::Check;
 use crate::facts::condition::Condition;
-use crate::facts::listed::Listed;
+use crate::facts::listed::PartitionList;
 use crate::facts::subject::{Subject, brokers_have};
-use crate::facts::survey::{Cause, Lists, Scope};
+use crate::facts::survey::{Cause, ListsByCondition, Scope};
 use crate::finding::{Effect, Finding, Severity};
 use crate::remedies::{Action, Remedy};
-use crate::stop::Cost;
+use crate::stop::StopCost;
 
 /// Reports the brokers with a diagnosis, those that the controller still lists as sick, and a stall
 /// that has no diagnosis yet.
@@ -26,12 +26,12 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let diagnoses = subject.quorum().diagnoses();
     let with_diagnosis = diagnoses
         .values()
-        .map(|diagnosis| diagnosed(subject, diagnosis));
+        .map(|diagnosis| diagnosis_finding(subject, diagnosis));
 
     let listed = subject.quorum().listed_as_sick(subject.image());
     let only_listed = listed
         .filter(|id| !diagnoses.contains_key(id))
-        .map(|id| awaits_trial(subject, id));
+        .map(|id| probation_finding(subject, id));
 
     // The effects of a finding have only partitions in the scope.
     let is_in_scope = |finding: &Finding| match subject.scope {
@@ -42,13 +42,16 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     with_diagnosis
         .chain(only_listed)
         .filter(is_in_scope)
-        .chain(open_suspicion(subject, &diagnoses))
+        .chain(undiagnosed_stall_finding(subject, &diagnoses))
         .collect()
 }
 
 /// Reports stalled brokers for which a command has stopped sampling before it had a diagnosis. A
 /// running node instead goes on sampling until the stall has ended or has a diagnosis.
-fn open_suspicion(subject: &Subject<'_>, diagnoses: &BTreeMap<i32, Diagnosis>) -> Option<Finding> {
+fn undiagnosed_stall_finding(
+    subject: &Subject<'_>,
+    diagnoses: &BTreeMap<i32, Diagnosis>,
+) -> Option<Finding> {
     let suspects = subject
         .facts
         .sampling
@@ -74,11 +77,11 @@ fn open_suspicion(subject: &Subject<'_>, diagnoses: &BTreeMap<i32, Diagnosis>) -
 
 /// Whether the finding of a sick broker replaces the finding of `cause`, whose advice would be to
 /// wait or to start the broker.
-pub(super) fn explains(
+pub(super) fn explains_cause(
     subject: &Subject<'_>,
     diagnoses: &BTreeMap<i32, Diagnosis>,
     cause: Cause,
-    lists: &Lists,
+    lists: &ListsByCondition,
 ) -> bool {
     let illness = |id: i32| diagnoses.get(&id).map(|diagnosis| diagnosis.illness);
     let is_stalled_follower = |id| {
@@ -124,7 +127,7 @@ fn is_active(subject: &Subject<'_>, id: NodeId) -> bool {
 }
 
 /// Builds the finding for a broker with a diagnosis.
-fn diagnosed(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Finding {
+fn diagnosis_finding(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Finding {
     let effects = effects(subject, diagnosis);
     let is_active = is_active(subject, diagnosis.broker);
 
@@ -223,8 +226,8 @@ fn effects(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Vec<Effect> {
     let topics =
         topics.filter(|topic| !matches!(subject.scope, Scope::Topic(only) if only != topic.name()));
 
-    let mut blocked = Listed::default();
-    let mut under_replicated = Listed::default();
+    let mut blocked = PartitionList::default();
+    let mut under_replicated = PartitionList::default();
     for topic in topics {
         let min_isr = subject.counts.default_min_isr.with_config(topic.config());
         for (index, state) in topic.partitions().filter(|(_, state)| is_relevant(*state)) {
@@ -355,8 +358,8 @@ fn advice_and_remedies(
     if severity != Severity::Critical {
         return with_inspection(repair);
     }
-    let cost = Cost::of(subject, id);
-    if cost.harms_others {
+    let cost = StopCost::of_broker(subject, id);
+    if cost.harms_working_partitions {
         return with_inspection(format!(
             "{repair} Stopping the broker would fail over some partitions, but would harm others \
              or lose messages: `kraftd can-stop --node {id}` lists them."
@@ -371,9 +374,9 @@ fn advice_and_remedies(
         "Stop broker {id} now{signal_clause}. Messages with acks=1 that only this broker has are \
          lost."
     );
-    let mut remedies = vec![Remedy::stop_of_sick(id)];
+    let mut remedies = vec![Remedy::stop_sick_broker(id)];
 
-    if let Some(sentence) = cost.election {
+    if let Some(sentence) = cost.election_advice {
         advice += &format!(" {sentence}");
         remedies.push(Action::CompareReplicas.into());
     }
@@ -387,7 +390,7 @@ fn advice_and_remedies(
 /// done, about this broker.
 fn failover_sentence(subject: &Subject<'_>, id: i32) -> String {
     let mut listed = subject.quorum().listed_as_sick(subject.image());
-    if subject.quorum().is_led_by_java() || !subject.has_failover() {
+    if subject.quorum().is_led_by_java() || !subject.has_sick_broker_failover() {
         format!(
             " With {SICK_ACTION}=failover, a kraftd controller moves leadership off such a \
             broker automatically."
@@ -405,7 +408,7 @@ fn failover_sentence(subject: &Subject<'_>, id: i32) -> String {
 
 /// Builds the finding for a broker that has no current diagnosis, but is listed as sick until it
 /// passes its probation.
-fn awaits_trial(subject: &Subject<'_>, id: i32) -> Finding {
+fn probation_finding(subject: &Subject<'_>, id: i32) -> Finding {
     let leadership_sentence = match subject
         .counts
         .brokers
@@ -430,7 +433,7 @@ fn awaits_trial(subject: &Subject<'_>, id: i32) -> Finding {
          {SICK_BROKERS}:"
     );
 
-    let place = own::place(subject.image(), SICK_BROKERS);
+    let place = own::resource_for_default(subject.image(), SICK_BROKERS);
     let removal = Action::DeleteConfigs(place, vec![SICK_BROKERS.to_owned()]);
     Finding {
         brokers: vec![id],

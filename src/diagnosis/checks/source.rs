@@ -6,7 +6,7 @@ use kraftd_common::{Failure, FailureKind};
 use super::strays;
 use super::table::Check;
 use crate::facts::broker_view::BrokerView;
-use crate::facts::source::{SourceKind, files_end};
+use crate::facts::source::{SourceKind, describe_log_end};
 use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::finding::{Finding, Severity};
@@ -17,7 +17,7 @@ fn unknown_finding(check: Check, text: impl Into<String>, advice: impl Into<Stri
 
 pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let source = &subject.facts.source;
-    let mut findings = Vec::from_iter(first_commit(subject));
+    let mut findings = Vec::from_iter(no_first_commit_finding(subject));
     if source.lacks_records {
         let text = "Metadata records are missing, so the state may be outdated.";
         let advice = "`kraftd fsck` shows the damage. Use the directory of another node.";
@@ -33,10 +33,12 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
 
     match &source.kind {
         SourceKind::Log => {}
-        SourceKind::Nothing => findings.extend(source.obstacle.as_ref().and_then(of_obstacle)),
+        SourceKind::Nothing => {
+            findings.extend(source.obstacle.as_ref().and_then(finding_for_read_failure))
+        }
         SourceKind::Brokers(view) => findings.extend(broker_view_findings(subject, view)),
         SourceKind::Files { end, strays, .. } => {
-            let end = files_end(*end, subject.now);
+            let end = describe_log_end(*end, subject.now);
             let text = format!("{end}.");
             let advice = "For the quorum and later changes, use --bootstrap-controller.";
             findings.push(unknown_finding(Check::Stale, text, advice));
@@ -55,18 +57,20 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
 
 /// Reports what limits a view of the cluster that comes only from the brokers.
 fn broker_view_findings(subject: &Subject<'_>, view: &BrokerView) -> Vec<Finding> {
-    let mut findings = Vec::from_iter(isolation(subject, view));
-    findings.extend(silence(view));
-    findings.extend(lost_records(view));
+    let mut findings = Vec::from_iter(isolated_broker_finding(subject, view));
+    findings.extend(no_broker_finding(view));
+    findings.extend(lost_metadata_finding(view));
 
     // Each of the three findings above says more than a general doubt about the view.
     let has_specific_cause = view.is_isolated() || view.is_unanswered || view.is_ahead;
     if !has_specific_cause {
         let doubt = match subject.scope {
-            Scope::Cluster => view.doubt(subject.image()),
+            Scope::Cluster => view.limitation(subject.image()),
             // No hidden topic changes the state of a topic that the user has named.
-            Scope::Topic(_) => view.why_old(),
-            Scope::Broker(id) => view.why_old().or_else(|| view.why_hidden(id)),
+            Scope::Topic(_) => view.why_outdated(),
+            Scope::Broker(id) => view
+                .why_outdated()
+                .or_else(|| view.why_topics_hidden_on(id)),
         };
         findings.extend(
             doubt.map(|doubt| unknown_finding(Check::PartialView, doubt.text, doubt.advice)),
@@ -92,7 +96,7 @@ fn broker_view_findings(subject: &Subject<'_>, view: &BrokerView) -> Vec<Finding
 
 /// The finding for a failure to read the metadata log. Returns `None` if the failure is the
 /// command's own, such as an invalid argument, and says nothing about the cluster.
-pub fn of_obstacle(failure: &Failure) -> Option<Finding> {
+pub fn finding_for_read_failure(failure: &Failure) -> Option<Finding> {
     let (check, cause, advice) = match failure.kind {
         FailureKind::Unreachable => (Check::Stale, "The metadata could not be fetched", ""),
         FailureKind::Denied | FailureKind::Hidden => (
@@ -123,7 +127,7 @@ pub fn of_obstacle(failure: &Failure) -> Option<Finding> {
 
 /// Reports a leader that has committed nothing since its election. Every new leader has no high
 /// watermark for a moment, so this counts only after a wait for the log has failed.
-fn first_commit(subject: &Subject<'_>) -> Option<Finding> {
+fn no_first_commit_finding(subject: &Subject<'_>) -> Option<Finding> {
     let has_waited = subject.facts.source.obstacle.as_ref()?.kind == FailureKind::Unreachable;
     let report = subject.facts.controllers().leader()?.replication.as_ref()?;
 
@@ -136,7 +140,7 @@ fn first_commit(subject: &Subject<'_>) -> Option<Finding> {
 
 /// Reports a broker with metadata that the quorum lacks. A broker ignores the leader of a quorum
 /// that has started anew, and keeps its old metadata.
-fn lost_records(view: &BrokerView) -> Option<Finding> {
+fn lost_metadata_finding(view: &BrokerView) -> Option<Finding> {
     let text = format!(
         "The broker at {} has metadata that the quorum lacks: the controllers have lost their log.",
         view.address
@@ -149,7 +153,7 @@ fn lost_records(view: &BrokerView) -> Option<Finding> {
 }
 
 /// Reports that no broker responded to the last attempt to refresh the view.
-fn silence(view: &BrokerView) -> Option<Finding> {
+fn no_broker_finding(view: &BrokerView) -> Option<Finding> {
     if !view.is_unanswered {
         return None;
     }
@@ -168,7 +172,7 @@ fn silence(view: &BrokerView) -> Option<Finding> {
 
 /// Reports a broker that could not forward a request to an active controller. Unless a leader has
 /// responded to this process, the whole quorum may be down.
-fn isolation(subject: &Subject<'_>, view: &BrokerView) -> Option<Finding> {
+fn isolated_broker_finding(subject: &Subject<'_>, view: &BrokerView) -> Option<Finding> {
     if !view.is_isolated() {
         return None;
     }

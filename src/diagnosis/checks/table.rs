@@ -14,7 +14,7 @@ pub const GENERAL_ALERT: &str = "KraftProblem";
 
 /// How other code treats the findings of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trait {
+pub enum CheckTrait {
     /// The finding is a cause that kraftd has observed. It precedes the other findings about its
     /// brokers.
     Cause,
@@ -69,7 +69,7 @@ struct Row {
     is_advice: bool,
     rules: &'static [Rule],
     needs: &'static [Need],
-    traits: &'static [Trait],
+    traits: &'static [CheckTrait],
     /// The name of the check's Prometheus alert. Empty if the check has no alert of its own.
     alert: &'static str,
 }
@@ -94,7 +94,7 @@ macro_rules! checks {
             is_advice: $is_advice,
             rules: &[$(Rule::$rule),+],
             needs: &[$(Need::$need),*],
-            traits: &[$(Trait::$kind),*],
+            traits: &[$(CheckTrait::$kind),*],
             alert: stringify!($($alert)?),
         },)*)*];
     };
@@ -399,12 +399,12 @@ impl Check {
     }
 
     /// The description of this check in `docs/checks.md`.
-    pub const fn about(self) -> &'static str {
+    pub const fn description(self) -> &'static str {
         ROWS[self as usize].description.trim_ascii_start()
     }
 
     /// Looks up a check by its stable name, which a user or another node has written.
-    pub fn named(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         Some(Self::ALL[ROWS.iter().position(|row| row.name == name)?])
     }
 
@@ -423,7 +423,7 @@ impl Check {
         ROWS[self as usize].needs
     }
 
-    pub fn has(self, wanted: Trait) -> bool {
+    pub fn has(self, wanted: CheckTrait) -> bool {
         ROWS[self as usize].traits.contains(&wanted)
     }
 
@@ -437,8 +437,8 @@ impl Check {
         }
     }
 
-    pub fn is_loss(self) -> bool {
-        self.has(Trait::Loss)
+    pub fn reports_message_loss(self) -> bool {
+        self.has(CheckTrait::Loss)
     }
 
     /// Whether this check reports a newer metadata.version.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
-use kraftd_core::controller::partitions::election::UNCLEAN;
+use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::image::ConfigResource;
 use kraftd_core::keys::CRASH_DETECTION;
 use kraftd_core::types::format::{count, examples, form};
@@ -14,18 +14,19 @@ use super::table::Check;
 use crate::acceptance::Acceptance;
 use crate::facts::condition::Condition;
 use crate::facts::layout::{
-    CLEANUP, INTERNAL, SEGMENT_BYTES, THROTTLED, TOPIC_SIZE_LIMITS, Weakness, is_too_small,
+    CLEANUP, INTERNAL_TOPICS, SEGMENT_BYTES, THROTTLED_REPLICAS_KEYS, TOPIC_SIZE_LIMITS, Weakness,
+    is_too_small,
 };
 use crate::facts::needs::Need;
 use crate::facts::subject::Subject;
-use crate::facts::survey::{Scope, Survey};
+use crate::facts::survey::{PartitionSurvey, Scope};
 use crate::finding::Finding;
 use crate::remedies::{Action, FEWER_REPLICAS_COST, LOWER_MIN_ISR_COST};
 
 /// The advice if kraftd has to guess the brokers' `min.insync.replicas`.
-pub(crate) const STATE_MIN_ISR: &str = "Set a cluster-wide default, or tell kraftd the brokers' \
-    value: pass --min-isr or --bootstrap-server to this command or to `kraftd observe`, or set \
-    min.insync.replicas in a controller's server.properties.";
+pub(crate) const ASSUMED_MIN_ISR_ADVICE: &str = "Set a cluster-wide default, or tell kraftd the \
+    brokers' value: pass --min-isr or --bootstrap-server to this command or to `kraftd observe`, \
+    or set min.insync.replicas in a controller's server.properties.";
 
 const SEGMENT_BYTES_MIN: &str = "1048576";
 
@@ -110,13 +111,15 @@ fn config_fix(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<
     Some(match weakness {
         // The topic has an unhealthy or reassigning partition. The change could stop writes, or
         // clear the eligible leader replicas of an offline partition.
-        Weakness::WeakMinIsr if subject.counts.of_name(topic).is_some() => return None,
+        Weakness::WeakMinIsr if subject.counts.of_topic_named(topic).is_some() => return None,
         // The topic can have a higher minimum that kraftd may not read.
         Weakness::WeakMinIsr if subject.lacks(Need::TopicSettings) => return None,
         Weakness::WeakMinIsr => Action::SetConfig(resource, MIN_ISR.into(), "2".into()),
-        Weakness::UncleanElection => Action::SetConfig(resource, UNCLEAN.into(), "false".into()),
+        Weakness::UncleanElection => {
+            Action::SetConfig(resource, UNCLEAN_ELECTION_CONFIG.into(), "false".into())
+        }
         // Any application can use the name `_schemas`.
-        Weakness::NotCompacted if !INTERNAL.contains(&topic) => return None,
+        Weakness::NotCompacted if !INTERNAL_TOPICS.contains(&topic) => return None,
         Weakness::NotCompacted => Action::SetConfig(resource, CLEANUP.into(), "compact".into()),
         Weakness::RefusedValue => {
             Action::SetConfig(resource, SEGMENT_BYTES.into(), SEGMENT_BYTES_MIN.into())
@@ -129,7 +132,7 @@ fn config_fix(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<
         }
         Weakness::Throttled => {
             let config = subject.image().topic_config(topic)?;
-            let keys = THROTTLED
+            let keys = THROTTLED_REPLICAS_KEYS
                 .into_iter()
                 .filter(|key| config.get(key).is_some());
             Action::DeleteConfigs(resource, keys.map(str::to_owned).collect())
@@ -142,21 +145,23 @@ fn config_fix(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<
 /// unclean elections.
 fn fences_early(subject: &Subject<'_>) -> bool {
     let quorum = subject.quorum();
-    quorum.leader.is_some() && !quorum.is_led_by_java() && subject.policy().detects_all_crashes()
+    quorum.leader.is_some()
+        && !quorum.is_led_by_java()
+        && subject.safeguard_policy().detects_all_crashes()
 }
 
 /// Returns one finding for each weakness. The topics for which the user has accepted a weakness get
 /// a separate finding.
 pub(crate) fn findings(
     subject: &Subject<'_>,
-    survey: &Survey,
+    survey: &PartitionSurvey,
     acceptance: &Acceptance,
 ) -> Vec<Finding> {
-    let mut findings = Vec::from_iter(assumed_min_isr(subject, survey));
+    let mut findings = Vec::from_iter(assumed_min_isr_finding(subject, survey));
     for (&weakness, topics) in &subject.counts.weaknesses {
         // A topic that is being reassigned still needs its throttle.
         let is_reassigning = |name: &Arc<str>| {
-            let counts = subject.counts.of_name(name);
+            let counts = subject.counts.of_topic_named(name);
             counts.is_some_and(|by_condition| by_condition[Condition::Reassigning as usize] > 0)
         };
         let mut topics = Cow::Borrowed(topics);
@@ -165,19 +170,19 @@ pub(crate) fn findings(
         }
 
         let (check, ..) = check_and_wording(weakness);
-        if acceptance.selects_topics(check, subject.now) {
-            let accepted = topics
-                .to_mut()
-                .extract_if(.., |name| acceptance.covers_topic(check, name, subject.now));
-            findings.extend(of_weakness(subject, weakness, &accepted.collect()));
+        if acceptance.accepts_only_some_topics(check, subject.now) {
+            let accepted = topics.to_mut().extract_if(.., |name| {
+                acceptance.accepts_topic(check, name, subject.now)
+            });
+            findings.extend(finding_for_weakness(subject, weakness, &accepted.collect()));
         }
-        findings.extend(of_weakness(subject, weakness, &topics));
+        findings.extend(finding_for_weakness(subject, weakness, &topics));
     }
     findings
 }
 
 /// Builds the finding for those of `weak_topics` that are in the scope.
-fn of_weakness(
+fn finding_for_weakness(
     subject: &Subject<'_>,
     weakness: Weakness,
     weak_topics: &BTreeSet<Arc<str>>,
@@ -193,12 +198,12 @@ fn of_weakness(
         Scope::Topic(_) | Scope::Broker(_) => return None,
         Scope::Cluster => {
             // The list is cut, so the internal topics go first.
-            let internal = INTERNAL
+            let internal = INTERNAL_TOPICS
                 .into_iter()
                 .filter_map(|name| weak_topics.get(name));
             let others = weak_topics
                 .iter()
-                .filter(|name| !INTERNAL.contains(&&***name));
+                .filter(|name| !INTERNAL_TOPICS.contains(&&***name));
             let listed = internal.chain(others).take(subject.listed_max());
             (listed.cloned().collect(), weak_topics.len())
         }
@@ -228,13 +233,13 @@ fn of_weakness(
     Some(Finding {
         remedies: actions.map(Into::into).collect(),
         topics,
-        ..Finding::of(check, text, &advice)
+        ..Finding::degraded_or_advice(check, text, &advice)
     })
 }
 
 /// Reports that kraftd guesses `min.insync.replicas`. The guess matters only while a partition that
 /// depends on it has replicas outside its ISR.
-fn assumed_min_isr(subject: &Subject<'_>, survey: &Survey) -> Option<Finding> {
+fn assumed_min_isr_finding(subject: &Subject<'_>, survey: &PartitionSurvey) -> Option<Finding> {
     let defaults = &subject.counts.default_min_isr;
     if !defaults.is_guessed() || !survey.depends_on_assumed_min_isr {
         return None;
@@ -246,5 +251,9 @@ fn assumed_min_isr(subject: &Subject<'_>, survey: &Survey) -> Option<Finding> {
          their own value. If the brokers' server.properties has a higher value, more partitions \
          may reject acks=all."
     );
-    Some(Finding::advice(Check::MinIsrAssumed, text, STATE_MIN_ISR))
+    Some(Finding::advice(
+        Check::MinIsrAssumed,
+        text,
+        ASSUMED_MIN_ISR_ADVICE,
+    ))
 }

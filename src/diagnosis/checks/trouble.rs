@@ -10,35 +10,35 @@ use kraftd_core::types::shell::word;
 use kraftd_core::types::silence::BROKER_SILENT_MS;
 use kraftd_core::types::{NodeId, Timestamp};
 
-use super::causes::possible_causes;
+use super::causes::describe_possible_causes;
 use super::sick;
 use super::table::Check;
 use super::{broker_down, comparisons, cut_off, moves};
 use crate::facts::condition::Condition;
-use crate::facts::layout::THROTTLED;
-use crate::facts::listed::Listed;
+use crate::facts::layout::THROTTLED_REPLICAS_KEYS;
+use crate::facts::listed::PartitionList;
 use crate::facts::needs::Need;
 use crate::facts::progress;
 use crate::facts::since::Since;
 use crate::facts::subject::Subject;
-use crate::facts::survey::{Cause, Lists, Scope, Survey};
+use crate::facts::survey::{Cause, ListsByCondition, PartitionSurvey, Scope};
 use crate::finding::{Effect, Finding, Severity};
-use crate::remedies::candidates::is_compared;
-use crate::remedies::explain::{earliest, shortage, would_erase};
+use crate::remedies::candidates::is_being_compared;
+use crate::remedies::explain::{earliest_onset, isr_shortage, would_lead_with_empty_replica};
 use crate::remedies::premise::Premise;
 use crate::remedies::{Action, Remedy};
 
 /// Returns one finding for each cause of unhealthy partitions, and those for sick and silent
 /// brokers.
-pub(crate) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
+pub(crate) fn findings(subject: &Subject<'_>, survey: &PartitionSurvey) -> Vec<Finding> {
     let mut findings = sick::findings(subject);
     let diagnoses = subject.quorum().diagnoses();
 
-    let no_partitions = Lists::default();
+    let no_partitions = ListsByCondition::default();
     let mut has_elect_command = false;
     for cause in causes_in_scope(subject, survey) {
         let lists = survey.causes.get(&cause).unwrap_or(&no_partitions);
-        if sick::explains(subject, &diagnoses, cause, lists) {
+        if sick::explains_cause(subject, &diagnoses, cause, lists) {
             continue;
         }
 
@@ -56,14 +56,14 @@ pub(crate) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
         findings.push(finding);
     }
 
-    findings.extend(silent_brokers(subject));
-    findings.extend(unconfirmed_brokers(subject));
+    findings.extend(silent_broker_findings(subject));
+    findings.extend(unconfirmed_brokers_finding(subject));
     findings
 }
 
 /// The causes that the survey has found at partitions, and the fenced brokers and offline log
 /// directories, which count even if no partition is listed under them.
-fn causes_in_scope(subject: &Subject<'_>, survey: &Survey) -> BTreeSet<Cause> {
+fn causes_in_scope(subject: &Subject<'_>, survey: &PartitionSurvey) -> BTreeSet<Cause> {
     let mut causes: BTreeSet<Cause> = survey.causes.keys().copied().collect();
     for broker in subject.image().brokers().values() {
         let id = broker.id.0;
@@ -82,12 +82,12 @@ fn causes_in_scope(subject: &Subject<'_>, survey: &Survey) -> BTreeSet<Cause> {
 }
 
 /// Builds the finding for a cause, and adds to its advice what kraftd has measured and observed.
-fn finding_with_evidence(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
-    let mut finding = of_cause(subject, cause, lists);
+fn finding_with_evidence(subject: &Subject<'_>, cause: Cause, lists: &ListsByCondition) -> Finding {
+    let mut finding = finding_for_cause(subject, cause, lists);
     add_progress(subject, &mut finding, cause, lists);
 
     if let Cause::Down(id) | Cause::Directory(id) = cause {
-        let sentences = possible_causes(subject, id, cause == Cause::Down(id));
+        let sentences = describe_possible_causes(subject, id, cause == Cause::Down(id));
         finding.advice.insert_str(0, &sentences);
     }
 
@@ -100,17 +100,17 @@ fn finding_with_evidence(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> 
 fn mention_election(
     subject: &Subject<'_>,
     finding: &mut Finding,
-    offline: &Listed,
+    offline: &PartitionList,
     has_elect_command: &mut bool,
 ) {
     let (compared, not_compared): (Vec<_>, Vec<_>) = subject
         .partitions(offline)
-        .partition(|partition| is_compared(subject, *partition));
+        .partition(|partition| is_being_compared(subject, *partition));
 
     if !compared.is_empty()
         && let Some(noted) = subject.notes(NoteKind::Comparing).next()
     {
-        if let Some(advice) = comparisons::of_loading_broker(subject, finding) {
+        if let Some(advice) = comparisons::advice_for_loading_broker(subject, finding) {
             finding.advice = advice;
         }
         finding.advice += &format!(
@@ -118,7 +118,7 @@ fn mention_election(
              {}.",
             noted.note
         );
-        finding.advice += &comparisons::awaited(subject);
+        finding.advice += &comparisons::describe_awaited_brokers(subject);
         finding.remedies.push(Action::AwaitComparison.into());
     }
 
@@ -147,9 +147,9 @@ const REPLACED_DISK_ADVICE: &str = "Such a replica is refilled from its leader. 
     docs/guide/emergencies.md#a-disk-was-replaced.";
 
 /// Builds the basic finding for a cause. `lists` has the partitions that it affects.
-fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
+fn finding_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByCondition) -> Finding {
     let mut offline = subject.partitions(&lists[Condition::Offline as usize]);
-    let awaits_comparison = offline.all(|partition| is_compared(subject, partition));
+    let awaits_comparison = offline.all(|partition| is_being_compared(subject, partition));
 
     let (check, broker, statement, advice) = match cause {
         Cause::Down(id) => return broker_down::finding(subject, id, lists),
@@ -213,7 +213,7 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
         ),
     };
 
-    let since = earliest(subject, lists);
+    let since = earliest_onset(subject, lists);
     let text = format!("{statement}{}.", Since::clause(since, subject.now));
     Finding {
         since,
@@ -232,7 +232,7 @@ fn offline_directory_advice(subject: &Subject<'_>, id: i32) -> String {
         .facts
         .brokers
         .get(&id)
-        .is_some_and(|broker| broker.directories.is_some());
+        .is_some_and(|broker| broker.directory_count.is_some());
     let fix = if subject.refutes(Premise::HasFailedDisk(id)) {
         "The broker reports no failed directory. Put the missing one back into log.dirs"
     } else if has_described_log_dirs {
@@ -249,7 +249,12 @@ fn offline_directory_advice(subject: &Subject<'_>, id: i32) -> String {
 
 /// Adds the measured progress of the followers that are out of sync. If none of them advances, the
 /// advice to wait is replaced.
-fn add_progress(subject: &Subject<'_>, finding: &mut Finding, cause: Cause, lists: &Lists) {
+fn add_progress(
+    subject: &Subject<'_>,
+    finding: &mut Finding,
+    cause: Cause,
+    lists: &ListsByCondition,
+) {
     let followers = match cause {
         Cause::Lagging(id) => vec![id],
         Cause::Unfollowed(id) => {
@@ -285,7 +290,7 @@ fn add_progress(subject: &Subject<'_>, finding: &mut Finding, cause: Cause, list
     let sentences = String::from_iter(
         measurements
             .into_iter()
-            .map(|measurement| progress::sentence(measurement) + " "),
+            .map(|measurement| progress::describe_progress(measurement) + " "),
     );
     finding.advice.insert_str(0, &sentences);
 
@@ -296,7 +301,7 @@ fn add_progress(subject: &Subject<'_>, finding: &mut Finding, cause: Cause, list
 
 /// The actions that can remove a cause, in the order of their likelihood. Both ends of the
 /// replication are inspected: the metadata does not show which end of a connection fails.
-fn actions_for_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Vec<Action> {
+fn actions_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByCondition) -> Vec<Action> {
     let (id, peers) = match cause {
         Cause::Directory(id) => return vec![Action::RepairDirectory(id)],
         Cause::Lagging(id) => (
@@ -322,7 +327,7 @@ fn actions_for_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Vec<
 /// Callers that exclude no broker pass -1, which is also the leader of an offline partition.
 fn other_brokers(
     subject: &Subject<'_>,
-    lists: &Lists,
+    lists: &ListsByCondition,
     excluded_id: i32,
     select: fn(Partition<'_>) -> Vec<i32>,
 ) -> Vec<i32> {
@@ -336,14 +341,18 @@ fn other_brokers(
 
 /// Advises to remove a replication throttle that a finished reassignment has left behind. Such a
 /// throttle can keep a replica out of sync for ever.
-fn add_throttle_removal(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
-    let topics = lists.iter().flat_map(Listed::topics);
+fn add_throttle_removal(subject: &Subject<'_>, finding: &mut Finding, lists: &ListsByCondition) {
+    let topics = lists.iter().flat_map(PartitionList::topics);
     let mut configs = topics.filter_map(|name| subject.image().topic_config(name));
-    let has_throttled_replicas =
-        configs.any(|config| THROTTLED.iter().any(|key| config.get(key).is_some()));
+    let has_throttled_replicas = configs.any(|config| {
+        THROTTLED_REPLICAS_KEYS
+            .iter()
+            .any(|key| config.get(key).is_some())
+    });
 
     if has_throttled_replicas
-        && let Some(throttle) = moves::throttles(subject, &moves::RATES)
+        && let Some(throttle) =
+            moves::leftover_throttle_finding(subject, &moves::INTER_BROKER_RATES)
         && !throttle.remedies.is_empty()
     {
         finding.advice += " First remove the replication throttle, which no reassignment needs:";
@@ -353,7 +362,7 @@ fn add_throttle_removal(subject: &Subject<'_>, finding: &mut Finding, lists: &Li
 
 /// Warns that the broker of offline partitions can return with an empty disk. Kafka elects the last
 /// in-sync replica even if its log is gone, and the other replicas then truncate theirs.
-fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Listed) {
+fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &PartitionList) {
     let &[id] = &finding.brokers[..] else {
         return;
     };
@@ -370,11 +379,14 @@ fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Li
         return;
     }
 
-    if replicated_partitions().any(|state| would_erase(subject, state, id)) {
+    if replicated_partitions().any(|state| would_lead_with_empty_replica(subject, state, id)) {
         finding.remedies = vec![Action::StopBroker(id).into()];
         finding.advice = format!("Stop broker {id} now: it is starting without a log directory.");
     }
-    finding.advice += if subject.quorum().leader_has(Protection::ReplacedDisks) {
+    finding.advice += if subject
+        .quorum()
+        .leader_has_protection(Protection::ReplacedDisks)
+    {
         " If its data is lost, first elect another replica: on a new disk, this broker is elected \
          only where unclean elections are enabled."
     } else {
@@ -385,9 +397,10 @@ fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Li
 
 /// Returns a text such as ` (1 in sync, 2 needed)` if it is true of all listed partitions, and
 /// otherwise an empty string.
-fn common_shortage(subject: &Subject<'_>, listed: &Listed) -> String {
+fn common_shortage(subject: &Subject<'_>, listed: &PartitionList) -> String {
     let partitions = subject.partitions(listed);
-    let shortages = BTreeSet::from_iter(partitions.map(|partition| shortage(subject, partition)));
+    let shortages =
+        BTreeSet::from_iter(partitions.map(|partition| isr_shortage(subject, partition)));
     match shortages.first() {
         Some(only) if shortages.len() == 1 && !listed.is_cut() => format!(" ({only})"),
         _ => String::new(),
@@ -396,7 +409,7 @@ fn common_shortage(subject: &Subject<'_>, listed: &Listed) -> String {
 
 /// Adds the affected partitions and their topics to the finding, and raises its severity to that of
 /// their worst condition.
-fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
+fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &ListsByCondition) {
     for (condition, listed) in Condition::ALL.into_iter().zip(lists) {
         let total = listed.count;
         if total == 0 {
@@ -434,7 +447,7 @@ fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
         finding.advice += &format!(" {}", topic.election_risk());
     }
 
-    let topic_names = lists.iter().flat_map(Listed::topics);
+    let topic_names = lists.iter().flat_map(PartitionList::topics);
     finding.topics = BTreeSet::from_iter(topic_names)
         .into_iter()
         .cloned()
@@ -449,7 +462,7 @@ fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
 
 /// Reports the unfenced brokers that have stopped fetching metadata. A broker that has crashed
 /// stays in every ISR until its session ends.
-fn silent_brokers(subject: &Subject<'_>) -> Vec<Finding> {
+fn silent_broker_findings(subject: &Subject<'_>) -> Vec<Finding> {
     let fetch_ages = subject.quorum().fetch_ages_ms.iter();
     let silent = fetch_ages.filter(|(id, age_ms)| {
         let is_active = subject
@@ -478,10 +491,10 @@ fn silent_brokers(subject: &Subject<'_>) -> Vec<Finding> {
 
 /// Reports the unfenced brokers that have not fetched from the quorum's new leader. That leader
 /// gives every active broker a whole session, also those that have died.
-fn unconfirmed_brokers(subject: &Subject<'_>) -> Option<Finding> {
+fn unconfirmed_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
     // Only a complete list of the leader's observers shows that a broker has not fetched.
     let quorum = subject.quorum();
-    if !quorum.is_whole {
+    if !quorum.lists_all_observers {
         return None;
     }
 
@@ -495,8 +508,9 @@ fn unconfirmed_brokers(subject: &Subject<'_>) -> Option<Finding> {
 
     // Only the log shows that a broker has become active under this leader.
     let lacks_log = subject.lacks(Need::Log);
-    let brokers =
-        Vec::from_iter(missing.filter(|id| lacks_log || subject.timeline.precedes_leader(*id)));
+    let brokers = Vec::from_iter(
+        missing.filter(|id| lacks_log || subject.timeline.has_election_since_last_event(*id)),
+    );
 
     let text = format!(
         "{} not fetched metadata from the current active controller yet, such as broker {}.",

@@ -37,13 +37,15 @@ fn with_kraftd_warning(advice: &str, level: i16) -> String {
 }
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    min_isr_in_files(subject).into_iter().chain(levels(subject))
+    static_min_isr_finding(subject)
+        .into_iter()
+        .chain(feature_level_findings(subject))
 }
 
 /// Reports a `min.insync.replicas` that only the brokers' static config has. When eligible leader
 /// replicas are turned on, the controller stores its own minimum as the cluster's default, and
 /// removes the values of single brokers.
-fn min_isr_in_files(subject: &Subject<'_>) -> Option<Finding> {
+fn static_min_isr_finding(subject: &Subject<'_>) -> Option<Finding> {
     let image = subject.image();
     let would_be_replaced = image.features().level(ELR_VERSION) == 0
         && subject.counts.default_min_isr.assumed().is_some()
@@ -109,7 +111,7 @@ impl NodeSupport {
 
 /// Reports whether `metadata.version` or another feature can be upgraded, and which nodes block
 /// that.
-fn levels(subject: &Subject<'_>) -> Vec<Finding> {
+fn feature_level_findings(subject: &Subject<'_>) -> Vec<Finding> {
     let image = subject.image();
     let Some(current) = image.features().metadata_version() else {
         return Vec::new();
@@ -144,7 +146,7 @@ fn levels(subject: &Subject<'_>) -> Vec<Finding> {
 
     let mut findings = Vec::new();
     if common_level > current.level() {
-        findings.push(available_upgrade(
+        findings.push(available_upgrade_finding(
             subject,
             &nodes,
             current,
@@ -152,16 +154,20 @@ fn levels(subject: &Subject<'_>) -> Vec<Finding> {
             all_voters_registered,
         ));
     } else {
-        findings.extend(features_behind(subject, current, all_voters_registered));
+        findings.extend(features_behind_finding(
+            subject,
+            current,
+            all_voters_registered,
+        ));
     }
     if newest_level > common_level.max(current.level()) {
-        findings.push(blocked_upgrade(&nodes, current, newest_level));
+        findings.push(blocked_upgrade_finding(&nodes, current, newest_level));
     }
     findings
 }
 
 /// The finding for a `level` of `metadata.version` that all registered nodes support.
-fn available_upgrade(
+fn available_upgrade_finding(
     subject: &Subject<'_>,
     nodes: &[NodeSupport],
     current: MetadataVersion,
@@ -203,7 +209,7 @@ fn available_upgrade(
 }
 
 /// The finding for a `level` of `metadata.version` that a broker supports, but other nodes do not.
-fn blocked_upgrade(nodes: &[NodeSupport], current: MetadataVersion, level: i16) -> Finding {
+fn blocked_upgrade_finding(nodes: &[NodeSupport], current: MetadataVersion, level: i16) -> Finding {
     let older_nodes = nodes.iter().filter(|node| node.max_level < level);
     let names = Vec::from_iter(
         older_nodes
@@ -231,7 +237,7 @@ fn blocked_upgrade(nodes: &[NodeSupport], current: MetadataVersion, level: i16) 
 
 /// Reports the features that are below their default for the `current` `metadata.version`, although
 /// all nodes support that default. An upgrade of `metadata.version` raises no other feature.
-fn features_behind(
+fn features_behind_finding(
     subject: &Subject<'_>,
     current: MetadataVersion,
     all_voters_registered: bool,

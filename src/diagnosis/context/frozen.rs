@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd_common::reason::{FailedCall, PortSymptom, Reason};
 use kraftd_core::types::format::{count, form};
 
-use crate::checks::table::{Check, Trait};
+use crate::checks::table::{Check, CheckTrait};
 use crate::facts::broker::BrokerFacts;
 use crate::facts::condition::Condition;
-use crate::facts::listed::Listed;
+use crate::facts::listed::PartitionList;
 use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::finding::{Effect, Finding, Severity};
@@ -23,7 +23,7 @@ const QUORUM_FIRST: &str = "Restore the quorum first: without an active controll
 pub(crate) type LostBrokers = BTreeMap<i32, FailedCall>;
 
 /// Finds the unfenced brokers whose port does not respond.
-pub(super) fn lost_brokers(subject: &Subject<'_>) -> LostBrokers {
+pub(super) fn find_lost_brokers(subject: &Subject<'_>) -> LostBrokers {
     let registered = subject.image().brokers().values();
     let unfenced = registered.filter(|broker| !broker.fenced);
     let measured_brokers = Vec::from_iter(unfenced.filter_map(|broker| {
@@ -33,7 +33,7 @@ pub(super) fn lost_brokers(subject: &Subject<'_>) -> LostBrokers {
 
     // If no broker has ever responded, a tunnel or a firewall may hide all of them.
     let has_responded = |broker: &BrokerFacts| {
-        broker.entrance.value().is_some() || broker.settings.value().is_some()
+        broker.new_connection.value().is_some() || broker.settings.value().is_some()
     };
     if !measured_brokers
         .iter()
@@ -51,12 +51,12 @@ pub(super) fn lost_brokers(subject: &Subject<'_>) -> LostBrokers {
 /// The latest query that got no response from any process at the broker's port.
 fn port_failure(broker: &BrokerFacts) -> Option<&FailedCall> {
     // A new connection outweighs the periodic queries, whose failures can be older.
-    if broker.entrance.value().is_some() {
+    if broker.new_connection.value().is_some() {
         return None;
     }
 
     let gaps = [
-        broker.entrance.gap(),
+        broker.new_connection.gap(),
         broker.disks.gap(),
         broker.replication.gap(),
     ];
@@ -72,11 +72,11 @@ pub(crate) fn findings(subject: &Subject<'_>, lost_brokers: &LostBrokers) -> Vec
     lost_brokers
         .iter()
         .filter(|(id, _)| subject.concerns(&[**id]))
-        .map(|(id, call)| lost_broker(subject, lost_brokers, *id, call))
+        .map(|(id, call)| lost_broker_finding(subject, lost_brokers, *id, call))
         .collect()
 }
 
-fn lost_broker(
+fn lost_broker_finding(
     subject: &Subject<'_>,
     lost_brokers: &LostBrokers,
     id: i32,
@@ -115,8 +115,8 @@ fn lost_broker(
 /// with it in the ISR. A leader needs the controller to drop a dead follower from the ISR. Until
 /// then, it waits for that follower.
 fn effects(subject: &Subject<'_>, lost_brokers: &LostBrokers, id: i32) -> Vec<Effect> {
-    let mut without_leader = Listed::default();
-    let mut blocked = Listed::default();
+    let mut without_leader = PartitionList::default();
+    let mut blocked = PartitionList::default();
     for partition in subject.image().partitions_possibly_on(&[id]) {
         if matches!(subject.scope, Scope::Topic(name) if name != partition.topic.name()) {
             continue;
@@ -185,7 +185,7 @@ pub(super) fn defer_advice(finding: &mut Finding) {
             finding.advice = format!("{QUORUM_FIRST} Then run `kraftd status` again.");
             finding.remedies.clear();
         }
-    } else if finding.is_problem() && finding.check.has(Trait::Restarts) {
+    } else if finding.is_problem() && finding.check.has(CheckTrait::Restarts) {
         finding.advice.insert_str(0, &format!("{QUORUM_FIRST} "));
     }
 }

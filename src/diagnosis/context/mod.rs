@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::brokers::BrokerContext;
 pub use self::quorum::{HANDOVER_MS, QuorumPhase};
-use crate::checks::table::{Check, Trait};
+use crate::checks::table::{Check, CheckTrait};
 use crate::facts::cluster::ClusterFacts;
 use crate::facts::fact::Fact;
 use crate::facts::phase::NodePhase;
@@ -32,7 +32,7 @@ use crate::facts::subject::Subject;
 use crate::finding::Finding;
 
 /// What is going on in a cluster at the time of one verdict.
-pub(crate) struct Context {
+pub(crate) struct OperationContext {
     pub(crate) quorum: QuorumPhase,
     /// Whether this node has had its present leader for only a few seconds.
     has_new_leader: bool,
@@ -45,7 +45,7 @@ pub(crate) struct Context {
     pub(crate) lost_brokers: frozen::LostBrokers,
 }
 
-impl Context {
+impl OperationContext {
     pub(crate) fn of(subject: &Subject<'_>) -> Self {
         let facts = subject.facts;
         let quorum_answers = facts.controllers();
@@ -59,7 +59,7 @@ impl Context {
         let brokers = registered.map(|broker| (broker.id.0, BrokerContext::of(subject, broker)));
 
         let lost_brokers = if quorum == QuorumPhase::Leaderless {
-            frozen::lost_brokers(subject)
+            frozen::find_lost_brokers(subject)
         } else {
             BTreeMap::new()
         };
@@ -94,7 +94,7 @@ impl Context {
                     .brokers
                     .entry(*id)
                     .or_default()
-                    .entrance = Fact::default();
+                    .new_connection = Fact::default();
             }
 
             // No broker can reach an active controller that does not exist.
@@ -140,7 +140,7 @@ impl Context {
             // Once the broker runs, its restart explains only that it still catches up.
             return self.brokers.get(&id).is_some_and(|broker| {
                 let can_result_from_restart =
-                    broker.phase != NodePhase::Running || finding.check.has(Trait::Symptom);
+                    broker.phase != NodePhase::Running || finding.check.has(CheckTrait::Symptom);
                 broker.is_planned && can_result_from_restart
             });
         }

@@ -21,7 +21,7 @@ const NEW_LEADER_MS: u64 = 10_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QuorumPhase {
     /// The quorum has a leader.
-    Led,
+    HasLeader,
     /// The voters have empty logs, and wait for the first election of a new cluster.
     Forming,
     /// This node had a leader a moment ago, or has just started. The protocol does not tell all
@@ -39,7 +39,7 @@ impl QuorumPhase {
     /// running node that has collected them; a command has none.
     pub(crate) fn of(quorum: &Quorum<'_>, local_status: Option<&Status>) -> Self {
         if quorum.leader().is_some() || local_status.is_some_and(|status| status.leader.is_some()) {
-            return Self::Led;
+            return Self::HasLeader;
         }
         if !shows_missing_leader(quorum, local_status) {
             return Self::Unknown;
@@ -79,12 +79,12 @@ fn shows_missing_leader(quorum: &Quorum<'_>, local_status: Option<&Status>) -> b
         return status.source.is_none() && status.disk_overdue_ms.is_none();
     }
 
-    let Some(newest) = quorum.newest() else {
+    let Some(newest) = quorum.most_current_view() else {
         return false;
     };
     // Behind a port-forward, the leader may only be out of this command's reach.
     let reports_no_leader = newest.hint.is_some() && newest.leader().is_none();
-    !newest.denied.contains(&"DESCRIBE") && (!quorum.is_outside || reports_no_leader)
+    !newest.denied.contains(&"DESCRIBE") && (!quorum.is_outside_network || reports_no_leader)
 }
 
 /// Whether each kraftd voter that responds has just started with an empty log. A Java follower does
@@ -97,7 +97,7 @@ fn is_forming(quorum: &Quorum<'_>) -> bool {
             .is_some_and(|uptime_ms| uptime_ms < FIRST_START_MS);
         has_just_started && status.log_end == 0 && !status.is_recovering
     };
-    let mut views = quorum.own_views().peekable();
+    let mut views = quorum.local_statuses().peekable();
     views.peek().is_some() && views.all(is_new_voter)
 }
 

@@ -7,11 +7,11 @@ use kraftd_core::image::{ConfigMap, FoundPartition, Image, TopicRef, configs};
 use kraftd_core::types::format::{count, examples, form, number};
 use kraftd_core::types::{Diagnosis, Illness};
 
-use crate::checks::table::{Check, Trait};
+use crate::checks::table::{Check, CheckTrait};
 use crate::facts::cluster::ClusterFacts;
 use crate::facts::condition::Condition;
-use crate::facts::layout::{THROTTLE_RATES, THROTTLED};
-use crate::facts::listed::{Listed, PartitionName};
+use crate::facts::layout::{THROTTLE_RATES, THROTTLED_REPLICAS_KEYS};
+use crate::facts::listed::{PartitionList, PartitionName};
 use crate::facts::subject::Subject;
 use crate::finding::Finding;
 use crate::remedies::{Action, Remedy};
@@ -23,12 +23,12 @@ const IDLE_MS: i64 = 60_000;
 /// with a rate that any link can carry.
 const INITIAL_THROTTLE_RATE: u64 = 100_000;
 const FOLLOWER_RATE: &str = THROTTLE_RATES[1];
-const FOLLOWER_REPLICAS: &str = THROTTLED[1];
+const FOLLOWER_REPLICAS: &str = THROTTLED_REPLICAS_KEYS[1];
 
 /// The partitions that reassignments copy from one broker, or to it.
 #[derive(Default)]
 struct ReassignmentLoad {
-    partitions: Listed,
+    partitions: PartitionList,
     /// Whether the broker is the leader from which at least one of the partitions is copied.
     is_source: bool,
 }
@@ -57,14 +57,15 @@ impl ClusterFacts {
             partition.state.leader() == diagnosis.broker.0
                 && copy_targets(image, self, partition).next().is_some()
         };
-        diagnosis.illness == Illness::Unreachable && image.partitions_not_whole().any(is_copied)
+        diagnosis.illness == Illness::Unreachable
+            && image.partitions_not_fully_in_sync().any(is_copied)
     }
 }
 
 /// The load that the running reassignments put on each broker, by broker id.
 fn loads_by_broker(subject: &Subject<'_>) -> BTreeMap<i32, ReassignmentLoad> {
     let mut loads = BTreeMap::<i32, ReassignmentLoad>::new();
-    for partition in subject.image().partitions_not_whole() {
+    for partition in subject.image().partitions_not_fully_in_sync() {
         let mut is_copied = false;
         for target in copy_targets(subject.image(), subject.facts, partition) {
             let load = loads.entry(target).or_default();
@@ -88,7 +89,8 @@ pub(super) fn add_cause(subject: &Subject<'_>, findings: &mut Vec<&mut Finding>)
     findings.retain(|finding| can_result_from_load(finding, &diagnoses));
 
     // Computing the loads reads every unhealthy or reassigning partition, so avoid it if possible.
-    let loads = if findings.is_empty() || subject.counts.of(Condition::Reassigning) == 0 {
+    let loads = if findings.is_empty() || subject.counts.partitions_in(Condition::Reassigning) == 0
+    {
         BTreeMap::new()
     } else {
         loads_by_broker(subject)
@@ -118,7 +120,7 @@ fn can_result_from_load(finding: &Finding, diagnoses: &BTreeMap<i32, Diagnosis>)
     // A hung or outdated broker applies no metadata, which no replication load explains.
     let illness = diagnosis_behind(finding, diagnoses).map(|diagnosis| diagnosis.illness);
     let applies_no_metadata = matches!(illness, Some(Illness::Hung | Illness::Outdated));
-    finding.check.has(Trait::Overload) && !applies_no_metadata
+    finding.check.has(CheckTrait::Overload) && !applies_no_metadata
 }
 
 /// Rewrites the finding of a sick broker if a replication throttle or the load of a reassignment

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kraftd_core::controller::partitions::election::Election;
 use kraftd_core::controller::partitions::replica::ReplicaPhase;
-use kraftd_core::controller::partitions::rules::Rules;
+use kraftd_core::controller::partitions::rules::ElectionRules;
 use kraftd_core::image::FoundPartition;
 use kraftd_core::types::damage::{Damage, damage};
 use kraftd_core::types::holes::has_hole;
@@ -16,10 +16,12 @@ use super::guards::Guard;
 use super::reorder::Reorder;
 use crate::facts::listed::PartitionName;
 use crate::facts::subject::Subject;
-use crate::remedies::candidates::{change, elected, guess, is_compared, is_new};
+use crate::remedies::candidates::{
+    elected_leader, guess_best_replica, hypothetical_change, is_being_compared, is_new_replica,
+};
 
 /// What an active broker has answered for one replica, or why it has not answered at all.
-pub type Answer = Result<Result<LogEnd, NoLogEnd>, Arc<str>>;
+pub type LogQueryResult = Result<Result<LogEnd, NoLogEnd>, Arc<str>>;
 
 /// The flags of `kraftd elect` that affect the choice.
 #[derive(Clone, Copy, Debug, Default)]
@@ -54,7 +56,7 @@ pub(super) struct Replica {
     /// A reassignment adds the replica, or no leader has filled its directory yet.
     pub is_new: bool,
     /// What the broker has reported about its log. `None` if the broker is not active.
-    pub answer: Option<Answer>,
+    pub answer: Option<LogQueryResult>,
 }
 
 impl Replica {
@@ -84,15 +86,15 @@ pub enum Obstacle {
     /// Whichever replica is elected, messages that another one has can be lost.
     Undecided,
     /// No replica is provably the best, but one is recommended.
-    Unproven,
+    OnlyRecommended,
     /// This broker's log is provably better than that of the broker that the operator has named.
-    Replaced(i32),
+    BetterLogOn(i32),
     /// The best replica is empty, perhaps on a new disk, and another one has not answered.
     Empty(i32),
     /// This broker has the best log, but in a directory that the metadata does not assign to it.
     OnNewDisk(i32),
     /// Kafka would elect this broker, which has a worse log, whatever the order of the replicas.
-    Preferred(i32),
+    LastLeaderWins(i32),
     /// Kafka would elect this broker with a worse log, but the controller is comparing the logs and
     /// may overrule that.
     Comparing(i32),
@@ -110,7 +112,7 @@ pub enum Obstacle {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
     /// This broker was elected, although its log lacks messages that the chosen replica has.
-    Worse(i32),
+    WorseElected(i32),
     /// The controller has refused the reorder or the election, for this reason.
     Refused(String),
     /// The partition or one of its brokers has changed since the replicas reported their logs.
@@ -119,12 +121,12 @@ pub enum Outcome {
     /// The election is possible, and has not been executed yet.
     Planned,
     /// This broker leads the partition.
-    Led(i32),
+    Online(i32),
 }
 
 /// One offline partition: its replicas, the leader chosen for it, and the outcome.
 #[derive(Clone, Debug)]
-pub struct Case {
+pub struct PartitionElection {
     pub partition: PartitionName,
     pub(super) topic_id: Uuid,
     pub(super) replicas: Vec<Replica>,
@@ -142,17 +144,17 @@ pub struct Case {
     pub outcome: Outcome,
 }
 
-impl Case {
+impl PartitionElection {
     /// Plans the election of `partition`. `answer` returns the answer of each active broker.
     pub fn new(
         subject: &Subject<'_>,
         partition: FoundPartition<'_>,
         options: Options,
-        answer: impl Fn(i32) -> Option<Answer>,
+        answer: impl Fn(i32) -> Option<LogQueryResult>,
     ) -> Self {
         let topic = partition.topic;
         let state = partition.state;
-        let rules = Rules::new(subject.policy());
+        let rules = ElectionRules::new(subject.safeguard_policy());
         let timeline = subject.timeline;
         let timeline_key = (topic.id(), partition.index.0);
 
@@ -172,11 +174,14 @@ impl Case {
             can_lead: rules.image.may_lead(state, broker),
             is_starting: subject.is_starting(broker)
                 && rules.image.has_online_replica(state, broker),
-            is_cut_off: subject.facts.cut_off(rules.image, broker).is_some()
+            is_cut_off: subject
+                .facts
+                .controller_list_if_cut_off(rules.image, broker)
+                .is_some()
                 && rules.image.has_online_replica(state, broker),
             was_in_sync: state.isr().contains(&broker) || state.elr().contains(&broker),
             isr_rank: isr_rank(broker),
-            is_new: is_new(rules.image, partition, broker),
+            is_new: is_new_replica(rules.image, partition, broker),
             answer: answer(broker),
         });
 
@@ -233,11 +238,13 @@ impl Case {
             match obstacle {
                 // Without a replica, no flag can lead to an election, so no guard matters.
                 Obstacle::NoReplica => return Vec::new(),
-                Obstacle::Unproven if broker.is_none() && !options.accepts_recommended => {
-                    guards.push(Guard::Unproven);
+                Obstacle::OnlyRecommended if broker.is_none() && !options.accepts_recommended => {
+                    guards.push(Guard::OnlyRecommended);
                     options.accepts_recommended = true;
                 }
-                Obstacle::Undecided | Obstacle::Unproven if !guards.contains(&Guard::Undecided) => {
+                Obstacle::Undecided | Obstacle::OnlyRecommended
+                    if !guards.contains(&Guard::Undecided) =>
+                {
                     guards.push(Guard::Undecided);
                     options.broker = broker;
                 }
@@ -259,21 +266,25 @@ impl Case {
 
     /// Sets the choice, the recommendation, the reorder and the outcome for these options.
     fn decide(&mut self, subject: &Subject<'_>, partition: FoundPartition<'_>, options: Options) {
-        let rules = Rules::new(subject.policy());
+        let rules = ElectionRules::new(subject.safeguard_policy());
         let chosen = self.choose(subject, rules, partition, options);
         self.choice = chosen.ok();
 
         let plan = chosen.and_then(|choice| {
-            self.check_choice(is_new(rules.image, partition, choice), choice, options)?;
+            self.check_choice(
+                is_new_replica(rules.image, partition, choice),
+                choice,
+                options,
+            )?;
             plan_reorder(rules, partition, choice, options)
         });
         (self.outcome, self.reorder) = match plan {
             Ok(reorder) => (Outcome::Planned, reorder),
-            Err(Obstacle::Preferred(id)) if is_compared(subject, partition) => {
+            Err(Obstacle::LastLeaderWins(id)) if is_being_compared(subject, partition) => {
                 (Outcome::Skipped(Obstacle::Comparing(id)), None)
             }
             Err(Obstacle::Undecided) if self.recommended.is_some() => {
-                (Outcome::Skipped(Obstacle::Unproven), None)
+                (Outcome::Skipped(Obstacle::OnlyRecommended), None)
             }
             Err(obstacle) => (Outcome::Skipped(obstacle), None),
         };
@@ -312,12 +323,12 @@ impl Case {
     fn choose(
         &mut self,
         subject: &Subject<'_>,
-        rules: Rules<'_>,
+        rules: ElectionRules<'_>,
         partition: FoundPartition<'_>,
         options: Options,
     ) -> Result<i32, Obstacle> {
-        let kafka_choice =
-            elected(change(rules, partition), Election::Unclean).ok_or(Obstacle::NoReplica)?;
+        let kafka_choice = elected_leader(hypothetical_change(rules, partition), Election::Unclean)
+            .ok_or(Obstacle::NoReplica)?;
 
         // The replica that Kafka would elect wins a tie, so that the order can stay as it is.
         let running = self.replicas.iter().filter(|replica| replica.can_lead);
@@ -350,7 +361,7 @@ impl Case {
             // The best known log is empty, or none is known. A replica that has not answered cannot
             // have fewer messages, so it comes first.
             empty_best => {
-                let guessed = guess(subject, partition, unanswered.into_iter());
+                let guessed = guess_best_replica(subject, partition, unanswered.into_iter());
                 guessed.or(empty_best).ok_or(Obstacle::NoReplica)
             }
         }
@@ -389,7 +400,7 @@ impl Case {
         if let Some(better) = replicas().find(|replica| self.would_overrule(replica.broker, choice))
         {
             return Err(if better.can_lead {
-                Obstacle::Replaced(better.broker)
+                Obstacle::BetterLogOn(better.broker)
             } else {
                 Obstacle::OnNewDisk(better.broker)
             });
@@ -418,19 +429,19 @@ impl Case {
 /// by the rules of both kraftd and the Java controller, which ignores a demotion, because either
 /// may be the active controller by then.
 pub(super) fn check_wins(
-    rules: Rules<'_>,
+    rules: ElectionRules<'_>,
     partition: FoundPartition<'_>,
     replica_order: &[i32],
     choice: i32,
 ) -> Result<(), Obstacle> {
     let winner = |rules| {
-        elected(
-            change(rules, partition).replicas(replica_order.to_vec()),
+        elected_leader(
+            hypothetical_change(rules, partition).replicas(replica_order.to_vec()),
             Election::Unclean,
         )
     };
-    match winner(rules.as_java()).ok_or(Obstacle::NoReplica)? {
-        other if other != choice => Err(Obstacle::Preferred(other)),
+    match winner(rules.without_rankings()).ok_or(Obstacle::NoReplica)? {
+        other if other != choice => Err(Obstacle::LastLeaderWins(other)),
         _ if winner(rules) != Some(choice) => Err(Obstacle::Demoted(choice)),
         _ => Ok(()),
     }
@@ -438,7 +449,7 @@ pub(super) fn check_wins(
 
 /// Finds a replica order in which `choice` wins. Returns `None` if it wins in the present order.
 fn plan_reorder(
-    rules: Rules<'_>,
+    rules: ElectionRules<'_>,
     partition: FoundPartition<'_>,
     choice: i32,
     options: Options,

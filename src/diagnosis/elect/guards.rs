@@ -12,7 +12,7 @@ pub(super) enum Guard {
     /// No log is provably the best, and the operator names the leader.
     Undecided,
     /// No log is provably the best, but one is recommended.
-    Unproven,
+    OnlyRecommended,
     /// The best replica, on this broker, is empty.
     Empty(i32),
     /// The replica order can change only without this unregistered broker.
@@ -32,9 +32,11 @@ impl Guard {
                  replicas truncate the messages that it lacks."
                     .to_owned()
             }
-            Self::Unproven => "--accept-recommended elects a replica that is not provably the \
+            Self::OnlyRecommended => {
+                "--accept-recommended elects a replica that is not provably the \
                  best. The other replicas truncate the messages that it lacks."
-                .to_owned(),
+                    .to_owned()
+            }
             Self::Empty(id) => format!(
                 "--allow-empty elects the empty replica on broker {id}. All messages that the \
                  other replicas have are lost."

@@ -16,8 +16,8 @@ mod reorder;
 mod report;
 mod steps;
 
-pub use self::case::{Answer, Case, Obstacle, Options, Outcome};
+pub use self::case::{LogQueryResult, Obstacle, Options, Outcome, PartitionElection};
 pub use self::questions::{first_query, next_queries};
 pub use self::reorder::Reorder;
 pub use self::report::Report;
-pub use self::steps::{Admin, Refusals, Restored, execute, restore};
+pub use self::steps::{Admin, Refusals, RestoreResult, execute, restore};

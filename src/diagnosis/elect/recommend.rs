@@ -8,9 +8,9 @@
 //!
 //! This is no proof. A broker that is down may have copied that rest, led last, and committed it.
 
-use super::case::{Case, Replica};
+use super::case::{PartitionElection, Replica};
 
-impl Case {
+impl PartitionElection {
     /// The replicas that have reported their logs.
     fn answered_replicas(&self) -> impl Iterator<Item = &Replica> + Clone {
         self.replicas

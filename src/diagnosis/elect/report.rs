@@ -11,15 +11,15 @@ use kraftd_core::types::format::{EXAMPLES_MAX, count, examples, form, number};
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
 use serde_json::{Value, json};
 
-use super::case::{Case, Obstacle, Outcome, Replica};
-use super::steps::Restored;
+use super::case::{Obstacle, Outcome, PartitionElection, Replica};
+use super::steps::RestoreResult;
 use crate::applications::CoordinatorTopic;
 use crate::json_stream::Json;
 
 /// The result of one run of `kraftd elect`.
 pub struct Report {
-    pub cases: Vec<Case>,
-    pub restored: Restored,
+    pub cases: Vec<PartitionElection>,
+    pub restored: RestoreResult,
     /// Whether the command ran with `--execute`.
     pub is_executed: bool,
     /// The value of `--topic`.
@@ -35,12 +35,12 @@ impl Obstacle {
         match self {
             Self::NoReplica => "no-replica",
             Self::Unanswered(_) => "unanswered",
-            Self::Undecided | Self::Unproven => "undecided",
-            Self::Replaced(_) => "replaced",
+            Self::Undecided | Self::OnlyRecommended => "undecided",
+            Self::BetterLogOn(_) => "replaced",
             Self::Cordoned(_) => "cordoned",
             Self::Empty(_) => "empty",
             Self::OnNewDisk(_) => "held",
-            Self::Preferred(_) => "last-leader",
+            Self::LastLeaderWins(_) => "last-leader",
             Self::Comparing(_) => "comparing",
             Self::Demoted(_) => "demoted",
             Self::Unregistered(_) => "unregistered",
@@ -61,11 +61,13 @@ impl Obstacle {
                  must choose. Compare what each election would do, and name the broker to elect \
                  with --broker. --topic and --partition limit that choice."
                 .to_owned(),
-            Self::Unproven => "No log is provably the best, so a plain unclean election can \
+            Self::OnlyRecommended => {
+                "No log is provably the best, so a plain unclean election can \
                  choose a worse replica. To elect the recommended replicas, run this command \
                  with `--execute --accept-recommended`."
-                .to_owned(),
-            Self::Replaced(id) => format!(
+                    .to_owned()
+            }
+            Self::BetterLogOn(id) => format!(
                 "Broker {id} has messages that the broker given with --broker lacks, and a kraftd \
                  controller would elect broker {id} instead. Pass --broker {id}, or stop that \
                  broker first."
@@ -86,7 +88,7 @@ impl Obstacle {
                  if you copied the files of all partitions: an empty replica of broker {id} could \
                  then become leader too, and erase the replicas that do not respond."
             ),
-            Self::Preferred(id) => format!(
+            Self::LastLeaderWins(id) => format!(
                 "Reordering the replicas cannot help: Kafka would still elect broker {id}, \
                  because it was the last leader. Stop broker {id}, then try again."
             ),
@@ -114,18 +116,18 @@ impl Obstacle {
 impl Outcome {
     const fn json_value(&self) -> &'static str {
         match self {
-            Self::Worse(_) => "worse",
+            Self::WorseElected(_) => "worse",
             Self::Refused(_) => "refused",
             Self::Changed => "changed",
             Self::Skipped(obstacle) => obstacle.json_value(),
             Self::Planned => "planned",
-            Self::Led(_) => "online",
+            Self::Online(_) => "online",
         }
     }
 
     const fn leader(&self) -> Option<i32> {
         match self {
-            Self::Worse(id) | Self::Led(id) => Some(*id),
+            Self::WorseElected(id) | Self::Online(id) => Some(*id),
             _ => None,
         }
     }
@@ -133,14 +135,14 @@ impl Outcome {
     /// Says what has gone wrong, or `None` if the election is planned or has succeeded.
     fn problem(&self) -> Option<String> {
         Some(match self {
-            Self::Worse(id) => format!(
+            Self::WorseElected(id) => format!(
                 "The controller has elected broker {id}, whose log is not the best. The other \
                  replicas delete the messages that it lacks."
             ),
             Self::Refused(why) => format!("The controller has refused: {why}"),
             Self::Changed => "The partition or a broker has changed meanwhile. Try again.".into(),
             Self::Skipped(obstacle) => obstacle.sentence(),
-            Self::Planned | Self::Led(_) => return None,
+            Self::Planned | Self::Online(_) => return None,
         })
     }
 }
@@ -248,7 +250,7 @@ impl ElectionCost {
     }
 }
 
-impl Case {
+impl PartitionElection {
     /// Whether the chosen broker has not reported its log.
     fn is_guess(&self) -> bool {
         self.choice.is_some_and(|id| self.log_of(id).is_none())
@@ -261,7 +263,7 @@ impl Case {
     /// The first line about the partition: who leads or would be elected.
     fn headline(&self) -> String {
         let mut parts = vec![match (&self.outcome, self.choice) {
-            (Outcome::Led(id) | Outcome::Worse(id), _) => format!("broker {id} leads"),
+            (Outcome::Online(id) | Outcome::WorseElected(id), _) => format!("broker {id} leads"),
             (Outcome::Planned, Some(id)) => format!("elect broker {id}"),
             _ => "no election".to_owned(),
         }];
@@ -331,7 +333,9 @@ impl Case {
     fn costs(&self) -> Vec<ElectionCost> {
         let needs_operator_choice = matches!(
             self.outcome,
-            Outcome::Skipped(Obstacle::Undecided | Obstacle::Unproven | Obstacle::Replaced(_))
+            Outcome::Skipped(
+                Obstacle::Undecided | Obstacle::OnlyRecommended | Obstacle::BetterLogOn(_)
+            )
         );
         let leaders = self.replicas.iter().filter(|replica| {
             replica.can_lead && (needs_operator_choice || self.choice == Some(replica.broker))
@@ -352,7 +356,7 @@ impl Case {
     fn overwritten_unknown_logs(&self) -> impl Iterator<Item = i32> {
         let leader = match self.outcome {
             Outcome::Planned => self.choice,
-            Outcome::Skipped(Obstacle::Unproven) => self.recommended,
+            Outcome::Skipped(Obstacle::OnlyRecommended) => self.recommended,
             _ => self.outcome.leader(),
         };
         self.replicas
@@ -404,7 +408,7 @@ impl Report {
     pub fn is_done(&self) -> bool {
         let mut outcomes = self.cases.iter().map(|case| &case.outcome);
         self.restored.pending.is_empty()
-            && outcomes.all(|outcome| matches!(outcome, Outcome::Led(_)))
+            && outcomes.all(|outcome| matches!(outcome, Outcome::Online(_)))
     }
 
     fn count_outcomes(&self, predicate: fn(&Outcome) -> bool) -> usize {
@@ -539,8 +543,11 @@ impl Report {
         if restored.count > 0 {
             lines.push(format!("Restored the order of {}.", lists(restored.count)));
         }
-        if !restored.foreign.is_empty() {
-            let names = examples(&restored.foreign, restored.foreign.len());
+        if !restored.changed_by_others.is_empty() {
+            let names = examples(
+                &restored.changed_by_others,
+                restored.changed_by_others.len(),
+            );
             lines.push(format!(
                 "Not restored, because another client has changed the replicas: {names}."
             ));
@@ -574,13 +581,18 @@ impl Report {
             "executed": self.is_executed,
             "partitions": null,
             "restored": restored.count,
-            "changedByOthers": Value::from_iter(restored.foreign.iter().map(ToString::to_string)),
+            "changedByOthers": Value::from_iter(
+                restored.changed_by_others.iter().map(ToString::to_string)
+            ),
             "unrestored": Value::from_iter(pending),
             "refusal": restored.refusal,
         });
-        Json::with(
+        Json::with_streamed_values(
             short_values,
-            [("partitions", Json::array(self.cases.iter().map(Case::json)))],
+            [(
+                "partitions",
+                Json::array(self.cases.iter().map(PartitionElection::json)),
+            )],
         )
     }
 }

@@ -6,7 +6,7 @@ use kraftd_core::controller::RECORDS_PER_OPERATION_MAX;
 use kraftd_core::image::Image;
 use kraftd_core::types::{NodeId, PartitionId};
 
-use super::case::{Case, Outcome, check_wins};
+use super::case::{Outcome, PartitionElection, check_wins};
 use super::reorder::Reorder;
 use crate::facts::listed::PartitionName;
 use crate::facts::quorum::QuorumView;
@@ -32,11 +32,11 @@ pub trait Admin {
 
 /// The result of restoring the original replica orders.
 #[derive(Debug, Default)]
-pub struct Restored {
+pub struct RestoreResult {
     /// The number of partitions that have their original order again.
     pub count: usize,
     /// The partitions whose replicas another client has changed meanwhile. They are left alone.
-    pub foreign: Vec<PartitionName>,
+    pub changed_by_others: Vec<PartitionName>,
     /// The reorders that are not undone yet, and so stay in the file.
     pub pending: Vec<Reorder>,
     /// The controller's reason for refusing to undo one of the pending reorders.
@@ -48,7 +48,7 @@ pub fn restore(
     admin: &mut impl Admin,
     image: &Image,
     reorders: Vec<Reorder>,
-    restored: &mut Restored,
+    restored: &mut RestoreResult,
 ) -> Result<(), Failure> {
     let mut to_undo = Vec::new();
     for reorder in reorders {
@@ -62,7 +62,7 @@ pub fn restore(
                 ..reorder
             });
         } else if !reorder.is_undone(partition.state) {
-            restored.foreign.push(reorder.partition);
+            restored.changed_by_others.push(reorder.partition);
         }
     }
 
@@ -90,8 +90,8 @@ pub fn restore(
 pub fn execute(
     admin: &mut impl Admin,
     at_plan: &Image,
-    cases: &mut [Case],
-    restored: &mut Restored,
+    cases: &mut [PartitionElection],
+    restored: &mut RestoreResult,
 ) -> Result<(), Failure> {
     let mut planned = Vec::from_iter(
         cases
@@ -144,7 +144,7 @@ enum Stage {
     AfterReorder,
 }
 
-impl Case {
+impl PartitionElection {
     /// The outcome if the partition has a leader in `image`, else `None`.
     fn outcome_if_online(&self, image: &Image) -> Option<Outcome> {
         let partition = image.partition(self.topic_id, PartitionId(self.partition.index))?;
@@ -157,9 +157,9 @@ impl Case {
         match partition.state.leader() {
             ..0 => None,
             leader if choice.is_some_and(|id| self.damage(leader, id).is_some()) => {
-                Some(Outcome::Worse(leader))
+                Some(Outcome::WorseElected(leader))
             }
-            leader => Some(Outcome::Led(leader)),
+            leader => Some(Outcome::Online(leader)),
         }
     }
 

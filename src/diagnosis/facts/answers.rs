@@ -3,14 +3,14 @@
 use super::broker::Brokers;
 use super::cluster::ClusterFacts;
 use super::members::Quorum;
-use super::node::{OwnNode, quorum_view};
+use super::node::{LocalNode, quorum_view};
 use super::voter::Answer;
 use super::{meter, report};
 
 impl ClusterFacts {
     /// Builds the facts from the controllers' answers, including the leader's report on the
     /// brokers.
-    pub fn new(answers: Vec<Answer>, node: Option<OwnNode>) -> Self {
+    pub fn new(answers: Vec<Answer>, node: Option<LocalNode>) -> Self {
         let controllers = Quorum::new(&answers);
 
         // A running node uses its local status, which also has its own diagnoses of sick brokers.
@@ -21,7 +21,7 @@ impl ClusterFacts {
 
         let readings = controllers
             .leader()
-            .and_then(|view| Some(&view.own.as_ref()?.readings[..]));
+            .and_then(|view| Some(&view.local_status.as_ref()?.readings[..]));
         let replicas = quorum.voter_ids().chain(quorum.log_ends.keys().copied());
         let settings = controllers
             .members

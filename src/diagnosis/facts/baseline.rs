@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use kraftd_core::records::Record;
 use kraftd_core::types::{Offset, Uuid};
 
-use super::layout::INTERNAL;
+use super::layout::INTERNAL_TOPICS;
 
 /// The log directories of the brokers and the ids of the internal topics in one snapshot.
 #[derive(Clone, Debug)]
@@ -16,8 +16,8 @@ pub struct Baseline {
     /// The end offset of the snapshot, exclusive.
     end: Offset,
     directories: BTreeMap<i32, Vec<Uuid>>,
-    /// The ids of the internal topics, in the order of [`INTERNAL`].
-    pub(super) internal_ids: [Option<Uuid>; INTERNAL.len()],
+    /// The ids of the internal topics, in the order of [`INTERNAL_TOPICS`].
+    pub(super) internal_ids: [Option<Uuid>; INTERNAL_TOPICS.len()],
 }
 
 impl Baseline {
@@ -44,7 +44,7 @@ impl Baseline {
                     .insert(broker.broker_id, broker.log_dirs.clone());
             }
             Record::Topic(topic) => {
-                if let Some(index) = INTERNAL.iter().position(|name| *name == topic.name) {
+                if let Some(index) = INTERNAL_TOPICS.iter().position(|name| *name == topic.name) {
                     self.internal_ids[index] = Some(topic.topic_id);
                 }
             }

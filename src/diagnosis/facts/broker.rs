@@ -18,14 +18,14 @@ pub type Brokers = BTreeMap<i32, BrokerFacts>;
 
 /// A config whose effective value at a broker differs from its value in the metadata log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Difference {
+pub struct ConfigDifference {
     /// The topic that has the config. Empty for a broker config.
     pub topic: String,
     pub key: String,
     /// The value that the broker applies. Empty if it has none.
-    pub in_force: String,
+    pub effective_value: String,
     /// The value in the metadata log. Empty if the log has none.
-    pub logged: String,
+    pub metadata_value: String,
     /// The value that this broker applies without the dynamic config. `None` unless the broker has
     /// reported it.
     pub default: Option<String>,
@@ -51,29 +51,29 @@ pub struct BrokerFacts {
     /// those that deserve a finding.
     pub disks: Fact<Vec<Disk>>,
     /// The number of the broker's log directories, including failed ones.
-    pub directories: Option<usize>,
+    pub directory_count: Option<usize>,
     /// Whether this process could open a new connection to the listener that the user has named.
-    pub entrance: Fact<()>,
+    pub new_connection: Fact<()>,
     /// The validity of the certificate at the listener that the measuring process uses.
     pub certificate: Fact<Validity>,
     /// The partitions of `__consumer_offsets` that the broker leads, but does not serve.
-    pub coordinators: Fact<Vec<Stall>>,
+    pub stalled_coordinators: Fact<Vec<Stall>>,
     /// The partitions that the broker leads, and that a transaction blocks.
-    pub transactions: Fact<Vec<Stall>>,
+    pub hanging_transactions: Fact<Vec<Stall>>,
     pub replication: Fact<Replication>,
     pub slow_response: Fact<Option<SlowResponse>>,
     pub settings: Fact<Settings>,
     /// The configs whose effective value differs from the one in the metadata log.
-    pub in_force: Fact<Vec<Difference>>,
+    pub config_differences: Fact<Vec<ConfigDifference>>,
     /// Whether the broker has an authorizer. A denied query also shows that it has one.
     pub has_authorizer: Option<bool>,
     /// Set if the broker responds although it is fenced. The value is the property of its
     /// `server.properties` that names the controllers, or empty if that is unknown.
     pub cut_off: Option<String>,
     /// How the last connection to the port of a fenced broker has failed.
-    pub port: Option<PortSymptom>,
+    pub port_symptom: Option<PortSymptom>,
     /// The volumes that were about to be full in the broker's last answer.
-    pub filled: Vec<Disk>,
+    pub nearly_full_disks: Vec<Disk>,
     /// For how long the process that gathered these facts has been measuring.
     pub watched_ms: u64,
 }

@@ -23,7 +23,7 @@ pub struct BrokerView {
     /// The DescribeQuorum response of the quorum's leader, which the broker has forwarded.
     pub report: Option<Arc<DescribeQuorumResponse>>,
     /// The error with which the broker failed DescribeQuorum. Reassignments are then unknown, too.
-    pub refusal: Option<ErrorCode>,
+    pub describe_quorum_error: Option<ErrorCode>,
     /// The broker had all records that the leader had committed at the time of `report`.
     pub is_current: bool,
     /// The broker has applied records that the leader has not committed.
@@ -35,7 +35,7 @@ pub struct BrokerView {
     /// For each broker, the number of topics in its log directories that the image lacks.
     pub hidden_topics: BTreeMap<i32, Fact<usize>>,
     /// The brokers that cannot list all their topics: they are fenced, or a directory is offline.
-    pub without_list: BTreeSet<i32>,
+    pub brokers_without_topic_list: BTreeSet<i32>,
     /// Whether the principal may describe every possible topic. `None` if the ACLs are unknown or
     /// were not requested.
     pub may_describe_all: Option<bool>,
@@ -53,11 +53,11 @@ pub struct BrokerView {
 
 /// A reason why the image may differ from the cluster, with advice for the user.
 #[derive(Clone, Debug)]
-pub struct Lack {
+pub struct ViewLimitation {
     pub text: String,
     pub advice: &'static str,
     /// Whether the limitation is permanent, so that waiting does not help.
-    pub is_final: bool,
+    pub is_permanent: bool,
 }
 
 const ADVICE_GRANT_ACLS: &str = "\
@@ -70,12 +70,12 @@ const ADVICE_RETRY: &str = "\
     Try again in a minute. Until then, only the controllers' metadata log has \
     the full state.";
 
-impl Lack {
+impl ViewLimitation {
     const fn missing_permission(text: String) -> Self {
         Self {
             text,
             advice: ADVICE_GRANT_ACLS,
-            is_final: true,
+            is_permanent: true,
         }
     }
 
@@ -83,7 +83,7 @@ impl Lack {
         Self {
             text,
             advice: ADVICE_RETRY,
-            is_final: false,
+            is_permanent: false,
         }
     }
 }
@@ -91,9 +91,9 @@ impl Lack {
 impl BrokerView {
     /// Marks the view as outdated after a failed refresh. What describes the last image stays, and
     /// what describes the quorum's present state is dropped.
-    pub fn outdate(&mut self, error: String) {
+    pub fn mark_outdated(&mut self, error: String) {
         self.report = None;
-        self.refusal = None;
+        self.describe_quorum_error = None;
         self.is_current = false;
         self.is_ahead = false;
         self.error = Some(error);
@@ -108,19 +108,19 @@ impl BrokerView {
     /// either.
     pub const fn is_quorum_hidden(&self) -> bool {
         matches!(
-            self.refusal,
+            self.describe_quorum_error,
             Some(ErrorCode::ClusterAuthorizationFailed | ErrorCode::UnsupportedVersion)
         )
     }
 
     /// Whether the broker responds, but gets no response from an active controller.
     pub const fn is_isolated(&self) -> bool {
-        self.refusal.is_some() && !self.is_quorum_hidden()
+        self.describe_quorum_error.is_some() && !self.is_quorum_hidden()
     }
 
     /// A clause that says why the broker has not forwarded a DescribeQuorum response.
     pub fn why_refused(&self) -> Option<String> {
-        Some(match self.refusal? {
+        Some(match self.describe_quorum_error? {
             _ if self.has_zookeeper => "the cluster uses ZooKeeper, not KRaft".to_owned(),
             ErrorCode::ClusterAuthorizationFailed => {
                 "the principal lacks DESCRIBE on the cluster".to_owned()
@@ -133,9 +133,9 @@ impl BrokerView {
     }
 
     /// Why the image may be outdated. `None` if it is current.
-    pub fn why_old(&self) -> Option<Lack> {
+    pub fn why_outdated(&self) -> Option<ViewLimitation> {
         if let Some(error) = &self.error {
-            return Some(Lack::transient(format!(
+            return Some(ViewLimitation::transient(format!(
                 "{error}. The state may be outdated."
             )));
         }
@@ -154,24 +154,24 @@ impl BrokerView {
             self.address
         );
 
-        Some(match self.refusal {
-            Some(ErrorCode::ClusterAuthorizationFailed) => Lack::missing_permission(text),
-            _ if self.has_zookeeper => Lack {
+        Some(match self.describe_quorum_error {
+            Some(ErrorCode::ClusterAuthorizationFailed) => ViewLimitation::missing_permission(text),
+            _ if self.has_zookeeper => ViewLimitation {
                 text,
                 advice: "Most checks work only after the migration to KRaft.",
-                is_final: true,
+                is_permanent: true,
             },
-            _ => Lack {
-                is_final: self.is_quorum_hidden(),
-                ..Lack::transient(text)
+            _ => ViewLimitation {
+                is_permanent: self.is_quorum_hidden(),
+                ..ViewLimitation::transient(text)
             },
         })
     }
 
     /// Why this broker may have replicas that the image lacks.
-    pub fn why_hidden(&self, broker: i32) -> Option<Lack> {
+    pub fn why_topics_hidden_on(&self, broker: i32) -> Option<ViewLimitation> {
         // A broker's list of topics is not needed if no ACL can hide a topic from the principal.
-        let has_no_list = self.without_list.contains(&broker);
+        let has_no_list = self.brokers_without_topic_list.contains(&broker);
         if has_no_list && self.may_describe_all == Some(true) {
             return None;
         }
@@ -181,7 +181,7 @@ impl BrokerView {
         if let Some(hidden) = topics.value()
             && *hidden > 0
         {
-            return Some(Lack::missing_permission(format!(
+            return Some(ViewLimitation::missing_permission(format!(
                 "Broker {broker} has {} that this principal cannot see.",
                 count(*hidden, "topic")
             )));
@@ -192,43 +192,43 @@ impl BrokerView {
             format!("Broker {broker} has not listed its topics, so some may be hidden: {why}.");
 
         if matches!(why, Reason::Denied(_)) {
-            return Some(Lack::missing_permission(text));
+            return Some(ViewLimitation::missing_permission(text));
         }
         if !has_no_list {
-            return Some(Lack::transient(text));
+            return Some(ViewLimitation::transient(text));
         }
         Some(match self.may_describe_all {
-            Some(_) => Lack {
+            Some(_) => ViewLimitation {
                 // The broker may be about to return.
-                is_final: false,
-                ..Lack::missing_permission(format!(
+                is_permanent: false,
+                ..ViewLimitation::missing_permission(format!(
                     "{text} The principal lacks DESCRIBE on some topics."
                 ))
             },
-            None => Lack {
+            None => ViewLimitation {
                 advice: ADVICE_START_BROKER,
-                ..Lack::transient(text)
+                ..ViewLimitation::transient(text)
             },
         })
     }
 
     /// Why the effective `min.insync.replicas` is unknown. A partition's leader applies its own
     /// static value, unless eligible leader replicas are enabled, which rule such a value out.
-    pub fn why_min_isr_unknown(&self, image: &Image) -> Option<Lack> {
+    pub fn why_min_isr_unknown(&self, image: &Image) -> Option<ViewLimitation> {
         let why = self.min_isr.gap().filter(|why| **why != Reason::NotAsked)?;
         let text = format!("The {MIN_ISR} of a broker is unknown: {why}.");
-        (image.features().level(ELR_VERSION) == 0).then(|| Lack {
+        (image.features().level(ELR_VERSION) == 0).then(|| ViewLimitation {
             text,
             advice: "Try again, or pass the highest value of all brokers with --min-isr.",
-            is_final: why.is_refusal(),
+            is_permanent: why.is_refusal(),
         })
     }
 
     /// Why the configs of some topics are unknown.
-    pub fn why_settings_unknown(&self) -> Option<Lack> {
+    pub fn why_settings_unknown(&self) -> Option<ViewLimitation> {
         let topics = count(self.topics_without_settings, "topic");
         (self.topics_without_settings > 0).then(|| {
-            Lack::missing_permission(format!(
+            ViewLimitation::missing_permission(format!(
                 "The principal lacks DESCRIBE_CONFIGS on {topics}, so {MIN_ISR} is unknown."
             ))
         })
@@ -236,7 +236,7 @@ impl BrokerView {
 
     /// Why the image may lack topics, or `None` if it has all of them. For a fenced broker, its
     /// last list of topics counts.
-    pub fn why_any_hidden(&self, image: &Image) -> Option<Lack> {
+    pub fn why_topics_hidden(&self, image: &Image) -> Option<ViewLimitation> {
         let had_none_hidden = |id| self.hidden_topics.get(&id).and_then(Fact::value) == Some(&0);
 
         // A permanent limitation is reported in preference to one that waiting can end.
@@ -244,13 +244,14 @@ impl BrokerView {
             .brokers()
             .values()
             .filter(|broker| !(broker.fenced && had_none_hidden(broker.id.0)))
-            .filter_map(|broker| self.why_hidden(broker.id.0))
-            .min_by_key(|limitation| !limitation.is_final)
+            .filter_map(|broker| self.why_topics_hidden_on(broker.id.0))
+            .min_by_key(|limitation| !limitation.is_permanent)
     }
 
     /// Why the image may be outdated or incomplete. `None` if it is neither.
-    pub fn doubt(&self, image: &Image) -> Option<Lack> {
-        self.why_old().or_else(|| self.why_any_hidden(image))
+    pub fn limitation(&self, image: &Image) -> Option<ViewLimitation> {
+        self.why_outdated()
+            .or_else(|| self.why_topics_hidden(image))
     }
 
     /// The sentences that tell the user from which broker the image comes, and what it leaves out.
@@ -265,14 +266,17 @@ impl BrokerView {
 
     /// Sentences about the facts that a client could know but this one lacks, each with the cause.
     pub fn gaps(&self) -> Vec<String> {
-        let doubts = [self.why_old(), self.why_settings_unknown()]
+        let doubts = [self.why_outdated(), self.why_settings_unknown()]
             .into_iter()
             .flatten();
         let unknown_reassignments = "Running reassignments are unknown. A replica that is not in \
              sync may be the target of one.";
         doubts
             .map(|doubt| doubt.text)
-            .chain(self.refusal.map(|_| unknown_reassignments.to_owned()))
+            .chain(
+                self.describe_quorum_error
+                    .map(|_| unknown_reassignments.to_owned()),
+            )
             .collect()
     }
 }

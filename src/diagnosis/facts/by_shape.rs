@@ -12,15 +12,15 @@ pub(super) const SHAPES_MAX: usize = 20_000;
 
 /// A rule's results for the partitions of one image. `Settings` holds the topic configs that the
 /// rule reads.
-pub struct ByShape<Settings, T>(IndexMap<([u32; 4], Settings), T, FixedState>);
+pub struct ShapeCache<Settings, T>(IndexMap<([u32; 4], Settings), T, FixedState>);
 
-impl<Settings, T> Default for ByShape<Settings, T> {
+impl<Settings, T> Default for ShapeCache<Settings, T> {
     fn default() -> Self {
         Self(IndexMap::default())
     }
 }
 
-impl<Settings: Hash + Eq, T> ByShape<Settings, T> {
+impl<Settings: Hash + Eq, T> ShapeCache<Settings, T> {
     /// Returns the cached result for partitions like `state`, and runs `rule` if there is none.
     #[inline]
     pub fn get(
@@ -32,6 +32,8 @@ impl<Settings: Hash + Eq, T> ByShape<Settings, T> {
         if self.0.len() == SHAPES_MAX {
             self.0.clear();
         }
-        self.0.entry((state.shape(), settings)).or_insert_with(rule)
+        self.0
+            .entry((state.state_key(), settings))
+            .or_insert_with(rule)
     }
 }

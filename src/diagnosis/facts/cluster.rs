@@ -14,7 +14,7 @@ use kraftd_core::types::report::Refusal;
 use super::broker::{BrokerFacts, Brokers, Replication};
 use super::fact::Fact;
 use super::members::Quorum;
-use super::node::OwnNode;
+use super::node::LocalNode;
 use super::quorum::QuorumView;
 use super::settings::ControllerSettings;
 use super::source::Source;
@@ -54,7 +54,7 @@ pub struct ClusterFacts {
     /// What each controller has answered.
     pub answers: Vec<Answer>,
     /// The running node that makes the diagnosis. `None` for a command.
-    pub node: Option<OwnNode>,
+    pub node: Option<LocalNode>,
     /// The configs of each controller that has reported them, by node id.
     pub controller_settings: BTreeMap<i32, ControllerSettings>,
     /// The problems that keep returning. Empty for a command.
@@ -111,7 +111,7 @@ impl ClusterFacts {
     pub fn refusals(&self) -> impl Iterator<Item = &Refusal> {
         let views = self.answers.iter().flat_map(|answer| &answer.view);
         views
-            .flat_map(|view| &view.own)
+            .flat_map(|view| &view.local_status)
             .flat_map(|status| &status.report.refusals)
     }
 
@@ -126,12 +126,12 @@ impl ClusterFacts {
     }
 
     /// How the last connection to the port of a fenced broker has failed.
-    pub fn port(&self, id: i32) -> Option<PortSymptom> {
-        self.brokers.get(&id)?.port
+    pub fn port_symptom(&self, id: i32) -> Option<PortSymptom> {
+        self.brokers.get(&id)?.port_symptom
     }
 
     /// A volume that was about to be full in the last answer of this broker.
-    pub fn filled_disk(&self, id: i32) -> Option<&Disk> {
-        self.brokers.get(&id)?.filled.first()
+    pub fn nearly_full_disk(&self, id: i32) -> Option<&Disk> {
+        self.brokers.get(&id)?.nearly_full_disks.first()
     }
 }

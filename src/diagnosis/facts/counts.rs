@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use foldhash::fast::FixedState;
 use indexmap::IndexMap;
-use kraftd_core::controller::configs::min_isr::{Defaults, MinIsr};
+use kraftd_core::controller::configs::min_isr::{MinIsr, MinIsrDefaults};
 use kraftd_core::image::diff::{TopicChange, TopicChangeKind};
 use kraftd_core::image::{Broker, Image, Partition, TopicRef, configs};
 use kraftd_core::types::Uuid;
@@ -16,8 +16,8 @@ use super::by_shape::SHAPES_MAX;
 use super::condition::{ByCondition, Condition};
 use super::layout::{Layout, Weakness, Weaknesses};
 use super::listed::LISTED_MAX;
-use super::matches::Matches;
-use super::survey::{Scope, Survey};
+use super::matches::TopicPatternCache;
+use super::survey::{PartitionSurvey, Scope};
 
 /// The sign with which a partition enters the counts.
 const ADD: isize = 1;
@@ -28,24 +28,24 @@ const SUBTRACT: isize = -1;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Counts {
     image: Image,
-    pub default_min_isr: Defaults,
+    pub default_min_isr: MinIsrDefaults,
     total: ByCondition,
     /// The counts of each topic that needs attention, by topic id.
     topics: IndexMap<Uuid, ByCondition, FixedState>,
     /// The load of each broker that has replicas, whether it is registered or not.
-    pub brokers: BTreeMap<i32, Load>,
+    pub brokers: BTreeMap<i32, BrokerLoad>,
     layout: Layout,
     /// The topics with each weakness that occurs.
     pub(crate) weaknesses: BTreeMap<Weakness, BTreeSet<Arc<str>>>,
     /// The survey of the whole cluster. It is computed on demand, and kept until a broker or a
     /// topic that needs attention changes.
-    survey: OnceLock<Survey>,
-    pub(crate) matches: Matches,
+    survey: OnceLock<PartitionSurvey>,
+    pub(crate) matches: TopicPatternCache,
 }
 
 /// The numbers of replicas and leaderships of one broker.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Load {
+pub struct BrokerLoad {
     pub leaders: usize,
     /// The number of partitions whose preferred leader is this broker.
     pub preferred: usize,
@@ -58,7 +58,7 @@ pub struct Load {
     by_directory: BTreeMap<u128, usize>,
 }
 
-impl Load {
+impl BrokerLoad {
     pub fn replicas(&self) -> usize {
         self.by_directory.values().sum()
     }
@@ -96,12 +96,12 @@ impl Counts {
         self.topics.get(&topic.id())
     }
 
-    pub fn of_name(&self, topic: &str) -> Option<&ByCondition> {
+    pub fn of_topic_named(&self, topic: &str) -> Option<&ByCondition> {
         self.of_topic(self.image.topic_by_name(topic)?)
     }
 
     /// The topics that need attention, in the order in which the image stores them.
-    pub fn troubled(&self) -> impl Iterator<Item = (TopicRef<'_>, &ByCondition)> {
+    pub fn troubled_topics(&self) -> impl Iterator<Item = (TopicRef<'_>, &ByCondition)> {
         let topics = self.image.topics_unordered();
         topics
             .filter_map(|topic| Some((topic, self.of_topic(topic)?)))
@@ -109,7 +109,7 @@ impl Counts {
     }
 
     /// Lists the partitions in `scope` that need attention, with at most `limit` in each list.
-    pub(crate) fn survey(&self, scope: Scope<'_>, limit: usize) -> Survey {
+    pub(crate) fn survey(&self, scope: Scope<'_>, limit: usize) -> PartitionSurvey {
         let image = &self.image;
         let defaults = &self.default_min_isr;
 
@@ -125,24 +125,30 @@ impl Counts {
             Scope::Broker(id) => {
                 let ids = [id];
                 let partitions = image.partitions_possibly_on(&ids);
-                return Survey::of(image, partitions, defaults, scope, limit);
+                return PartitionSurvey::of(image, partitions, defaults, scope, limit);
             }
             Scope::Cluster => {
-                return Survey::of(image, image.partitions_not_whole(), defaults, scope, limit);
+                return PartitionSurvey::of(
+                    image,
+                    image.partitions_not_fully_in_sync(),
+                    defaults,
+                    scope,
+                    limit,
+                );
             }
         };
 
         let partitions = topics.into_iter().flat_map(TopicRef::found_partitions);
-        Survey::of(image, partitions, defaults, scope, limit)
+        PartitionSurvey::of(image, partitions, defaults, scope, limit)
     }
 
-    pub(crate) fn cached_survey(&self) -> &Survey {
+    pub(crate) fn cached_survey(&self) -> &PartitionSurvey {
         self.survey
             .get_or_init(|| self.survey(Scope::Cluster, LISTED_MAX))
     }
 
     /// The number of partitions in this condition.
-    pub const fn of(&self, condition: Condition) -> usize {
+    pub const fn partitions_in(&self, condition: Condition) -> usize {
         self.total[condition as usize]
     }
 
@@ -151,12 +157,12 @@ impl Counts {
     }
 
     /// Updates the counts to those of `image`.
-    pub fn update(&mut self, image: &Image, default_min_isr: Defaults) {
+    pub fn update(&mut self, image: &Image, default_min_isr: MinIsrDefaults) {
         // A change of the default min ISR or of the racks can affect every topic, so all are
         // counted again.
         let layout = Layout::new(image);
         if default_min_isr != self.default_min_isr
-            || !layout.is_alike(&self.layout, self.brokers.keys())
+            || !layout.gives_same_weaknesses(&self.layout, self.brokers.keys())
             || self.image.topic_count() == 0
         {
             *self = Self {
@@ -298,16 +304,16 @@ impl Counts {
     fn count_topic<'a>(&mut self, topic: TopicRef<'a>, shapes: &mut Shapes<'a>, sign: isize) {
         let min_isr = self.default_min_isr.with_config(topic.config());
         let mut topic_counts = ByCondition::default();
-        let mut weaknesses = self.layout.of_settings(topic);
+        let mut weaknesses = self.layout.config_weaknesses(topic);
 
         for (_, state) in topic.partitions() {
             count_conditions(state, min_isr, &mut topic_counts, &mut self.total, sign);
             let shape = shapes
-                .entry((state.shape(), min_isr.own))
+                .entry((state.state_key(), min_isr.topic_override))
                 .or_insert_with(|| Shape {
                     state,
                     times: 0,
-                    weaknesses: self.layout.of_partition(state, min_isr),
+                    weaknesses: self.layout.partition_weaknesses(state, min_isr),
                 });
             shape.times += sign;
             weaknesses.merge(&shape.weaknesses);
@@ -339,11 +345,11 @@ struct Shape<'a> {
     weaknesses: Weaknesses,
 }
 
-/// Groups of partitions, by [`Partition::shape`] and the topic's own `min.insync.replicas`.
+/// Groups of partitions, by [`Partition::state_key`] and the topic's own `min.insync.replicas`.
 type Shapes<'a> = IndexMap<([u32; 4], Option<usize>), Shape<'a>, FixedState>;
 
 /// The loads by broker id during a count. This is a hash map because each replica needs a lookup.
-type Loads = IndexMap<i32, Load, FixedState>;
+type Loads = IndexMap<i32, BrokerLoad, FixedState>;
 
 const fn add_signed(count: &mut usize, times: isize) {
     *count = count.saturating_add_signed(times);
@@ -370,7 +376,7 @@ fn count_conditions(
     total: &mut ByCondition,
     times: isize,
 ) {
-    if partition.is_whole() {
+    if partition.is_fully_in_sync() {
         return;
     }
 
@@ -472,8 +478,12 @@ mod tests {
             (partition(0, 2, &[1, 2, 3], &[]), 1, "min ISR 9"),
         ] {
             image.replay(&record, Offset::ZERO).unwrap();
-            counts.update(&image, Defaults::new(&image, None));
-            assert_eq!(counts.of(Condition::UnderMinIsr), below, "{record:?}");
+            counts.update(&image, MinIsrDefaults::new(&image, None));
+            assert_eq!(
+                counts.partitions_in(Condition::UnderMinIsr),
+                below,
+                "{record:?}"
+            );
             assert_eq!(counts.min_isr("a").describe(), text);
         }
     }
@@ -496,11 +506,11 @@ mod tests {
             (remove.into(), [0, 0, 0, 0], 0),
         ] {
             image.replay(&record, Offset::ZERO).unwrap();
-            counts.update(&image, Defaults::new(&image, Some(2)));
+            counts.update(&image, MinIsrDefaults::new(&image, Some(2)));
             assert_eq!(counts.total, total, "{record:?}");
             assert_eq!(counts.brokers.get(&1).map_or(0, |it| it.leaders), leaders);
             let mut fresh = Counts::default();
-            fresh.update(&image, Defaults::new(&image, Some(2)));
+            fresh.update(&image, MinIsrDefaults::new(&image, Some(2)));
             assert_eq!(counts.cached_survey(), fresh.cached_survey(), "{record:?}");
             assert_eq!(counts, fresh);
         }

@@ -1,26 +1,26 @@
 //! Keeps the digest of a node's committed topics, with the offsets for which it holds.
 
 use kraftd_core::image::TopicSet;
-use kraftd_core::node::Published;
+use kraftd_core::node::PublishedState;
 use kraftd_core::types::report::TopicDigest;
 
 /// Tracks the digest of the topic ids in a node's published images.
 #[derive(Default)]
-pub struct Digester {
+pub struct TopicDigestTracker {
     last: Option<(TopicSet, TopicDigest)>,
 }
 
-impl Digester {
+impl TopicDigestTracker {
     /// Updates the digest for a published image, and returns the latest digest. Any change of the
     /// topic set begins a new offset range, even a topic that came and went between two calls.
-    pub fn follow(&mut self, published: &Published) -> Option<TopicDigest> {
+    pub fn update(&mut self, published: &PublishedState) -> Option<TopicDigest> {
         if published.is_current && !published.has_open_transaction {
             self.advance(published);
         }
         self.last.as_ref().map(|(_, digest)| *digest)
     }
 
-    fn advance(&mut self, published: &Published) {
+    fn advance(&mut self, published: &PublishedState) {
         let image = &published.image;
         if let Some((topics, digest)) = &mut self.last
             && topics.is_same(&image.topic_set())

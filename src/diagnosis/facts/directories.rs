@@ -101,7 +101,7 @@ impl DirectoryHistory {
     }
 
     /// The evidence that `broker` has lost a log directory in the outage that `change` has ended.
-    pub(super) fn loss_near(
+    pub(super) fn loss_in_outage(
         &self,
         broker: i32,
         change: DirectoryChange,

@@ -7,7 +7,7 @@ use kraftd_core::types::{Timestamp, Uuid};
 
 /// The replica comparisons in one topic that have ended with the same doubt, or without one.
 #[derive(Clone, Debug)]
-pub(crate) struct Alike {
+pub(crate) struct ComparisonGroup {
     /// The latest of these comparisons.
     pub last: Comparison,
     /// The time of the latest such comparison of each partition, by partition index.
@@ -17,17 +17,17 @@ pub(crate) struct Alike {
 /// The replica comparisons in the log. They are grouped by doubt and then by topic, so that a later
 /// election of a partition does not hide an earlier loss. The number of partitions limits the size.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Endings {
-    pub by_doubt: BTreeMap<Option<Doubt>, BTreeMap<Uuid, (Timestamp, Alike)>>,
+pub(crate) struct ComparisonOutcomes {
+    pub by_doubt: BTreeMap<Option<Doubt>, BTreeMap<Uuid, (Timestamp, ComparisonGroup)>>,
 }
 
-impl Endings {
+impl ComparisonOutcomes {
     pub(crate) fn add(&mut self, last: Comparison, time: Timestamp) {
         let topics = self.by_doubt.entry(last.doubt()).or_default();
         let earlier = topics.remove(&last.topic_id);
         let mut times = earlier.map(|(_, group)| group.times).unwrap_or_default();
         times.insert(last.partition, time);
-        topics.insert(last.topic_id, (time, Alike { last, times }));
+        topics.insert(last.topic_id, (time, ComparisonGroup { last, times }));
     }
 
     /// The outcome of the comparison that preceded the election of this partition at `time`.

@@ -59,11 +59,11 @@ impl<T> Fact<T> {
 
     /// Replaces this fact with `other` if `other` is more complete. Resets `other` in either case.
     pub(super) fn take_if_better(&mut self, other: &mut Self) {
-        self.improve(std::mem::take(other));
+        self.replace_if_better(std::mem::take(other));
     }
 
     /// Replaces this fact with `other` if `other` is more complete.
-    pub fn improve(&mut self, other: Self) {
+    pub fn replace_if_better(&mut self, other: Self) {
         let completeness = |fact: &Self| match fact {
             Self::Missing(Reason::NotAsked) => 0,
             Self::Missing(_) => 1,

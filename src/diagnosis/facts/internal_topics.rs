@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use kraftd_core::types::{Offset, Timestamp, Uuid};
 
 use super::baseline::Baseline;
-use super::layout::INTERNAL;
+use super::layout::INTERNAL_TOPICS;
 use super::since::Since;
 
 /// The most ids that are kept of other topics that the history has created.
@@ -23,10 +23,10 @@ struct InternalTopic {
     deleted_at: Option<Timestamp>,
 }
 
-/// The creations and deletions of the topics in [`INTERNAL`].
+/// The creations and deletions of the topics in [`INTERNAL_TOPICS`].
 #[derive(Clone, Debug, Default)]
 pub(super) struct InternalTopics {
-    topics: [InternalTopic; INTERNAL.len()],
+    topics: [InternalTopic; INTERNAL_TOPICS.len()],
     /// The ids of the other topics that the history has created.
     other_ids: BTreeSet<Uuid>,
     /// The first deletion of a topic that may be older than the history.
@@ -34,7 +34,9 @@ pub(super) struct InternalTopics {
 }
 
 fn index_of(name: &str) -> Option<usize> {
-    INTERNAL.iter().position(|internal| *internal == name)
+    INTERNAL_TOPICS
+        .iter()
+        .position(|internal| *internal == name)
 }
 
 impl InternalTopics {

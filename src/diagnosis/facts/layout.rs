@@ -5,21 +5,21 @@ use std::collections::BTreeMap;
 use foldhash::fast::FixedState;
 use indexmap::IndexMap;
 use kraftd_core::controller::configs::min_isr::MinIsr;
-use kraftd_core::controller::partitions::election::UNCLEAN;
+use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::controller::partitions::stop::{allows_unclean, is_true};
 use kraftd_core::image::{Image, Partition, TopicRef};
 use kraftd_core::keys::{self, TOPIC};
 use smallvec::SmallVec;
 
 /// The internal topics on which all consumer groups or all transactions depend.
-pub(crate) const INTERNAL: [&str; 2] = [OFFSETS, TRANSACTIONS];
+pub(crate) const INTERNAL_TOPICS: [&str; 2] = [OFFSETS, TRANSACTIONS];
 pub(crate) const OFFSETS: &str = "__consumer_offsets";
 pub(crate) const SHARE_STATE: &str = "__share_group_state";
 pub(crate) const TRANSACTIONS: &str = "__transaction_state";
 pub(crate) const CLEANUP: &str = "cleanup.policy";
 
 /// The topic configs that list throttled replicas.
-pub const THROTTLED: [&str; 2] = [
+pub const THROTTLED_REPLICAS_KEYS: [&str; 2] = [
     "leader.replication.throttled.replicas",
     "follower.replication.throttled.replicas",
 ];
@@ -151,7 +151,7 @@ impl Layout {
     }
 
     /// Whether topics with replicas on the brokers `ids` have the same weaknesses in both layouts.
-    pub(super) fn is_alike<'a>(
+    pub(super) fn gives_same_weaknesses<'a>(
         &self,
         other: &Self,
         mut ids: impl Iterator<Item = &'a i32>,
@@ -162,15 +162,18 @@ impl Layout {
     }
 
     /// The weaknesses in the configs of a topic.
-    pub(super) fn of_settings(&self, topic: TopicRef<'_>) -> Weaknesses {
+    pub(super) fn config_weaknesses(&self, topic: TopicRef<'_>) -> Weaknesses {
         let mut weaknesses = Weaknesses::default();
         let topic_config = |key| topic.config()?.get(key);
 
-        let is_unclean = topic_config(UNCLEAN).map_or(self.allows_unclean, is_true);
+        let is_unclean = topic_config(UNCLEAN_ELECTION_CONFIG).map_or(self.allows_unclean, is_true);
         weaknesses.add_if(Weakness::UncleanElection, is_unclean);
 
         let is_set = |key| topic_config(key).is_some_and(|value| !value.trim().is_empty());
-        weaknesses.add_if(Weakness::Throttled, THROTTLED.into_iter().any(is_set));
+        weaknesses.add_if(
+            Weakness::Throttled,
+            THROTTLED_REPLICAS_KEYS.into_iter().any(is_set),
+        );
 
         let mut limits = TOPIC_SIZE_LIMITS.into_iter().filter_map(topic_config);
         weaknesses.add_if(Weakness::SmallLimit, limits.any(is_too_small));
@@ -186,7 +189,7 @@ impl Layout {
             // A producer can create this topic, with the default policy, before the schema registry
             // does.
             "_schemas" => topic_config(CLEANUP).or(Some("delete")),
-            name if INTERNAL.contains(&name) => topic_config(CLEANUP),
+            name if INTERNAL_TOPICS.contains(&name) => topic_config(CLEANUP),
             _ => None,
         };
         let deletes_records = cleanup_policy.is_some_and(|policy| policy.contains("delete"));
@@ -196,7 +199,11 @@ impl Layout {
 
     /// The weaknesses in the replicas of a partition. It has none while it is being reassigned, and
     /// a min ISR that is only assumed causes none.
-    pub(super) fn of_partition(&self, partition: Partition<'_>, min_isr: MinIsr<'_>) -> Weaknesses {
+    pub(super) fn partition_weaknesses(
+        &self,
+        partition: Partition<'_>,
+        min_isr: MinIsr<'_>,
+    ) -> Weaknesses {
         let mut weaknesses = Weaknesses::default();
         if partition.reassigning() {
             return weaknesses;

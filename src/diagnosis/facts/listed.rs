@@ -49,7 +49,7 @@ struct TopicKey {
 
 /// Counts partitions, and lists the first of them by topic name and index. Clones share the list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Listed {
+pub struct PartitionList {
     pub count: usize,
     is_cut: bool,
     /// The number of partitions of each coordinator's topic. Internal topics are the first to be
@@ -58,7 +58,7 @@ pub struct Listed {
     indexes: Arc<BTreeMap<TopicKey, SmallVec<[i32; 4]>>>,
 }
 
-impl Listed {
+impl PartitionList {
     /// Counts a partition, and lists it if it is among the first `limit`. Partitions may come in
     /// any order, because a scan in the image's order is several times faster than one by name.
     pub fn add(&mut self, limit: usize, partition: FoundPartition<'_>) {
@@ -150,6 +150,6 @@ impl Listed {
 }
 
 /// The names of the listed partitions as a JSON array.
-pub(crate) fn names(listed: &Listed) -> Json<'_> {
+pub(crate) fn names(listed: &PartitionList) -> Json<'_> {
     Json::array(listed.names().map(|name| name.to_string()))
 }

@@ -27,12 +27,12 @@ impl PatternMatch {
 
 /// Caches the first list of patterns that was asked for, with a matching topic for each pattern.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Matches(OnceLock<(String, Vec<PatternMatch>)>);
+pub(crate) struct TopicPatternCache(OnceLock<(String, Vec<PatternMatch>)>);
 
-impl Matches {
+impl TopicPatternCache {
     /// The valid patterns in the list `setting` that match no topic. `image` must be the image of
     /// the last update.
-    pub(crate) fn unused(&self, image: &Image, setting: &str) -> Vec<String> {
+    pub(crate) fn unmatched_patterns(&self, image: &Image, setting: &str) -> Vec<String> {
         let search = || {
             let patterns = keys::split_list(setting).into_iter();
             Vec::from_iter(
@@ -104,7 +104,7 @@ mod tests {
                 ..RemoveTopicRecord::default()
             })
         };
-        let (mut image, mut matches) = (Image::empty(), Matches::default());
+        let (mut image, mut matches) = (Image::empty(), TopicPatternCache::default());
         for (record, unused) in [
             (created("other", 101), "a.*,b"),
             (created("a1", 102), "b"),
@@ -116,8 +116,11 @@ mod tests {
             let before = image.clone();
             image.replay(&record, Offset::ZERO).unwrap();
             matches.update(&before.diff(&image));
-            assert_eq!(matches.unused(&image, "a.*,b,(").join(","), unused);
-            assert_eq!(matches.unused(&image, "other,c"), ["c"]);
+            assert_eq!(
+                matches.unmatched_patterns(&image, "a.*,b,(").join(","),
+                unused
+            );
+            assert_eq!(matches.unmatched_patterns(&image, "other,c"), ["c"]);
         }
     }
 }

@@ -11,8 +11,8 @@ use kraftd_core::types::report::Refusal;
 use kraftd_core::types::{Epoch, NodeId, Offset, Timestamp, Uuid, majority};
 
 use super::phase::NodePhase;
-use super::quorum::{Member, QuorumView};
-use super::voter::{Answer, Implementation, VoterFacts, Way, address_of};
+use super::quorum::{MetadataReplica, QuorumView};
+use super::voter::{Answer, AnswerRoute, Implementation, VoterFacts, address_of};
 
 /// The quorum, as the answers of all queried controllers show it together.
 pub struct Quorum<'a> {
@@ -27,10 +27,10 @@ pub struct Quorum<'a> {
     /// All voters, registered controllers and responding controllers, sorted by id.
     pub members: Vec<Controller<'a>>,
     /// The observers that the leader lists, which include the brokers.
-    pub observers: Vec<Member>,
+    pub observers: Vec<MetadataReplica>,
     /// Whether nodes respond at the addresses that the user gave, but none at an advertised
     /// address, as behind a port-forward. A missing response then says nothing about a node.
-    pub is_outside: bool,
+    pub is_outside_network: bool,
 }
 
 /// What is known of one controller, from its own answer and from those of the others.
@@ -46,14 +46,14 @@ pub struct Controller<'a> {
     /// What the controller has reported, at `address` or at another address.
     pub view: Option<&'a VoterFacts>,
     /// The controller's replication of the metadata log, as the leader reports it.
-    pub progress: Option<Member>,
+    pub progress: Option<MetadataReplica>,
     /// The time since another controller last had contact with this one.
     pub silent_ms: Option<u64>,
     pub phase: NodePhase,
 }
 
 /// The lag and the fetch ages of `replicas`, from the DescribeQuorum response of the leader.
-fn progress_of(replicas: &[ReplicaState], quorum: &DescribeQuorumResponse) -> Vec<Member> {
+fn progress_of(replicas: &[ReplicaState], quorum: &DescribeQuorumResponse) -> Vec<MetadataReplica> {
     let mut all_replicas = quorum.voters.iter().chain(&quorum.observers);
     let Some(leader) = all_replicas.find(|replica| Some(replica.key.id) == quorum.hint.leader)
     else {
@@ -65,7 +65,7 @@ fn progress_of(replicas: &[ReplicaState], quorum: &DescribeQuorumResponse) -> Ve
     let leader_end = Some(Offset(leader.log_end));
     replicas
         .iter()
-        .map(|replica| Member::new(&Replica::of(replica), leader_end, now))
+        .map(|replica| MetadataReplica::new(&Replica::of(replica), leader_end, now))
         .collect()
 }
 
@@ -101,7 +101,7 @@ impl<'a> Quorum<'a> {
             voters: voter_sets
                 .find(|voters| !voters.is_empty())
                 .unwrap_or_default(),
-            is_outside: is_outside(answers, &views),
+            is_outside_network: is_outside(answers, &views),
             views,
             members: Vec::new(),
             observers: Vec::new(),
@@ -120,7 +120,7 @@ impl<'a> Quorum<'a> {
         let mut ids: BTreeSet<NodeId> = quorum.voters.iter().map(|voter| voter.key.id).collect();
         ids.extend(
             quorum
-                .newest()
+                .most_current_view()
                 .iter()
                 .flat_map(|view| view.registered.keys()),
         );
@@ -134,17 +134,17 @@ impl<'a> Quorum<'a> {
 
     /// Whether a running node has collected the answers. Unlike a command, a node queries only the
     /// voters.
-    pub fn is_watched(&self) -> bool {
+    pub fn is_from_running_node(&self) -> bool {
         self.answers
             .iter()
-            .any(|answer| matches!(answer.way, Way::Watched(_)))
+            .any(|answer| matches!(answer.route, AnswerRoute::Watched(_)))
     }
 
     /// The status that each kraftd controller has reported of itself.
-    pub fn own_views(&self) -> impl Iterator<Item = &'a LocalStatus> + Clone {
+    pub fn local_statuses(&self) -> impl Iterator<Item = &'a LocalStatus> + Clone {
         self.members
             .iter()
-            .filter_map(|member| member.view?.own.as_ref())
+            .filter_map(|member| member.view?.local_status.as_ref())
     }
 
     /// Builds the view of the quorum from the leader's response, and from what the other
@@ -154,18 +154,20 @@ impl<'a> Quorum<'a> {
             let controller = self.members.iter().find(|member| member.id == voter.key.id);
             controller
                 .and_then(|member| member.progress)
-                .unwrap_or_else(|| Member::unknown(voter.key.id))
+                .unwrap_or_else(|| MetadataReplica::unknown(voter.key.id))
         });
 
         let leader = self.leader();
-        let notes = leader.and_then(|view| Some(view.own.as_ref()?.notes.clone()));
-        let refusals = self.own_views().flat_map(|status| &status.report.refusals);
+        let notes = leader.and_then(|view| Some(view.local_status.as_ref()?.notes.clone()));
+        let refusals = self
+            .local_statuses()
+            .flat_map(|status| &status.report.refusals);
         let protections = self
-            .own_views()
+            .local_statuses()
             .map(|status| (status.key.id, status.report.protections[..].into()));
 
         QuorumView {
-            is_whole: leader.is_some(),
+            lists_all_observers: leader.is_some(),
             is_dynamic: self.is_dynamic(),
             notes: notes.unwrap_or_default(),
             refused: refusals.filter_map(Refusal::excluded_node).collect(),
@@ -191,13 +193,13 @@ impl<'a> Quorum<'a> {
     pub fn is_forwarded(&self) -> bool {
         self.answers
             .iter()
-            .any(|answer| answer.way == Way::Forwarded)
+            .any(|answer| answer.route == AnswerRoute::Forwarded)
     }
 
     /// Whether `metadata.version` is too low for the controllers to report the cluster id.
     pub fn hides_cluster_id(&self) -> bool {
         let version = self
-            .newest()
+            .most_current_view()
             .and_then(|view| MetadataVersion::from_level(view.level(METADATA_VERSION)));
         version.is_some_and(|version| !version.controller_registration())
     }
@@ -210,19 +212,23 @@ impl<'a> Quorum<'a> {
 
     /// Whether a node is a registered broker. Only a kraftd controller reports that.
     pub fn is_broker(&self, id: NodeId) -> Option<bool> {
-        let mut statuses = self.views.iter().filter_map(|(_, view)| view.own.as_ref());
+        let mut statuses = self
+            .views
+            .iter()
+            .filter_map(|(_, view)| view.local_status.as_ref());
         let brokers = statuses.find_map(|status| status.report.brokers.as_ref())?;
         Some(brokers.contains(&id))
     }
 
     /// The most current of the controllers' views.
-    pub fn newest(&self) -> Option<&'a VoterFacts> {
+    pub fn most_current_view(&self) -> Option<&'a VoterFacts> {
         self.views.first().map(|(_, view)| *view)
     }
 
     /// The view of the leader, if it responded as such.
     pub fn leader(&self) -> Option<&'a VoterFacts> {
-        self.newest().filter(|view| view.replication.is_some())
+        self.most_current_view()
+            .filter(|view| view.replication.is_some())
     }
 
     /// The voters that have responded and run the Java controller.
@@ -237,7 +243,7 @@ impl<'a> Quorum<'a> {
 
     /// Whether a controller that responds knows this voter to be kraftd.
     pub fn is_known_as_kraftd(&self, id: NodeId) -> bool {
-        self.own_views()
+        self.local_statuses()
             .any(|status| status.report.kraftd_voters.contains(&id))
     }
 
@@ -249,7 +255,9 @@ impl<'a> Quorum<'a> {
 
     /// Whether `metadata.version` allows to unregister a controller, or is unknown.
     fn can_unregister(&self) -> bool {
-        let level = self.newest().map(|view| view.level(METADATA_VERSION));
+        let level = self
+            .most_current_view()
+            .map(|view| view.level(METADATA_VERSION));
         let version = level.and_then(MetadataVersion::from_level);
         version.is_none_or(MetadataVersion::controller_unregistration)
     }
@@ -259,7 +267,7 @@ impl<'a> Quorum<'a> {
     fn error_at_address(&self, id: NodeId, answer: Option<&Answer>) -> Option<String> {
         let Some(answer) = answer else {
             // A running node queries only the voters, so it has no answer for other controllers.
-            if self.is_watched() {
+            if self.is_from_running_node() {
                 return None;
             }
             return Some("its address on this listener is unknown".to_owned());
@@ -276,18 +284,18 @@ impl<'a> Quorum<'a> {
     }
 
     /// Collects what is known of controller `id`. `replicas` are all those that the leader lists.
-    fn describe_controller(&self, id: NodeId, replicas: &[Member]) -> Controller<'a> {
+    fn describe_controller(&self, id: NodeId, replicas: &[MetadataReplica]) -> Controller<'a> {
         let voter = self.voters.iter().find(|voter| voter.key.id == id);
         let response = self.views.iter().find(|(_, view)| view.id == Some(id));
         let watched = self
             .answers
             .iter()
-            .find(|answer| answer.way == Way::Watched(id));
+            .find(|answer| answer.route == AnswerRoute::Watched(id));
 
         let address = watched
             .map(|answer| answer.address.clone())
             .or_else(|| voter?.endpoint.as_ref().map(address_of))
-            .or_else(|| self.newest()?.registered.get(&id).cloned())
+            .or_else(|| self.most_current_view()?.registered.get(&id).cloned())
             .or_else(|| response.map(|(address, _)| (*address).clone()));
         let is_at_address = |answer: &&Answer| Some(&answer.address) == address.as_ref();
         let answer = watched.or_else(|| self.answers.iter().find(is_at_address));
@@ -303,7 +311,7 @@ impl<'a> Quorum<'a> {
         // A former combined node fetches as a broker, and may have to stay a registered controller.
         // Its fetches then say nothing about a controller.
         let is_absent = voter.is_none() && response.is_none() && error.is_some();
-        let is_retired = is_absent && !self.is_outside && !self.can_unregister();
+        let is_retired = is_absent && !self.is_outside_network && !self.can_unregister();
         let progress = if is_retired {
             None
         } else {
@@ -338,7 +346,7 @@ impl<'a> Quorum<'a> {
     /// inferred from the leader that the controller names.
     pub fn role(&self, member: &Controller<'a>) -> Option<RoleName> {
         let view = member.view?;
-        Some(match (&view.own, view.hint.as_ref()?.leader) {
+        Some(match (&view.local_status, view.hint.as_ref()?.leader) {
             (Some(status), _) => status.role.clone(),
             _ if view.replication.is_some() => RoleName::Leader,
             (_, None) => RoleName::Unattached,
@@ -390,9 +398,12 @@ fn is_separate_quorum(view: &VoterFacts, all_views: &[(&HostPort, &VoterFacts)])
 }
 
 /// Whether this process cannot reach the controllers at their advertised addresses; see
-/// [`Quorum::is_outside`].
+/// [`Quorum::is_outside_network`].
 fn is_outside(answers: &[Answer], views: &[(&HostPort, &VoterFacts)]) -> bool {
-    if answers.iter().any(|answer| answer.way == Way::Forwarded) {
+    if answers
+        .iter()
+        .any(|answer| answer.route == AnswerRoute::Forwarded)
+    {
         return true;
     }
 
@@ -402,7 +413,7 @@ fn is_outside(answers: &[Answer], views: &[(&HostPort, &VoterFacts)]) -> bool {
     let is_given = |address: &HostPort| {
         answers
             .iter()
-            .any(|answer| answer.way == Way::Given && answer.address == *address)
+            .any(|answer| answer.route == AnswerRoute::Given && answer.address == *address)
     };
 
     // A wrong advertised address looks the same, unless other nodes do reach this one.
@@ -425,7 +436,9 @@ fn is_outside(answers: &[Answer], views: &[(&HostPort, &VoterFacts)]) -> bool {
 impl Controller<'_> {
     /// The directory id in the voter set, or else the one that the node reports.
     pub fn directory(&self) -> Option<Uuid> {
-        let self_reported = self.view.and_then(|view| Some(view.own.as_ref()?.key));
+        let self_reported = self
+            .view
+            .and_then(|view| Some(view.local_status.as_ref()?.key));
         let keys = [
             self.voter.map(|voter| voter.key),
             self_reported,
@@ -437,7 +450,9 @@ impl Controller<'_> {
 
     /// The controller's log end offset as the leader reports it, or else as it reports it itself.
     pub fn log_end(&self) -> Option<i64> {
-        let self_reported = self.view.and_then(|view| Some(view.own.as_ref()?.log_end));
+        let self_reported = self
+            .view
+            .and_then(|view| Some(view.local_status.as_ref()?.log_end));
         self.progress
             .and_then(|replica| replica.log_end)
             .or(self_reported)

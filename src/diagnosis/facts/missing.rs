@@ -22,13 +22,13 @@ pub enum Place {
 pub(super) type Missing = Vec<(Reason, Place)>;
 
 /// The fact is missing for the whole cluster, if there is a `reason`.
-pub(super) fn everywhere(reason: Option<Reason>) -> Missing {
+pub(super) fn missing_everywhere(reason: Option<Reason>) -> Missing {
     Vec::from_iter(reason.map(|reason| (reason, Place::Cluster)))
 }
 
 /// If `is_missing`, the fact is missing for the whole cluster, with `clause` as the reason.
-pub(super) fn because(is_missing: bool, clause: &str) -> Missing {
-    everywhere(is_missing.then(|| Reason::Other(clause.to_owned())))
+pub(super) fn missing_if(is_missing: bool, clause: &str) -> Missing {
+    missing_everywhere(is_missing.then(|| Reason::Other(clause.to_owned())))
 }
 
 /// Groups the nodes by their reason. Failures at different addresses form one group if their errors
@@ -52,12 +52,12 @@ fn group_by_reason(
 }
 
 /// Why the metadata log is missing, if this process has broker access only.
-pub(super) fn log(subject: &Subject<'_>) -> Missing {
+pub(super) fn missing_metadata_log(subject: &Subject<'_>) -> Missing {
     let source = &subject.facts.source;
     let obstacle = source.obstacle.as_ref();
     let why = obstacle.map(|failure| format!(". {}", failure.text.trim_end_matches('.')));
     let clause = format!("kraftd has broker access only{}", why.unwrap_or_default());
-    because(source.broker_view().is_some(), &clause)
+    missing_if(source.broker_view().is_some(), &clause)
 }
 
 impl Subject<'_> {
@@ -67,11 +67,11 @@ impl Subject<'_> {
     }
 
     /// Turns "not asked" into "turned off" if a config forbids this node to query the brokers.
-    pub(super) fn explained(&self, reason: &Reason) -> Reason {
-        let policy = self.policy();
+    pub(super) fn refine_reason(&self, reason: &Reason) -> Reason {
+        let policy = self.safeguard_policy();
         let are_queries_off = self.facts.node.as_ref().is_some_and(|node| {
             policy.sick_action() == SickBrokerAction::Off
-                || (!policy.sends_queries() && !node.status.only_observes)
+                || (!policy.sends_queries() && !node.status.is_observer)
         });
         match reason {
             Reason::NotAsked if are_queries_off => Reason::TurnedOff,
@@ -80,7 +80,7 @@ impl Subject<'_> {
     }
 
     /// The active brokers in the scope for which `gap` returns a reason, or which were not queried.
-    pub(super) fn at_brokers(&self, gap: fn(&BrokerFacts) -> Option<&Reason>) -> Missing {
+    pub(super) fn missing_at_brokers(&self, gap: fn(&BrokerFacts) -> Option<&Reason>) -> Missing {
         let active = self.image().brokers().values().filter(|broker| {
             broker.is_active() && !matches!(self.scope, Scope::Broker(id) if id != broker.id.0)
         });
@@ -90,16 +90,16 @@ impl Subject<'_> {
                 Some(facts) => gap(facts)?,
                 None => &Reason::NotAsked,
             };
-            Some((broker.id.0, self.explained(reason)))
+            Some((broker.id.0, self.refine_reason(reason)))
         });
         group_by_reason(missing, Place::Brokers)
     }
 
     /// The voters for which `gap` returns a reason, or which have not reported their view.
-    pub(super) fn at_voters(&self, gap: fn(&VoterFacts) -> Option<Reason>) -> Missing {
+    pub(super) fn missing_at_voters(&self, gap: fn(&VoterFacts) -> Option<Reason>) -> Missing {
         let quorum = self.facts.controllers();
         if self.facts.source.broker_view().is_some() && quorum.leader_address().is_none() {
-            return log(self);
+            return missing_metadata_log(self);
         }
 
         let missing = self.quorum().voter_ids().filter_map(|id| {

@@ -9,7 +9,7 @@ use super::layout::TRANSACTIONS;
 use super::meter::{
     coordinators, disks, entrance, file, in_force, replication, responses, transactions,
 };
-use super::missing::{Missing, Place, because, everywhere, log};
+use super::missing::{Missing, Place, missing_everywhere, missing_if, missing_metadata_log};
 use super::source::SourceKind;
 use super::subject::Subject;
 use super::voter::VoterFacts;
@@ -47,7 +47,7 @@ macro_rules! needs {
 needs! {
     is_of_quorum = false {
         Metadata "partitions" |_| Vec::new();
-        Log "the metadata log" log;
+        Log "the metadata log" missing_metadata_log;
         History "past events" missing_history;
         AllTopics "hidden topics" missing_topics;
         Moves "reassignments" missing_reassignments;
@@ -55,9 +55,10 @@ needs! {
     }
     is_of_quorum = true {
         Leader "the quorum" |_| Vec::new();
-        Voters "the voters' views" |subject| subject.at_voters(|_| None);
+        Voters "the voters' views" |subject| subject.missing_at_voters(|_| None);
         OwnViews "voter connections and refused clients" missing_local_statuses;
-        Storage "the controllers' storage" |subject| subject.at_voters(VoterFacts::storage_gap);
+        Storage "the controllers' storage" |subject|
+            subject.missing_at_voters(VoterFacts::storage_gap);
         VoterSettings "static controller configs" missing_voter_configs;
     }
     is_of_quorum = false {
@@ -115,11 +116,11 @@ impl Gap {
 /// Why past events are missing. With broker access only, an observer sees changes but not their
 /// causes.
 fn missing_history(subject: &Subject<'_>) -> Missing {
-    let missing_log = log(subject);
+    let missing_log = missing_metadata_log(subject);
     if !missing_log.is_empty() {
         return missing_log;
     }
-    because(
+    missing_if(
         subject.timeline.start().is_none(),
         "no older records were read",
     )
@@ -127,31 +128,31 @@ fn missing_history(subject: &Subject<'_>) -> Missing {
 
 fn missing_topics(subject: &Subject<'_>) -> Missing {
     let view = subject.facts.source.broker_view();
-    let may_hide = view.is_some_and(|view| view.why_any_hidden(subject.image()).is_some());
-    because(may_hide, "this principal may lack DESCRIBE on some topics")
+    let may_hide = view.is_some_and(|view| view.why_topics_hidden(subject.image()).is_some());
+    missing_if(may_hide, "this principal may lack DESCRIBE on some topics")
 }
 
 fn missing_reassignments(subject: &Subject<'_>) -> Missing {
     let view = subject.facts.source.broker_view();
-    everywhere(view.and_then(BrokerView::why_refused).map(Reason::Other))
+    missing_everywhere(view.and_then(BrokerView::why_refused).map(Reason::Other))
 }
 
 fn missing_topic_configs(subject: &Subject<'_>) -> Missing {
     let view = subject.facts.source.broker_view();
     let hidden = view.map_or(0, |view| view.topics_without_settings);
     let topics = count(hidden, "topic");
-    because(
+    missing_if(
         hidden > 0,
         &format!("the principal lacks DESCRIBE_CONFIGS on {topics}"),
     )
 }
 
 fn missing_local_statuses(subject: &Subject<'_>) -> Missing {
-    subject.at_voters(|view| view.own.is_none().then_some(Reason::Unsupported))
+    subject.missing_at_voters(|view| view.local_status.is_none().then_some(Reason::Unsupported))
 }
 
 fn missing_voter_configs(subject: &Subject<'_>) -> Missing {
-    subject.at_voters(VoterFacts::settings_gap)
+    subject.missing_at_voters(VoterFacts::settings_gap)
 }
 
 /// Why the samples that detect sick brokers are missing.
@@ -159,17 +160,17 @@ fn missing_samples(subject: &Subject<'_>) -> Missing {
     if !subject.has_followers() {
         return Vec::new();
     }
-    if subject.policy().sick_action() == SickBrokerAction::Off {
-        return everywhere(Some(Reason::TurnedOff));
+    if subject.safeguard_policy().sick_action() == SickBrokerAction::Off {
+        return missing_everywhere(Some(Reason::TurnedOff));
     }
 
     // If the quorum's leader samples the brokers, this process needs no samples of its own.
     let quorum = subject.quorum();
-    if quorum.leader.is_some() && !quorum.needs_outside_watch(subject.image()) {
+    if quorum.leader.is_some() && !quorum.needs_local_sampling(subject.image()) {
         return Vec::new();
     }
     let gap = subject.facts.sampling.gap();
-    everywhere(gap.map(|reason| subject.explained(reason)))
+    missing_everywhere(gap.map(|reason| subject.refine_reason(reason)))
 }
 
 impl Subject<'_> {
@@ -192,10 +193,10 @@ impl Subject<'_> {
     fn missing(&self, need: Need) -> Missing {
         if need.is_of_quorum() {
             if self.quorum().leader.is_none() {
-                return because(true, "no report from the quorum leader");
+                return missing_if(true, "no report from the quorum leader");
             }
         } else if matches!(self.facts.source.kind, SourceKind::Nothing) {
-            return because(true, "no metadata");
+            return missing_if(true, "no metadata");
         }
 
         let find_gaps = need.gaps();

@@ -15,23 +15,23 @@ use kraftd_core::types::silence::BROKER_SILENT_MS;
 use kraftd_core::types::{Epoch, HostPort, NodeId, Timestamp};
 
 use super::quorum::{Contact, QuorumView};
-use super::voter::{Answer, VoterFacts, Way};
-use crate::health::{self, Applied};
+use super::voter::{Answer, AnswerRoute, VoterFacts};
+use crate::health::{self, LastApplied};
 
 /// The node that makes the diagnosis.
 #[derive(Clone, Debug)]
-pub struct OwnNode {
+pub struct LocalNode {
     pub status: Arc<Status>,
-    pub applied: Applied,
+    pub applied: LastApplied,
     /// The listeners whose certificate is overdue for a renewal, each with the time of its expiry.
-    pub expiring: Vec<(String, Timestamp)>,
+    pub expiring_certificates: Vec<(String, Timestamp)>,
 }
 
 /// The result of this node's last query of another voter.
 #[derive(Clone, Debug)]
-pub struct Heard {
+pub struct VoterQueryResult {
     /// The leader and epoch that this node knew when it sent the query.
-    pub under: Option<(NodeId, Epoch)>,
+    pub leadership_at_query: Option<(NodeId, Epoch)>,
     pub view: Result<VoterFacts, Reason>,
     /// How long ago this node last saw the voter down, or saw a new process of it register.
     pub returned_ms: Option<u64>,
@@ -48,7 +48,7 @@ pub fn quorum_view(status: &Status) -> QuorumView {
     let voters = status
         .voters
         .iter()
-        .map(|voter| health::member(status, voter));
+        .map(|voter| health::member_from_report(status, voter));
     let observers = if status.leader.is_some() {
         &status.observers[..]
     } else {
@@ -56,12 +56,13 @@ pub fn quorum_view(status: &Status) -> QuorumView {
     };
     let observers = observers
         .iter()
-        .map(|observer| health::member(status, observer));
+        .map(|observer| health::member_from_report(status, observer));
     let is_java = |id: &NodeId| status.is_kraftd.get(id) == Some(&false);
 
     QuorumView {
         // The brokers need a moment to find a new leader.
-        is_whole: leader.is_some() && age_ms(status.leader_since, status.at) > BROKER_SILENT_MS,
+        lists_all_observers: leader.is_some()
+            && age_ms(status.leader_since, status.at) > BROKER_SILENT_MS,
         is_dynamic: (!status.voters.is_empty()).then_some(status.kraft_version > 0),
         notes: status.notes.clone(),
         protections: status.protections.clone(),
@@ -86,7 +87,7 @@ pub fn answers(
     status: &Status,
     image: &Image,
     report: NodeReport,
-    heard: &BTreeMap<NodeId, Heard>,
+    heard: &BTreeMap<NodeId, VoterQueryResult>,
 ) -> Vec<Answer> {
     let mut answers = Vec::from_iter(local_answer(status, report));
 
@@ -100,7 +101,7 @@ pub fn answers(
         let view = view_of_voter(status, voter, &address, last_query);
         Some(Answer {
             address,
-            way: Way::Watched(voter.id),
+            route: AnswerRoute::Watched(voter.id),
             view,
             returned_ms: last_query.and_then(|query| query.returned_ms),
         })
@@ -124,7 +125,8 @@ pub fn answers(
     let level = image.features().level(METADATA_VERSION);
     for view in answers.iter_mut().flat_map(|answer| &mut answer.view) {
         view.registered.clone_from(&registered);
-        view.levels.insert(METADATA_VERSION.to_owned(), level);
+        view.feature_levels
+            .insert(METADATA_VERSION.to_owned(), level);
     }
     answers
 }
@@ -139,7 +141,7 @@ fn failing_bootstrap_servers(status: &Status, voter_answers: &[Answer]) -> Vec<A
         let is_new = voter_answers.iter().all(|answer| answer.address != address);
         is_new.then_some(Answer {
             address,
-            way: Way::Given,
+            route: AnswerRoute::Given,
             view,
             returned_ms: None,
         })
@@ -148,14 +150,14 @@ fn failing_bootstrap_servers(status: &Status, voter_answers: &[Answer]) -> Vec<A
 
 /// The answer that this node would give to a command. `None` for a node that only observes.
 fn local_answer(status: &Status, report: NodeReport) -> Option<Answer> {
-    if status.only_observes {
+    if status.is_observer {
         return None;
     }
 
-    let mut response = status.own_answer.clone()?;
+    let mut response = status.local_quorum_description.clone()?;
     let local_status = response.local_status.as_mut()?;
     local_status.report = report;
-    local_status.topics = status.topics;
+    local_status.topics = status.conflict_topic_count;
 
     let local_voter = status
         .voters
@@ -169,7 +171,7 @@ fn local_answer(status: &Status, report: NodeReport) -> Option<Answer> {
     view.add_response(response, &address);
     Some(Answer {
         address,
-        way: Way::Watched(status.node_id),
+        route: AnswerRoute::Watched(status.node_id),
         view: Ok(view),
         returned_ms: None,
     })
@@ -202,11 +204,12 @@ fn view_of_voter(
     status: &Status,
     voter: &Replica,
     address: &HostPort,
-    last_query: Option<&Heard>,
+    last_query: Option<&VoterQueryResult>,
 ) -> Result<VoterFacts, Reason> {
     let mut result = last_query.map_or(Err(Reason::Unanswered), |query| query.view.clone());
     let is_leader = status.leader == Some(voter.id);
-    let precedes_election = last_query.is_some_and(|query| query.under != leadership(status));
+    let precedes_election =
+        last_query.is_some_and(|query| query.leadership_at_query != leadership(status));
     match &mut result {
         // An answer from before an election would contradict the present leader.
         Ok(view) if is_leader || precedes_election => {
@@ -221,7 +224,7 @@ fn view_of_voter(
         _ => {}
     }
 
-    if is_leader && let Some(response) = &status.leader_answer {
+    if is_leader && let Some(response) = &status.leader_quorum_description {
         let mut view = result.unwrap_or_default();
         view.add_response(response.clone(), address);
         return Ok(view);
@@ -237,7 +240,7 @@ fn view_of_voter(
 
     // A voter that fetches from the leader is not down. A firewall may keep this node from reaching
     // it.
-    let contact = health::fault(status, voter).map(|fault| fault.state);
+    let contact = health::replica_fault(status, voter).map(|fault| fault.state);
     let may_be_running = status.leader.is_some() && contact != Some(Contact::NotFetching);
     match result {
         Err(Reason::Failed(call)) if may_be_running => Err(Reason::Other(call.error)),

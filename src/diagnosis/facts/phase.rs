@@ -25,7 +25,7 @@ impl NodePhase {
 
         // Only kraftd reports its uptime. But a running node also notices when a Java controller
         // comes back.
-        let report = view.and_then(|view| Some(&view.own.as_ref()?.report));
+        let report = view.and_then(|view| Some(&view.local_status.as_ref()?.report));
         let uptime_ms = report.and_then(|report| report.uptime_ms);
         let returned_ms = answer.and_then(|answer| answer.returned_ms);
         let mut ages = uptime_ms.into_iter().chain(returned_ms);

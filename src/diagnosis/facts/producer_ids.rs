@@ -19,10 +19,10 @@ const CLOCK_SKEW_MS_MAX: i64 = 10_000;
 
 /// The latest allocations of producer id blocks, each with its time and broker, oldest first.
 #[derive(Clone, Debug, Default)]
-pub struct Blocks(VecDeque<(Timestamp, i32)>);
+pub struct ProducerIdBlocks(VecDeque<(Timestamp, i32)>);
 
 /// The rate of new producer ids in one time window.
-pub struct Rate {
+pub struct ProducerIdRate {
     pub per_second: u64,
     pub window_ms: u64,
     /// Whether the rate is sustained: each quarter of the window has at least a tenth of the
@@ -32,7 +32,7 @@ pub struct Rate {
     pub brokers: Vec<i32>,
 }
 
-impl Blocks {
+impl ProducerIdBlocks {
     pub(crate) fn add(&mut self, time: Timestamp, broker: i32) {
         if self.0.len() == BLOCKS_MAX {
             self.0.pop_front();
@@ -41,13 +41,13 @@ impl Blocks {
     }
 
     /// The rate in each time window that ends at `now`, the shortest window first.
-    pub fn rates(&self, now: Timestamp) -> impl Iterator<Item = Rate> {
+    pub fn rates(&self, now: Timestamp) -> impl Iterator<Item = ProducerIdRate> {
         WINDOWS_MS
             .into_iter()
             .map(move |window_ms| self.rate_in_window(window_ms, now))
     }
 
-    fn rate_in_window(&self, window_ms: u64, now: Timestamp) -> Rate {
+    fn rate_in_window(&self, window_ms: u64, now: Timestamp) -> ProducerIdRate {
         let blocks_in_window = self
             .0
             .iter()
@@ -80,7 +80,7 @@ impl Blocks {
 
         // The last block of each broker may still be unused, as after the broker's start.
         let used_blocks = block_count - broker_count;
-        Rate {
+        ProducerIdRate {
             per_second: used_blocks * BLOCK_SIZE * 1_000 / window_ms,
             window_ms,
             is_lasting: is_ongoing && is_even,

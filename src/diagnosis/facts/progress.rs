@@ -27,7 +27,7 @@ impl ClusterFacts {
 }
 
 /// Says how far a follower is behind, how fast it replicates, and whether waiting helps.
-pub(crate) fn sentence(progress: &Progress) -> String {
+pub(crate) fn describe_progress(progress: &Progress) -> String {
     let idle = span(progress.idle_ms.unsigned_abs());
     if progress.lag == 0 && progress.is_stuck {
         return format!(

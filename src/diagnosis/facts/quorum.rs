@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kraftd_core::controller::partitions::rules::Rules;
+use kraftd_core::controller::partitions::rules::ElectionRules;
 use kraftd_core::controller::safeguards::{SafeguardPolicy, SickBrokerAction, StaticConfigSource};
 use kraftd_core::image::{Broker, Image};
 use kraftd_core::node::Replica;
@@ -38,7 +38,7 @@ impl Contact {
 
 /// The progress of one replica of the metadata log. Ages are measured by the leader's clock.
 #[derive(Clone, Copy, Debug)]
-pub struct Member {
+pub struct MetadataReplica {
     pub key: ReplicaKey,
     pub log_end: Option<i64>,
     /// The number of records by which the replica is behind the leader.
@@ -50,7 +50,7 @@ pub struct Member {
     pub is_doubted: bool,
 }
 
-impl Member {
+impl MetadataReplica {
     /// Computes the lag and the ages of a replica. `now` is the time of the leader's report.
     pub fn new(replica: &Replica, leader_end: Option<Offset>, now: Timestamp) -> Self {
         let ends = replica.log_end.zip(leader_end);
@@ -96,7 +96,7 @@ impl Member {
 pub struct QuorumView {
     /// The quorum's leader, if it has reported on the replicas.
     pub leader: Option<NodeId>,
-    pub voters: Vec<Member>,
+    pub voters: Vec<MetadataReplica>,
     /// Whether the metadata log has the voters (KIP-853); `None` if they are unknown.
     pub is_dynamic: Option<bool>,
     /// Milliseconds since each observer fetched the metadata log.
@@ -115,15 +115,15 @@ pub struct QuorumView {
     /// see [`crate::stop::Proof`].
     pub unproven: BTreeSet<NodeId>,
     /// Whether the leader has just listed all observers that have fetched from it.
-    pub is_whole: bool,
+    pub lists_all_observers: bool,
 }
 
 impl QuorumView {
     /// Builds the view from the replicas that the leader lists.
     pub fn new(
         leader: Option<NodeId>,
-        voters: Vec<Member>,
-        observers: impl Iterator<Item = Member>,
+        voters: Vec<MetadataReplica>,
+        observers: impl Iterator<Item = MetadataReplica>,
     ) -> Self {
         let mut view = Self {
             leader,
@@ -197,7 +197,7 @@ impl QuorumView {
 
     /// Whether this process must sample the brokers because the leader does not: it is a Java
     /// controller, or it lacks access to them.
-    pub fn needs_outside_watch(&self, image: &Image) -> bool {
+    pub fn needs_local_sampling(&self, image: &Image) -> bool {
         use NoteKind::{NoListener, QueryDenied, QueryFailed, QueryRejected, Unidentified};
         let obstacles = [
             NoListener,
@@ -224,10 +224,10 @@ impl QuorumView {
     }
 
     /// The rules by which the active controller elects partition leaders.
-    pub(crate) fn rules<'a>(&'a self, image: &'a Image) -> Rules<'a> {
-        let rules = Rules::new(SafeguardPolicy::resolve(image, self));
+    pub(crate) fn rules<'a>(&'a self, image: &'a Image) -> ElectionRules<'a> {
+        let rules = ElectionRules::new(SafeguardPolicy::resolve(image, self));
         if self.is_led_by_java() {
-            rules.as_java()
+            rules.without_rankings()
         } else {
             rules
         }

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use kraftd_core::controller::configs::min_isr::{Defaults, KEY as MIN_ISR};
+use kraftd_core::controller::configs::min_isr::{KEY as MIN_ISR, MinIsrDefaults};
 use kraftd_core::image::replayer::{Admission, OnFault, Replayer, Visitor};
 use kraftd_core::image::{FoundPartition, Image, Partition, TopicRef, configs};
 use kraftd_core::records::Record;
@@ -28,20 +28,20 @@ const INCIDENT_GAP_MS: i64 = 900_000;
 const UNCHANGED_TROUBLE_MS: i64 = 86_400_000;
 
 /// The index in [`Levels`] of the number of brokers that are down.
-pub const DOWN: usize = 3;
+pub const BROKERS_DOWN_INDEX: usize = 3;
 
 /// The numbers of offline, below-min-ISR and under-replicated partitions, and of brokers that are
 /// down.
-pub type Levels = [usize; DOWN + 1];
+pub type Levels = [usize; BROKERS_DOWN_INDEX + 1];
 
 /// The highest value of each of the [`Levels`] in a period, with an offset that has this value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Peaks(pub [(usize, Offset); DOWN + 1]);
+pub struct Peaks(pub [(usize, Offset); BROKERS_DOWN_INDEX + 1]);
 
 impl Peaks {
     /// The higher peak of each level. Of two equal peaks, the earlier one stays.
     #[must_use]
-    pub fn with(mut self, later: Self) -> Self {
+    pub fn merged_with(mut self, later: Self) -> Self {
         for (peak, later_peak) in self.0.iter_mut().zip(later.0) {
             let (level, _) = *peak;
             let (later_level, _) = later_peak;
@@ -57,7 +57,7 @@ impl Peaks {
     }
 
     /// The offset at which the most severe kind of trouble had its peak. `None` without trouble.
-    pub fn worst(self) -> Option<Offset> {
+    pub fn worst_offset(self) -> Option<Offset> {
         let (_, offset) = self.0.iter().find(|(level, _)| *level > 0)?;
         Some(*offset)
     }
@@ -118,7 +118,7 @@ pub struct Series {
     /// milliseconds. Merging keeps the peaks.
     pub merged: Option<(Timestamp, i64)>,
     /// Outages that ended up to this time may be missing.
-    pub forgotten: Option<Timestamp>,
+    pub forgotten_until: Option<Timestamp>,
     /// The latest periods without any record that ended with the election of a quorum leader.
     pub silences: VecDeque<Period>,
     epoch: Option<Epoch>,
@@ -179,7 +179,7 @@ impl Series {
         } else if let Some(from) = self.down_since.remove(&id) {
             if self.ended_outages.len() == OUTAGES_MAX {
                 let oldest = self.ended_outages.pop_front();
-                self.forgotten = oldest.map(|(_, outage)| outage.until);
+                self.forgotten_until = oldest.map(|(_, outage)| outage.until);
             }
             self.ended_outages
                 .push_back((id, Period { from, until: time }));
@@ -188,7 +188,7 @@ impl Series {
 
     /// Adds a point if the levels have changed.
     fn set_levels(&mut self, mut levels: Levels, time: Timestamp) {
-        levels[DOWN] = self.down_since.len();
+        levels[BROKERS_DOWN_INDEX] = self.down_since.len();
         let previous_levels = self.points.last().map(|point| point.last.levels());
         if previous_levels.unwrap_or_default() == levels {
             return;
@@ -226,7 +226,7 @@ impl Series {
                 let can_merge = period.ms() <= span_ms;
                 if can_merge {
                     earlier.period = period;
-                    earlier.peaks = earlier.peaks.with(later.peaks);
+                    earlier.peaks = earlier.peaks.merged_with(later.peaks);
                     earlier.last = later.last;
                 }
                 can_merge
@@ -258,7 +258,7 @@ impl Series {
             };
             for (part, peaks) in [(point.period, point.peaks), (after, point.last)] {
                 for column in &mut columns[period.columns(part, total)] {
-                    *column = column.with(peaks);
+                    *column = column.merged_with(peaks);
                 }
             }
         }
@@ -286,7 +286,7 @@ impl Series {
     pub fn last_incident(&self) -> Option<Period> {
         let mut incident = self.points.last()?.period;
         for point in self.points.iter().rev() {
-            let had_trouble = point.last.worst().is_some();
+            let had_trouble = point.last.worst_offset().is_some();
             let gap_ms_max = if had_trouble {
                 UNCHANGED_TROUBLE_MS
             } else {
@@ -305,7 +305,7 @@ impl Series {
 /// partition.
 #[derive(Debug)]
 struct LevelCounter {
-    defaults: Defaults,
+    defaults: MinIsrDefaults,
     levels: Levels,
     /// The levels of the partitions that the current record changes, before the change.
     levels_before_record: Levels,
@@ -315,9 +315,10 @@ struct LevelCounter {
 impl LevelCounter {
     fn count<'a>(&self, partitions: impl Iterator<Item = (TopicRef<'a>, Partition<'a>)>) -> Levels {
         let mut levels = Levels::default();
-        for (topic, partition) in partitions.filter(|(_, partition)| !partition.is_whole()) {
+        for (topic, partition) in partitions.filter(|(_, partition)| !partition.is_fully_in_sync())
+        {
             let min_isr = self.defaults.with_config(topic.config());
-            for (level, condition) in levels[..DOWN].iter_mut().zip(Condition::ALL) {
+            for (level, condition) in levels[..BROKERS_DOWN_INDEX].iter_mut().zip(Condition::ALL) {
                 *level += usize::from(condition.applies(partition, min_isr));
             }
         }
@@ -388,7 +389,7 @@ impl Visitor for LevelCounter {
 
 /// Replays the log into a [`Series`].
 #[derive(Debug)]
-pub struct Recorder {
+pub struct SeriesRecorder {
     pub series: Series,
     replayer: Replayer,
     counter: LevelCounter,
@@ -397,12 +398,12 @@ pub struct Recorder {
     fenced: BTreeMap<NodeId, bool>,
 }
 
-impl Recorder {
+impl SeriesRecorder {
     /// A recorder that continues after `image`, whose last record has `time` and precedes `end`.
     /// `min_isr` is the value in the brokers' static configs, if it is known.
     pub fn new(image: Image, end: Offset, time: Timestamp, min_isr: Option<usize>) -> Self {
         let mut counter = LevelCounter {
-            defaults: Defaults::new(&image, min_isr),
+            defaults: MinIsrDefaults::new(&image, min_isr),
             levels: Levels::default(),
             levels_before_record: Levels::default(),
             has_changed_brokers: true,
@@ -423,7 +424,7 @@ impl Recorder {
 
     pub fn add_batch(&mut self, batch: &Batch) {
         // The result is not needed here, because the verdict reports skipped records.
-        let _ = self.replayer.batch(batch, &mut self.counter);
+        let _ = self.replayer.replay_batch(batch, &mut self.counter);
         self.series.set_epoch(batch.epoch(), batch.max_timestamp());
         self.sample(batch.max_timestamp());
     }
@@ -439,8 +440,11 @@ impl Recorder {
         self.replayer = Replayer::new(counts.image().clone(), end, OnFault::Skip);
         self.counter.defaults = counts.default_min_isr.clone();
         self.counter.has_changed_brokers = true;
-        for (level, condition) in self.counter.levels[..DOWN].iter_mut().zip(Condition::ALL) {
-            *level = counts.of(condition);
+        for (level, condition) in self.counter.levels[..BROKERS_DOWN_INDEX]
+            .iter_mut()
+            .zip(Condition::ALL)
+        {
+            *level = counts.partitions_in(condition);
         }
 
         self.series.set_epoch(epoch, time);
@@ -467,7 +471,7 @@ impl Recorder {
 
         if std::mem::take(&mut counter.has_changed_brokers) {
             // A change of the default min ISR can affect every partition.
-            let defaults = Defaults::new(image, counter.defaults.stated());
+            let defaults = MinIsrDefaults::new(image, counter.defaults.static_value());
             if defaults != counter.defaults {
                 counter.defaults = defaults;
                 counter.levels = counter.count_topics(image.topics_unordered());

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_common::layers::{Layer, Layers, Place};
 use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
-use kraftd_core::controller::partitions::election::UNCLEAN;
+use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::keys;
 use kraftd_core::records::readings::{Overridden, Setting, Settings};
 use kraftd_core::types::NodeId;
 
 pub const AUTHORIZER: &str = "authorizer.class.name";
-pub const TRANSACTION_LIMIT: &str = "transaction.max.timeout.ms";
+pub const TRANSACTION_MAX_TIMEOUT: &str = "transaction.max.timeout.ms";
 pub const HEARTBEAT: &str = "broker.heartbeat.interval.ms";
 pub const SESSION: &str = "broker.session.timeout.ms";
 pub const DEFAULT_REPLICAS: &str = "default.replication.factor";
@@ -40,7 +40,7 @@ const OVERRIDDEN_MAX: usize = 50;
 /// The configs that brokers and controllers both apply to one request, each with the consequence of
 /// a mismatch. Kafka hides `super.users`, `allow.everyone.if.no.acl.found` and the secret of the
 /// tokens.
-pub const SHARED: [(&str, &str); 4] = [
+pub const SHARED_CONFIGS: [(&str, &str); 4] = [
     (
         AUTHORIZER,
         "Brokers and controllers can then authorize the same principal differently.",
@@ -60,28 +60,31 @@ pub const SHARED: [(&str, &str); 4] = [
     ),
 ];
 
-/// The configs that only the active controller reads. Brokers also read `OF_NEW_TOPICS`.
-pub const OF_CONTROLLER: [&str; 9] = [
-    OF_NEW_TOPICS[0],
-    OF_NEW_TOPICS[1],
+/// The configs that only the active controller reads. Brokers also read `NEW_TOPIC_CONFIGS`.
+pub const CONTROLLER_CONFIGS: [&str; 9] = [
+    NEW_TOPIC_CONFIGS[0],
+    NEW_TOPIC_CONFIGS[1],
     "alter.config.policy.class.name",
     "auto.leader.rebalance.enable",
     SESSION,
     "create.topic.policy.class.name",
     "delete.topic.enable",
     "leader.imbalance.check.interval.seconds",
-    UNCLEAN,
+    UNCLEAN_ELECTION_CONFIG,
 ];
 
 /// The configs that a broker reads for the topics that it creates automatically.
-pub const OF_NEW_TOPICS: [&str; 2] = [DEFAULT_REPLICAS, "num.partitions"];
+pub const NEW_TOPIC_CONFIGS: [&str; 2] = [DEFAULT_REPLICAS, "num.partitions"];
 
 /// The values of [`compared_keys`] at a controller.
 pub type ControllerSettings = BTreeMap<String, String>;
 
 /// The configs that checks read both at brokers and at controllers.
 pub fn compared_keys() -> impl Iterator<Item = &'static str> {
-    SHARED.map(|(key, _)| key).into_iter().chain(OF_CONTROLLER)
+    SHARED_CONFIGS
+        .map(|(key, _)| key)
+        .into_iter()
+        .chain(CONTROLLER_CONFIGS)
 }
 
 /// What DescribeConfigs would show for a controller. `static_value` looks a config up in its
@@ -104,11 +107,16 @@ fn truncated(value: &str) -> String {
 
 /// Extracts the configs that checks read from a broker's DescribeConfigs response.
 pub fn of_broker(described: &Layers) -> Settings {
-    let broker_keys = [MIN_ISR, HEARTBEAT, TRANSACTION_LIMIT, OFFSETS_PARTITIONS]
-        .into_iter()
-        .chain([OFFSETS_REPLICAS, TRANSACTIONS_REPLICAS, SHARES_REPLICAS])
-        .chain(SIZE_LIMITS)
-        .chain(INTER_BROKER_LISTENER_KEYS);
+    let broker_keys = [
+        MIN_ISR,
+        HEARTBEAT,
+        TRANSACTION_MAX_TIMEOUT,
+        OFFSETS_PARTITIONS,
+    ]
+    .into_iter()
+    .chain([OFFSETS_REPLICAS, TRANSACTIONS_REPLICAS, SHARES_REPLICAS])
+    .chain(SIZE_LIMITS)
+    .chain(INTER_BROKER_LISTENER_KEYS);
 
     let values = compared_keys().chain(broker_keys).filter_map(|key| {
         let effective = described.get(key)?.first();

@@ -7,7 +7,7 @@ use kraftd_core::types::report::Volume;
 use kraftd_core::types::{Offset, Timestamp};
 
 use super::broker_view::BrokerView;
-use crate::health::Applied;
+use crate::health::LastApplied;
 
 /// Where the metadata comes from, and how complete it is.
 #[derive(Clone, Debug, Default)]
@@ -31,7 +31,7 @@ pub enum SourceKind {
     Log,
     /// A metadata log directory or a backup, which shows nothing of the running cluster.
     Files {
-        end: Applied,
+        end: LastApplied,
         strays: Vec<Stray>,
         /// The volume of the log directory. `None` for a backup, whose volume says nothing about a
         /// node.
@@ -65,7 +65,7 @@ impl Source {
 }
 
 /// A sentence such as `The metadata log ends at 21:55:10 UTC (offset 7)`, without a full stop.
-pub fn files_end(end: Applied, now: Timestamp) -> String {
+pub fn describe_log_end(end: LastApplied, now: Timestamp) -> String {
     if end.time.0 <= 0 {
         return "The metadata log has no timestamp".to_owned();
     }

@@ -8,9 +8,9 @@ use kraftd_core::types::{NodeId, NoteKind, Timestamp};
 
 use super::cluster::ClusterFacts;
 use super::counts::Counts;
-use super::listed::{LISTED_MAX, Listed};
+use super::listed::{LISTED_MAX, PartitionList};
 use super::quorum::QuorumView;
-use super::survey::{Scope, Survey};
+use super::survey::{PartitionSurvey, Scope};
 use super::timeline::{BrokerEvent, Timeline};
 
 /// A broker that is fenced for this long was probably retired.
@@ -50,7 +50,7 @@ impl<'a> Subject<'a> {
     }
 
     /// A sentence for the user if the scope names a topic or a broker that does not exist.
-    pub fn why_invalid(&self) -> Option<String> {
+    pub fn why_scope_invalid(&self) -> Option<String> {
         if !self.facts.source.has_metadata() {
             return None;
         }
@@ -112,7 +112,7 @@ impl<'a> Subject<'a> {
 
     /// The partitions in the scope that need attention. Only the default survey of the whole
     /// cluster is cached.
-    pub(crate) fn survey(&self) -> Cow<'a, Survey> {
+    pub(crate) fn survey(&self) -> Cow<'a, PartitionSurvey> {
         match (self.scope, self.lists_all) {
             (Scope::Cluster, false) => Cow::Borrowed(self.counts.cached_survey()),
             _ => Cow::Owned(self.counts.survey(self.scope, self.listed_max())),
@@ -137,7 +137,7 @@ impl<'a> Subject<'a> {
 
     /// The words that describe the last event of a broker. Only the active controller knows whether
     /// the broker has crashed.
-    pub fn words(&self, id: i32, event: BrokerEvent) -> &'static str {
+    pub fn describe_event(&self, id: i32, event: BrokerEvent) -> &'static str {
         let has_crashed = self.quorum().has_note(NodeId(id), NoteKind::Crashed);
         match event {
             BrokerEvent::FellSilent | BrokerEvent::Fenced if has_crashed => "crashed",
@@ -165,7 +165,7 @@ impl<'a> Subject<'a> {
 
     /// If the broker is in a restart loop, returns the number of its recent starts and the time of
     /// the first.
-    pub(crate) fn restarts(&self, id: i32) -> Option<(usize, Timestamp)> {
+    pub(crate) fn restart_loop(&self, id: i32) -> Option<(usize, Timestamp)> {
         let events = self.timeline.broker(id)?.events.iter();
         let recent = events.filter(|(time, _)| age_ms(*time, self.as_of) < RESTARTS_WINDOW_MS);
 
@@ -186,7 +186,7 @@ impl<'a> Subject<'a> {
         (starts.len() >= RESTARTS_MIN).then(|| (starts.len(), starts[0]))
     }
 
-    pub fn partitions(&self, listed: &Listed) -> impl Iterator<Item = FoundPartition<'a>> {
+    pub fn partitions(&self, listed: &PartitionList) -> impl Iterator<Item = FoundPartition<'a>> {
         listed.find_in(self.image())
     }
 }

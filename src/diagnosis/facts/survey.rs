@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use kraftd_core::controller::configs::min_isr::{Defaults, MinIsr};
+use kraftd_core::controller::configs::min_isr::{MinIsr, MinIsrDefaults};
 use kraftd_core::controller::partitions::replica::ReplicaPhase;
 use kraftd_core::image::{FoundPartition, Image, Partition};
 use smallvec::{SmallVec, smallvec};
 
-use super::by_shape::ByShape;
+use super::by_shape::ShapeCache;
 use super::condition::Condition;
-use super::listed::Listed;
+use super::listed::PartitionList;
 
 /// The part of the cluster that is checked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,44 +39,45 @@ pub(crate) enum Cause {
 }
 
 /// The partitions in each [`Condition`].
-pub(crate) type Lists = [Listed; Condition::ALL.len()];
+pub(crate) type ListsByCondition = [PartitionList; Condition::ALL.len()];
 
 /// The partitions that need attention, by condition and by cause.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Survey {
-    pub(crate) affected: Lists,
+pub(crate) struct PartitionSurvey {
+    pub(crate) affected: ListsByCondition,
     /// The partitions by cause. A partition is listed under each of its causes, but only with its
     /// worst condition.
-    pub(crate) causes: BTreeMap<Cause, Lists>,
+    pub(crate) causes: BTreeMap<Cause, ListsByCondition>,
     /// The partitions whose reassignment is stuck: they have no leader, or a replica that it needs
     /// does not run.
-    pub(crate) stuck: Listed,
+    pub(crate) stuck: PartitionList,
     /// Whether a partition lacks a replica, and its `min.insync.replicas` is only assumed.
     pub(crate) depends_on_assumed_min_isr: bool,
 }
 
-impl Survey {
+impl PartitionSurvey {
     /// Surveys those of `partitions` that are in `scope`. Each list has at most `limit` entries.
     pub(crate) fn of<'a>(
         image: &'a Image,
         partitions: impl Iterator<Item = FoundPartition<'a>>,
-        defaults: &Defaults,
+        defaults: &MinIsrDefaults,
         scope: Scope<'_>,
         limit: usize,
     ) -> Self {
         let mut survey = Self::default();
-        let mut troubles = ByShape::default();
+        let mut troubles = ShapeCache::default();
 
         partitions
-            .filter(|partition| !partition.state.is_whole())
+            .filter(|partition| !partition.state.is_fully_in_sync())
             .for_each(|partition| {
                 let min_isr = defaults.with_config(partition.topic.config());
-                let trouble = troubles.get(partition.state, min_isr.own, || match scope {
-                    Scope::Broker(id) if !partition.state.has_replica(id) => {
-                        PartitionTrouble::default()
-                    }
-                    _ => PartitionTrouble::of(image, partition.state, min_isr),
-                });
+                let trouble =
+                    troubles.get(partition.state, min_isr.topic_override, || match scope {
+                        Scope::Broker(id) if !partition.state.has_replica(id) => {
+                            PartitionTrouble::default()
+                        }
+                        _ => PartitionTrouble::of(image, partition.state, min_isr),
+                    });
                 survey.add(trouble, partition, limit);
 
                 let lacks_replica = trouble.conditions.iter().any(|condition| {

@@ -19,10 +19,10 @@ use smallvec::SmallVec;
 
 use super::baseline::Baseline;
 use super::directories::{DirectoryChange, DirectoryHistory, DirectoryLoss};
-use super::endings::Endings;
+use super::endings::ComparisonOutcomes;
 use super::internal_topics::InternalTopics;
 use super::isr_order::IsrOrder;
-use super::producer_ids::Blocks;
+use super::producer_ids::ProducerIdBlocks;
 use super::recent_map::{ENTRIES_MIN, RecentMap};
 use super::since::Since;
 
@@ -75,11 +75,11 @@ impl BrokerEvent {
 
 /// The recent history of a broker, oldest first.
 #[derive(Clone, Debug, Default)]
-pub struct BrokerPast {
+pub struct BrokerEventHistory {
     pub events: VecDeque<(Timestamp, BrokerEvent)>,
     /// Each time that the broker fell out of sync since its registration, with the first partition
     /// whose ISR it left.
-    pub exits: VecDeque<(Timestamp, PartitionKey)>,
+    pub isr_exits: VecDeque<(Timestamp, PartitionKey)>,
     directories: DirectoryHistory,
 }
 
@@ -170,7 +170,7 @@ pub struct Timeline {
     /// The offset and the time of the first record after the last gap.
     start: Option<(Offset, Timestamp)>,
     end: Offset,
-    brokers: BTreeMap<i32, BrokerPast>,
+    brokers: BTreeMap<i32, BrokerEventHistory>,
     /// The history of the partitions, which takes up to 25 MB. A clone of the timeline shares it
     /// until a partition changes.
     partitions: Arc<RecentMap<PartitionKey, PartitionHistory>>,
@@ -180,14 +180,14 @@ pub struct Timeline {
     /// The time at which each ACL was added, by its id.
     acls: RecentMap<Uuid, Timestamp>,
     /// The last unclean election of each topic, with its partition.
-    pub(crate) unclean: BTreeMap<Uuid, (Timestamp, i32)>,
+    pub(crate) unclean_elections: BTreeMap<Uuid, (Timestamp, i32)>,
     /// The last rescue of each topic. Its election is not in `unclean`.
     pub(crate) rescues: BTreeMap<Uuid, (Timestamp, Rescue)>,
     /// The last partition of each topic whose only replica got a directory id while it was offline.
     pub(crate) directory_changes: BTreeMap<Uuid, (Timestamp, DirectoryChange)>,
     /// The outcomes of replica comparisons, except those of rescues that left no doubt.
-    pub(crate) endings: Endings,
-    pub producers: Blocks,
+    pub(crate) comparison_outcomes: ComparisonOutcomes,
+    pub producers: ProducerIdBlocks,
     /// The rescue that the previous record has announced.
     announced_rescue: Option<Rescue>,
     /// The replica comparison that the previous record has announced.
@@ -217,7 +217,7 @@ impl Timeline {
         let time = batch.max_timestamp();
         if batch.is_control() {
             self.advance(batch.base_offset(), batch.end_offset(), time);
-            self.elect(batch.epoch(), time);
+            self.note_quorum_election(batch.epoch(), time);
             return;
         }
 
@@ -266,7 +266,7 @@ impl Timeline {
 
     /// Notes the election of a quorum leader if `epoch` is new. Each epoch begins with a control
     /// batch.
-    pub(crate) fn elect(&mut self, epoch: Epoch, time: Timestamp) {
+    pub(crate) fn note_quorum_election(&mut self, epoch: Epoch, time: Timestamp) {
         if self
             .election
             .is_none_or(|(last_epoch, _)| last_epoch != epoch)
@@ -276,7 +276,7 @@ impl Timeline {
     }
 
     /// Whether the quorum has elected a leader since the last event of this broker.
-    pub(crate) fn precedes_leader(&self, broker: i32) -> bool {
+    pub(crate) fn has_election_since_last_event(&self, broker: i32) -> bool {
         let Some((_, elected_at)) = self.election else {
             return false;
         };
@@ -307,7 +307,7 @@ impl Timeline {
                     && comparison.announces(change.topic_id, change.partition_id, change.leader)
                     && (rescue.is_none() || comparison.doubt().is_some())
                 {
-                    self.endings.add(comparison, time);
+                    self.comparison_outcomes.add(comparison, time);
                 }
                 self.change_partition(change, time, rescue);
             }
@@ -318,7 +318,7 @@ impl Timeline {
             }
             Record::Topic(topic) => self.internal.create(&topic.name, topic.topic_id, time),
             Record::RemoveTopic(removed) => {
-                self.endings.forget(removed.topic_id);
+                self.comparison_outcomes.forget(removed.topic_id);
                 let is_named = self.internal.delete(removed.topic_id, time);
                 if !is_named && !self.starts_at_offset_zero() {
                     self.internal.note_unnamed_deletion(offset);
@@ -376,12 +376,12 @@ impl Timeline {
     fn note_event(&mut self, broker: i32, time: Timestamp, event: BrokerEvent) {
         let history = self.broker_mut(broker);
         if event == BrokerEvent::Registered {
-            history.exits.clear();
+            history.isr_exits.clear();
         }
         push_bounded(&mut history.events, (time, event));
     }
 
-    fn broker_mut(&mut self, id: i32) -> &mut BrokerPast {
+    fn broker_mut(&mut self, id: i32) -> &mut BrokerEventHistory {
         if self.brokers.len() >= ENTRIES_MAX && !self.brokers.contains_key(&id) {
             self.brokers.pop_first();
         }
@@ -440,10 +440,10 @@ impl Timeline {
                 self.rescues.pop_first();
             }
         } else if is_unclean {
-            self.unclean
+            self.unclean_elections
                 .insert(change.topic_id, (time, change.partition_id));
-            if self.unclean.len() > ENTRIES_MAX {
-                self.unclean.pop_first();
+            if self.unclean_elections.len() > ENTRIES_MAX {
+                self.unclean_elections.pop_first();
             }
         }
 
@@ -485,7 +485,7 @@ impl Timeline {
     /// Records that a broker has left the ISR of a partition, unless that continues its previous
     /// exit.
     fn note_isr_exit(&mut self, broker: i32, key: PartitionKey, time: Timestamp) {
-        let exits = &mut self.broker_mut(broker).exits;
+        let exits = &mut self.broker_mut(broker).isr_exits;
 
         // To leave the same ISR again, the broker must have caught up in between.
         let is_new_exit = exits.back().is_none_or(|&(last_time, last_key)| {
@@ -528,7 +528,7 @@ impl Timeline {
         change: DirectoryChange,
     ) -> Option<DirectoryLoss> {
         let directories = &self.brokers.get(&broker)?.directories;
-        directories.loss_near(broker, change, self.baseline.as_ref())
+        directories.loss_in_outage(broker, change, self.baseline.as_ref())
     }
 
     /// The last deletion of an internal topic. If the time is not exact, it is that of a creation
@@ -580,7 +580,7 @@ impl Timeline {
         self.acls.get(&id).copied()
     }
 
-    pub fn broker(&self, id: i32) -> Option<&BrokerPast> {
+    pub fn broker(&self, id: i32) -> Option<&BrokerEventHistory> {
         self.brokers.get(&id)
     }
 
@@ -610,9 +610,11 @@ impl Timeline {
 
     /// The last election in the topic whose leader may have lacked committed messages.
     pub(crate) fn last_lossy_election(&self, topic_id: Uuid) -> Option<Timestamp> {
-        let unclean = self.unclean.get(&topic_id).map(|(time, _)| *time);
+        let unclean = self.unclean_elections.get(&topic_id).map(|(time, _)| *time);
         let rescued = self.rescues.get(&topic_id).map(|(time, _)| *time);
-        unclean.max(rescued).max(self.endings.last_doubt(topic_id))
+        unclean
+            .max(rescued)
+            .max(self.comparison_outcomes.last_doubt(topic_id))
     }
 
     /// Since when a partition has been offline. The caller must know that it is.
@@ -676,7 +678,10 @@ mod tests {
             };
             timeline.add(&change.into(), Offset(at), Timestamp(at));
             assert!(
-                timeline.unclean.values().eq([&(Timestamp(last), 0)]),
+                timeline
+                    .unclean_elections
+                    .values()
+                    .eq([&(Timestamp(last), 0)]),
                 "{at}"
             );
         }

@@ -13,16 +13,16 @@ use super::settings::ControllerSettings;
 #[derive(Clone, Debug)]
 pub struct Answer {
     pub address: HostPort,
-    pub way: Way,
+    pub route: AnswerRoute,
     pub view: Result<VoterFacts, Reason>,
     /// How long ago this node saw the controller come back; see
-    /// [`super::node::Heard::returned_ms`]. Always `None` for a command.
+    /// [`super::node::VoterQueryResult::returned_ms`]. Always `None` for a command.
     pub returned_ms: Option<u64>,
 }
 
 /// How this process has found or reached a controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum AnswerRoute {
     /// The user has named the address.
     Given,
     /// Another controller has named the address.
@@ -70,7 +70,7 @@ pub struct VoterFacts {
     pub id: Option<NodeId>,
     pub cluster_id: Option<String>,
     /// The finalized level of each feature.
-    pub levels: BTreeMap<String, i16>,
+    pub feature_levels: BTreeMap<String, i16>,
     /// The epoch and the leader that the controller knows.
     pub hint: Option<LeaderHint>,
     /// The voter set that the controller knows. Empty if it has not reported one.
@@ -78,12 +78,12 @@ pub struct VoterFacts {
     /// The addresses of the registered controllers.
     pub registered: BTreeMap<NodeId, HostPort>,
     /// The controller's bootstrap servers.
-    pub servers: Vec<HostPort>,
+    pub bootstrap_servers: Vec<HostPort>,
     pub settings: Option<ControllerSettings>,
     /// The DescribeQuorum response with the progress of all replicas. Only the leader has one.
     pub replication: Option<DescribeQuorumResponse>,
     /// The status that a kraftd controller reports of itself. A Java controller has none.
-    pub own: Option<LocalStatus>,
+    pub local_status: Option<LocalStatus>,
     /// The ACL operations on the cluster that the controller has denied to this principal.
     pub denied: Vec<&'static str>,
 }
@@ -95,7 +95,7 @@ pub fn address_of(endpoint: &(String, u16)) -> HostPort {
 
 impl VoterFacts {
     /// Adds the status that a kraftd controller has reported of itself.
-    pub fn add_own(&mut self, status: LocalStatus) {
+    pub fn add_local_status(&mut self, status: LocalStatus) {
         self.id = Some(status.key.id);
         self.cluster_id = Some(status.cluster_id.clone());
         self.hint = Some(status.hint.clone());
@@ -103,13 +103,13 @@ impl VoterFacts {
         if !status.report.settings.is_empty() {
             self.settings = Some(status.report.settings.clone());
         }
-        self.own = Some(status);
+        self.local_status = Some(status);
     }
 
     /// Adds a response to DescribeQuorum from the controller at `address`.
     pub fn add_response(&mut self, mut response: DescribeQuorumResponse, address: &HostPort) {
         if let Some(status) = response.local_status.take() {
-            self.add_own(*status);
+            self.add_local_status(*status);
         }
         if response.error == RaftError::None {
             self.add_replication(response, address);
@@ -132,7 +132,7 @@ impl VoterFacts {
             .find(|(_, id)| *id == Some(leader));
         Some(Answer {
             address: leader_target.map_or_else(|| broker.clone(), |(address, _)| address),
-            way: Way::Forwarded,
+            route: AnswerRoute::Forwarded,
             view: Ok(view),
             returned_ms: None,
         })
@@ -141,7 +141,7 @@ impl VoterFacts {
     /// Adds the response of a leader at `address`.
     fn add_replication(&mut self, quorum: DescribeQuorumResponse, address: &HostPort) {
         // The status of a kraftd controller has already provided these fields.
-        if self.own.is_none() {
+        if self.local_status.is_none() {
             self.voters = self.voters_in(&quorum, address);
             self.id = quorum.hint.leader;
             self.hint = Some(quorum.hint.clone());
@@ -206,7 +206,11 @@ impl VoterFacts {
         targets.extend(registered.map(|(id, address)| (address.clone(), Some(*id))));
 
         if self.voters.is_empty() {
-            targets.extend(self.servers.iter().map(|address| (address.clone(), None)));
+            targets.extend(
+                self.bootstrap_servers
+                    .iter()
+                    .map(|address| (address.clone(), None)),
+            );
         }
         targets
     }
@@ -214,7 +218,7 @@ impl VoterFacts {
     /// The software that the controller runs. Only kraftd adds its status to a DescribeQuorum
     /// response, so the result is `None` if that request was denied.
     pub fn implementation(&self) -> Option<Implementation> {
-        if self.own.is_some() {
+        if self.local_status.is_some() {
             Some(Implementation::Kraftd)
         } else if self.denied.contains(&"DESCRIBE") {
             None
@@ -225,7 +229,7 @@ impl VoterFacts {
 
     /// Why the controller's volume or topic digest is unknown. `None` if both are known.
     pub(super) fn storage_gap(&self) -> Option<Reason> {
-        let report = match &self.own {
+        let report = match &self.local_status {
             Some(status) if !status.report.settings.is_empty() => &status.report,
             _ => return Some(Reason::Unsupported),
         };
@@ -246,7 +250,7 @@ impl VoterFacts {
 
     /// The finalized level of a feature.
     pub fn level(&self, feature: &str) -> i16 {
-        self.levels.get(feature).copied().unwrap_or(0)
+        self.feature_levels.get(feature).copied().unwrap_or(0)
     }
 
     pub fn epoch(&self) -> Option<i32> {
@@ -259,7 +263,10 @@ impl VoterFacts {
 
     /// The controller's high watermark. A Java controller reports it only while it leads.
     pub fn high_watermark(&self) -> Option<i64> {
-        let from_status = self.own.as_ref().map(|status| status.high_watermark);
+        let from_status = self
+            .local_status
+            .as_ref()
+            .map(|status| status.high_watermark);
         let from_response = self
             .replication
             .as_ref()

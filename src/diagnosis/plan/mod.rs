@@ -21,8 +21,8 @@ use kraftd_core::types::format::count;
 use smallvec::SmallVec;
 
 use self::placement::{Assignment, Placement, PlannedBroker};
-pub use self::space::Space;
-use super::facts::listed::{LISTED_MAX, Listed, PartitionName};
+pub use self::space::DiskSpace;
+use super::facts::listed::{LISTED_MAX, PartitionList, PartitionName};
 use crate::facts::quorum::QuorumView;
 
 /// What a plan is to achieve.
@@ -33,7 +33,7 @@ pub enum Goal<'a> {
     /// Give all usable brokers about the same number of replicas and of preferred leaders.
     Balance,
     /// Give each partition this number of replicas.
-    Factor(usize),
+    ReplicationFactor(usize),
 }
 
 /// The arguments of `kraftd plan`, and the facts that the metadata lacks.
@@ -41,31 +41,31 @@ pub enum Goal<'a> {
 pub struct Request<'a> {
     pub goal: Goal<'a>,
     /// Whether the plan covers the topic with this name. Other topics do not count as load either.
-    pub selects: &'a dyn Fn(&str) -> bool,
+    pub includes_topic: &'a dyn Fn(&str) -> bool,
     /// Whether `--disable-rack-aware` is set.
     pub ignores_racks: bool,
     /// The `min.insync.replicas` of the brokers' static config, if it is known.
     pub min_isr: Option<usize>,
     /// The brokers that count as down, although they are not fenced yet. They get no replicas.
-    pub silent: &'a [i32],
+    pub silent_brokers: &'a [i32],
     /// The quorum's state, which has the static config of the active controller.
     pub quorum: &'a QuorumView,
 }
 
 /// The planned reassignment of one partition.
-pub struct Move<'a> {
+pub struct Reassignment<'a> {
     pub partition: FoundPartition<'a>,
     /// The target replicas, with the preferred leader first.
     pub replicas: SmallVec<[i32; 4]>,
 }
 
-impl Move<'_> {
+impl Reassignment<'_> {
     /// Checks that the partition is not already being reassigned. This is for a source of metadata
     /// that hides reassignments, so that old and new replicas look like one list.
     ///
     /// # Errors
     /// Fails if a running replica is not in sync, as the target of a reassignment would be.
-    pub fn check_at_rest(&self, image: &Image) -> Result<(), Failure> {
+    pub fn check_not_reassigning(&self, image: &Image) -> Result<(), Failure> {
         let FoundPartition {
             topic,
             index,
@@ -85,28 +85,28 @@ impl Move<'_> {
     }
 
     /// The number of target replicas that the partition does not have yet.
-    pub fn copies(&self) -> usize {
+    pub fn new_replica_count(&self) -> usize {
         let old = self.partition.state.replicas();
         self.replicas.iter().filter(|id| !old.contains(id)).count()
     }
 }
 
 /// The load of one broker before and after the plan.
-pub struct Load {
+pub struct LoadChange {
     pub broker: i32,
     /// The number of replicas, as `[before, after]`.
     pub replicas: [usize; 2],
     /// The number of preferred leaders, as `[before, after]`.
     pub leaders: [usize; 2],
     /// The total size of the replicas that the broker receives, as far as their sizes are known.
-    pub bytes: i64,
+    pub received_bytes: i64,
 }
 
 /// The reassignments for a [`Goal`], and what the operator must know about them.
 pub struct Plan<'a> {
     /// The reassignments, sorted by topic and partition.
-    pub moves: Vec<Move<'a>>,
-    pub loads: Vec<Load>,
+    pub moves: Vec<Reassignment<'a>>,
+    pub loads: Vec<LoadChange>,
     /// The sentences that say which partitions do not reach the goal, and why.
     pub failures: Vec<String>,
     pub warnings: Vec<String>,
@@ -118,17 +118,21 @@ impl<'a> Plan<'a> {
     /// # Errors
     /// Fails if a broker to drain does not exist, or if only some brokers have a rack.
     pub fn new(image: &'a Image, request: Request<'_>) -> Result<Self, Failure> {
-        Self::within(image, request, &Space::default())
+        Self::with_disk_space(image, request, &DiskSpace::default())
     }
 
     /// Computes a plan that prefers the brokers with enough disk space.
     ///
     /// # Errors
     /// Fails in the same cases as [`Self::new`].
-    pub fn within(image: &'a Image, request: Request<'_>, space: &Space) -> Result<Self, Failure> {
+    pub fn with_disk_space(
+        image: &'a Image,
+        request: Request<'_>,
+        space: &DiskSpace,
+    ) -> Result<Self, Failure> {
         let topics = image
             .topics()
-            .filter(|topic| (request.selects)(topic.name()));
+            .filter(|topic| (request.includes_topic)(topic.name()));
         let partitions = topics.flat_map(|topic| {
             let partitions = topic.partitions();
             partitions.map(move |(index, state)| FoundPartition {
@@ -142,16 +146,16 @@ impl<'a> Plan<'a> {
         // Describe the present state of the brokers and the partitions.
         let leaving = match request.goal {
             Goal::Drain(ids) => ids,
-            Goal::Balance | Goal::Factor(_) => &[],
+            Goal::Balance | Goal::ReplicationFactor(_) => &[],
         };
         let ids = broker_ids(image, image.partitions());
         let mut brokers = planned_brokers(image, &ids, leaving, request)?;
         for broker in &mut brokers {
-            broker.spare_bytes = space.spare(broker.id).unwrap_or(i64::MAX);
+            broker.spare_bytes = space.spare_bytes(broker.id).unwrap_or(i64::MAX);
         }
         let assignments = partitions.iter().map(|partition| {
             let mut assignment = present_assignment(*partition, &ids, &brokers, request.goal);
-            if let Some(bytes) = space.size(*partition) {
+            if let Some(bytes) = space.partition_bytes(*partition) {
                 assignment.replica_bytes = bytes;
                 assignment.brokers_with_data = assignment.replicas.clone();
             }
@@ -164,14 +168,19 @@ impl<'a> Plan<'a> {
         match request.goal {
             Goal::Drain(_) => placement.drain(),
             Goal::Balance => placement.balance(),
-            Goal::Factor(factor) => placement.set_replication_factor(factor, |index, id| {
-                // A lower factor keeps the leader before all others, then the replicas that run and
-                // are in sync.
-                let partition = partitions[index].state;
-                let is_in_sync = partition.isr().contains(&id) && !request.silent.contains(&id);
-                let is_active = image.broker(NodeId(id)).is_some_and(Broker::is_active);
-                u8::from(is_active) + u8::from(is_in_sync) + 3 * u8::from(partition.leader() == id)
-            }),
+            Goal::ReplicationFactor(factor) => {
+                placement.set_replication_factor(factor, |index, id| {
+                    // A lower factor keeps the leader before all others, then the replicas that run
+                    // and are in sync.
+                    let partition = partitions[index].state;
+                    let is_in_sync =
+                        partition.isr().contains(&id) && !request.silent_brokers.contains(&id);
+                    let is_active = image.broker(NodeId(id)).is_some_and(Broker::is_active);
+                    u8::from(is_active)
+                        + u8::from(is_in_sync)
+                        + 3 * u8::from(partition.leader() == id)
+                })
+            }
         }
 
         // Even out the topics and the leaders, which copies no further replicas.
@@ -193,7 +202,7 @@ impl<'a> Plan<'a> {
     }
 
     /// The fewest replicas that any plan must copy to reach the same replica counts.
-    pub fn lower_bound(&self) -> usize {
+    pub fn min_new_replicas(&self) -> usize {
         let loads = self.loads.iter();
         loads
             .map(|load| load.replicas[1].saturating_sub(load.replicas[0]))
@@ -202,7 +211,10 @@ impl<'a> Plan<'a> {
 }
 
 /// The reassignments of the partitions whose planned replicas differ from their present ones.
-fn reassignments<'a>(partitions: &[FoundPartition<'a>], placement: &Placement) -> Vec<Move<'a>> {
+fn reassignments<'a>(
+    partitions: &[FoundPartition<'a>],
+    placement: &Placement,
+) -> Vec<Reassignment<'a>> {
     let id_of = |broker: &usize| placement.brokers[*broker].id;
 
     // Later steps of the plan can have undone a change.
@@ -210,7 +222,7 @@ fn reassignments<'a>(partitions: &[FoundPartition<'a>], placement: &Placement) -
         .iter()
         .zip(&placement.assignments)
         .filter(|(_, assignment)| assignment.is_changed)
-        .map(|(partition, assignment)| Move {
+        .map(|(partition, assignment)| Reassignment {
             partition: *partition,
             replicas: assignment.replicas.iter().map(id_of).collect(),
         })
@@ -221,23 +233,23 @@ fn reassignments<'a>(partitions: &[FoundPartition<'a>], placement: &Placement) -
 fn load_changes(
     before: &[PlannedBroker],
     after: &[PlannedBroker],
-    moves: &[Move<'_>],
-    space: &Space,
-) -> Vec<Load> {
+    moves: &[Reassignment<'_>],
+    space: &DiskSpace,
+) -> Vec<LoadChange> {
     let mut received_bytes = BTreeMap::<i32, i64>::new();
     for planned in moves {
         let is_new = |id: &&i32| !planned.partition.state.has_replica(**id);
         for id in planned.replicas.iter().filter(is_new) {
             let sum = received_bytes.entry(*id).or_default();
-            *sum = sum.saturating_add(space.size(planned.partition).unwrap_or(0));
+            *sum = sum.saturating_add(space.partition_bytes(planned.partition).unwrap_or(0));
         }
     }
 
-    Vec::from_iter(before.iter().zip(after).map(|(old, new)| Load {
+    Vec::from_iter(before.iter().zip(after).map(|(old, new)| LoadChange {
         broker: old.id,
         replicas: [old.replica_count, new.replica_count],
         leaders: [old.leader_count, new.leader_count],
-        bytes: received_bytes.get(&old.id).copied().unwrap_or(0),
+        received_bytes: received_bytes.get(&old.id).copied().unwrap_or(0),
     }))
 }
 
@@ -253,10 +265,10 @@ pub(super) fn check_drain(
     let goal = Goal::Drain(&[id]);
     let request = Request {
         goal,
-        selects: &|_| true,
+        includes_topic: &|_| true,
         ignores_racks: false,
         min_isr: None,
-        silent: &[],
+        silent_brokers: &[],
         quorum: &QuorumView::default(),
     };
     let ids = broker_ids(image, partitions.iter().copied());
@@ -306,7 +318,7 @@ fn present_assignment(
 
     // No reassignment may name an excluded broker. That blocks the partition, unless a lower
     // replication factor drops that replica.
-    let is_blocked = !matches!(goal, Goal::Factor(_))
+    let is_blocked = !matches!(goal, Goal::ReplicationFactor(_))
         && replicas
             .iter()
             .any(|broker: &usize| brokers[*broker].is_excluded());
@@ -370,7 +382,7 @@ fn planned_brokers(
         let is_leaving = leaving.contains(&id);
         let is_assignable = registration
             .is_some_and(|broker| broker.is_active() && broker.has_uncordoned_dir())
-            && !request.silent.contains(&id);
+            && !request.silent_brokers.contains(&id);
         PlannedBroker {
             id,
             is_assignable,
@@ -393,7 +405,7 @@ fn planned_brokers(
 
 /// A sentence such as "2 partitions (a-0, a-1) will have fewer replicas.", or `None` for an empty
 /// list.
-fn partitions_sentence(listed: &Listed, predicate: &str) -> Option<String> {
+fn partitions_sentence(listed: &PartitionList, predicate: &str) -> Option<String> {
     let names = listed.examples();
     (listed.count > 0).then(|| {
         format!(
@@ -447,11 +459,11 @@ fn failures(
 ) -> Vec<String> {
     let brokers = &placement.brokers;
     let usable = usable_count(placement);
-    let mut by_reason = <[Listed; 5]>::default();
+    let mut by_reason = <[PartitionList; 5]>::default();
     for (partition, assignment) in partitions.iter().zip(&placement.assignments) {
         let replicas = &assignment.replicas;
         let wanted_count = match goal {
-            Goal::Factor(factor) => factor,
+            Goal::ReplicationFactor(factor) => factor,
             _ => replicas.len(),
         };
         let has_leaving_broker = replicas.iter().any(|broker| brokers[*broker].is_leaving);

@@ -8,7 +8,7 @@ use kraftd_core::types::PartitionId;
 
 /// What the brokers have reported about their log directories. Empty if no broker has answered.
 #[derive(Debug, Default)]
-pub struct Space {
+pub struct DiskSpace {
     /// The size in bytes of the largest replica of each partition.
     sizes: BTreeMap<PartitionKey, i64>,
     /// The bytes that each broker can receive before `kraftd status` warns of its disk usage.
@@ -18,9 +18,9 @@ pub struct Space {
     with_shared_volume: BTreeSet<i32>,
 }
 
-impl Space {
+impl DiskSpace {
     /// Records the log directories of one broker. `warn_percent` is the disk usage to stay below.
-    pub fn add(
+    pub fn add_broker(
         &mut self,
         image: &Image,
         broker: i32,
@@ -62,7 +62,7 @@ impl Space {
     }
 
     /// Whether the broker's spare space rests on the guess that its directories share a volume.
-    pub fn is_guessed(&self, broker: i32) -> bool {
+    pub fn assumes_shared_volume(&self, broker: i32) -> bool {
         self.with_shared_volume.contains(&broker)
     }
 
@@ -71,11 +71,11 @@ impl Space {
         !self.spare_by_broker.is_empty()
     }
 
-    pub fn size(&self, partition: FoundPartition<'_>) -> Option<i64> {
+    pub fn partition_bytes(&self, partition: FoundPartition<'_>) -> Option<i64> {
         self.sizes.get(&partition.key()).copied()
     }
 
-    pub fn spare(&self, broker: i32) -> Option<i64> {
+    pub fn spare_bytes(&self, broker: i32) -> Option<i64> {
         self.spare_by_broker.get(&broker).copied()
     }
 }

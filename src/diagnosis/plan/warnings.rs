@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kraftd_core::controller::configs::min_isr::Defaults;
+use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 use kraftd_core::controller::safeguards::SafeguardPolicy;
 use kraftd_core::image::Image;
 use kraftd_core::keys::{BROKER_PARTITIONS_MAX, DISK_WARN};
@@ -10,8 +10,8 @@ use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{bytes, count};
 
 use super::placement::{Placement, PlannedBroker};
-use super::{Load, Move, Request, Space, partitions_sentence, racks};
-use crate::facts::listed::{LISTED_MAX, Listed};
+use super::{DiskSpace, LoadChange, Reassignment, Request, partitions_sentence, racks};
+use crate::facts::listed::{LISTED_MAX, PartitionList};
 use crate::facts::subject::brokers_have;
 use crate::remedies::FEWER_REPLICAS_COST;
 
@@ -19,10 +19,10 @@ use crate::remedies::FEWER_REPLICAS_COST;
 pub(super) fn collect(
     image: &Image,
     request: Request<'_>,
-    space: &Space,
+    space: &DiskSpace,
     placement: &Placement,
-    moves: &[Move<'_>],
-    loads: &[Load],
+    moves: &[Reassignment<'_>],
+    loads: &[LoadChange],
 ) -> Vec<String> {
     [
         drained_broker_warnings(image, request, placement),
@@ -49,7 +49,7 @@ fn drained_broker_warnings(
             .broker(NodeId(*id))
             .is_some_and(|broker| !broker.fenced)
     };
-    let is_down = |id: &&i32| !runs(id) || request.silent.contains(id);
+    let is_down = |id: &&i32| !runs(id) || request.silent_brokers.contains(id);
 
     let warnings = [
         unassignable.iter().find(is_down).map(|id| {
@@ -67,18 +67,27 @@ fn drained_broker_warnings(
 }
 
 /// Warns of partitions that can fall below `min.insync.replicas`, during the plan or after it.
-fn min_isr_warnings(image: &Image, request: Request<'_>, moves: &[Move<'_>]) -> Vec<String> {
-    let defaults = Defaults::new(image, request.min_isr);
+fn min_isr_warnings(
+    image: &Image,
+    request: Request<'_>,
+    moves: &[Reassignment<'_>],
+) -> Vec<String> {
+    let defaults = MinIsrDefaults::new(image, request.min_isr);
 
     // The effective minimum is at most the number of replicas. So adding replicas can raise it
     // before they are in sync.
-    let mut blocked = Listed::default();
-    let mut maybe_blocked = Listed::default();
-    for planned in moves.iter().filter(|planned| planned.copies() > 0) {
+    let mut blocked = PartitionList::default();
+    let mut maybe_blocked = PartitionList::default();
+    for planned in moves
+        .iter()
+        .filter(|planned| planned.new_replica_count() > 0)
+    {
         let old = planned.partition.state;
         let min_isr = defaults.of_topic(image, planned.partition.topic.name());
-        let needed_during =
-            min_isr.needed_with(old.leader(), old.replicas().len() + planned.copies());
+        let needed_during = min_isr.needed_with(
+            old.leader(),
+            old.replicas().len() + planned.new_replica_count(),
+        );
         if (min_isr.needed(old)..needed_during).contains(&old.isr().len()) {
             blocked.add(LISTED_MAX, planned.partition);
         } else if min_isr.known_on_leader(old.leader()).is_none() && old.replicas().len() < 3 {
@@ -86,8 +95,8 @@ fn min_isr_warnings(image: &Image, request: Request<'_>, moves: &[Move<'_>]) -> 
         }
     }
 
-    let mut shrunk = Listed::default();
-    let mut without_spare_replica = Listed::default();
+    let mut shrunk = PartitionList::default();
+    let mut without_spare_replica = PartitionList::default();
     for planned in moves {
         let old = planned.partition.state;
         let new_count = planned.replicas.len();
@@ -152,10 +161,10 @@ fn exclusion_warnings(placement: &Placement) -> Vec<String> {
 fn rack_warnings(
     image: &Image,
     request: Request<'_>,
-    moves: &[Move<'_>],
+    moves: &[Reassignment<'_>],
     brokers: &[PlannedBroker],
 ) -> Vec<String> {
-    let mut losing_rack = Listed::default();
+    let mut losing_rack = PartitionList::default();
     for planned in moves {
         let old = planned.partition.state.replicas();
         // Without `--disable-rack-aware`, only a lower replication factor can cost a rack.
@@ -180,7 +189,7 @@ fn rack_warnings(
 
 /// Warns if the plan adds replicas to a demoted broker, or exceeds the limit of replicas on a
 /// broker.
-fn policy_warnings(policy: SafeguardPolicy<'_>, moves: &[Move<'_>]) -> Vec<String> {
+fn policy_warnings(policy: SafeguardPolicy<'_>, moves: &[Reassignment<'_>]) -> Vec<String> {
     // Only the brokers that get new replicas have an entry.
     let mut replica_counts = BTreeMap::<i32, usize>::new();
     for planned in moves {
@@ -229,10 +238,17 @@ fn policy_warnings(policy: SafeguardPolicy<'_>, moves: &[Move<'_>]) -> Vec<Strin
 }
 
 /// Warns of brokers that lack disk space, and of reassigned partitions whose size is unknown.
-fn disk_space_warnings(space: &Space, loads: &[Load], moves: &[Move<'_>]) -> Vec<String> {
-    let mut of_unknown_size = Listed::default();
+fn disk_space_warnings(
+    space: &DiskSpace,
+    loads: &[LoadChange],
+    moves: &[Reassignment<'_>],
+) -> Vec<String> {
+    let mut of_unknown_size = PartitionList::default();
     for planned in moves {
-        if space.is_known() && planned.copies() > 0 && space.size(planned.partition).is_none() {
+        if space.is_known()
+            && planned.new_replica_count() > 0
+            && space.partition_bytes(planned.partition).is_none()
+        {
             of_unknown_size.add(LISTED_MAX, planned.partition);
         }
     }
@@ -249,23 +265,23 @@ fn disk_space_warnings(space: &Space, loads: &[Load], moves: &[Move<'_>]) -> Vec
 
 /// Warns if the plan fills a broker too far, or avoids it because it is full already. The replicas
 /// that the broker gives away free no space, because they stay until their copies are complete.
-fn full_broker_warning(space: &Space, load: &Load) -> Option<String> {
+fn full_broker_warning(space: &DiskSpace, load: &LoadChange) -> Option<String> {
     let id = load.broker;
-    let spare = space.spare(id)?;
+    let spare = space.spare_bytes(id)?;
     let [replicas_before, replicas_after] = load.replicas;
 
-    if load.bytes > spare && space.is_guessed(id) {
+    if load.received_bytes > spare && space.assumes_shared_volume(id) {
         Some(format!(
             "The plan may fill broker {id} beyond {DISK_WARN}: the broker receives {}, and has \
              room for {} if its log directories of equal size share one volume.",
-            bytes(load.bytes),
+            bytes(load.received_bytes),
             bytes(spare)
         ))
-    } else if load.bytes > spare {
+    } else if load.received_bytes > spare {
         Some(format!(
             "The plan must fill broker {id} beyond {DISK_WARN}: the broker receives {}, and \
              has room for {}. Free or add space first.",
-            bytes(load.bytes),
+            bytes(load.received_bytes),
             bytes(spare)
         ))
     } else if spare == 0 && replicas_before <= replicas_after {

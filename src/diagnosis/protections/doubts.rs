@@ -12,7 +12,9 @@ use kraftd_core::image::{Acls, Broker, FoundPartition, Image, TopicRef, TopicSet
 use kraftd_core::types::Offset;
 use kraftd_core::types::protection::{Sample, Terms, Trial};
 
-use super::rights::{AclScope, PATTERNS_TRIED, TopicTerms, sample_including, terms_of_credentials};
+use super::rights::{
+    AclScope, PATTERNS_PER_TRIAL_MAX, TopicTerms, sample_including, terms_of_credentials,
+};
 
 /// The topics that have the same ACLs, so that an access test on one of them counts for all.
 struct TopicGroup {
@@ -26,7 +28,7 @@ struct TopicGroup {
 /// The controller's credentials and topic permissions that the metadata cannot confirm. Each such
 /// doubt needs an access test at a broker.
 #[derive(Default)]
-pub struct Doubts {
+pub struct AccessDoubts {
     /// The hash of the controller's credentials. `None` before the first update.
     credentials: Option<Terms>,
     /// The topics that the ACLs do not clearly allow the controller to read, by the hash of their
@@ -66,7 +68,7 @@ impl DoubtChanges {
     }
 }
 
-impl Doubts {
+impl AccessDoubts {
     pub fn of(image: &Image, user: Option<&str>) -> Self {
         let mut doubts = Self::default();
         doubts.update(image, user, &mut BTreeMap::new());
@@ -222,7 +224,7 @@ impl Doubts {
     /// Chooses what a short access test at this broker reads: a few of its topics, and one topic
     /// for each unconfirmed doubt that it can clear. `taken` has the doubts that the simultaneous
     /// tests of other brokers cover; this adds the chosen ones.
-    pub fn sample(
+    pub fn short_trial_sample(
         &mut self,
         image: &Image,
         offset: Offset,
@@ -232,7 +234,7 @@ impl Doubts {
     ) -> Sample {
         let mut doubted = Vec::new();
         for terms in &self.unconfirmed {
-            if doubted.len() == PATTERNS_TRIED {
+            if doubted.len() == PATTERNS_PER_TRIAL_MAX {
                 break;
             }
             if let Some(partition) = self.example_led_by(image, *terms, broker)
@@ -266,7 +268,7 @@ impl Doubts {
 
     /// Clears the doubts that a finished access test has confirmed. The `trial` forgets its results
     /// that concern no present doubt.
-    pub fn learn(&mut self, trial: &mut Trial) {
+    pub fn record_trial(&mut self, trial: &mut Trial) {
         let is_doubt =
             |terms: &Terms| self.groups.contains_key(terms) || self.credentials == Some(*terms);
         trial.passed.retain(is_doubt);
@@ -277,7 +279,7 @@ impl Doubts {
 
     /// Recomputes the unconfirmed doubts, so that only these `trials` count from here on. This
     /// reads all doubts.
-    pub fn compare_with(&mut self, trials: &BTreeMap<i32, Trial>) {
+    pub fn reset_to_trials(&mut self, trials: &BTreeMap<i32, Trial>) {
         let unconfirmed = self.all().filter(|terms| !has_passed(trials, *terms));
         self.unconfirmed = unconfirmed.collect();
     }

@@ -12,13 +12,13 @@ use kraftd_core::types::format::{form, list};
 const NAMED_MAX: usize = 100;
 
 /// The brokers that are exempt from crash detection, and a topic that causes it.
-pub struct Exemption {
+pub struct CrashDetectionExemption {
     brokers: BTreeSet<i32>,
     /// The alphabetically first of the causing topics, so that all voters name the same one.
     topic: String,
 }
 
-impl Exemption {
+impl CrashDetectionExemption {
     pub(super) const RATIONALE: &str = "An earlier failover could lose messages in such a topic: \
         see docs/guide/protections.md#on-by-default";
 

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_core::controller::levels::metadata_version;
-use kraftd_core::controller::partitions::election::UNCLEAN;
+use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::controller::safeguards::{SafeguardPolicy, SickBrokerAction};
 use kraftd_core::controller::security::authorize::{AuthorizerRules, Operation};
 use kraftd_core::image::Image;
@@ -18,8 +18,8 @@ use kraftd_core::types::log_end::QueryFailure;
 use kraftd_core::types::protection::{Force, Obstacle, Protection, Standing, Trial};
 use kraftd_core::types::quote;
 
-use super::doubts::Doubts;
-use super::exemption::Exemption;
+use super::doubts::AccessDoubts;
+use super::exemption::CrashDetectionExemption;
 use super::rights::{self, PermissionAdvisor};
 use crate::Check;
 use crate::facts::meter::GROUP_PREFIX;
@@ -27,7 +27,7 @@ use crate::facts::subject;
 
 /// The brokers with a replica that has no directory id, so that the controller could not notice a
 /// new disk. A broker with exactly one log directory needs no such ids. This reads all partitions.
-pub fn without_directory_ids(image: &Image) -> Vec<i32> {
+pub fn brokers_without_directory_ids(image: &Image) -> Vec<i32> {
     let brokers = image.brokers().values();
     let needing_ids = brokers.filter(|broker| broker.directories.len() != 1);
     let mut candidates = Vec::from_iter(needing_ids.map(|broker| broker.id.0));
@@ -92,7 +92,7 @@ enum TopicRead {
 }
 
 /// The facts from which one controller decides which of its protections are on.
-pub struct Means<'a> {
+pub struct ProtectionEvidence<'a> {
     pub policy: SafeguardPolicy<'a>,
     /// The user name with which the controller authenticates at the brokers, if it is known.
     pub user: Option<&'a str>,
@@ -101,13 +101,13 @@ pub struct Means<'a> {
     /// The result of testing each broker, by broker id. A broker without an entry is not tested
     /// yet.
     pub trials: &'a BTreeMap<i32, Trial>,
-    pub doubts: &'a Doubts,
-    /// The brokers with a replica that has no directory id, from [`without_directory_ids`].
-    pub without_ids: &'a [i32],
-    pub exemption: Option<&'a Exemption>,
+    pub doubts: &'a AccessDoubts,
+    /// The brokers with a replica that has no directory id, from [`brokers_without_directory_ids`].
+    pub brokers_without_directory_ids: &'a [i32],
+    pub exemption: Option<&'a CrashDetectionExemption>,
 }
 
-impl Means<'_> {
+impl ProtectionEvidence<'_> {
     /// The state of each protection, in the order of [`Protection::ALL`].
     pub fn standings(&self) -> Vec<Standing> {
         Vec::from_iter(Protection::ALL.map(|protection| self.standing(protection)))
@@ -138,7 +138,7 @@ impl Means<'_> {
         match protection {
             Protection::CrashDetection => self.exemption.map(|exemption| Limitation {
                 reason: exemption.clause(),
-                remedy: Exemption::RATIONALE.to_owned(),
+                remedy: CrashDetectionExemption::RATIONALE.to_owned(),
             }),
             // Each remedy ends with a command, so the remedies are joined by a line break.
             Protection::OutageReport => {
@@ -326,9 +326,9 @@ impl Means<'_> {
             TRUSTED_DISKS,
             self.policy.trusted_disks().0.is_none_or(str::is_empty),
         )?;
-        let unclean = self.policy.value(UNCLEAN);
+        let unclean = self.policy.value(UNCLEAN_ELECTION_CONFIG);
         self.check_config(
-            UNCLEAN,
+            UNCLEAN_ELECTION_CONFIG,
             unclean.is_none_or(|text| !text.eq_ignore_ascii_case("true")),
         )?;
 
@@ -336,12 +336,12 @@ impl Means<'_> {
             let remedy = "Upgrade metadata.version to 3.7-IV2 or newer.";
             return not_on(Force::Off, "the metadata has no directory ids", remedy);
         }
-        if self.without_ids.is_empty() {
+        if self.brokers_without_directory_ids.is_empty() {
             return Ok(());
         }
         let reason = format!(
             "{} replicas without a directory id",
-            brokers_have(self.without_ids)
+            brokers_have(self.brokers_without_directory_ids)
         );
         not_on(Force::Off, reason, "Restart these brokers, one at a time.")
     }

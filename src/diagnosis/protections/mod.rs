@@ -22,21 +22,21 @@ use super::finding::Finding;
 const SWITCH_TO_KRAFTD: &str = "Switch it to kraftd: see docs/guide/switch.md";
 
 /// The state of each protection at each voter.
-pub struct Table {
+pub struct ProtectionTable {
     /// For each voter, the state of its protections in the order of [`Protection::ALL`].
     pub columns: BTreeMap<NodeId, Vec<Standing>>,
     java_voters: BTreeSet<NodeId>,
 }
 
 /// Protections that the same voters lack, or have only in part, for the same reason.
-pub struct Gap<'a> {
+pub struct ProtectionGap<'a> {
     /// The state, the reason and the fix, which are the same for all these voters and protections.
     pub example: &'a Standing,
     pub voters: Vec<NodeId>,
     pub protections: Vec<Protection>,
 }
 
-impl Gap<'_> {
+impl ProtectionGap<'_> {
     /// A clause such as `best-copy is off at voters 1, 2`.
     pub fn headline(&self) -> String {
         let names = list(self.protections.iter().map(|protection| protection.name()));
@@ -47,9 +47,9 @@ impl Gap<'_> {
     }
 }
 
-impl Table {
+impl ProtectionTable {
     /// Builds the table from what the voters have reported about themselves.
-    pub fn of(quorum: &QuorumView) -> Self {
+    pub fn from_quorum(quorum: &QuorumView) -> Self {
         let column = |id: NodeId| {
             let reported = quorum.protections.get(&id);
             // These values fill in for each protection that the voter has not reported.
@@ -92,7 +92,7 @@ impl Table {
     }
 
     /// The table for a single voter that runs kraftd.
-    pub fn of_voter(id: NodeId, standings: Vec<Standing>) -> Self {
+    pub fn for_one_voter(id: NodeId, standings: Vec<Standing>) -> Self {
         Self {
             columns: [(id, standings)].into(),
             java_voters: BTreeSet::new(),
@@ -133,7 +133,7 @@ impl Table {
     }
 
     /// The expected protections that are not on. Those whose state is unknown come last.
-    pub fn gaps(&self) -> Vec<Gap<'_>> {
+    pub fn gaps(&self) -> Vec<ProtectionGap<'_>> {
         self.group_by_reason(|id, standing| match standing.force {
             Force::On => false,
             Force::Off if !self.is_java(id) => true,
@@ -143,15 +143,18 @@ impl Table {
     }
 
     /// The protections that are on, but do not cover everything. They cause no finding.
-    pub fn limits(&self) -> Vec<Gap<'_>> {
+    pub fn limits(&self) -> Vec<ProtectionGap<'_>> {
         self.group_by_reason(|_, standing| {
             standing.force == Force::On && !standing.reason.is_empty()
         })
     }
 
     /// Groups the cells of the table that `is_wanted` selects, so that each reason is printed once.
-    fn group_by_reason(&self, is_wanted: impl Fn(NodeId, &Standing) -> bool) -> Vec<Gap<'_>> {
-        let mut gaps = Vec::<Gap<'_>>::new();
+    fn group_by_reason(
+        &self,
+        is_wanted: impl Fn(NodeId, &Standing) -> bool,
+    ) -> Vec<ProtectionGap<'_>> {
+        let mut gaps = Vec::<ProtectionGap<'_>>::new();
         for protection in Protection::ALL {
             let mut ungrouped = Vec::from_iter(self.row(protection));
             ungrouped.retain(|(id, standing)| is_wanted(*id, standing));
@@ -161,11 +164,12 @@ impl Table {
             while let Some(&(_, example)) = ungrouped.first() {
                 let alike = ungrouped.extract_if(.., |(_, other)| other.is_alike(example));
                 let voters = Vec::from_iter(alike.map(|(id, _)| id));
-                let is_same =
-                    |gap: &&mut Gap<'_>| gap.voters == voters && gap.example.is_alike(example);
+                let is_same = |gap: &&mut ProtectionGap<'_>| {
+                    gap.voters == voters && gap.example.is_alike(example)
+                };
                 match gaps.iter_mut().find(is_same) {
                     Some(gap) => gap.protections.push(protection),
-                    None => gaps.push(Gap {
+                    None => gaps.push(ProtectionGap {
                         example,
                         voters,
                         protections: vec![protection],
@@ -184,7 +188,7 @@ impl Table {
 
     /// The state of the whole quorum: `Off` if any voter lacks an expected protection, and `Unused`
     /// if the operator has turned the protections off.
-    pub fn force(&self) -> Force {
+    pub fn overall_state(&self) -> Force {
         match self.gaps().first().map(|gap| gap.example.force) {
             _ if self.columns.is_empty() => Force::Unknown,
             Some(Force::Unknown) => Force::Unknown,
@@ -212,20 +216,22 @@ impl Table {
                 "voters": Value::from_iter(voters),
             })
         };
-        json!({"state": self.force().name(), "protections": Protection::ALL.map(row)})
+        json!({"state": self.overall_state().name(), "protections": Protection::ALL.map(row)})
     }
 }
 
 impl QuorumView {
     /// The state of a protection that this voter has reported, if it has reported one.
-    pub fn force_at(&self, voter: NodeId, protection: Protection) -> Option<Force> {
+    pub fn protection_state_at(&self, voter: NodeId, protection: Protection) -> Option<Force> {
         let mut standings = self.protections.get(&voter)?.iter();
         let standing = standings.find(|standing| standing.protection == protection)?;
         Some(standing.force)
     }
 
-    pub(super) fn leader_has(&self, protection: Protection) -> bool {
-        self.leader.and_then(|id| self.force_at(id, protection)) == Some(Force::On)
+    pub(super) fn leader_has_protection(&self, protection: Protection) -> bool {
+        self.leader
+            .and_then(|id| self.protection_state_at(id, protection))
+            == Some(Force::On)
     }
 }
 
@@ -240,7 +246,7 @@ pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
         return None;
     }
 
-    let table = Table::of(quorum);
+    let table = ProtectionTable::from_quorum(quorum);
     let mut gaps = table.gaps();
     gaps.retain(|gap| gap.example.force != Force::Unknown);
     let more = if gaps.len() > 1 { ", and more" } else { "" };

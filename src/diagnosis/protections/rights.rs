@@ -19,7 +19,7 @@ use kraftd_core::types::protection::{CheckResources, Sample, Terms, Trial};
 use kraftd_core::types::shell::word;
 use kraftd_core::types::{Offset, Principal};
 
-use crate::access::describe;
+use crate::access::describe_acl;
 use crate::facts::meter::GROUP_PREFIX;
 
 /// Each access test at a broker reads up to this many topics that the broker leads.
@@ -28,7 +28,7 @@ const SAMPLED_TOPICS_MAX: usize = 8;
 const SCANNED_PARTITIONS_MAX: usize = 2_000;
 /// The most additional topics that an access test reads because of their ACLs. They all fit into
 /// one query.
-pub const PATTERNS_TRIED: usize = 1_000;
+pub const PATTERNS_PER_TRIAL_MAX: usize = 1_000;
 /// Topic names with which to test what a broker does if no ACL matches. The topics need not exist,
 /// because a broker checks the ACLs first. No prefix matches two of these names.
 const PROBE_TOPICS: [&str; 3] = ["kraftd-probe", "probe-kraftd", "0-kraftd-probe"];
@@ -44,11 +44,11 @@ const FIRST_ACL_DOC: &str = "docs/security.md#the-first-acl-on-a-resource";
 
 fn matching_acls<'a>(acls: &'a Acls, resource: Resource<'a>) -> impl Iterator<Item = &'a Acl> {
     let (kind, name) = resource.parts();
-    acls.about(kind, name)
+    acls.matching(kind, name)
 }
 
 /// Whether no ACL matches the resource, so that `allow.everyone.if.no.acl.found` decides.
-pub fn is_unlisted(acls: &Acls, resource: Resource<'_>) -> bool {
+pub fn has_no_acl(acls: &Acls, resource: Resource<'_>) -> bool {
     matching_acls(acls, resource).next().is_none()
 }
 
@@ -82,7 +82,7 @@ fn acl_verdict<'a>(
     let mut verdict = user.map_or(AclVerdict::Undecided, |_| AclVerdict::Allowed);
     for operation in operations {
         let rules = AuthorizerRules::default();
-        let entries = acls.about_for(kind, name, Some([&principal_name, "User:*"]));
+        let entries = acls.matching_for_principals(kind, name, Some([&principal_name, "User:*"]));
         match decide(&rules, entries, &principal, operation, may_apply) {
             Reason::Entry(acl) if acl.permission_type != ALLOW => return AclVerdict::DeniedBy(acl),
             Reason::Entry(_) => {}
@@ -138,7 +138,7 @@ impl TopicTerms {
         for pattern in BTreeSet::from_iter(Pattern::matching(acls, topic)) {
             let hash_pattern = |name| {
                 let mut pattern_hasher = DefaultHasher::new();
-                for (_, acl) in acls.named(kind, name) {
+                for (_, acl) in acls.with_resource_name(kind, name) {
                     if Pattern::of(acl) == pattern {
                         acl.hash(&mut pattern_hasher);
                     }
@@ -183,7 +183,7 @@ pub(super) fn terms_of_credentials(image: &Image, user: Option<&str>) -> Terms {
 /// Chooses what a full access test at this broker reads: a few of its topics, and one topic for
 /// each resource pattern whose ACLs may deny the user. Patterns that have `passed` before come
 /// last. `offset` is the last offset of the image.
-pub fn sample(
+pub fn full_trial_sample(
     image: &Image,
     offset: Offset,
     broker: &Broker,
@@ -212,7 +212,7 @@ pub fn sample(
             continue;
         }
 
-        if config_topics.len() < PATTERNS_TRIED && !may_describe_configs(acls, user, name) {
+        if config_topics.len() < PATTERNS_PER_TRIAL_MAX && !may_describe_configs(acls, user, name) {
             config_topics.insert(name.to_owned());
         }
         if let Some(topic_terms) = terms.terms_if_in_doubt(acls, user, name) {
@@ -222,7 +222,7 @@ pub fn sample(
                 untested.push(partition);
             }
         }
-        if untested.len() == PATTERNS_TRIED {
+        if untested.len() == PATTERNS_PER_TRIAL_MAX {
             break;
         }
     }
@@ -230,7 +230,7 @@ pub fn sample(
     let doubted = untested
         .into_iter()
         .chain(passed_before)
-        .take(PATTERNS_TRIED);
+        .take(PATTERNS_PER_TRIAL_MAX);
     let mut sample = sample_including(image, offset, broker, user, doubted, &mut terms);
     sample.check_resources = Some(CheckResources {
         topics: Vec::from_iter(config_topics),
@@ -282,7 +282,7 @@ pub(super) fn sample_including<'a>(
     let by_topic = BTreeMap::from_iter(chosen.map(|partition| (partition.topic.name(), partition)));
 
     let acls = image.acls();
-    let lacks_acl = |name: &&str| is_unlisted(acls, Resource::Topic(name));
+    let lacks_acl = |name: &&str| has_no_acl(acls, Resource::Topic(name));
     let queries = by_topic
         .values()
         .map(|partition| queried_partition(*partition, [Question::Details]));
@@ -290,7 +290,7 @@ pub(super) fn sample_including<'a>(
         terms: Vec::from_iter(by_topic.keys().map(|name| terms.terms_of(acls, name))),
         login: terms_of_credentials(image, user),
         has_unlisted_topic: by_topic.keys().any(lacks_acl),
-        is_cluster_unlisted: is_unlisted(acls, Resource::Cluster),
+        is_cluster_unlisted: has_no_acl(acls, Resource::Cluster),
         probe: PROBE_TOPICS.into_iter().find(lacks_acl),
         partitions: Vec::from_iter(queries),
         check_resources: None,
@@ -313,7 +313,8 @@ impl<'a> Pattern<'a> {
         // ACL for all topics.
         let no_user = [""; 2];
         let (kind, name) = Resource::Topic(topic).parts();
-        acls.about_for(kind, name, Some(no_user)).map(Self::of)
+        acls.matching_for_principals(kind, name, Some(no_user))
+            .map(Self::of)
     }
 
     fn of(acl: &'a Acl) -> Self {
@@ -352,7 +353,7 @@ impl PermissionAdvisor<'_> {
             AclVerdict::DeniedBy(acl) => deny_acl_advice(acl),
             AclVerdict::Allowed => self.already_allowed_advice(),
             AclVerdict::Undecided
-                if !self.denies_without_acl && is_unlisted(self.acls, Resource::Cluster) =>
+                if !self.denies_without_acl && has_no_acl(self.acls, Resource::Cluster) =>
             {
                 first_acl_warning("the cluster", "stop the brokers")
             }
@@ -451,7 +452,7 @@ impl PermissionAdvisor<'_> {
 fn deny_acl_advice(acl: &Acl) -> String {
     format!(
         "No further ACL helps while this ACL applies to the controller's principal: {}.",
-        describe(acl)
+        describe_acl(acl)
     )
 }
 

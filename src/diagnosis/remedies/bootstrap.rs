@@ -14,20 +14,20 @@ const PLAINTEXT: i16 = SecurityProtocol::Plaintext.id();
 
 /// A config file with which kraftd has connected to the cluster.
 #[derive(Clone, Debug)]
-pub struct Login {
+pub struct ClientConfigFile {
     pub file: String,
     pub protocol: SecurityProtocol,
     /// Whether the file is a node's `server.properties`, with which Kafka's tools cannot connect.
-    pub is_of_node: bool,
+    pub is_server_properties: bool,
 }
 
-impl Login {
+impl ClientConfigFile {
     /// The placeholder in a command for a client config file that only the user knows.
     pub const UNKNOWN_FILE: &str = "CLIENT_PROPERTIES";
 
     /// The file to pass to Kafka's tools, or `None` if they need none.
     fn file_for_kafka_tools(&self) -> Option<&str> {
-        let file = if self.is_of_node {
+        let file = if self.is_server_properties {
             Self::UNKNOWN_FILE
         } else {
             &self.file
@@ -42,24 +42,24 @@ pub struct Connection {
     /// The options on kraftd's command line that name the cluster, with their values.
     pub options: Vec<String>,
     /// The value of `--bootstrap-server`.
-    pub brokers: Option<String>,
-    pub broker_login: Option<Login>,
-    pub controller_login: Option<Login>,
+    pub bootstrap_server: Option<String>,
+    pub broker_config: Option<ClientConfigFile>,
+    pub controller_config: Option<ClientConfigFile>,
 }
 
 impl Connection {
     pub const UNKNOWN: &Self = &Self {
         options: Vec::new(),
-        brokers: None,
-        broker_login: None,
-        controller_login: None,
+        bootstrap_server: None,
+        broker_config: None,
+        controller_config: None,
     };
 
     /// A broker address for a command, and the client config file that this address needs.
     fn broker_address_and_config(&self, image: Option<&Image>) -> (String, Option<&str>) {
-        let config = self.broker_login.as_ref();
-        let user_file = config.and_then(Login::file_for_kafka_tools);
-        if let Some(address) = &self.brokers {
+        let config = self.broker_config.as_ref();
+        let user_file = config.and_then(ClientConfigFile::file_for_kafka_tools);
+        if let Some(address) = &self.bootstrap_server {
             return (address.clone(), user_file);
         }
 
@@ -85,7 +85,7 @@ impl Connection {
         let file = if best.security_protocol == user_protocol {
             user_file
         } else {
-            is_secure(best).then_some(Login::UNKNOWN_FILE)
+            is_secure(best).then_some(ClientConfigFile::UNKNOWN_FILE)
         };
         (Replica::address(&best.host, best.port), file)
     }
@@ -111,26 +111,26 @@ pub enum Bootstrap<'a> {
     Variable,
     /// The command takes the address from `BOOTSTRAP`, and the client config file from
     /// `COMMAND_CONFIG` if that variable is set.
-    VariableWithLogin,
+    VariableWithConfig,
     /// The command has the address that the user gave, or else that of an active broker in the
     /// image.
-    In(Option<&'a Image>, &'a Connection),
+    Address(Option<&'a Image>, &'a Connection),
 }
 
 impl<'a> Bootstrap<'a> {
     /// The bootstrap for a reader of the status page or the API, whose own connection is unknown.
-    pub const fn of(image: &'a Image) -> Self {
-        Self::In(Some(image), Connection::UNKNOWN)
+    pub const fn from_metadata(image: &'a Image) -> Self {
+        Self::Address(Some(image), Connection::UNKNOWN)
     }
 
     /// The bootstrap for a script that runs later, and so takes the address from a variable.
-    pub fn of_script(image: &Image) -> Self {
+    pub fn for_script(image: &Image) -> Self {
         let mut endpoints = image
             .brokers()
             .values()
             .flat_map(|broker| &broker.endpoints);
         if endpoints.any(is_secure) {
-            Self::VariableWithLogin
+            Self::VariableWithConfig
         } else {
             Self::Variable
         }
@@ -138,7 +138,7 @@ impl<'a> Bootstrap<'a> {
 
     const fn connection(self) -> &'a Connection {
         match self {
-            Self::In(_, connection) => connection,
+            Self::Address(_, connection) => connection,
             _ => Connection::UNKNOWN,
         }
     }
@@ -150,13 +150,15 @@ impl<'a> Bootstrap<'a> {
         let config_option = self.config_option(program);
         match self {
             Self::Variable => tool.variable(OPTION, "BOOTSTRAP"),
-            Self::VariableWithLogin => Self::Variable
+            Self::VariableWithConfig => Self::Variable
                 .at_brokers(program)
                 .variable_if_set(config_option, "COMMAND_CONFIG"),
-            Self::In(_, connection) if is_kraftd(program) && !connection.options.is_empty() => {
+            Self::Address(_, connection)
+                if is_kraftd(program) && !connection.options.is_empty() =>
+            {
                 tool.args(&connection.options)
             }
-            Self::In(image, connection) => {
+            Self::Address(image, connection) => {
                 let (address, file) = connection.broker_address_and_config(image);
                 tool.option(OPTION, address).option_if(config_option, file)
             }
@@ -166,7 +168,7 @@ impl<'a> Bootstrap<'a> {
     /// The start of a command that connects to a controller.
     pub(super) fn at_controller(self, program: &'static str, address: &str) -> CommandLine {
         // Unlike Kafka's tools, kraftd can also connect with a `server.properties`.
-        let file = match &self.connection().controller_login {
+        let file = match &self.connection().controller_config {
             Some(config) if is_kraftd(program) => Some(&*config.file),
             _ => self.controller_file(),
         };
@@ -177,7 +179,7 @@ impl<'a> Bootstrap<'a> {
     /// The start of a command that connects to the active controller.
     pub(super) fn at_quorum(self, program: &'static str) -> CommandLine {
         const OPTION: &str = "--bootstrap-controller";
-        let Self::In(image, connection) = self else {
+        let Self::Address(image, connection) = self else {
             let tool = CommandLine::new(program).variable(OPTION, "CONTROLLERS");
             return tool.variable_if_set(self.config_option(program), "CONTROLLER_CONFIG");
         };
@@ -205,7 +207,7 @@ impl<'a> Bootstrap<'a> {
     /// `--command-config` only since Kafka 4.2, which deprecates their old option.
     fn config_option(self, program: &str) -> &'static str {
         let metadata_version = match self {
-            Self::In(Some(image), _) => image.features().level(METADATA_VERSION),
+            Self::Address(Some(image), _) => image.features().level(METADATA_VERSION),
             _ => 0,
         };
         match program {
@@ -218,7 +220,7 @@ impl<'a> Bootstrap<'a> {
     /// The client config file that Kafka's tools need to connect to a controller.
     pub(super) fn controller_file(self) -> Option<&'a str> {
         self.connection()
-            .controller_login
+            .controller_config
             .as_ref()?
             .file_for_kafka_tools()
     }

@@ -1,8 +1,8 @@
 //! For an offline partition: which replica the controller would elect, and which one seems best.
 
 use kraftd_core::controller::partitions::election::Election;
-use kraftd_core::controller::partitions::partition_change::Change;
-use kraftd_core::controller::partitions::rules::Rules;
+use kraftd_core::controller::partitions::partition_change::PartitionChangeBuilder;
+use kraftd_core::controller::partitions::rules::ElectionRules;
 use kraftd_core::controller::partitions::stop::allows_unclean;
 use kraftd_core::image::{FoundPartition, Image};
 use kraftd_core::records::Record;
@@ -13,26 +13,36 @@ use crate::facts::subject::Subject;
 
 /// Starts a change of the partition that only serves to predict an election. Its min ISR can never
 /// be reached, so the eligible leader replicas stay as they are.
-pub(crate) fn change<'a>(rules: Rules<'a>, partition: FoundPartition<'a>) -> Change<'a> {
-    Change::new(rules, partition, usize::MAX)
+pub(crate) fn hypothetical_change<'a>(
+    rules: ElectionRules<'a>,
+    partition: FoundPartition<'a>,
+) -> PartitionChangeBuilder<'a> {
+    PartitionChangeBuilder::new(rules, partition, usize::MAX)
 }
 
 /// The broker that the controller would elect as a new leader with this change, if any.
-pub(crate) fn elected(change: Change<'_>, election: Election) -> Option<i32> {
-    match change.election(election).ungated_record()?.record {
+pub(crate) fn elected_leader(
+    change: PartitionChangeBuilder<'_>,
+    election: Election,
+) -> Option<i32> {
+    match change
+        .election(election)
+        .record_without_comparison()?
+        .record
+    {
         Record::PartitionChange(record) if record.leader >= 0 => Some(record.leader),
         _ => None,
     }
 }
 
 /// Whether the replica may be empty: a reassignment adds it, or no leader has filled its directory.
-pub(crate) fn is_new(image: &Image, partition: FoundPartition<'_>, id: i32) -> bool {
+pub(crate) fn is_new_replica(image: &Image, partition: FoundPartition<'_>, id: i32) -> bool {
     partition.state.adding().contains(&id) || image.is_blank(partition, id)
 }
 
 /// Guesses from the metadata which of `replicas` has the best log: the one that left the ISR last.
 /// It is only a guess, because the metadata does not show whether a log has lost its end.
-pub(crate) fn guess(
+pub(crate) fn guess_best_replica(
     subject: &Subject<'_>,
     partition: FoundPartition<'_>,
     replicas: impl Iterator<Item = i32>,
@@ -53,7 +63,7 @@ pub(crate) fn guess(
 
 /// What the replicas have reported to the controller about their logs, as a clause. The controller
 /// publishes that only for one example partition in each note of this `kind`.
-pub(crate) fn numbers<'a>(
+pub(crate) fn reported_log_ends<'a>(
     subject: &Subject<'a>,
     partition: FoundPartition<'_>,
     kind: NoteKind,
@@ -72,18 +82,18 @@ pub(crate) fn numbers<'a>(
 }
 
 /// Whether the controller is comparing the partition's replicas, and will then elect by itself.
-pub(crate) fn is_compared(subject: &Subject<'_>, partition: FoundPartition<'_>) -> bool {
+pub(crate) fn is_being_compared(subject: &Subject<'_>, partition: FoundPartition<'_>) -> bool {
     let image = subject.image();
-    let rules = subject.rules();
+    let rules = subject.election_rules();
 
     // A note names a broker and only one example partition. So it also counts for each other
     // partition that the controller can give a leader.
     let mut notes = subject.notes(NoteKind::Comparing);
     partition.state.leader() < 0
         && notes.any(|note| {
-            elected(change(rules, partition), Election::Online).is_some()
+            elected_leader(hypothetical_change(rules, partition), Election::Online).is_some()
                 || (rules.image.may_lead(partition.state, note.broker.0)
                     && allows_unclean(image)(partition.topic.config()))
-                || numbers(subject, partition, NoteKind::Comparing).is_some()
+                || reported_log_ends(subject, partition, NoteKind::Comparing).is_some()
         })
 }

@@ -2,10 +2,10 @@
 
 use std::fmt::Write as _;
 
-use kraftd_core::controller::configs::own::APART;
+use kraftd_core::controller::configs::own::PLACEHOLDER_BROKER;
 use kraftd_core::controller::configs::releases::has_kafka_3;
 use kraftd_core::controller::security::authorize::{
-    operation_name, pattern_name, permission_name, resource_name,
+    operation_name, pattern_name, permission_name, resource_type_name,
 };
 use kraftd_core::image::{Acl, ConfigResource, QuotaEntity, configs};
 use kraftd_core::types::shell::{CommandLine, replace_voter_commands};
@@ -36,7 +36,7 @@ pub fn commands(remedies: &[Remedy], bootstrap: Bootstrap<'_>) -> impl Iterator<
 
 /// Whether Kafka's tools pass this config value on unchanged. They trim a value, split it at `=`,
 /// and drop brackets.
-pub fn is_plain(value: &str) -> bool {
+pub fn is_plain_config_value(value: &str) -> bool {
     let is_trimmed = !value.is_empty() && value.trim() == value;
     is_trimmed && !value.contains(['=', '[', ']']) && OneLine(value).to_string() == value
 }
@@ -250,7 +250,7 @@ impl Bootstrap<'_> {
         reassignments: &[(PartitionName, Vec<i32>)],
     ) -> Result<Vec<CommandLine>> {
         let image = match self {
-            Self::In(Some(image), _) if has_kafka_3(image) => image,
+            Self::Address(Some(image), _) if has_kafka_3(image) => image,
             _ => return Ok(Vec::new()),
         };
 
@@ -329,7 +329,10 @@ impl Bootstrap<'_> {
         let tool = self.alter_configs(entities, configs.iter().map(|(key, _)| key))?;
 
         // The tool would change such a value in an argument, but not in a file.
-        if configs.iter().any(|(_, value)| !is_plain(value)) {
+        if configs
+            .iter()
+            .any(|(_, value)| !is_plain_config_value(value))
+        {
             let line = |(key, value): &(String, String)| {
                 format!("{}={}", escape_property(key), escape_property(value))
             };
@@ -360,14 +363,14 @@ impl Bootstrap<'_> {
     ) -> Result<CommandLine> {
         if keys
             .into_iter()
-            .any(|key| !is_plain(key) || key.contains(','))
+            .any(|key| !is_plain_config_value(key) || key.contains(','))
         {
             return Err(UNSUPPORTED_NAME);
         }
 
-        // Brokers do not show the kraftd defaults that are stored in `APART`, and the tool removes
-        // only a config that it sees. So the command must go to a controller.
-        let is_controller_only = entities == config_entity(&APART)?;
+        // Brokers do not show the kraftd defaults that are stored in `PLACEHOLDER_BROKER`, and the
+        // tool removes only a config that it sees. So the command must go to a controller.
+        let is_controller_only = entities == config_entity(&PLACEHOLDER_BROKER)?;
         let mut arguments = vec!["--alter"];
         for (kind, name) in entities {
             arguments.extend(["--entity-type", kind]);
@@ -399,7 +402,7 @@ impl Bootstrap<'_> {
         // ALL.
         let name = &*acl.resource_name;
         let pattern = pattern_name(acl.pattern_type).to_lowercase();
-        let (resource, operations): (&[&str], _) = match resource_name(acl.resource_type) {
+        let (resource, operations): (&[&str], _) = match resource_type_name(acl.resource_type) {
             "TOPIC" => (
                 &["--topic", name],
                 "READ WRITE CREATE DELETE ALTER DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS",

@@ -5,17 +5,20 @@ use std::collections::BTreeSet;
 
 use kraftd_core::controller::partitions::election::Election;
 use kraftd_core::controller::partitions::replica::ReplicaPhase;
-use kraftd_core::controller::partitions::rules::Rules;
+use kraftd_core::controller::partitions::rules::ElectionRules;
 use kraftd_core::controller::partitions::stop::allows_unclean;
 use kraftd_core::image::{BrokerPhase, FoundPartition, Partition};
 use kraftd_core::types::format::age_ms;
 use kraftd_core::types::{NodeId, NoteKind};
 
-use super::candidates::{change, elected, guess, is_compared, is_new, numbers};
+use super::candidates::{
+    elected_leader, guess_best_replica, hypothetical_change, is_being_compared, is_new_replica,
+    reported_log_ends,
+};
 use super::premise::Premise;
 use crate::facts::condition::Condition;
-use crate::facts::counts::Load;
-use crate::facts::listed::{Listed, PartitionName};
+use crate::facts::counts::BrokerLoad;
+use crate::facts::listed::{PartitionList, PartitionName};
 use crate::facts::since::Since;
 use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
@@ -36,7 +39,7 @@ pub struct Explanation {
     pub since: Option<Since>,
     /// The event that preceded the condition, as a clause. The metadata log records no causes, so
     /// this is inferred from the times.
-    pub after: Option<String>,
+    pub preceding_event: Option<String>,
     /// The partition, its condition, the time and the event in one sentence.
     pub text: String,
     /// For each replica, its broker id and a sentence about its state.
@@ -54,7 +57,9 @@ pub fn explain(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Option<E
 
     let name = PartitionName::of(partition.topic, partition.index);
     let state = match condition {
-        Condition::UnderMinIsr => format!("rejects acks=all ({})", shortage(subject, partition)),
+        Condition::UnderMinIsr => {
+            format!("rejects acks=all ({})", isr_shortage(subject, partition))
+        }
         _ => format!("is {}", condition.label()),
     };
     let since_clause = Since::clause(since, subject.now);
@@ -64,9 +69,9 @@ pub fn explain(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Option<E
         .unwrap_or_default();
     let outlook = controller_outlook(subject, partition);
 
-    let rules = subject.rules();
+    let rules = subject.election_rules();
     let replicas = partition.state.replicas().iter().map(|&id| {
-        let sentence = if would_erase(subject, partition.state, id) {
+        let sentence = if would_lead_with_empty_replica(subject, partition.state, id) {
             format!("Broker {id} is starting without the directory of this replica.")
         } else {
             replica_line(rules, partition, id)
@@ -79,7 +84,7 @@ pub fn explain(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Option<E
         partition: name,
         condition,
         since,
-        after,
+        preceding_event: after,
         replicas: replicas.collect(),
         remedies: remedies(subject, partition),
     })
@@ -92,14 +97,17 @@ fn controller_outlook(subject: &Subject<'_>, partition: FoundPartition<'_>) -> S
         return String::new();
     }
 
-    let unclean_winner = elected(change(subject.rules(), partition), Election::Unclean);
-    let text = if is_compared(subject, partition) {
+    let unclean_winner = elected_leader(
+        hypothetical_change(subject.election_rules(), partition),
+        Election::Unclean,
+    );
+    let text = if is_being_compared(subject, partition) {
         " The controller is comparing its replicas.".to_owned()
     } else if let Some(id) = unclean_winner
         && allows_unclean(subject.image())(partition.topic.config())
     {
         let compares_logs =
-            !subject.quorum().is_led_by_java() && subject.policy().compare_ms() != 0;
+            !subject.quorum().is_led_by_java() && subject.safeguard_policy().compare_ms() != 0;
         let exception = if compares_logs {
             "; a kraftd controller prefers a more complete replica if the brokers respond"
         } else {
@@ -114,14 +122,14 @@ fn controller_outlook(subject: &Subject<'_>, partition: FoundPartition<'_>) -> S
     };
 
     let mut kinds = [NoteKind::Comparing, NoteKind::ComparedOnHold].into_iter();
-    match kinds.find_map(|kind| numbers(subject, partition, kind)) {
+    match kinds.find_map(|kind| reported_log_ends(subject, partition, kind)) {
         Some(log_ends) => format!("{text} So far, {log_ends}."),
         None => text,
     }
 }
 
 /// Compares a partition's ISR with its minimum, in words such as `1 in sync, 2 needed`.
-pub(crate) fn shortage(subject: &Subject<'_>, partition: FoundPartition<'_>) -> String {
+pub(crate) fn isr_shortage(subject: &Subject<'_>, partition: FoundPartition<'_>) -> String {
     let needed = subject
         .counts
         .min_isr(partition.topic.name())
@@ -200,13 +208,20 @@ fn nearest_event(subject: &Subject<'_>, partition: Partition<'_>, since: Since) 
                 partition.leader() < 0 && !was_last_in_sync(id),
             )
         })?;
-    Some(format!("broker {id} {}", subject.words(*id, *event)))
+    Some(format!(
+        "broker {id} {}",
+        subject.describe_event(*id, *event)
+    ))
 }
 
 /// Whether a broker is starting without the directory of an offline partition that it may lead. It
 /// would create an empty replica and become the leader, and the other replicas would truncate their
 /// logs.
-pub(crate) fn would_erase(subject: &Subject<'_>, partition: Partition<'_>, id: i32) -> bool {
+pub(crate) fn would_lead_with_empty_replica(
+    subject: &Subject<'_>,
+    partition: Partition<'_>,
+    id: i32,
+) -> bool {
     let candidates = [partition.isr(), partition.elr(), partition.last_known_elr()];
     partition.leader() < 0
         && partition.replicas().len() > 1
@@ -216,9 +231,9 @@ pub(crate) fn would_erase(subject: &Subject<'_>, partition: Partition<'_>, id: i
 }
 
 /// What can be lost if the replica on `broker` is the only one that runs, and becomes the leader.
-fn election_risk(rules: Rules<'_>, partition: FoundPartition<'_>, broker: i32) -> MayLose {
-    match elected(
-        change(rules, partition).may_lead(&|id| id == broker),
+fn election_risk(rules: ElectionRules<'_>, partition: FoundPartition<'_>, broker: i32) -> MayLose {
+    match elected_leader(
+        hypothetical_change(rules, partition).may_lead(&|id| id == broker),
         Election::Online,
     ) {
         // Only an unclean election would choose this replica.
@@ -231,7 +246,7 @@ fn election_risk(rules: Rules<'_>, partition: FoundPartition<'_>, broker: i32) -
 
 /// Describes the state of one replica. For an offline partition, it adds whether the replica can
 /// lead.
-fn replica_line(rules: Rules<'_>, partition: FoundPartition<'_>, id: i32) -> String {
+fn replica_line(rules: ElectionRules<'_>, partition: FoundPartition<'_>, id: i32) -> String {
     let phase = ReplicaPhase::of(rules.image, partition.state, id);
     let is_offline = partition.state.leader() < 0;
     let state = match phase {
@@ -262,7 +277,9 @@ fn replica_line(rules: Rules<'_>, partition: FoundPartition<'_>, id: i32) -> Str
         Some(MayLose::LastMessages) => {
             " It was the last leader, so it can lead, but it may have lost messages."
         }
-        Some(_) if is_new(rules.image, partition, id) => " Its replica is new, and may be empty.",
+        Some(_) if is_new_replica(rules.image, partition, id) => {
+            " Its replica is new, and may be empty."
+        }
         Some(_) => " It may lack messages, so only an unclean election can choose it.",
     };
     format!("Broker {id} {state}.{outlook}")
@@ -298,7 +315,7 @@ fn remedies(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Vec<Remedy>
 
 /// The action that brings back the partition's replica on the broker `id`.
 fn recovery_action(subject: &Subject<'_>, partition: Partition<'_>, id: i32) -> Action {
-    if would_erase(subject, partition, id) {
+    if would_lead_with_empty_replica(subject, partition, id) {
         return Action::StopBroker(id);
     }
     if subject
@@ -311,8 +328,8 @@ fn recovery_action(subject: &Subject<'_>, partition: Partition<'_>, id: i32) -> 
     let image = subject.image();
     match ReplicaPhase::of(image, partition, id) {
         ReplicaPhase::Down(_) if subject.is_starting(id) => Action::WaitFor(id),
-        ReplicaPhase::Down(_) => subject.checked(Action::StartBroker(id)),
-        ReplicaPhase::DirectoryOffline => subject.checked(Action::RepairDirectory(id)),
+        ReplicaPhase::Down(_) => subject.action_or_inspection(Action::StartBroker(id)),
+        ReplicaPhase::DirectoryOffline => subject.action_or_inspection(Action::RepairDirectory(id)),
         _ if subject
             .facts
             .is_stuck(image, id, partition.adding().contains(&id)) =>
@@ -327,7 +344,7 @@ fn recovery_action(subject: &Subject<'_>, partition: Partition<'_>, id: i32) -> 
 /// one last resort.
 fn remedies_for_offline(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Vec<Remedy> {
     let state = partition.state;
-    let rules = subject.rules();
+    let rules = subject.election_rules();
     let replicas = state.replicas().iter().copied();
     let runs = |id: i32| rules.image.may_lead(state, id);
 
@@ -354,10 +371,12 @@ fn remedies_for_offline(subject: &Subject<'_>, partition: FoundPartition<'_>) ->
     // empty partition.
     let name = PartitionName::of(partition.topic, partition.index);
     let running = replicas.clone().filter(|id| runs(*id));
-    let are_all_running_new = running.clone().all(|id| is_new(rules.image, partition, id));
-    if is_compared(subject, partition) {
+    let are_all_running_new = running
+        .clone()
+        .all(|id| is_new_replica(rules.image, partition, id));
+    if is_being_compared(subject, partition) {
         remedies.push(Action::AwaitComparison.into());
-    } else if let Some(id) = guess(subject, partition, running) {
+    } else if let Some(id) = guess_best_replica(subject, partition, running) {
         let mut election = Remedy::from(Action::ElectUnclean(name, id));
         if are_all_running_new {
             election.may_lose = MayLose::All;
@@ -382,7 +401,7 @@ fn is_given_up(subject: &Subject<'_>, partition: FoundPartition<'_>, id: i32) ->
         // The only replica of a partition starts anew by itself once its disk is replaced.
         ReplicaPhase::DirectoryOffline => {
             partition.state.replicas().len() > 1
-                && subject.facts.filled_disk(id).is_none()
+                && subject.facts.nearly_full_disk(id).is_none()
                 && has_lasting_directory_failure(subject, partition, id)
         }
         _ => false,
@@ -411,7 +430,7 @@ fn has_lasting_directory_failure(
 /// Whether the broker is known to have flushed its log when it stopped. For a broker that is
 /// starting again, the ELR shows that: a registration after a crash removes it from there.
 fn has_shut_down_cleanly(subject: &Subject<'_>, partition: Partition<'_>, id: i32) -> bool {
-    let rules = subject.rules();
+    let rules = subject.election_rules();
     match ReplicaPhase::of(rules.image, partition, id) {
         ReplicaPhase::Down(BrokerPhase::ShutDown) => true,
         _ => subject.is_starting(id) && partition.elr().contains(&id),
@@ -431,7 +450,13 @@ fn replacement_brokers(
     usable.retain(|broker| !partition.replicas().contains(&broker.id.0));
 
     // The partitions of a topic take turns among the brokers, starting with the emptiest one.
-    usable.sort_by_key(|broker| subject.counts.brokers.get(&broker.id.0).map(Load::replicas));
+    usable.sort_by_key(|broker| {
+        subject
+            .counts
+            .brokers
+            .get(&broker.id.0)
+            .map(BrokerLoad::replicas)
+    });
     let turn = index.checked_rem(usable.len())?;
     usable.rotate_left(turn);
 
@@ -454,7 +479,7 @@ fn replacement_brokers(
 
 /// The earliest time at which one of the listed partitions entered its condition. `lists` has one
 /// list for each of [`Condition::ALL`].
-pub(crate) fn earliest(subject: &Subject<'_>, lists: &[Listed]) -> Option<Since> {
+pub(crate) fn earliest_onset(subject: &Subject<'_>, lists: &[PartitionList]) -> Option<Since> {
     let starts = Condition::ALL
         .iter()
         .zip(lists)
@@ -465,7 +490,7 @@ pub(crate) fn earliest(subject: &Subject<'_>, lists: &[Listed]) -> Option<Since>
     let mut since = starts.min()?;
 
     // A partition that a shortened list omits may have been in trouble for longer.
-    since.is_exact &= !lists.iter().any(Listed::is_cut);
+    since.is_exact &= !lists.iter().any(PartitionList::is_cut);
     Some(since)
 }
 

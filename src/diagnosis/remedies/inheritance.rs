@@ -10,7 +10,7 @@ use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::keys::{self, Key, TOPIC};
 use kraftd_core::types::NodeId;
 
-use super::retention::{UNLIMITED, limit, may_erase, topic_key, unlimited_value};
+use super::retention::{UNLIMITED, may_erase, parse_limit, topic_key, unlimited_value};
 use crate::facts::meter::defaults::{self, TopicDefaults};
 
 /// The defaults for topics that brokers have reported.
@@ -227,9 +227,9 @@ impl EditEffect<'_> {
     /// The limits that the brokers are likely to apply if the resource has this value.
     fn likely_limits(&self, value: Option<&str>) -> Vec<i64> {
         if let Some(value) = value {
-            return Vec::from_iter(limit(value));
+            return Vec::from_iter(parse_limit(value));
         }
         let defaults = self.inherited.iter().map(|inherited| inherited.likely());
-        defaults.filter_map(limit).collect()
+        defaults.filter_map(parse_limit).collect()
     }
 }

@@ -14,9 +14,9 @@ use kraftd_core::image::{Acl, ConfigResource, QuotaEntity};
 use kraftd_core::types::conflict::Choice;
 use kraftd_core::types::{NodeId, ReplicaKey};
 
-pub use self::bootstrap::{Bootstrap, Connection, Login};
-pub use self::commands::{commands, is_plain};
-pub use self::shared::Shared;
+pub use self::bootstrap::{Bootstrap, ClientConfigFile, Connection};
+pub use self::commands::{commands, is_plain_config_value};
+pub use self::shared::SharedRemedy;
 use crate::facts::listed::PartitionName;
 
 /// The warning that follows each advice or command that lowers `min.insync.replicas`.
@@ -49,7 +49,7 @@ pub enum MayLose {
 
 impl MayLose {
     /// The value that stands for this risk in JSON.
-    pub const fn key(self) -> &'static str {
+    pub const fn json_value(self) -> &'static str {
         ["nothing", "lastMessages", "messages", "all"][self as usize]
     }
 }
@@ -88,7 +88,7 @@ pub enum Action {
         replicas: usize,
         /// The value for `--replica-assignment`, which then replaces `partitions` and `replicas`.
         assignment: Option<String>,
-        /// The topic's configs as names and values. Each value must pass [`is_plain`].
+        /// The topic's configs as names and values. Each value must pass [`is_plain_config_value`].
         configs: Vec<(String, String)>,
     },
     /// Set the dynamic config with this name to this value.
@@ -159,7 +159,7 @@ impl From<Action> for Remedy {
 
 impl Remedy {
     /// The remedy to stop a sick broker. Messages written with `acks=1` may be on that broker only.
-    pub(super) fn stop_of_sick(id: i32) -> Self {
+    pub(super) fn stop_sick_broker(id: i32) -> Self {
         Self {
             may_lose: MayLose::LastMessages,
             ..Action::StopBroker(id).into()

@@ -39,8 +39,10 @@ impl Subject<'_> {
         let image = self.image();
         match premise {
             Premise::IsDown(id) => {
-                let is_frozen = facts.port(id) == Some(PortSymptom::Silent);
-                is_frozen || facts.cut_off(image, id).is_some() || self.has_process(id)
+                let is_frozen = facts.port_symptom(id) == Some(PortSymptom::Silent);
+                is_frozen
+                    || facts.controller_list_if_cut_off(image, id).is_some()
+                    || self.has_process(id)
             }
             Premise::Advances(id) => {
                 // This is the progress of its lagging replicas, and of those that reassignments
@@ -55,7 +57,10 @@ impl Subject<'_> {
                 let registered = image
                     .broker(NodeId(id))
                     .map(|broker| broker.directories.len());
-                let described = facts.brokers.get(&id).and_then(|broker| broker.directories);
+                let described = facts
+                    .brokers
+                    .get(&id)
+                    .and_then(|broker| broker.directory_count);
 
                 // For a replaced disk, the action is to bring the old one back.
                 described.is_some()
@@ -66,7 +71,7 @@ impl Subject<'_> {
     }
 
     /// Returns the action, or the advice to inspect the broker if the action's premise is refuted.
-    pub(crate) fn checked(&self, action: Action) -> Action {
+    pub(crate) fn action_or_inspection(&self, action: Action) -> Action {
         match action.premise().filter(|premise| self.refutes(*premise)) {
             Some(Premise::IsDown(id) | Premise::Advances(id) | Premise::HasFailedDisk(id)) => {
                 Action::Inspect(id)

@@ -23,7 +23,7 @@ pub(super) fn topic_key(key: &str) -> &str {
 
 /// Parses a retention limit, so that a higher number keeps more messages. `None` if it is invalid
 /// or depends on another config.
-pub(crate) fn limit(text: &str) -> Option<i64> {
+pub(crate) fn parse_limit(text: &str) -> Option<i64> {
     match text.trim().parse::<i64>().ok()? {
         UNLIMITED => Some(i64::MAX),
         // -2 stands for the value of another config.
@@ -43,8 +43,10 @@ pub(crate) fn unlimited_value(key: &str) -> Option<i64> {
 /// not read, such as a default in the brokers' `server.properties`.
 pub fn may_erase(key: &str, before: Option<&str>, after: Option<&str>) -> bool {
     if unlimited_value(key).is_some() {
-        let kept_before = before.and_then(limit).unwrap_or(i64::MAX);
-        return after.and_then(limit).is_none_or(|kept| kept < kept_before);
+        let kept_before = before.and_then(parse_limit).unwrap_or(i64::MAX);
+        return after
+            .and_then(parse_limit)
+            .is_none_or(|kept| kept < kept_before);
     }
 
     let is_true = |text: &str| text.trim().eq_ignore_ascii_case("true");

@@ -10,14 +10,14 @@ use crate::facts::listed::PartitionName;
 const PARTITIONS_PER_COMMAND: usize = 1_000;
 
 /// The remedies of several partitions that have the same action and the same risk.
-pub struct Shared<'a> {
+pub struct SharedRemedy<'a> {
     /// The first of the remedies, which stands for the action and the risk of all.
-    pub first: &'a Remedy,
+    pub first_remedy: &'a Remedy,
     /// The partitions, each with its new replicas if the action gives it any.
     pub partitions: Vec<(&'a PartitionName, Vec<i32>)>,
 }
 
-impl<'a> Shared<'a> {
+impl<'a> SharedRemedy<'a> {
     /// Groups those `remedies` that one command can carry out. They all belong to one topic, which
     /// has `offline_count` offline partitions.
     pub fn find(remedies: impl Iterator<Item = &'a Remedy>, offline_count: usize) -> Vec<Self> {
@@ -33,7 +33,7 @@ impl<'a> Shared<'a> {
             match groups.iter_mut().find(|group| group.covers(remedy)) {
                 Some(group) => group.partitions.push(entry),
                 None => groups.push(Self {
-                    first: remedy,
+                    first_remedy: remedy,
                     partitions: vec![entry],
                 }),
             }
@@ -48,12 +48,13 @@ impl<'a> Shared<'a> {
     }
 
     const fn is_election(&self) -> bool {
-        matches!(self.first.action, Action::ElectUnclean(..))
+        matches!(self.first_remedy.action, Action::ElectUnclean(..))
     }
 
     /// Whether `remedy` has the same action and risk as this group.
     pub fn covers(&self, remedy: &Remedy) -> bool {
-        self.first.action.name() == remedy.action.name() && self.first.may_lose == remedy.may_lose
+        self.first_remedy.action.name() == remedy.action.name()
+            && self.first_remedy.may_lose == remedy.may_lose
     }
 
     pub fn sentence(&self) -> String {

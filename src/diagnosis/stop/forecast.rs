@@ -1,26 +1,28 @@
-//! The effects of a stop on all partitions. The controller's own rule, [`Stop::effect`], computes
-//! the effect on each partition; this module adds them up.
+//! The effects of a stop on all partitions. The controller's own rule, [`StopForecast::effect`],
+//! computes the effect on each partition; this module adds them up.
 
 use std::collections::BTreeSet;
 
 use foldhash::quality::FixedState;
 use indexmap::IndexSet;
-use kraftd_core::controller::configs::min_isr::Defaults;
-use kraftd_core::controller::partitions::rules::Rules;
-use kraftd_core::controller::partitions::stop::{Effect, Outcome, State, Stop, allows_unclean};
+use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
+use kraftd_core::controller::partitions::rules::ElectionRules;
+use kraftd_core::controller::partitions::stop::{
+    ForecastState, StopEffect, StopForecast, StopOutcome, allows_unclean,
+};
 use kraftd_core::image::{FoundPartition, TopicRef};
 use kraftd_core::types::Diagnosis;
 
-use crate::facts::by_shape::ByShape;
-use crate::facts::listed::Listed;
+use crate::facts::by_shape::ShapeCache;
+use crate::facts::listed::PartitionList;
 
 /// All outcomes in the order of their enum, the worst first, each with its JSON key.
-pub(super) const OUTCOMES: [(Outcome, &str); 5] = [
-    (Outcome::LosesData, "losesData"),
-    (Outcome::GoesOffline, "goesOffline"),
-    (Outcome::StopsWrites, "stopsWrites"),
-    (Outcome::DelaysRecovery, "delaysRecovery"),
-    (Outcome::NoReserve, "noReserve"),
+pub(super) const OUTCOMES: [(StopOutcome, &str); 5] = [
+    (StopOutcome::LosesData, "losesData"),
+    (StopOutcome::GoesOffline, "goesOffline"),
+    (StopOutcome::StopsWrites, "stopsWrites"),
+    (StopOutcome::DelaysRecovery, "delaysRecovery"),
+    (StopOutcome::AtMinIsr, "noReserve"),
 ];
 
 /// The states of brokers that matter for a stop, but that the metadata does not show.
@@ -37,9 +39,9 @@ pub(super) struct BrokerStates<'a> {
 #[derive(Default)]
 pub(super) struct Forecast {
     /// The affected partitions for each of the [`OUTCOMES`].
-    pub(super) outcomes: [Listed; OUTCOMES.len()],
+    pub(super) outcomes: [PartitionList; OUTCOMES.len()],
     /// The partitions that would have the same outage with all their replicas in sync.
-    pub(super) unavoidable: Listed,
+    pub(super) unavoidable: PartitionList,
     /// Whether a partition would risk an unclean election even with all its replicas in sync.
     pub(super) always_risks_data: bool,
     /// The number of partitions that would be worse off than with all their replicas in sync.
@@ -47,11 +49,11 @@ pub(super) struct Forecast {
     /// The brokers that must return or catch up to prevent the avoidable outages.
     pub(super) wait_for: BTreeSet<i32>,
     /// The partitions whose leader or ISR would change.
-    pub(super) changed: Listed,
+    pub(super) changed: PartitionList,
     /// For each partition that `changed` lists, the index of its new state in `states_after`.
     pub(super) state_indexes: Vec<u32>,
     /// The distinct combinations of leader and ISR after the stop.
-    pub(super) states_after: IndexSet<State, FixedState>,
+    pub(super) states_after: IndexSet<ForecastState, FixedState>,
     /// The number of replicas on the stopping nodes, whether they run or not.
     pub(super) replica_count: usize,
     /// The number of partitions whose leader would stop and get a successor.
@@ -67,8 +69,8 @@ pub(super) struct Forecast {
 impl Forecast {
     /// Forecasts the stop of `nodes`. Each list of partitions gets at most `list_limit` names.
     pub(super) fn new(
-        rules: Rules<'_>,
-        defaults: &Defaults,
+        rules: ElectionRules<'_>,
+        defaults: &MinIsrDefaults,
         nodes: &BTreeSet<i32>,
         brokers: BrokerStates<'_>,
         list_limit: usize,
@@ -78,9 +80,9 @@ impl Forecast {
         let stops = |id| ids.contains(&id);
         let is_silent = |id| brokers.silent.contains(&id);
         let is_starting = |id| brokers.starting.contains(&id);
-        let stop_for_topic = |topic: TopicRef<'_>| Stop {
+        let stop_for_topic = |topic: TopicRef<'_>| StopForecast {
             rules,
-            stops: &stops,
+            is_stopping: &stops,
             is_silent: &is_silent,
             is_starting: &is_starting,
             sick: brokers.sick,
@@ -89,7 +91,7 @@ impl Forecast {
         };
 
         let mut forecast = Self::default();
-        let mut cache = ByShape::default();
+        let mut cache = ShapeCache::default();
         for partition in rules.image.partitions_possibly_on(&ids) {
             let stop = stop_for_topic(partition.topic);
             let impact = PartitionImpact::cached(&mut cache, &stop, partition);
@@ -115,10 +117,10 @@ impl Forecast {
         };
         self.leader_changes += usize::from(impact.gets_new_leader);
 
-        match (effect.outcome, &effect.missing) {
+        match (effect.outcome, &effect.out_of_sync_replicas) {
             // Only sick brokers stop, which the partition cannot use anyway. That is no objection.
-            (outcome, _) if effect.is_cure => {
-                let goes_offline = outcome == Some(Outcome::GoesOffline);
+            (outcome, _) if effect.stops_only_sick_brokers => {
+                let goes_offline = outcome == Some(StopOutcome::GoesOffline);
                 self.unclean_election_count +=
                     usize::from(goes_offline && impact.has_remaining_replica);
             }
@@ -128,12 +130,12 @@ impl Forecast {
                 self.wait_for.extend(missing);
             }
             // The partition stays writable, provided that its min ISR is what we assume.
-            (None | Some(Outcome::NoReserve), _) => {
+            (None | Some(StopOutcome::AtMinIsr), _) => {
                 self.unknown_min_isr_count += usize::from(impact.is_min_isr_unknown);
             }
             // The rest would also happen with all replicas in sync. `--allow-unavoidable` accepts
             // an outage, but no loss of data.
-            (Some(Outcome::LosesData), _) => self.always_risks_data = true,
+            (Some(StopOutcome::LosesData), _) => self.always_risks_data = true,
             (Some(_), _) => self.unavoidable.add(list_limit, partition),
         }
 
@@ -149,7 +151,7 @@ impl Forecast {
 /// What the stop does to one partition.
 struct PartitionImpact {
     /// The result of the controller's rule. `None` if none of the stopping replicas runs.
-    effect: Option<Effect>,
+    effect: Option<StopEffect>,
     /// The number of the partition's replicas that are on the stopping nodes.
     stopping_replicas: usize,
     /// Whether the leader stops, and another replica takes over.
@@ -164,25 +166,25 @@ struct PartitionImpact {
 impl PartitionImpact {
     /// Computes the impact only once for partitions with the same state and the same topic configs.
     fn cached<'a>(
-        cache: &'a mut ByShape<(Option<usize>, bool), Self>,
-        stop: &Stop<'_>,
+        cache: &'a mut ShapeCache<(Option<usize>, bool), Self>,
+        stop: &StopForecast<'_>,
         partition: FoundPartition<'_>,
     ) -> &'a Self {
-        let topic_configs = (stop.min_isr.own, stop.allows_unclean);
+        let topic_configs = (stop.min_isr.topic_override, stop.allows_unclean);
         cache.get(partition.state, topic_configs, || {
             Self::compute(stop, partition)
         })
     }
 
-    fn compute(stop: &Stop<'_>, partition: FoundPartition<'_>) -> Self {
+    fn compute(stop: &StopForecast<'_>, partition: FoundPartition<'_>) -> Self {
         let before = partition.state;
         let effect = stop.effect(partition);
         let (leader, isr) = match &effect {
-            Some(Effect { after, .. }) => (after.leader, &after.isr[..]),
+            Some(StopEffect { after, .. }) => (after.leader, &after.isr[..]),
             None => (before.leader(), before.isr()),
         };
 
-        let stops = stop.stops;
+        let stops = stop.is_stopping;
         let keeps_running = |id: &i32| !stops(*id) && stop.rules.image.may_lead(before, *id);
         Self {
             stopping_replicas: before.replicas().iter().filter(|id| stops(**id)).count(),

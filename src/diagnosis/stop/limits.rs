@@ -33,12 +33,12 @@ pub(super) fn incomplete_metadata_objection(
     };
     let doubt = brokers
         .iter()
-        .find_map(|id| view.why_hidden(**id))
+        .find_map(|id| view.why_topics_hidden_on(**id))
         .or_else(|| view.why_settings_unknown())
         .or_else(why_broker_config_unknown)?;
     Some(Objection {
         reply: Reply::Unknown,
-        is_final: doubt.is_final,
+        is_final: doubt.is_permanent,
         lines: vec![doubt.text, doubt.advice.to_owned()],
     })
 }

@@ -30,7 +30,7 @@ mod waves;
 use std::collections::BTreeSet;
 
 use kraftd_common::{Failure, FailureKind};
-use kraftd_core::controller::configs::min_isr::Defaults;
+use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 use kraftd_core::image::{BrokerPhase, Image};
 use kraftd_core::types::format::list;
 use kraftd_core::types::silence::STOP_EVIDENCE_MS;
@@ -38,11 +38,11 @@ use kraftd_core::types::{NodeId, NoteKind, Offset, quote};
 use serde_json::{Value, json};
 
 use self::forecast::{BrokerStates, Forecast, OUTCOMES};
-pub use self::proof::Proof;
+pub use self::proof::LivenessProof;
 pub use self::question::{Evidence, Nodes, Question, Reply};
-pub use self::text::survival;
+pub use self::text::fault_tolerance_sentence;
 use self::text::{DoubtWording, Objection};
-pub use self::waves::waves;
+pub use self::waves::restart_waves;
 use super::facts::listed::{LISTED_MAX, names};
 use super::facts::quorum::QuorumView;
 use super::facts::subject::Subject;
@@ -70,17 +70,17 @@ pub struct Answer {
 }
 
 /// What the stop of a sick broker costs, by the forecast of `can-stop`.
-pub(super) struct Cost {
+pub(super) struct StopCost {
     /// Whether the stop would harm a partition that the sick broker does not already block.
-    pub(super) harms_others: bool,
+    pub(super) harms_working_partitions: bool,
     /// The advice to run `kraftd elect`, if partitions need it after the stop.
-    pub(super) election: Option<String>,
+    pub(super) election_advice: Option<String>,
 }
 
-impl Cost {
-    pub(super) fn of(subject: &Subject<'_>, id: i32) -> Self {
+impl StopCost {
+    pub(super) fn of_broker(subject: &Subject<'_>, id: i32) -> Self {
         let nodes = BTreeSet::from([id]);
-        let (silent, _) = absent(subject.image(), subject.quorum(), &nodes);
+        let (silent, _) = silent_and_unseen_brokers(subject.image(), subject.quorum(), &nodes);
         let sick = Vec::from_iter(subject.quorum().diagnoses().into_values());
         let states = BrokerStates {
             silent: &silent,
@@ -88,12 +88,12 @@ impl Cost {
             sick: &sick,
         };
         let defaults = &subject.counts.default_min_isr;
-        let forecast = Forecast::new(subject.rules(), defaults, &nodes, states, 0);
+        let forecast = Forecast::new(subject.election_rules(), defaults, &nodes, states, 0);
 
         let outages = forecast.avoidable_count + forecast.unavoidable.count;
         Self {
-            harms_others: outages > 0 || forecast.always_risks_data,
-            election: text::election_advice(&forecast),
+            harms_working_partitions: outages > 0 || forecast.always_risks_data,
+            election_advice: text::election_advice(&forecast),
         }
     }
 }
@@ -124,7 +124,7 @@ impl Question<'_> {
         let image = evidence.image;
         let quorum = evidence.quorum();
         let min_isr = self.min_isr.or_else(|| evidence.facts.min_isr(image));
-        let defaults = Defaults::new(image, min_isr);
+        let defaults = MinIsrDefaults::new(image, min_isr);
         let list_limit = if self.lists_all {
             usize::MAX
         } else {
@@ -133,7 +133,7 @@ impl Question<'_> {
 
         // Forecast the stop. Silent brokers count as down; unseen ones count as running, until they
         // are examined below.
-        let (silent, mut unseen) = absent(image, quorum, &nodes);
+        let (silent, mut unseen) = silent_and_unseen_brokers(image, quorum, &nodes);
         unseen.extend(limits::unanswered_brokers(evidence, &nodes));
         let starting = starting_brokers(evidence);
         let sick = Vec::from_iter(quorum.diagnoses().into_values());
@@ -199,7 +199,7 @@ impl Question<'_> {
         let mut objections = Vec::from_iter(text::second_process_objection(evidence, nodes));
         let mut wait_for = BTreeSet::new();
 
-        if self.removes {
+        if self.is_permanent {
             // A node that leaves permanently may be no voter at all, so no majority is counted.
             objections.extend(text::remaining_replicas_objection(forecast, nodes));
             objections.extend(text::remaining_voters_objection(quorum, nodes));
@@ -278,7 +278,7 @@ impl Question<'_> {
 /// * The *silent* brokers count as down. They are sick, have stopped fetching metadata, or wait for
 ///   the shutdown guard to let them stop.
 /// * The *unseen* brokers probably run, but no recent fetch or heartbeat proves it.
-pub fn absent(
+pub fn silent_and_unseen_brokers(
     image: &Image,
     quorum: &QuorumView,
     nodes: &BTreeSet<i32>,
@@ -424,7 +424,7 @@ impl Answer {
         let text = Json::array(self.lines.iter().map(|line| Json::Text(line)));
         let outcomes = Json::object(lists.map(|(key, listed)| (key, names(listed))));
         let changes = Json::array(changes);
-        Json::with(
+        Json::with_streamed_values(
             short_values,
             [("text", text), ("outcomes", outcomes), ("changes", changes)],
         )

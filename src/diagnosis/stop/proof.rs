@@ -25,7 +25,7 @@ const WAITING_FETCH_MAX_MS: u64 = 1_200;
 /// The caller must read the metadata for its answer after this proof, because a broker that fetches
 /// again may have restarted and registered again.
 #[derive(Clone, Debug, Default)]
-pub struct Proof {
+pub struct LivenessProof {
     /// The nodes that looked alive in the first report. Only their proof is worth waiting for.
     awaited: BTreeSet<NodeId>,
     baseline: Option<Baseline>,
@@ -41,11 +41,15 @@ struct Baseline {
     at_ms: u64,
 }
 
-impl Proof {
+impl LivenessProof {
     /// Sets [`QuorumView::unproven`] in `report` to the nodes without a proof. The leader made the
     /// report at some time within `times`, in milliseconds after the question. Returns whether the
     /// caller can stop asking for reports.
-    pub fn judge(&mut self, report: &mut QuorumView, times: RangeInclusive<u64>) -> bool {
+    pub fn mark_unproven_nodes(
+        &mut self,
+        report: &mut QuorumView,
+        times: RangeInclusive<u64>,
+    ) -> bool {
         let nodes = report.voter_ids().chain(report.log_ends.keys().copied());
         let nodes = BTreeSet::from_iter(nodes);
         let log_end_of = |id: NodeId| report.last_fetch(id).map(|(log_end, _)| log_end);
@@ -103,26 +107,28 @@ impl Proof {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::facts::quorum::Member;
+    use crate::facts::quorum::MetadataReplica;
 
     /// The first replica leads; each has an offset and the age of its fetch.
     fn report(leader: i32, replicas: &[(i64, u64)]) -> QuorumView {
-        let mut all = (leader..).zip(replicas).map(|(id, (end, ms))| Member {
-            log_end: Some(*end),
-            fetch_age_ms: Some(*ms),
-            ..Member::unknown(NodeId(id))
-        });
+        let mut all = (leader..)
+            .zip(replicas)
+            .map(|(id, (end, ms))| MetadataReplica {
+                log_end: Some(*end),
+                fetch_age_ms: Some(*ms),
+                ..MetadataReplica::unknown(NodeId(id))
+            });
         QuorumView::new(Some(NodeId(leader)), Vec::from_iter(all.next()), all)
     }
 
-    fn judge(proof: &mut Proof, ms: u64, mut report: QuorumView) -> (bool, Vec<i32>) {
-        let has_ended = proof.judge(&mut report, ms..=ms);
+    fn judge(proof: &mut LivenessProof, ms: u64, mut report: QuorumView) -> (bool, Vec<i32>) {
+        let has_ended = proof.mark_unproven_nodes(&mut report, ms..=ms);
         (has_ended, report.unproven.iter().map(|it| it.0).collect())
     }
 
     #[test]
     fn only_a_fetch_after_a_later_record_counts() {
-        let proof = &mut Proof::default();
+        let proof = &mut LivenessProof::default();
         assert_eq!(
             judge(proof, 0, report(1, &[(9, 0); 3])),
             (false, vec![1, 2, 3])
@@ -138,7 +144,7 @@ mod tests {
 
     #[test]
     fn idle_log_needs_a_fetch_that_began_later() {
-        let proof = &mut Proof::default();
+        let proof = &mut LivenessProof::default();
         judge(proof, 100, report(1, &[(9, 0); 3]));
         let idle = report(1, &[(9, 0), (9, 300), (9, 1_200)]);
         assert_eq!(judge(proof, 1_800, idle), (false, vec![3]));

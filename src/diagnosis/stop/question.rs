@@ -33,7 +33,7 @@ pub enum Nodes<'a> {
 pub struct Question<'a> {
     pub nodes: Nodes<'a>,
     /// Whether the nodes leave the cluster permanently, instead of restarting.
-    pub removes: bool,
+    pub is_permanent: bool,
     /// Whether to accept outages that would also happen with all replicas in sync.
     pub allows_unavoidable: bool,
     /// The `min.insync.replicas` of the brokers' static config, if the user has stated it.

@@ -3,21 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_common::reason::Reason;
-use kraftd_core::controller::partitions::stop::Outcome;
+use kraftd_core::controller::partitions::stop::StopOutcome;
 use kraftd_core::image::BrokerPhase;
 use kraftd_core::types::format::{EXAMPLES_MAX, count, examples, form, list, number, push_list};
 use kraftd_core::types::{Diagnosis, Illness, NodeId, NoteKind, Timestamp, majority};
 
 use super::forecast::{Forecast, OUTCOMES};
 use super::question::{Evidence, Question, Reply};
-use crate::checks::outages::forecasts;
+use crate::checks::outages::imminent_failures;
 use crate::checks::second_process;
-use crate::checks::topics::STATE_MIN_ISR;
+use crate::checks::topics::ASSUMED_MIN_ISR_ADVICE;
 use crate::checks::voter_lists;
 use crate::facts::condition::Condition;
 use crate::facts::counts::Counts;
 use crate::facts::layout::Weakness;
-use crate::facts::listed::Listed;
+use crate::facts::listed::PartitionList;
 use crate::facts::progress;
 use crate::facts::quorum::QuorumView;
 use crate::facts::subject::{Subject, brokers_have};
@@ -53,7 +53,7 @@ fn noun_with_ids(noun: &str, ids: &BTreeSet<i32>) -> String {
 }
 
 /// A sentence such as "2 partitions would go offline: a-0, a-1.", or `None` for an empty list.
-fn outcome_line(listed: &Listed, predicate: &str, lists_all: bool) -> Option<String> {
+fn outcome_line(listed: &PartitionList, predicate: &str, lists_all: bool) -> Option<String> {
     let mut line = format!("{} {predicate}: ", count(listed.count, "partition"));
     if lists_all {
         // The line can be very long, and growing it in steps would take twice the memory.
@@ -68,7 +68,8 @@ fn outcome_line(listed: &Listed, predicate: &str, lists_all: bool) -> Option<Str
 /// One item for each of the [`OUTCOMES`]: its sentence, or `None` if no partition has it.
 fn outcome_lines(forecast: &Forecast, lists_all: bool) -> impl Iterator<Item = Option<String>> {
     let outcomes = forecast.outcomes.iter().zip(OUTCOMES);
-    outcomes.map(move |(listed, (outcome, _))| outcome_line(listed, outcome.words(), lists_all))
+    outcomes
+        .map(move |(listed, (outcome, _))| outcome_line(listed, outcome.description(), lists_all))
 }
 
 /// Answers no if the stop harms a partition, unless the harm is an unavoidable outage and the user
@@ -85,7 +86,7 @@ pub(super) fn partitions_objection(
     }
 
     // All outcomes before `NoReserve` are harmful.
-    let harms = outcome_lines(forecast, question.lists_all).take(Outcome::NoReserve as usize);
+    let harms = outcome_lines(forecast, question.lists_all).take(StopOutcome::AtMinIsr as usize);
     let mut lines = Vec::from_iter(harms.flatten());
 
     // Several followers of one sick leader get the same advice, which is printed once.
@@ -144,7 +145,11 @@ fn advice_for_awaited_broker(evidence: Evidence<'_>, id: i32) -> String {
             return format!("Wait until broker {id}, whose shutdown is held back, has restarted.");
         }
         BrokerPhase::Active => {}
-        _ if evidence.facts.cut_off(evidence.image, id).is_some() => {
+        _ if evidence
+            .facts
+            .controller_list_if_cut_off(evidence.image, id)
+            .is_some() =>
+        {
             return format!(
                 "Check broker {id}, which is running, but fenced; see `kraftd status`."
             );
@@ -185,9 +190,9 @@ fn advice_for_awaited_broker(evidence: Evidence<'_>, id: i32) -> String {
     match catch_up {
         Some(catch_up) if catch_up.is_stuck => format!(
             "Check {state} {} See `kraftd status`.",
-            progress::sentence(catch_up)
+            progress::describe_progress(catch_up)
         ),
-        Some(catch_up) => format!("Wait for {state} {}", progress::sentence(catch_up)),
+        Some(catch_up) => format!("Wait for {state} {}", progress::describe_progress(catch_up)),
         None => format!("Wait for {state}"),
     }
 }
@@ -201,7 +206,7 @@ pub(super) fn second_process_objection(
     let notes = evidence.quorum().notes.iter();
     let note = notes
         .filter(|note| note.kind() == NoteKind::SecondProcess && nodes.contains(&note.broker.0))
-        .find(|note| !second_process::may_have_the_data(evidence.quorum(), note))?;
+        .find(|note| !second_process::refused_process_may_have_data(evidence.quorum(), note))?;
     let finding = second_process::finding(evidence.image, note);
     Some(Objection::not_yet(vec![finding.text, finding.advice]))
 }
@@ -315,7 +320,7 @@ pub(super) fn unknown_min_isr_objection(forecast: &Forecast) -> Option<Objection
                  config.",
                 count(forecast.unknown_min_isr_count, "partition")
             ),
-            STATE_MIN_ISR.to_owned(),
+            ASSUMED_MIN_ISR_ADVICE.to_owned(),
         ],
     })
 }
@@ -363,7 +368,11 @@ pub(super) fn approval(
     question: &Question<'_>,
 ) -> Vec<String> {
     let quorum = evidence.quorum();
-    let verb = if question.removes { "leave" } else { "stop" };
+    let verb = if question.is_permanent {
+        "leave"
+    } else {
+        "stop"
+    };
     let mut headline = format!(
         "The cluster can let {} {verb}",
         noun_with_ids("node", nodes)
@@ -451,7 +460,7 @@ pub(super) fn warnings(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<Str
         lists_all: false,
     };
 
-    let risks_of_other_nodes = forecasts(&subject).filter(|finding| {
+    let risks_of_other_nodes = imminent_failures(&subject).filter(|finding| {
         finding.is_problem()
             && finding
                 .brokers
@@ -497,7 +506,7 @@ pub(super) fn still_starting_warning(ids: &BTreeSet<i32>) -> Option<String> {
 }
 
 /// Says whether a cluster without problems would survive the failure of any one broker or rack.
-pub fn survival(subject: &Subject<'_>) -> String {
+pub fn fault_tolerance_sentence(subject: &Subject<'_>) -> String {
     let brokers = subject.image().brokers().values();
     let mut racks: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
     for (rack, id) in brokers
@@ -548,7 +557,7 @@ fn replica_tolerance_sentence(subject: &Subject<'_>) -> &'static str {
         "Some partitions stop accepting writes if one broker fails."
     } else if defaults.is_guessed() {
         "Whether enough replicas remain if one broker fails depends on --min-isr."
-    } else if counts.of(Condition::Reassigning) > 0 {
+    } else if counts.partitions_in(Condition::Reassigning) > 0 {
         "Whether enough replicas remain if one broker fails depends on the reassignments."
     } else if racks.len() < 2 || racks.contains(&None) {
         "Enough replicas remain if any one broker fails."

@@ -92,14 +92,14 @@ fn names_are_quoted_and_internal_topics_come_first() {
     let mut cluster = Cluster::new("-");
     cluster.topic("$(a b)", &[&[1]]);
     cluster.topic("__consumer_offsets", &[&[1]]);
-    cluster.set(configs::BROKER, "", UNCLEAN, "true");
+    cluster.set(configs::BROKER, "", UNCLEAN_ELECTION_CONFIG, "true");
     let finding = cluster.finding("unclean-election");
     assert_eq!(
         finding.topics,
         ["__consumer_offsets", "$(a b)"].map(Into::into)
     );
     assert!(cluster.commands("unclean-election")[1].contains(" --entity-name '$(a b)' "));
-    cluster.set(configs::TOPIC, "$(a b)", UNCLEAN, "false");
+    cluster.set(configs::TOPIC, "$(a b)", UNCLEAN_ELECTION_CONFIG, "false");
     assert_eq!(cluster.finding("unclean-election").topics.len(), 1);
 }
 
@@ -109,7 +109,7 @@ fn unclean_election_names_the_early_fencing_only_where_it_is_on() {
     let names_key = |cluster: &Cluster| cluster.finding("unclean-election").advice.contains(key);
     let mut cluster = Cluster::new("--");
     cluster.topic("t", &[&[1, 2]]);
-    cluster.set(configs::TOPIC, "t", UNCLEAN, "true");
+    cluster.set(configs::TOPIC, "t", UNCLEAN_ELECTION_CONFIG, "true");
     assert!(!names_key(&cluster));
     cluster.facts.quorum.leader = Some(NodeId(9));
     assert!(!names_key(&cluster));
@@ -141,7 +141,7 @@ fn throttles_are_leftovers_only_without_a_reassignment() {
     let mut cluster = Cluster::new("---");
     cluster.set(configs::BROKER, "", MIN_ISR, "1");
     cluster.topic("t", &[&[1, 2]]);
-    cluster.set(configs::TOPIC, "t", THROTTLED[0], "0:1");
+    cluster.set(configs::TOPIC, "t", THROTTLED_REPLICAS_KEYS[0], "0:1");
     cluster.set(
         configs::BROKER,
         "2",
@@ -165,7 +165,7 @@ fn throttle_belongs_to_its_topic_and_is_removed_only_from_a_running_broker() {
     let mut cluster = Cluster::new("---");
     cluster.set(configs::BROKER, "", MIN_ISR, "1");
     cluster.topic("old", &[&[1, 2]]);
-    cluster.set(configs::TOPIC, "old", THROTTLED[0], "*");
+    cluster.set(configs::TOPIC, "old", THROTTLED_REPLICAS_KEYS[0], "*");
     cluster.set(
         configs::BROKER,
         "2",
@@ -383,7 +383,7 @@ fn throttle_between_disks_is_a_leftover_but_explains_no_lag() {
     let mut cluster = Cluster::new("--");
     cluster.topic("t", &[&[1, 2]]);
     cluster.isr("t", &[1]);
-    cluster.set(configs::TOPIC, "t", THROTTLED[0], "*");
+    cluster.set(configs::TOPIC, "t", THROTTLED_REPLICAS_KEYS[0], "*");
     cluster.set(configs::BROKER, "2", THROTTLE_RATES[2], "9");
     assert!(cluster.commands("broker-throttle")[0].ends_with(THROTTLE_RATES[2]));
     assert_eq!(cluster.commands("replica-lagging"), NOTHING);
@@ -419,7 +419,12 @@ fn accepted_topics_leave_the_finding_of_the_others() {
         let (subject, rules) = (cluster.subject(Scope::Cluster), rules.parse().unwrap());
         let verdict = diagnose(&subject, &rules);
         let note = why.map(|why| format!("the rule for single-replica {why}"));
-        assert_eq!(rules.notes(&verdict, subject.now).pop_first(), note);
+        assert_eq!(
+            rules
+                .ineffective_rule_notes(&verdict, subject.now)
+                .pop_first(),
+            note
+        );
         assert_eq!(verdict.accepted.len(), accepted);
     }
 }

@@ -1,7 +1,7 @@
 //! Findings about the coordinators' topics name the applications that depend on them.
 
 use super::*;
-use crate::elect::{Case, Options, Report, Restored};
+use crate::elect::{Options, PartitionElection, Report, RestoreResult};
 use crate::facts::listed::LISTED_MAX;
 
 /// Each topic with its applications, what it can lose, and the section with the repair.
@@ -65,10 +65,11 @@ fn outage_and_election_name_the_applications_even_if_the_lists_are_cut() {
 
         let subject = cluster.subject(Scope::Cluster);
         let offline = cluster.image.partitions_without_leader();
-        let cases = offline.map(|found| Case::new(&subject, found, Options::default(), |_| None));
+        let cases = offline
+            .map(|found| PartitionElection::new(&subject, found, Options::default(), |_| None));
         let preview = Report {
             cases: cases.collect(),
-            restored: Restored::default(),
+            restored: RestoreResult::default(),
             is_executed: false,
             topic: None,
             partition: None,
@@ -79,7 +80,7 @@ fn outage_and_election_name_the_applications_even_if_the_lists_are_cut() {
             &preview.lines(false).concat(),
             &[&warning, content, section],
         );
-        let json = String::from_utf8(preview.json().line()).unwrap();
+        let json = String::from_utf8(preview.json().into_line()).unwrap();
         assert_eq!(json.matches(section).count(), 1);
 
         for name in &names {

@@ -41,7 +41,7 @@ fn failed_addresses_are_a_problem_unless_all_fail_as_behind_a_tunnel() {
                 is_rejection: false,
                 symptom: None,
             };
-            cluster.broker(id).entrance = match id <= failing {
+            cluster.broker(id).new_connection = match id <= failing {
                 true => Fact::Missing(Reason::Failed(call)),
                 false => Fact::Known(()),
             };
@@ -105,7 +105,7 @@ fn disk_is_replaced_only_if_the_broker_reports_its_failure() {
         (Some(2), "replace"),
         (Some(1), "no failed"),
     ] {
-        cluster.broker(1).directories = described;
+        cluster.broker(1).directory_count = described;
         assert!(cluster.first().advice.contains(words), "{described:?}");
     }
 }
@@ -134,15 +134,18 @@ fn flood_stays_the_possible_cause_of_a_death() {
 
 #[test]
 fn topic_that_came_and_went_ends_the_range_of_a_digest() {
-    let (mut cluster, mut digester) = (three_brokers(), facts::digest::Digester::default());
+    let (mut cluster, mut digester) = (
+        three_brokers(),
+        facts::digest::TopicDigestTracker::default(),
+    );
     let mut digest = |cluster: &Cluster| {
-        let published = kraftd_core::node::Published {
+        let published = kraftd_core::node::PublishedState {
             image: cluster.image.clone(),
             end: cluster.end,
             is_current: true,
-            ..kraftd_core::node::Published::nothing()
+            ..kraftd_core::node::PublishedState::empty()
         };
-        digester.follow(&published).unwrap()
+        digester.update(&published).unwrap()
     };
     let first = digest(&cluster);
     cluster.isr("a", &[1]);

@@ -9,8 +9,8 @@ use kraftd_core::types::{ErrorCode, SecurityProtocol};
 
 use super::*;
 use crate::facts::meter::Meter;
-use crate::facts::meter::job::{Ends, Outcome, Plan, Stability, Task};
-use crate::facts::settings::{OFFSETS_PARTITIONS, TRANSACTION_LIMIT};
+use crate::facts::meter::job::{Outcome, Plan, QueriedOffsets, Task, TransactionOffsets};
+use crate::facts::settings::{OFFSETS_PARTITIONS, TRANSACTION_MAX_TIMEOUT};
 
 /// The answers of the broker in a given second.
 struct Model {
@@ -43,7 +43,7 @@ impl Model {
         match task {
             Task::Describe(_) => {
                 let lines = [
-                    (TRANSACTION_LIMIT, "60000"),
+                    (TRANSACTION_MAX_TIMEOUT, "60000"),
                     (OFFSETS_PARTITIONS, self.offsets_partitions),
                 ];
                 let layers = lines.map(|(key, value)| {
@@ -63,15 +63,15 @@ impl Model {
             }
             Task::Stability(probes) => {
                 let offsets = [1_000, (self.stable)(second), (self.start)(second)];
-                let [watermarks, stable, starts] = offsets.map(|offset| Ends {
+                let [watermarks, stable, starts] = offsets.map(|offset| QueriedOffsets {
                     offsets: probes
                         .iter()
                         .filter(|probe| probe.partition.topic.as_ref() == "t")
                         .map(|probe| ((probe.key(), 1), offset))
                         .collect(),
-                    ..Ends::default()
+                    ..QueriedOffsets::default()
                 });
-                Outcome::Stability(Box::new(Stability {
+                Outcome::Stability(Box::new(TransactionOffsets {
                     watermarks,
                     stable,
                     starts,
@@ -131,9 +131,9 @@ impl Model {
                     },
                 );
             }
-            for job in meter.due(cluster.present(now)) {
+            for job in meter.start_due_jobs(cluster.present(now)) {
                 let outcome = self.answer(&job.task, second);
-                meter.learn(job, outcome, cluster.present(now));
+                meter.handle_outcome(job, outcome, cluster.present(now));
             }
             cluster.facts.brokers = meter.facts(cluster.present(now));
             let verdict = cluster.verdict(Scope::Cluster);

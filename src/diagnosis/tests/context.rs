@@ -9,8 +9,8 @@ use kraftd_core::types::{Diagnosis, Epoch, Illness};
 
 use super::*;
 use crate::facts::broker::Replication;
-use crate::facts::node::OwnNode;
-use crate::health::Applied;
+use crate::facts::node::LocalNode;
+use crate::health::LastApplied;
 use crate::remedies::Action;
 
 fn refusal() -> Reason {
@@ -51,13 +51,13 @@ impl Cluster {
         };
         change(&mut status);
 
-        self.facts.node = Some(OwnNode {
+        self.facts.node = Some(LocalNode {
             status: Arc::new(status),
-            applied: Applied {
+            applied: LastApplied {
                 offset: self.end,
                 time: last_commit,
             },
-            expiring: Vec::new(),
+            expiring_certificates: Vec::new(),
         });
     }
 
@@ -104,14 +104,14 @@ fn missing_leader_is_critical_once_a_handover_would_have_ended() {
 #[test]
 fn without_a_leader_the_port_shows_what_clients_notice() {
     let mut cluster = Cluster::settled();
-    cluster.facts.brokers.entry(2).or_default().entrance = Fact::Missing(refusal());
+    cluster.facts.brokers.entry(2).or_default().new_connection = Fact::Missing(refusal());
     cluster.lose_leader(10_000, |_| ());
     assert!(
         cluster.try_finding(Check::BrokerDown).is_none(),
         "it may be a tunnel"
     );
 
-    cluster.facts.brokers.entry(1).or_default().entrance = Fact::Known(());
+    cluster.facts.brokers.entry(1).or_default().new_connection = Fact::Known(());
     let found = cluster.try_finding(Check::BrokerDown).unwrap();
     assert_eq!(
         found.text,
@@ -224,7 +224,7 @@ fn stall_of_a_throttled_follower_in_the_isr_gets_no_lower_throttle() {
     cluster.set(configs::BROKER, "3", THROTTLE_RATES[1], "1000");
     assert_eq!(cluster.commands("broker-sick").len(), 4);
 
-    cluster.set(configs::TOPIC, "t", THROTTLED[1], "0:3");
+    cluster.set(configs::TOPIC, "t", THROTTLED_REPLICAS_KEYS[1], "0:3");
     assert_eq!(
         cluster.finding("broker-sick").text,
         "Broker 3 does not get the new messages of broker 2 in time. A replication throttle of \

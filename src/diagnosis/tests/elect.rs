@@ -8,7 +8,7 @@ use kraftd_core::types::{BrokerNote, Note, NoteKind, PartitionId};
 
 use super::*;
 use crate::elect::*;
-use crate::remedies::candidates::change;
+use crate::remedies::candidates::hypothetical_change;
 use crate::remedies::{Action, MayLose};
 
 const ALL_FLAGS: Options = Options {
@@ -65,11 +65,11 @@ impl Cluster {
             if new.is_empty() { old.to_vec() } else { new }
         };
         let old = found.state.replicas();
-        let change = change(self.facts.quorum.rules(&self.image), found)
+        let change = hypothetical_change(self.facts.quorum.rules(&self.image), found)
             .replicas([target, &missing(old, target, &[])].concat())
             .removing(missing(old, target, found.state.removing()))
             .adding(missing(target, old, found.state.adding()));
-        self.replay(change.ungated_record());
+        self.replay(change.record_without_comparison());
     }
 
     pub(super) fn demote_in_file(&mut self, id: i32) {
@@ -145,7 +145,7 @@ impl Scene {
     }
 
     fn run(&mut self) -> Result<Report, Failure> {
-        let (mut restored, earlier) = (Restored::default(), self.saved.clone());
+        let (mut restored, earlier) = (RestoreResult::default(), self.saved.clone());
         if !earlier.is_empty() {
             let now = self.read()?;
             restore(self, &now, earlier, &mut restored)?;
@@ -173,8 +173,9 @@ impl Scene {
                 })
         };
         let offline = then.partitions_without_leader();
-        let mut cases =
-            Vec::from_iter(offline.map(|it| Case::new(&subject, it, self.options, answer)));
+        let mut cases = Vec::from_iter(
+            offline.map(|it| PartitionElection::new(&subject, it, self.options, answer)),
+        );
         execute(self, &then, &mut cases, &mut restored)?;
         Ok(Report {
             cases,
@@ -217,12 +218,15 @@ impl Admin for Scene {
         let refusal = self.call("elect")?;
         assert!(partitions.len() <= 10_000);
         for it in partitions.iter().filter(|_| refusal.is_none()) {
-            let change = change(
+            let change = hypothetical_change(
                 self.cluster.facts.quorum.rules(&self.cluster.image),
                 self.cluster.found(it.index),
             );
-            self.cluster
-                .replay(change.election(Election::Unclean).ungated_record());
+            self.cluster.replay(
+                change
+                    .election(Election::Unclean)
+                    .record_without_comparison(),
+            );
         }
         Ok(vec![refusal; partitions.len()])
     }
@@ -249,7 +253,7 @@ fn best_log_leads_and_the_report_names_the_cost() {
         ends: [7; 4],
         ..Scene::new()
     };
-    assert_eq!(tie.outcome(), Outcome::Led(2));
+    assert_eq!(tie.outcome(), Outcome::Online(2));
     assert!(!tie.calls.contains(&"reassign"));
 }
 
@@ -274,7 +278,7 @@ fn operator_chooses_if_each_replica_lacks_messages() {
     );
     assert_eq!(scene.cluster.state(), (-1, vec![1, 2, 3]));
     scene.options.broker = Some(3);
-    assert_eq!(scene.outcome(), Outcome::Led(3));
+    assert_eq!(scene.outcome(), Outcome::Online(3));
 }
 
 #[test]
@@ -283,14 +287,14 @@ fn fenced_broker_that_runs_is_awaited() {
     scene.cluster.facts.brokers.entry(1).or_default().cut_off = Some(String::new());
     assert_eq!(scene.outcome(), Outcome::Skipped(Obstacle::Unanswered(1)));
     scene.options.allows_unanswered = true;
-    assert_eq!(scene.outcome(), Outcome::Led(3));
+    assert_eq!(scene.outcome(), Outcome::Online(3));
 }
 
 #[test]
 fn named_broker_does_not_replace_a_proven_one() {
     let mut scene = Scene::new();
     scene.options.broker = Some(2);
-    assert_eq!(scene.outcome(), Outcome::Led(3));
+    assert_eq!(scene.outcome(), Outcome::Online(3));
 }
 
 #[test]
@@ -305,7 +309,7 @@ fn plan_foresees_the_refusal_of_a_cordoned_broker() {
     });
     assert_eq!(scene.outcome(), Outcome::Skipped(Obstacle::Cordoned(1)));
     scene.cluster.change_broker(2, 1, 0);
-    assert_eq!(scene.outcome(), Outcome::Led(3));
+    assert_eq!(scene.outcome(), Outcome::Online(3));
 }
 
 #[test]
@@ -319,7 +323,11 @@ fn second_run_finishes_after_a_kill_or_a_refusal_at_any_call() {
         };
         assert!(!scene.run().is_ok_and(|it| it.is_done()));
         let report = scene.run().unwrap();
-        assert!(report.is_done() && report.restored.foreign.is_empty() && scene.saved.is_empty());
+        assert!(
+            report.is_done()
+                && report.restored.changed_by_others.is_empty()
+                && scene.saved.is_empty()
+        );
         assert_eq!(scene.cluster.state(), (3, vec![1, 2, 3]));
     }
 }
@@ -392,7 +400,7 @@ fn obstacles_stop_every_write_and_flags_lift_only_their_own() {
             OnNewDisk(1),
             None,
         ),
-        (last_leader, [7, 5, 9, 0], Preferred(1), None),
+        (last_leader, [7, 5, 9, 0], LastLeaderWins(1), None),
         (only_new, [0; 4], Empty(4), Some(4)),
         (unregister, [0, 5, 9, 0], Unregistered(1), Some(3)),
         (demote, [0, 5, 9, 0], Demoted(3), None),
@@ -409,7 +417,7 @@ fn obstacles_stop_every_write_and_flags_lift_only_their_own() {
         event(&mut scene.cluster);
         assert_eq!((scene.outcome(), scene.calls.len()), (skipped.clone(), 0));
         scene.options = ALL_FLAGS;
-        assert_eq!(scene.outcome(), with_flags.map_or(skipped, Outcome::Led));
+        assert_eq!(scene.outcome(), with_flags.map_or(skipped, Outcome::Online));
     }
     for empty_or_offline in [0, -2] {
         let mut scene = Scene {
@@ -417,7 +425,7 @@ fn obstacles_stop_every_write_and_flags_lift_only_their_own() {
             ..Scene::new()
         };
         scene.cluster.return_on_new_disk();
-        assert_eq!(scene.outcome(), Outcome::Led(3));
+        assert_eq!(scene.outcome(), Outcome::Online(3));
     }
 }
 
@@ -469,7 +477,7 @@ fn report_warns_of_every_guard_with_and_without_its_flag() {
             let report = scene.run().unwrap();
             let mut warnings = report.lines(false);
             warnings.retain(|line| line.starts_with("Warning for t-0: "));
-            let json = String::from_utf8(report.json().line()).unwrap();
+            let json = String::from_utf8(report.json().into_line()).unwrap();
 
             assert_eq!(report.is_done(), is_done, "{warnings:?}");
             assert_eq!(warnings.len(), expected.len(), "{warnings:?}");
@@ -490,13 +498,13 @@ fn changes_during_a_run_are_respected() {
     let dies: Event = |it| it.change_broker(3, 1, 0);
     let reorder: Event = |it| it.retarget(0, &[2, 3, 1]);
     for (at, event, outcome, leader, list, foreign) in [
-        (0, returns, Led(1), 1, [1, 2, 3], 0),
-        (3, returns, Led(1), 1, [1, 2, 3], 0),
+        (0, returns, Online(1), 1, [1, 2, 3], 0),
+        (3, returns, Online(1), 1, [1, 2, 3], 0),
         (3, dies, Changed, -1, [1, 2, 3], 0),
-        (4, dies, Worse(2), 2, [1, 2, 3], 0),
+        (4, dies, WorseElected(2), 2, [1, 2, 3], 0),
         (0, reorder, Changed, -1, [2, 3, 1], 0),
         (3, reorder, Changed, -1, [2, 3, 1], 1),
-        (5, reorder, Led(3), 3, [2, 3, 1], 1),
+        (5, reorder, Online(3), 3, [2, 3, 1], 1),
     ] {
         let mut scene = Scene {
             event: Some((at, event)),
@@ -504,7 +512,10 @@ fn changes_during_a_run_are_respected() {
         };
         let report = scene.run().unwrap();
         assert_eq!(
-            (&report.cases[0].outcome, report.restored.foreign.len()),
+            (
+                &report.cases[0].outcome,
+                report.restored.changed_by_others.len()
+            ),
             (&outcome, foreign)
         );
         assert_eq!(scene.cluster.state(), (leader, list.to_vec()));
@@ -532,8 +543,8 @@ fn saved_list_does_not_apply_to_a_new_topic_of_the_same_name() {
 #[test]
 fn running_reassignment_reaches_its_target_whenever_it_ends() {
     let ends: Event = |it| {
-        let change = change(it.facts.quorum.rules(&it.image), it.found(0));
-        it.replay(change.isr(vec![3, 2, 4]).ungated_record());
+        let change = hypothetical_change(it.facts.quorum.rules(&it.image), it.found(0));
+        it.replay(change.isr(vec![3, 2, 4]).record_without_comparison());
     };
     for target in [[4, 2, 3], [4, 2, 1]] {
         for at in [5, 6, 7] {

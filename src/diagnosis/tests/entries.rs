@@ -31,11 +31,11 @@ fn specific_cause_replaces_the_advice_for_a_symptom_of_the_same_node() {
     let [third, second] = &verdict.entries()[..] else {
         panic!("one entry for each broker");
     };
-    assert_eq!(checks(&second.advisers()), ["replica-lagging"]);
-    assert_eq!(third.lead().check, Check::BrokerUnresponsive);
+    assert_eq!(checks(&second.advising_findings()), ["replica-lagging"]);
+    assert_eq!(third.lead_finding().check, Check::BrokerUnresponsive);
     assert_eq!(third.effects().len(), 1);
-    assert_eq!(checks(&third.others()), ["replica-lagging"]);
-    assert_eq!(checks(&third.advisers()), ["broker-unresponsive"]);
+    assert_eq!(checks(&third.other_findings()), ["replica-lagging"]);
+    assert_eq!(checks(&third.advising_findings()), ["broker-unresponsive"]);
 }
 
 #[test]
@@ -50,15 +50,19 @@ fn combined_node_leads_with_its_broker_and_keeps_the_warning_for_its_voter() {
         ..Finding::new(Check::BrokerDown, Severity::Degraded, "", "")
     };
 
-    let entries = entry::group([&voter, &broker].into_iter());
+    let entries = entry::group_by_node([&voter, &broker].into_iter());
     assert_eq!(entries.len(), 1);
     assert_eq!(entries[0].severity(), Severity::Critical);
-    assert_eq!(entries[0].lead().check, Check::BrokerDown);
-    assert_eq!(checks(&entries[0].advisers()), ["broker-down"]);
+    assert_eq!(entries[0].lead_finding().check, Check::BrokerDown);
+    assert_eq!(checks(&entries[0].advising_findings()), ["broker-down"]);
     assert_eq!(entries[0].warnings(), ["Read its log first."]);
 
     // Alone, the finding gives its whole advice, which has the warning.
-    assert!(entry::group([&voter].into_iter())[0].warnings().is_empty());
+    assert!(
+        entry::group_by_node([&voter].into_iter())[0]
+            .warnings()
+            .is_empty()
+    );
 }
 
 #[test]
@@ -85,7 +89,7 @@ fn fenced_broker_is_to_be_started_only_if_its_port_refuses() {
         let mut cluster = Cluster::new("--");
         cluster.change_broker(2, 1, 0);
         let broker = cluster.facts.brokers.entry(2).or_default();
-        broker.port = port;
+        broker.port_symptom = port;
         broker.watched_ms = 1;
         // The fact reaches a command through the leader's report.
         let reported = report::encode(&cluster.facts.brokers, 90, None);
@@ -118,7 +122,7 @@ fn combined_node_is_offered_for_unregistering_only_after_minutes() {
 
 #[test]
 fn warning_of_a_lagging_voter_stays_beside_a_more_specific_finding() {
-    let progress = Member {
+    let progress = MetadataReplica {
         lag: Some(50),
         caught_up_age_ms: Some(6_000),
         ..member(3, 0)
@@ -145,17 +149,17 @@ fn warning_of_a_lagging_voter_stays_beside_a_more_specific_finding() {
             phase: facts::phase::NodePhase::Running,
         }],
         observers: Vec::new(),
-        is_outside: false,
+        is_outside_network: false,
     };
-    let mut findings = checks::quorum::contradictions(&quorum, None);
+    let mut findings = checks::quorum::compare_controllers(&quorum, None);
     findings.push(Finding {
         brokers: vec![3],
         ..Finding::new(Check::BrokerDown, Severity::Degraded, "", "")
     });
 
-    let entries = entry::group(findings.iter());
+    let entries = entry::group_by_node(findings.iter());
     assert_eq!(checks(entries[0].findings()), ["lag", "broker-down"]);
-    assert_eq!(checks(&entries[0].advisers()), ["broker-down"]);
+    assert_eq!(checks(&entries[0].advising_findings()), ["broker-down"]);
     assert_eq!(entries[0].warnings(), ["Stop no other voter now."]);
 }
 
@@ -184,7 +188,7 @@ fn lead_is_present_then_of_a_broker_then_specific_then_with_effects() {
         cluster.finding("broker-down"),
     ];
     for (last, expected) in worst_lead_first.iter().enumerate() {
-        let entries = entry::group(worst_lead_first[..=last].iter());
-        assert!(std::ptr::eq(entries[0].lead(), expected), "{last}");
+        let entries = entry::group_by_node(worst_lead_first[..=last].iter());
+        assert!(std::ptr::eq(entries[0].lead_finding(), expected), "{last}");
     }
 }

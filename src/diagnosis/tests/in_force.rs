@@ -132,7 +132,7 @@ impl Watch {
         self.cluster.facts.source.offset = Some(self.cluster.end.prev());
         for _ in 0..seconds * 1_000 / TICK_MS {
             self.now = self.now.plus_ms(TICK_MS);
-            for job in self.meter.due(self.cluster.present(self.now)) {
+            for job in self.meter.start_due_jobs(self.cluster.present(self.now)) {
                 let outcome = match &job.task {
                     Task::Describe(question) => {
                         Outcome::Described(Ok(self.describe(job.broker, question)))
@@ -140,7 +140,7 @@ impl Watch {
                     _ => Outcome::Disks(Err(Reason::Unanswered)),
                 };
                 self.meter
-                    .learn(job, outcome, self.cluster.present(self.now));
+                    .handle_outcome(job, outcome, self.cluster.present(self.now));
             }
             let facts = self.meter.facts(self.cluster.present(self.now));
             self.cluster.facts.brokers = report::decode(&report::encode(&facts, 90, None), 0..0);

@@ -77,7 +77,7 @@ fn log_directory_on_a_full_volume_is_a_problem() {
     ] {
         let mut cluster = Cluster::new("-");
         cluster.facts.source.kind = SourceKind::Files {
-            end: health::Applied {
+            end: health::LastApplied {
                 offset: cluster.end,
                 time: cluster.now,
             },
@@ -174,7 +174,8 @@ fn rights_replace_the_list_of_a_fenced_broker_but_not_of_a_silent_one() {
     ] {
         let view = cluster.seen_by_a_client();
         view.hidden_topics.remove(&2);
-        view.without_list.extend(is_listless.then_some(2));
+        view.brokers_without_topic_list
+            .extend(is_listless.then_some(2));
         view.may_describe_all = rights;
         assert_eq!(cluster.brief(question(&[2])), answer);
     }

@@ -3,7 +3,7 @@
 use kraftd_core::types::SecurityProtocol::{self, Plaintext, SaslSsl, Ssl};
 
 use super::*;
-use crate::remedies::{Action, Bootstrap, Connection, Login, Remedy};
+use crate::remedies::{Action, Bootstrap, ClientConfigFile, Connection, Remedy};
 
 /// The port of each listener is the id of its protocol.
 fn command(listeners: &[SecurityProtocol], login: Option<(SecurityProtocol, bool)>) -> String {
@@ -22,15 +22,15 @@ fn command(listeners: &[SecurityProtocol], login: Option<(SecurityProtocol, bool
     });
     let connection = Connection {
         options: Vec::new(),
-        brokers: None,
-        broker_login: login.map(|(protocol, is_of_node)| Login {
+        bootstrap_server: None,
+        broker_config: login.map(|(protocol, is_of_node)| ClientConfigFile {
             file: "my file".into(),
             protocol,
-            is_of_node,
+            is_server_properties: is_of_node,
         }),
-        controller_login: None,
+        controller_config: None,
     };
-    let at = Bootstrap::In(Some(&cluster.image), &connection);
+    let at = Bootstrap::Address(Some(&cluster.image), &connection);
     let command = Remedy::from(Action::UnregisterBroker(7))
         .command(at)
         .unwrap();

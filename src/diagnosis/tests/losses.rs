@@ -313,7 +313,12 @@ fn transaction_is_not_aborted_while_its_coordinator_cannot_write() {
         leader_epoch: 0,
         ..Default::default()
     };
-    cluster.facts.brokers.entry(1).or_default().transactions = Fact::Known(vec![stall]);
+    cluster
+        .facts
+        .brokers
+        .entry(1)
+        .or_default()
+        .hanging_transactions = Fact::Known(vec![stall]);
     let advice = cluster.finding("transaction-hanging").advice;
     assert!(advice.contains("Abort it only after"), "{advice}");
 

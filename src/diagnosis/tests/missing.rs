@@ -20,7 +20,8 @@ fn remove(need: Need, facts: &mut ClusterFacts, timeline: &mut Timeline) {
         Need::History => *timeline = Timeline::default(),
         Need::Log | Need::AllTopics | Need::Moves | Need::TopicSettings => {
             view.hidden_topics.retain(|_, _| need != Need::AllTopics);
-            view.refusal = (need == Need::Moves).then_some(ErrorCode::ClusterAuthorizationFailed);
+            view.describe_quorum_error =
+                (need == Need::Moves).then_some(ErrorCode::ClusterAuthorizationFailed);
             view.topics_without_settings = usize::from(need == Need::TopicSettings);
             facts.source.kind = SourceKind::Brokers(view);
         }
@@ -35,11 +36,13 @@ fn remove(need: Need, facts: &mut ClusterFacts, timeline: &mut Timeline) {
         Need::Settings => at_brokers(facts, |own| {
             (own.settings, own.has_authorizer, own.cut_off) = Default::default();
         }),
-        Need::InForce => at_brokers(facts, |own| own.in_force = Fact::default()),
-        Need::Entrance => at_brokers(facts, |own| (own.entrance, own.disks) = Default::default()),
+        Need::InForce => at_brokers(facts, |own| own.config_differences = Fact::default()),
+        Need::Entrance => at_brokers(facts, |own| {
+            (own.new_connection, own.disks) = Default::default()
+        }),
         Need::Certificates => at_brokers(facts, |own| own.certificate = Fact::default()),
-        Need::Coordinators => at_brokers(facts, |own| own.coordinators = Fact::default()),
-        Need::Transactions => at_brokers(facts, |own| own.transactions = Fact::default()),
+        Need::Coordinators => at_brokers(facts, |own| own.stalled_coordinators = Fact::default()),
+        Need::Transactions => at_brokers(facts, |own| own.hanging_transactions = Fact::default()),
     }
 }
 

@@ -26,15 +26,15 @@ mod strays;
 mod trouble;
 mod voter_lists;
 
-use kraftd_core::controller::configs::min_isr::{Defaults, KEY as MIN_ISR};
-use kraftd_core::controller::partitions::election::UNCLEAN;
+use kraftd_core::controller::configs::min_isr::{KEY as MIN_ISR, MinIsrDefaults};
+use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::image::{Image, configs};
 use kraftd_core::records::*;
 use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
 use kraftd_core::types::{Instant, NodeId, Offset, Timestamp, Uuid};
 
-use super::facts::meter::Present;
-use super::facts::quorum::Member;
+use super::facts::meter::MeterInput;
+use super::facts::quorum::MetadataReplica;
 use super::*;
 
 const DIRECTORY: Uuid = Uuid::from_u128(500);
@@ -51,11 +51,11 @@ struct Cluster {
 }
 
 /// A replica that has fetched and caught up `ms` ago.
-fn member(id: i32, ms: u64) -> Member {
-    Member {
+fn member(id: i32, ms: u64) -> MetadataReplica {
+    MetadataReplica {
         fetch_age_ms: Some(ms),
         caught_up_age_ms: Some(ms),
-        ..Member::unknown(NodeId(id))
+        ..MetadataReplica::unknown(NodeId(id))
     }
 }
 
@@ -82,7 +82,7 @@ impl Cluster {
         self.image.replay(&record, self.end).unwrap();
         self.timeline.add(&record, self.end, self.now);
         self.end = self.end.next();
-        let defaults = Defaults::new(&self.image, None);
+        let defaults = MinIsrDefaults::new(&self.image, None);
         self.counts.update(&self.image, defaults);
     }
 
@@ -198,8 +198,8 @@ impl Cluster {
         });
     }
 
-    fn present(&self, now: Instant) -> Present<'_> {
-        Present {
+    fn present(&self, now: Instant) -> MeterInput<'_> {
+        MeterInput {
             image: &self.image,
             offset: self.facts.source.offset,
             warn_percent: 90,
@@ -222,7 +222,7 @@ impl Cluster {
     /// Also checks that the updated counts equal fresh ones.
     fn verdict(&self, scope: Scope<'_>) -> Verdict {
         let mut fresh = Counts::default();
-        fresh.update(&self.image, Defaults::new(&self.image, None));
+        fresh.update(&self.image, MinIsrDefaults::new(&self.image, None));
         assert_eq!(fresh.cached_survey(), self.counts.cached_survey());
         assert_eq!(fresh, self.counts);
         let subject = self.subject(scope);
@@ -247,7 +247,7 @@ impl Cluster {
     #[track_caller]
     fn commands(&self, check: &str) -> Vec<String> {
         self.finding(check)
-            .commands(remedies::Bootstrap::of(&self.image))
+            .commands(remedies::Bootstrap::from_metadata(&self.image))
             .collect()
     }
 
@@ -263,7 +263,7 @@ impl Cluster {
         let remedies = remedies.flat_map(|it| {
             [it.sentence()]
                 .into_iter()
-                .chain(it.command(remedies::Bootstrap::of(&self.image)))
+                .chain(it.command(remedies::Bootstrap::from_metadata(&self.image)))
         });
         [it.text]
             .into_iter()

@@ -8,7 +8,7 @@ use kraftd_core::image::FoundPartition;
 use kraftd_core::types::SplitMix;
 
 use super::*;
-use crate::plan::{Goal, Move, Plan, Request, Space};
+use crate::plan::{DiskSpace, Goal, Plan, Reassignment, Request};
 
 static NO_QUORUM: LazyLock<QuorumView> = LazyLock::new(QuorumView::default);
 
@@ -19,10 +19,10 @@ fn plan<'a>(image: &'a Image, goal: Goal<'_>) -> Plan<'a> {
 fn request(goal: Goal<'_>) -> Request<'_> {
     Request {
         goal,
-        selects: &|_| true,
+        includes_topic: &|_| true,
         ignores_racks: false,
         min_isr: Some(1),
-        silent: &[],
+        silent_brokers: &[],
         quorum: &NO_QUORUM,
     }
 }
@@ -107,7 +107,7 @@ fn range(loads: &BTreeMap<i32, usize>) -> usize {
 }
 
 fn copies(plan: &Plan<'_>) -> usize {
-    plan.moves.iter().map(Move::copies).sum()
+    plan.moves.iter().map(Reassignment::new_replica_count).sum()
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn balance_after_adding_three_to_thirty_reaches_the_lower_bound() {
             .into_values()
             .map(|it| it.saturating_sub(100));
         let (bound, balance) = (excess.sum::<usize>(), plan(&image, Goal::Balance));
-        assert_eq!([copies(&balance), balance.lower_bound()], [bound; 2]);
+        assert_eq!([copies(&balance), balance.min_new_replicas()], [bound; 2]);
         let after = executed(&image, &balance);
         assert_eq!(range(&loads(&after, 3)), 0);
         assert!(range(&loads(&after, 1)) <= 2, "{:?}", loads(&after, 1));
@@ -204,10 +204,10 @@ fn each_obstacle_has_its_sentence() {
     );
     let request = |goal| Request {
         goal,
-        selects: &|name| name == "spread",
+        includes_topic: &|name| name == "spread",
         ignores_racks: true,
         min_isr: Some(1),
-        silent: &[],
+        silent_brokers: &[],
         quorum: &NO_QUORUM,
     };
     let drain = Plan::new(&cluster.image, request(Goal::Drain(&[3]))).unwrap();
@@ -250,10 +250,10 @@ fn silent_broker_gets_no_replica() {
     cluster.topic("t", &[&[1], &[1]]);
     let request = Request {
         goal: Goal::Drain(&[1]),
-        selects: &|_| true,
+        includes_topic: &|_| true,
         ignores_racks: false,
         min_isr: Some(1),
-        silent: &[2],
+        silent_brokers: &[2],
         quorum: &NO_QUORUM,
     };
     let moves = Plan::new(&cluster.image, request).unwrap().moves;
@@ -296,10 +296,10 @@ fn missing_rack_is_refused_and_an_unknown_minimum_is_named() {
     cluster.topic("t", &[&[1], &[1], &[1]]);
     let request = |goal, ignores_racks| Request {
         goal,
-        selects: &|_| true,
+        includes_topic: &|_| true,
         ignores_racks,
         min_isr: None,
-        silent: &[],
+        silent_brokers: &[],
         quorum: &NO_QUORUM,
     };
     let error = Plan::new(&cluster.image, request(Goal::Balance, false)).err();
@@ -388,7 +388,7 @@ fn topics_end_as_even_as_the_fewest_copies_allow() {
         );
         let mut totals = Vec::from_iter(plan.loads[..usable.len()].iter().map(|it| it.replicas[1]));
         totals.sort_unstable();
-        let copies = plan.moves.iter().map(|it| it.copies()).sum();
+        let copies = plan.moves.iter().map(|it| it.new_replica_count()).sum();
         let least = best(
             &lists(&cluster.image),
             &mut Vec::new(),
@@ -407,7 +407,7 @@ fn new_factor_copies_least_and_keeps_replicas_in_sync() {
     cluster.topic("t", &[&[1, 2, 3], &[4]]);
     cluster.change("t", |it| (it.isr, it.leader) = (Some(vec![2, 1]), 2));
     let lists = |image: &Image, factor| {
-        let plan = plan(image, Goal::Factor(factor));
+        let plan = plan(image, Goal::ReplicationFactor(factor));
         (
             Vec::from_iter(plan.moves.iter().map(|it| it.replicas.to_vec())),
             plan.failures.len(),
@@ -428,7 +428,9 @@ fn only_a_lower_factor_has_the_cost_of_fewer_replicas() {
     cluster.topic("t", &[&[1, 2, 3]]);
 
     for (factor, is_lower) in [(2, true), (4, false)] {
-        let warnings = plan(&cluster.image, Goal::Factor(factor)).warnings.concat();
+        let warnings = plan(&cluster.image, Goal::ReplicationFactor(factor))
+            .warnings
+            .concat();
         let has_cost = warnings.contains(remedies::FEWER_REPLICAS_COST);
         assert_eq!(has_cost, is_lower, "{warnings}");
     }
@@ -453,7 +455,7 @@ fn plan_warns_of_racks_demotions_and_the_limit() {
         });
     }
     let warnings = |factor| {
-        plan(&cluster.image, Goal::Factor(factor))
+        plan(&cluster.image, Goal::ReplicationFactor(factor))
             .warnings
             .join(" ")
     };
@@ -488,11 +490,11 @@ fn running_replica_out_of_sync_may_be_a_hidden_reassignment() {
     cluster.topic("t", &[&[1, 2, 3]]);
     let is_at_rest = |it: &Cluster| {
         let (partition, replicas) = (it.image.partitions().next().unwrap(), Default::default());
-        Move {
+        Reassignment {
             partition,
             replicas,
         }
-        .check_at_rest(&it.image)
+        .check_not_reassigning(&it.image)
         .is_ok()
     };
     assert!(is_at_rest(&cluster));
@@ -509,10 +511,10 @@ fn demotion_in_the_leaders_file_gives_a_warning() {
     cluster.demote_in_file(2);
     let request = Request {
         goal: Goal::Drain(&[1]),
-        selects: &|_| true,
+        includes_topic: &|_| true,
         ignores_racks: false,
         min_isr: Some(1),
-        silent: &[],
+        silent_brokers: &[],
         quorum: &cluster.facts.quorum,
     };
     let warnings = Plan::new(&cluster.image, request).unwrap().warnings;
@@ -527,7 +529,7 @@ fn plan_avoids_a_full_broker_or_says_that_it_must_fill_it() {
     let mut cluster = Cluster::new("---");
     cluster.topic("t", &[&[1], &[1], &[1], &[1]]);
     let outcome = |free: [i64; 3]| {
-        let mut space = Space::default();
+        let mut space = DiskSpace::default();
         for (id, free) in (1..).zip(free) {
             let sizes =
                 (id == 1).then(|| ("t".to_owned(), vec![(0, 50), (1, 50), (2, 50), (3, 50)]));
@@ -537,12 +539,13 @@ fn plan_avoids_a_full_broker_or_says_that_it_must_fill_it() {
                 topics: Vec::from_iter(sizes),
                 ..Directory::default()
             };
-            space.add(&cluster.image, id, &[directory], 90);
+            space.add_broker(&cluster.image, id, &[directory], 90);
         }
-        let plan = Plan::within(&cluster.image, request(Goal::Drain(&[1])), &space).unwrap();
+        let plan =
+            Plan::with_disk_space(&cluster.image, request(Goal::Drain(&[1])), &space).unwrap();
         let must_fill = plan.warnings.iter().any(|text| text.contains("must fill"));
         (
-            Vec::from_iter(plan.loads.iter().map(|load| load.bytes)),
+            Vec::from_iter(plan.loads.iter().map(|load| load.received_bytes)),
             must_fill,
         )
     };

@@ -12,10 +12,10 @@ use kraftd_core::types::log_end::QueryFailure;
 use kraftd_core::types::protection::{Force, Obstacle, Standing, Trial};
 
 use super::*;
-use crate::protections::Table;
-use crate::protections::doubts::Doubts;
-use crate::protections::exemption::Exemption;
-use crate::protections::judge::Means;
+use crate::protections::ProtectionTable;
+use crate::protections::doubts::AccessDoubts;
+use crate::protections::exemption::CrashDetectionExemption;
+use crate::protections::judge::ProtectionEvidence;
 
 fn passed() -> Trial {
     Trial {
@@ -30,14 +30,14 @@ fn passed() -> Trial {
 fn standings(cluster: &Cluster, second: Option<Trial>) -> Vec<Standing> {
     let trials = BTreeMap::from_iter([(1, passed())].into_iter().chain(Some(2).zip(second)));
     let policy = SafeguardPolicy::resolve(&cluster.image, &cluster.facts.quorum);
-    Means {
+    ProtectionEvidence {
         policy,
         user: None,
         authorizer: None,
         trials: &trials,
-        doubts: &Doubts::default(),
-        without_ids: &[],
-        exemption: Exemption::find(&cluster.image, &Settings::default()).as_ref(),
+        doubts: &AccessDoubts::default(),
+        brokers_without_directory_ids: &[],
+        exemption: CrashDetectionExemption::find(&cluster.image, &Settings::default()).as_ref(),
     }
     .standings()
 }
@@ -97,7 +97,7 @@ fn each_obstacle_turns_off_only_what_needs_it() {
         (COMPARE_MS, "0", "off on on off off unused"),
         (SICK_ACTION, "off", "on on on off off unused"),
         (SICK_ACTION, "failover", "on on on on on on"),
-        (UNCLEAN, "true", "on on off on on unused"),
+        (UNCLEAN_ELECTION_CONFIG, "true", "on on off on on unused"),
         (TRUSTED_DISKS, "2", "on on off on on unused"),
     ] {
         let mut cluster = Cluster::new("--");
@@ -125,7 +125,7 @@ fn standby_without_a_protection_counts_but_a_silent_one_is_no_alarm() {
         let has_line = cluster.checks().contains(&"protection-off");
         let text = has_line.then(|| cluster.finding("protection-off").text);
         (
-            Table::of(&cluster.facts.quorum).force(),
+            ProtectionTable::from_quorum(&cluster.facts.quorum).overall_state(),
             text.unwrap_or_default(),
         )
     };
@@ -233,7 +233,10 @@ fn java_mode_is_no_finding_unless_the_voters_differ() {
         quorum
             .protections
             .extend(second.map(|own| (NodeId(12), own[..].into())));
-        assert_eq!(Table::of(quorum).force(), expected);
+        assert_eq!(
+            ProtectionTable::from_quorum(quorum).overall_state(),
+            expected
+        );
         assert_eq!(
             cluster.checks().contains(&"protection-off"),
             expected == Force::Off
@@ -264,10 +267,12 @@ fn exempt_brokers_are_named_without_a_gap() {
     let mut cluster = Cluster::new("--");
     for (name, replicas) in [("alone", &[1][..]), ("logs", &[1, 2])] {
         cluster.topic(name, &[replicas]);
-        cluster.set(configs::TOPIC, name, UNCLEAN, "true");
+        cluster.set(configs::TOPIC, name, UNCLEAN_ELECTION_CONFIG, "true");
     }
-    let table = |cluster: &Cluster| Table::of_voter(NodeId(11), standings(cluster, Some(passed())));
-    assert_eq!(table(&cluster).force(), Force::On);
+    let table = |cluster: &Cluster| {
+        ProtectionTable::for_one_voter(NodeId(11), standings(cluster, Some(passed())))
+    };
+    assert_eq!(table(&cluster).overall_state(), Force::On);
     let reason = table(&cluster).limits()[0].example.reason.clone();
     assert!(
         reason.contains("brokers 1, 2,") && reason.contains(" logs "),

@@ -3,7 +3,7 @@
 use kraftd_core::types::log_end::{Details, EpochEnd, LogEnd};
 
 use super::*;
-use crate::elect::{Case, Obstacle, Options, Outcome, Report, Restored};
+use crate::elect::{Obstacle, Options, Outcome, PartitionElection, Report, RestoreResult};
 
 /// A log whose records have these epochs, with the answers to all questions.
 fn log(epochs: &[i32]) -> LogEnd {
@@ -43,13 +43,13 @@ fn outage(isrs: &[impl AsRef<[i32]>], dead: i32) -> Cluster {
 }
 
 /// `logs` are those of the brokers from 1 on.
-fn case(cluster: &Cluster, logs: &[LogEnd], accepts_recommended: bool) -> Case {
+fn case(cluster: &Cluster, logs: &[LogEnd], accepts_recommended: bool) -> PartitionElection {
     let found = cluster.image.partitions_without_leader().next().unwrap();
     let options = Options {
         accepts_recommended,
         ..Options::default()
     };
-    Case::new(&cluster.subject(Scope::Cluster), found, options, |id| {
+    PartitionElection::new(&cluster.subject(Scope::Cluster), found, options, |id| {
         cluster
             .image
             .is_active(id)
@@ -60,7 +60,7 @@ fn case(cluster: &Cluster, logs: &[LogEnd], accepts_recommended: bool) -> Case {
 fn report(cluster: &Cluster, logs: &[LogEnd]) -> Report {
     Report {
         cases: vec![case(cluster, logs, false)],
-        restored: Restored::default(),
+        restored: RestoreResult::default(),
         is_executed: false,
         topic: None,
         partition: None,
@@ -121,7 +121,7 @@ fn known_loss_differs_from_logs_that_cannot_be_compared() {
         Some(2),
         "no known cost for broker 1. The two logs cannot be compared",
     );
-    let json = report(&cluster, &logs).json().line();
+    let json = report(&cluster, &logs).json().into_line();
     let json: serde_json::Value = serde_json::from_slice(&json).unwrap();
     let partition = &json["partitions"][0];
     assert_eq!(partition["outcome"], "undecided");

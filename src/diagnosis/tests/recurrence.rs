@@ -26,10 +26,10 @@ impl Node {
         let mut verdict = None;
         for _ in 0..seconds / 2 {
             self.cluster.wait(2);
-            self.cluster.facts.recurring = self.recurrences.held(self.cluster.now);
+            self.cluster.facts.recurring = self.recurrences.recurring_problems(self.cluster.now);
             let subject = self.cluster.subject(Scope::Cluster);
             let present = verdict.insert(diagnose(&subject, &Default::default()));
-            self.recurrences.note(&subject, present);
+            self.recurrences.record_verdict(&subject, present);
         }
         verdict.unwrap()
     }
@@ -153,7 +153,7 @@ fn present_problem_leads_the_summary_before_a_worse_absent_one() {
 
         let verdict = cluster.verdict(Scope::Cluster);
         assert_eq!(verdict.summary, format!("{} {absent}", present.text));
-        assert_eq!(verdict.entries()[0].lead().check, Check::BrokerDown);
+        assert_eq!(verdict.entries()[0].lead_finding().check, Check::BrokerDown);
         assert_eq!(verdict.severity, Severity::Critical);
     }
 }

@@ -13,10 +13,10 @@ use kraftd_core::types::protection::{CheckResources, Force, Obstacle, Protection
 use kraftd_core::types::{BrokerNote, NoteKind, SplitMix};
 
 use super::*;
-use crate::protections::Table;
-use crate::protections::doubts::Doubts;
-use crate::protections::judge::Means;
-use crate::protections::rights::sample;
+use crate::protections::ProtectionTable;
+use crate::protections::doubts::AccessDoubts;
+use crate::protections::judge::ProtectionEvidence;
+use crate::protections::rights::full_trial_sample;
 
 /// Each entry is `USER+NAME` to allow everything, or `USER-NAME` to deny it. A name with a dot at
 /// its end is a prefix.
@@ -52,7 +52,7 @@ fn remedy(acls: &str, what: &str, keys: &str) -> String {
         denies_unlisted: (key != "?").then_some(key == "off"),
         ..Trial::default()
     };
-    let means = Means {
+    let means = ProtectionEvidence {
         policy: SafeguardPolicy::resolve(&cluster.image, &cluster.facts.quorum),
         user: Some("k"),
         authorizer: Some(&AuthorizerRules {
@@ -60,8 +60,8 @@ fn remedy(acls: &str, what: &str, keys: &str) -> String {
             ..AuthorizerRules::default()
         }),
         trials: &BTreeMap::from([(1, trial(keys[0])), (2, trial(keys[1]))]),
-        doubts: &Doubts::default(),
-        without_ids: &[],
+        doubts: &AccessDoubts::default(),
+        brokers_without_directory_ids: &[],
         exemption: None,
     };
     let standing = means.standings().remove(Protection::OutageReport as usize);
@@ -125,7 +125,7 @@ fn trial_reads_a_topic_of_each_pattern_that_may_deny() {
     }
     let broker = cluster.image.broker(NodeId(1)).unwrap();
     for (user, expected) in [(Some("k"), "own team"), (None, "granted own team")] {
-        let sample = sample(&cluster.image, cluster.end, broker, user, &[].into());
+        let sample = full_trial_sample(&cluster.image, cluster.end, broker, user, &[].into());
         let names = sample.partitions.iter().map(|queried| &*queried.topic);
         let listed = names.filter(|name| !name.starts_with("open"));
         let stems = Vec::from_iter(listed.filter_map(|name| name.split('.').next()));
@@ -135,23 +135,23 @@ fn trial_reads_a_topic_of_each_pattern_that_may_deny() {
 }
 
 /// The protections after both brokers have had this trial.
-fn table_after(cluster: &Cluster, trial: Trial) -> Table {
+fn table_after(cluster: &Cluster, trial: Trial) -> ProtectionTable {
     let trial = Trial {
         has_open_port: Some(true),
         has_read: Some(true),
         shows_disks: Some(true),
         ..trial
     };
-    let means = Means {
+    let means = ProtectionEvidence {
         policy: SafeguardPolicy::resolve(&cluster.image, &cluster.facts.quorum),
         user: Some("k"),
         authorizer: None,
         trials: &BTreeMap::from([(1, trial.clone()), (2, trial)]),
-        doubts: &Doubts::default(),
-        without_ids: &[],
+        doubts: &AccessDoubts::default(),
+        brokers_without_directory_ids: &[],
         exemption: None,
     };
-    Table::of_voter(NodeId(11), means.standings())
+    ProtectionTable::for_one_voter(NodeId(11), means.standings())
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn permissions_of_checks_are_advice_that_locks_no_client_out() {
         };
 
         let table = table_after(&with_topics(acls, "t.a"), trial);
-        assert_eq!(table.force(), Force::On, "{acls}");
+        assert_eq!(table.overall_state(), Force::On, "{acls}");
 
         let remedy = &table.limits()[0].example.remedy;
         let mut lines = remedy.lines();
@@ -196,7 +196,7 @@ fn trial_queries_the_configs_of_each_pattern_that_may_deny() {
     let cluster = with_topics("x+own k+granted x+team.", "own granted team.a team.b");
     let broker = cluster.image.broker(NodeId(1)).unwrap();
 
-    let sample = sample(&cluster.image, cluster.end, broker, Some("k"), &[].into());
+    let sample = full_trial_sample(&cluster.image, cluster.end, broker, Some("k"), &[].into());
     let topics = sample.check_resources.unwrap().topics;
     let stems = topics.iter().filter_map(|name| name.split('.').next());
     assert_eq!(Vec::from_iter(stems), ["own", "team"]);
@@ -219,7 +219,7 @@ fn expired_broker_certificate_is_not_blamed_on_the_client_config() {
 /// Broker 1 allows all that a further trial reads.
 fn pass(cluster: &Cluster, trial: &mut Trial) {
     let broker = cluster.image.broker(NodeId(1)).unwrap();
-    let sample = sample(
+    let sample = full_trial_sample(
         &cluster.image,
         cluster.end,
         broker,
@@ -233,13 +233,13 @@ fn pass(cluster: &Cluster, trial: &mut Trial) {
 }
 
 fn best_copy(cluster: &Cluster, trial: &Trial) -> Force {
-    let means = Means {
+    let means = ProtectionEvidence {
         policy: SafeguardPolicy::resolve(&cluster.image, &cluster.facts.quorum),
         user: Some("k"),
         authorizer: None,
         trials: &BTreeMap::from([(1, trial.clone()), (2, Trial::default())]),
-        doubts: &Doubts::of(&cluster.image, Some("k")),
-        without_ids: &[],
+        doubts: &AccessDoubts::of(&cluster.image, Some("k")),
+        brokers_without_directory_ids: &[],
         exemption: None,
     };
     means.standings()[Protection::BestCopy as usize].force
@@ -310,7 +310,7 @@ fn updated_doubts_equal_fresh_ones() {
     const TOPICS: [&str; 5] = ["a", "b", "t.a", "t.b", "u"];
     let all = with_acls("k+a k-b x+a x+* k+t. x-t. k-t.a x+u k+kafka-cluster");
     let acls = Vec::from_iter(all.image.acls().by_id().iter());
-    let (mut cluster, mut doubts) = (with_acls(""), Doubts::default());
+    let (mut cluster, mut doubts) = (with_acls(""), AccessDoubts::default());
     let (mut rng, mut trials) = (SplitMix::new(1), BTreeMap::new());
     for step in 0..3_000 {
         let before = BTreeSet::from_iter(doubts.all());
@@ -340,7 +340,7 @@ fn updated_doubts_equal_fresh_ones() {
             }
         }
         let has_changed = doubts.update(&cluster.image, Some("k"), &mut trials);
-        let fresh = BTreeSet::from_iter(Doubts::of(&cluster.image, Some("k")).all());
+        let fresh = BTreeSet::from_iter(AccessDoubts::of(&cluster.image, Some("k")).all());
         assert_eq!(BTreeSet::from_iter(doubts.all()), fresh, "step {step}");
         assert_eq!(has_changed, fresh != before, "step {step}");
         let examples = Vec::from_iter(doubts.untried(&trials).flatten());

@@ -106,7 +106,7 @@ fn lone_unreachable_leader_stops_only_without_writes() {
         "inspect-broker; no goesOffline noReserve [2,3]"
     );
     cluster.set(configs::TOPIC, "a", MIN_ISR, "2");
-    cluster.set(configs::TOPIC, "a", UNCLEAN, "true");
+    cluster.set(configs::TOPIC, "a", UNCLEAN_ELECTION_CONFIG, "true");
     assert_eq!(
         both(&cluster),
         "a-0 inspect-broker; no losesData noReserve [2,3]"
@@ -151,7 +151,7 @@ fn listed_broker_counts_only_while_kraftd_leads() {
     assert_eq!(cluster.cure(), "inspect-broker delete-configs");
     assert_eq!(cluster.checks(), ["broker-sick"]);
     assert_eq!(cluster.brief(question(&[2])), "no stopsWrites [1]");
-    assert!(!cluster.facts.quorum.needs_outside_watch(&cluster.image));
+    assert!(!cluster.facts.quorum.needs_local_sampling(&cluster.image));
     cluster.facts.quorum.java_voters.push(NodeId(11));
     for action in ["report", "failover", "off"] {
         cluster.set(configs::BROKER, "", SICK_ACTION, action);
@@ -161,7 +161,7 @@ fn listed_broker_counts_only_while_kraftd_leads() {
             action == "failover"
         );
         assert_eq!(
-            cluster.facts.quorum.needs_outside_watch(&cluster.image),
+            cluster.facts.quorum.needs_local_sampling(&cluster.image),
             action != "off"
         );
     }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::stop::{Evidence, Nodes, Question, survival, waves};
+use crate::stop::{Evidence, Nodes, Question, fault_tolerance_sentence, restart_waves};
 
 /// Brokers that fetch, the voters 11 to 13, and a minimum ISR of 2.
 pub(super) fn cluster(racks: &str) -> Cluster {
@@ -18,7 +18,7 @@ pub(super) fn cluster(racks: &str) -> Cluster {
 pub(super) fn question(ids: &[i32]) -> Question<'_> {
     Question {
         nodes: Nodes::Ids(ids),
-        removes: false,
+        is_permanent: false,
         allows_unavoidable: false,
         min_isr: None,
         lists_all: false,
@@ -43,7 +43,8 @@ impl Cluster {
     }
 
     fn json(&self, question: Question<'_>) -> Value {
-        serde_json::from_slice(&question.answer(self.evidence()).unwrap().json().line()).unwrap()
+        serde_json::from_slice(&question.answer(self.evidence()).unwrap().json().into_line())
+            .unwrap()
     }
 
     /// The answer, `final`, the outcomes that occur, and the nodes to wait for.
@@ -170,11 +171,11 @@ fn sentences_name_the_partitions_and_the_broker_to_wait_for() {
 fn unclean_election_is_never_accepted() {
     let mut cluster = cluster("---");
     cluster.topic("t", &[&[1, 2]]);
-    cluster.set(configs::BROKER, "", UNCLEAN, "true");
+    cluster.set(configs::BROKER, "", UNCLEAN_ELECTION_CONFIG, "true");
     assert_eq!(cluster.brief(accepting(&[1, 2])), "no final losesData []");
     cluster.isr("t", &[1]);
     assert_eq!(cluster.brief(accepting(&[1])), "no losesData [2]");
-    cluster.set(configs::TOPIC, "t", UNCLEAN, "false");
+    cluster.set(configs::TOPIC, "t", UNCLEAN_ELECTION_CONFIG, "false");
     assert_eq!(cluster.brief(accepting(&[1])), "no goesOffline [2]");
 }
 
@@ -230,7 +231,7 @@ fn missing_evidence_is_no_yes() {
         doubt: Some("It lags."),
         ..cluster.evidence()
     };
-    let line = stated.answer(doubtful).unwrap().json().line();
+    let line = stated.answer(doubtful).unwrap().json().into_line();
     let json: Value = serde_json::from_slice(&line).unwrap();
     assert_eq!([&json["answer"], &json["text"][0]], ["unknown", "It lags."]);
 }
@@ -284,7 +285,7 @@ fn node_can_leave_once_nothing_names_it() {
     let first = |id| {
         let ids = [id];
         let removal = Question {
-            removes: true,
+            is_permanent: true,
             ..question(&ids)
         };
         cluster.json(removal)["text"][0].take()
@@ -298,8 +299,12 @@ fn node_can_leave_once_nothing_names_it() {
 fn waves_follow_the_replicas_and_end_with_the_leader() {
     let mut cluster = cluster("abcabc");
     cluster.topic("t", &[&[1, 2, 3], &[4, 5, 6], &[1, 5, 3], &[4, 2, 6]]);
-    let of =
-        |cluster: &Cluster, max| format!("{:?}", waves(&cluster.image, &cluster.facts.quorum, max));
+    let of = |cluster: &Cluster, max| {
+        format!(
+            "{:?}",
+            restart_waves(&cluster.image, &cluster.facts.quorum, max)
+        )
+    };
     assert_eq!(of(&cluster, 9), "[[12, 2, 5], [13, 3, 6], [11, 1, 4]]");
     assert_eq!(of(&cluster, 2), "[[12, 4], [13, 2], [5], [3, 6], [11, 1]]");
     cluster.topic("u", &[&[1, 4]]);
@@ -316,7 +321,7 @@ fn survival_names_the_weakest_failure() {
     ] {
         cluster.topic(name, &[replicas]);
         assert!(
-            survival(&cluster.subject(Scope::Cluster)).ends_with(end),
+            fault_tolerance_sentence(&cluster.subject(Scope::Cluster)).ends_with(end),
             "{name}"
         );
     }
@@ -325,7 +330,7 @@ fn survival_names_the_weakest_failure() {
         (&[4], "If broker 4 fails"),
     ] {
         cluster.facts.quorum.voters = voters.iter().map(|id| member(*id, 0)).collect();
-        let text = survival(&cluster.subject(Scope::Cluster));
+        let text = fault_tolerance_sentence(&cluster.subject(Scope::Cluster));
         assert!(text.starts_with(start), "{text}");
     }
 }

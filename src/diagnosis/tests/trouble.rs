@@ -180,7 +180,7 @@ fn last_replica_in_sync_must_not_return_on_an_empty_disk() {
     let lines = cluster.explained("t");
     assert_eq!(lines[3], "Stop broker 1 now, before it becomes leader.");
     assert!(lines[4].contains("the metadata suggests broker 2."));
-    cluster.set(configs::TOPIC, "t", UNCLEAN, "true");
+    cluster.set(configs::TOPIC, "t", UNCLEAN_ELECTION_CONFIG, "true");
     assert!(cluster.explained("t")[0].contains("will elect broker 2 by itself"));
 }
 
@@ -206,7 +206,7 @@ fn broker_that_stops_fetching_is_reported_before_it_is_fenced() {
     // Clients fail there too, which the user has not accepted.
     cluster.topic("t", &[&[2, 1]]);
     let reason = kraftd_common::reason::Reason::NoListener("OUTSIDE".into());
-    cluster.facts.brokers.entry(2).or_default().entrance = Fact::Missing(reason);
+    cluster.facts.brokers.entry(2).or_default().new_connection = Fact::Missing(reason);
     for (rules, first) in [
         ("", Check::BrokerSilent),
         ("broker-silent", Check::ListenerUnreachable),
@@ -223,12 +223,12 @@ fn broker_that_stops_fetching_is_reported_before_it_is_fenced() {
 fn brokers_are_unknown_until_they_fetch_from_a_new_leader() {
     let mut cluster = Cluster::new("--");
     cluster.facts.quorum = QuorumView::new(None, Vec::new(), [member(1, 100)].into_iter());
-    cluster.facts.quorum.is_whole = true;
+    cluster.facts.quorum.lists_all_observers = true;
     assert_eq!(cluster.checks(), [""; 0]);
     cluster.wait(1);
     cluster
         .timeline
-        .elect(kraftd_core::types::Epoch(2), cluster.now);
+        .note_quorum_election(kraftd_core::types::Epoch(2), cluster.now);
     assert_eq!(cluster.finding("broker-unconfirmed").brokers, [2]);
 }
 
@@ -395,7 +395,12 @@ fn full_disk_is_no_lost_replica() {
         broker: 2,
         ..Default::default()
     };
-    cluster.facts.brokers.entry(2).or_default().filled = vec![full];
+    cluster
+        .facts
+        .brokers
+        .entry(2)
+        .or_default()
+        .nearly_full_disks = vec![full];
     assert!(
         !cluster
             .explained("t")
@@ -453,7 +458,7 @@ fn elected_by_the_controller(cluster: &Cluster, demoted: &str) -> Vec<i32> {
     use kraftd_core::controller::{Settings, SoftState, View, periodic};
     let settings = Settings {
         // No broker answers here.
-        compare_ms: 0,
+        log_comparison_ms: 0,
         ..Settings::read([(kraftd_core::keys::DEMOTED.into(), demoted.into())].into())
     };
     let view = View {
@@ -479,7 +484,7 @@ fn predicted_leader_follows_a_demotion_in_the_leaders_file() {
     cluster.topic("t", &[&[1, 2, 3]]);
     cluster.take_offline("t", &[1], 1);
     cluster.change_broker(1, 1, 0);
-    cluster.set(configs::TOPIC, "t", UNCLEAN, "true");
+    cluster.set(configs::TOPIC, "t", UNCLEAN_ELECTION_CONFIG, "true");
     cluster.demote_in_file(2);
     assert!(cluster.explained("t")[0].contains("will elect broker 3 by itself"));
 
@@ -502,7 +507,7 @@ fn list_has_the_first_partitions_in_any_order_of_visits() {
     let mut rng = kraftd_core::types::SplitMix::new(1);
     for limit in (0..8).cycle().take(400) {
         let mut rest = Vec::from_iter(cluster.subject(Scope::Cluster).image().partitions());
-        let mut listed = Listed::default();
+        let mut listed = PartitionList::default();
         while !rest.is_empty() {
             listed.add(limit, rest.remove(rng.below(rest.len() as u64) as usize));
         }

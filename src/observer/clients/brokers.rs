@@ -15,7 +15,7 @@ use kraftd_core::types::{ErrorCode, NodeId, Uuid};
 use kraftd_diagnosis::facts::broker::{self, BrokerFacts};
 use kraftd_diagnosis::facts::meter::add_slow_responses;
 use kraftd_diagnosis::facts::settings;
-use kraftd_diagnosis::plan::Space;
+use kraftd_diagnosis::plan::DiskSpace;
 use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 use kraftd_shell::config::HostPort;
 use kraftd_shell::server::PeerSettings;
@@ -294,8 +294,8 @@ impl Brokers {
         settings: &PeerSettings,
         image: &Image,
         warn_percent: i64,
-    ) -> (Space, Option<String>) {
-        let mut space = Space::default();
+    ) -> (DiskSpace, Option<String>) {
+        let mut space = DiskSpace::default();
         let mut failures = BTreeMap::new();
         let pool = Arc::new(Pool::once(settings.clone(), self.cluster_id.clone(), None));
         for some in listed(&self.addresses).chunks(PARALLEL) {
@@ -308,7 +308,7 @@ impl Brokers {
                     Ok(all) if all.iter().any(Directory::hides_its_size) => {
                         failures.insert(id, "the broker does not report it".to_owned());
                     }
-                    Ok(all) => space.add(image, id.0, &all, warn_percent),
+                    Ok(all) => space.add_broker(image, id.0, &all, warn_percent),
                     Err(why) => failures.extend([(id, why.to_string())]),
                 }
             }

@@ -8,7 +8,7 @@ use kraftd_core::image::{Broker, FoundPartition, Image};
 use kraftd_core::records::Endpoint;
 use kraftd_core::types::log_end::{NoLogEnd, QueriedPartition, QueryFailure};
 use kraftd_core::types::{NodeId, PartitionId, SecurityProtocol, Uuid};
-use kraftd_diagnosis::elect::{Answer, first_query, next_queries};
+use kraftd_diagnosis::elect::{LogQueryResult, first_query, next_queries};
 use kraftd_shell::config::HostPort;
 use kraftd_shell::server::PeerSettings;
 use kraftd_shell::server::brokers::log_ends::{self, Recipient};
@@ -25,7 +25,7 @@ const RETRY_TIME: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// The answers about the replicas' logs, by topic, partition and broker.
-pub(crate) type Answers = BTreeMap<(Uuid, PartitionId, i32), Answer>;
+pub(crate) type Answers = BTreeMap<(Uuid, PartitionId, i32), LogQueryResult>;
 
 /// Which listener of the brokers gets the queries.
 pub(crate) enum Listener<'a> {

@@ -117,8 +117,8 @@ impl Changes<'_> {
 
     /// Passes every difference to `sink`, sorted by type and then by name.
     pub(crate) fn each(&self, sink: Sink<'_>) -> io::Result<()> {
-        let before = self.before.0.settled();
-        let after = self.after.0.settled();
+        let before = self.before.0.without_open_transaction();
+        let after = self.after.0.without_open_transaction();
         let diff = before.diff(after);
 
         let features = diff.features.iter();

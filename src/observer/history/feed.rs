@@ -195,7 +195,7 @@ impl Feed {
             events: Vec::new(),
         };
         // A bad record becomes an event.
-        let _ = self.replayer.batch(batch, &mut collector);
+        let _ = self.replayer.replay_batch(batch, &mut collector);
         events.extend(collector.finish(self.image()));
     }
 
@@ -382,7 +382,7 @@ impl Collector<'_> {
 ///
 /// With `allow.everyone.if.no.acl.found=true`, which Kafka hides, everyone had access until then.
 pub(super) fn is_first_acl(acls: &Acls, added: &Acl) -> bool {
-    let mut matching = acls.about(added.resource_type, &added.resource_name);
+    let mut matching = acls.matching(added.resource_type, &added.resource_name);
     !matching.any(|other| other != added && other.covers(added))
 }
 

@@ -11,7 +11,7 @@ use kraftd_core::records::{
     AccessControlEntryRecord, ClientQuotaRecord, ConfigRecord, Record, UserScramCredentialRecord,
 };
 use kraftd_core::types::{Offset, Timestamp, Uuid};
-use kraftd_shell::storage::reader::{Replay, Step};
+use kraftd_shell::storage::reader::{Replay, ReplayedRecord};
 use serde_json::Value;
 
 use super::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
@@ -54,7 +54,7 @@ struct Creation {
 
 impl Creation {
     /// Returns whether the record belongs to the creation.
-    fn absorb(&mut self, image: &Image, step: &Step) -> bool {
+    fn absorb(&mut self, image: &Image, step: &ReplayedRecord) -> bool {
         let name = match &step.record.record {
             _ if step.time != self.position.time => return false,
             Record::Partition(partition) => return partition.topic_id == self.topic_id,
@@ -96,7 +96,7 @@ impl Creation {
     }
 }
 
-const fn position_of(step: &Step) -> Provenance {
+const fn position_of(step: &ReplayedRecord) -> Provenance {
     Provenance {
         offset: step.offset,
         time: step.time,
@@ -130,7 +130,7 @@ impl ChangeScanner {
     }
 
     /// Notes what the record of `step` changes. `image` must not have that record yet.
-    pub(in crate::observer) fn scan(&mut self, image: &Image, step: &Step) {
+    pub(in crate::observer) fn scan(&mut self, image: &Image, step: &ReplayedRecord) {
         let record = &step.record.record;
         if step.offset < self.log_start {
             return;

@@ -11,7 +11,7 @@ use hyper::{HeaderMap, StatusCode};
 use kraftd_core::controller::security::authorize::{
     self, Audit, AuthorizerRules, Operation, Requester, Resource,
 };
-use kraftd_core::node::Published;
+use kraftd_core::node::PublishedState;
 use kraftd_core::types::{Principal, quote};
 use kraftd_shell::auth::is_scram_password;
 use kraftd_shell::server::Warnings;
@@ -122,7 +122,7 @@ impl Access {
         level: Level,
         headers: &HeaderMap,
         client: &Client,
-        published: Arc<Published>,
+        published: Arc<PublishedState>,
         rules: Option<&AuthorizerRules>,
     ) -> Result<(), Error> {
         if level <= self.settings.anonymous {
@@ -135,7 +135,7 @@ impl Access {
             return Err(Error::new(StatusCode::FORBIDDEN, message));
         }
         // An old snapshot may have users and permissions that were deleted since.
-        if !published.is_current && published.own_log.is_none() {
+        if !published.is_current && published.local_log_image.is_none() {
             return Err(Error::unavailable(
                 "This node cannot authenticate users until it has caught up with the metadata log.",
             ));
@@ -154,7 +154,7 @@ impl Access {
             name,
             ..Principal::default()
         };
-        let acls = published.quorum_access().acls();
+        let acls = published.quorum_auth_image().acls();
         let requester = Requester {
             principal: &principal,
             address: Some(client.address.ip().to_canonical()),
@@ -179,7 +179,7 @@ impl Access {
         &self,
         headers: &HeaderMap,
         client: &Client,
-        published: Arc<Published>,
+        published: Arc<PublishedState>,
     ) -> Result<String, Error> {
         let rejected = || {
             let message = "Log in with the name and password of a SCRAM or PLAIN user.";
@@ -214,7 +214,7 @@ impl Access {
                 guesses.admit(pair, Instant::now())?;
             }
             let is_valid =
-                is_scram_password(published.quorum_access(), &name, &password) || is_plain;
+                is_scram_password(published.quorum_auth_image(), &name, &password) || is_plain;
             if !is_valid {
                 guesses.count(pair, Instant::now());
                 METRICS.count_failed_login();
@@ -297,9 +297,9 @@ mod tests {
             let header = format!("Basic {}", BASE64_STANDARD.encode(login));
             let headers = HeaderMap::from_iter([(AUTHORIZATION, header.parse().unwrap())]);
             let access = access(listener, anonymous).unwrap();
-            let published = Published {
+            let published = PublishedState {
                 is_current: status != 503,
-                ..Published::nothing()
+                ..PublishedState::empty()
             };
             let checked = access
                 .check(level, &headers, &client, published.into(), None)

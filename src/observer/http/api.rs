@@ -69,7 +69,7 @@ pub(super) fn status(
         lists_all: query.read("all", str::parse)?.unwrap_or(false),
         ..facts.seen.subject()
     };
-    if let Some(sentence) = subject.why_invalid() {
+    if let Some(sentence) = subject.why_scope_invalid() {
         return Err(Error::not_found(sentence));
     }
 
@@ -85,8 +85,13 @@ pub(super) fn status(
     let verdict = diagnose(&subject, &facts.acceptance);
     let counts = Arc::clone(&facts.seen.metadata.counts);
     document::respond(downloads, move |out| {
-        kraftd_diagnosis::json::document(&verdict, Some(&counts), Connection::UNKNOWN, &source)
-            .write_line(out)
+        kraftd_diagnosis::json::status_document(
+            &verdict,
+            Some(&counts),
+            Connection::UNKNOWN,
+            &source,
+        )
+        .write_line(out)
     })
 }
 
@@ -115,7 +120,7 @@ pub(super) fn quorum(status: &Status) -> Value {
 }
 
 fn replica(status: &Status, replica: &Replica) -> Value {
-    let fault = health::fault(status, replica).map(
+    let fault = health::replica_fault(status, replica).map(
         |it| json!({"state": it.state.label(), "since": iso_time(it.since), "error": it.error}),
     );
     json!({
@@ -123,7 +128,7 @@ fn replica(status: &Status, replica: &Replica) -> Value {
         "directoryId": base64url(replica.directory_id),
         "address": replica.address,
         "logEndOffset": replica.log_end.map(|it| it.0),
-        "lag": health::member(status, replica).lag,
+        "lag": health::member_from_report(status, replica).lag,
         "lagMs": health::lag_ms(status, replica),
         "lastFetch": replica.last_fetch.map(iso_time),
         "lastCaughtUp": replica.last_caught_up.map(iso_time),

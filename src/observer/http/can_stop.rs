@@ -6,8 +6,8 @@ use hyper::StatusCode;
 use kraftd_core::types::format::age_ms;
 use kraftd_diagnosis::QuorumView;
 use kraftd_diagnosis::facts::node::quorum_view;
-use kraftd_diagnosis::facts::voter::Way;
-use kraftd_diagnosis::stop::{Answer, Nodes, Proof, Question, Reply};
+use kraftd_diagnosis::facts::voter::AnswerRoute;
+use kraftd_diagnosis::stop::{Answer, LivenessProof, Nodes, Question, Reply};
 use kraftd_shell::server::brokers::closed_brokers;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -46,7 +46,7 @@ pub(super) fn answer(facts: &Facts, query: &Query) -> Result<Answer, Error> {
             (None, Some(name)) => Nodes::Rack(name),
             _ => return Err(Error::invalid("Give either 'node' or 'rack'.")),
         },
-        removes: is_set("remove")?,
+        is_permanent: is_set("remove")?,
         allows_unavoidable: is_set("allow-unavoidable")?,
         min_isr: min_isr.map(usize::from),
         lists_all: is_set("all")?,
@@ -57,7 +57,7 @@ pub(super) fn answer(facts: &Facts, query: &Query) -> Result<Answer, Error> {
 /// Waits for the leader's reports after `start`, and returns the last one. Before a voter stops,
 /// the other voters must answer again: only they know whether they reach each other.
 pub(super) async fn prove(live: &Live, start: Instant, stops_voter: bool) -> QuorumView {
-    let mut proof = Proof::default();
+    let mut proof = LivenessProof::default();
     let closed = closed_brokers(&live.published().image);
     let reports = async {
         loop {
@@ -66,7 +66,7 @@ pub(super) async fn prove(live: &Live, start: Instant, stops_voter: bool) -> Quo
             let at_ms = elapsed_ms.checked_sub(age_ms(status.report_time(), now) + 1);
             let mut report = quorum_view(&status);
             report.unproven = report.voter_ids().collect();
-            if at_ms.is_some_and(|ms| proof.judge(&mut report, ms..=ms))
+            if at_ms.is_some_and(|ms| proof.mark_unproven_nodes(&mut report, ms..=ms))
                 || elapsed_ms > PROOF_MS_MAX
             {
                 return report;
@@ -101,12 +101,11 @@ pub(super) async fn prove(live: &Live, start: Instant, stops_voter: bool) -> Quo
 
     let facts = live.quorum_facts(&live.status());
     // Behind a port-forward, only the leader answers. Its report then counts, as for the command.
-    let is_outside = live.status().only_observes && facts.controllers().views.len() == 1;
+    let is_outside = live.status().is_observer && facts.controllers().views.len() == 1;
     for voter in &mut report.voters {
-        let has_answered = facts
-            .answers
-            .iter()
-            .any(|answer| answer.way == Way::Watched(voter.key.id) && answer.view.is_ok());
+        let has_answered = facts.answers.iter().any(|answer| {
+            answer.route == AnswerRoute::Watched(voter.key.id) && answer.view.is_ok()
+        });
         voter.is_doubted = !facts.quorum.is_ready(voter.key.id);
         if stops_voter && !(are_fresh && (has_answered || is_outside)) {
             report.unproven.insert(voter.key.id);

@@ -117,7 +117,7 @@ pub(super) fn refreshes(live: Arc<Live>) -> Response {
 mod tests {
     use arc_swap::ArcSwap;
     use http_body_util::BodyExt as _;
-    use kraftd_core::node::Published;
+    use kraftd_core::node::PublishedState;
 
     use super::*;
     use crate::observer::history::change::Change;
@@ -127,7 +127,7 @@ mod tests {
     #[tokio::test]
     async fn gap_is_reported_and_an_id_ends_its_offset() {
         let live = Live::new(
-            ArcSwap::from_pointee(Published::nothing()).into(),
+            ArcSwap::from_pointee(PublishedState::empty()).into(),
             "".into(),
         );
         let at = Provenance {

@@ -2,7 +2,7 @@
 
 use hyper::StatusCode;
 use kraftd_core::controller::Settings;
-use kraftd_diagnosis::access::{self, Intent, Question, Resource};
+use kraftd_diagnosis::access::{self, ClientIntent, Question, Resource};
 
 use super::facts::Facts;
 use super::query::Query;
@@ -31,7 +31,7 @@ pub(super) fn respond(
     query: &Query,
 ) -> Result<Response, Error> {
     let is_set = |name| Ok::<_, Error>(query.read(name, str::parse)?.unwrap_or(false));
-    let intent = Intent {
+    let intent = ClientIntent {
         operation: query.read("operation", access::parse_operation)?,
         is_producer: is_set("producer")?,
         is_consumer: is_set("consumer")?,
@@ -45,7 +45,7 @@ pub(super) fn respond(
         principal: query.read("principal", access::parse_principal)?,
         operation,
         resource,
-        also,
+        further_permissions: also,
         host: query.read("host", str::parse)?,
         super_users: query.read("super-users", access::parse_super_users)?,
         allows_without_acl: query.read("allow-if-no-acl", str::parse)?,

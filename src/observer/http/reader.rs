@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use kraftd_core::controller;
-use kraftd_core::controller::configs::min_isr::Defaults;
+use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 use kraftd_core::image::{Image, gap};
-use kraftd_core::node::{Published, Status};
+use kraftd_core::node::{PublishedState, Status};
 use kraftd_core::types::{Offset, Timestamp};
 use kraftd_diagnosis::acceptance::Acceptance;
 use kraftd_diagnosis::facts::series::Series;
@@ -113,7 +113,7 @@ fn survive<T>(step: impl FnOnce() -> T) -> Option<T> {
 
 /// Whether the image is stable enough to count. The counts keep their image, and a start or a gap
 /// may still change every partition.
-fn is_settled(published: &Published) -> bool {
+fn is_settled(published: &PublishedState) -> bool {
     published.is_current && !gap::is_unfinished(&published.image)
 }
 
@@ -157,13 +157,13 @@ impl Reader {
         now: Timestamp,
     ) -> Observation {
         let mut cluster = self.live.facts(status);
-        cluster.recurring = lock(&self.recurrences).held(now);
+        cluster.recurring = lock(&self.recurrences).recurring_problems(now);
 
         Observation {
             // The view from the brokers says itself whether all of them have told their values.
             stated_min_isr: match cluster.source.broker_view() {
                 Some(_) => self.settings.min_isr(),
-                None => metadata.counts.default_min_isr.stated(),
+                None => metadata.counts.default_min_isr.static_value(),
             },
             metadata,
             cluster,
@@ -256,7 +256,7 @@ impl Reader {
     }
 
     fn counted(&self, image: Image, provenance: Provenance, counts: &mut Arc<Counts>) -> Metadata {
-        let min_isr = Defaults::new(&image, self.live.min_isr(self.settings.min_isr()));
+        let min_isr = MinIsrDefaults::new(&image, self.live.min_isr(self.settings.min_isr()));
         Arc::make_mut(counts).update(&image, min_isr);
         Metadata {
             image,
@@ -315,7 +315,7 @@ impl Reader {
         let seen = self.observe(metadata, &status, now);
         let subject = seen.subject();
         let verdict = diagnose(&subject, acceptance);
-        lock(&self.recurrences).note(&subject, &verdict);
+        lock(&self.recurrences).record_verdict(&subject, &verdict);
 
         // The verdict also has the problems that are only kept because they come and go.
         let present = verdict

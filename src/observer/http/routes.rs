@@ -156,7 +156,7 @@ impl Service {
     fn rules(&self, reader: &Reader) -> Option<AuthorizerRules> {
         let status = reader.live.status();
         let assumed = status
-            .only_observes
+            .is_observer
             .then_some(&self.access.settings.assumed_rules);
         let mut rules = reader.settings.authorizer.as_ref().or(assumed)?.clone();
         // The brokers may have hidden their ACLs.
@@ -258,7 +258,7 @@ impl Service {
                 let overdue = certificates
                     .iter()
                     .filter(|(_, expiry)| expiry.is_overdue(now));
-                node.expiring = overdue
+                node.expiring_certificates = overdue
                     .map(|(name, expiry)| (name.clone(), expiry.end))
                     .collect();
             }

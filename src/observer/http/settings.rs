@@ -112,13 +112,13 @@ fn assumed_rules(global: &Scope) -> AuthorizerRules {
 }
 
 fn acceptance(global: &Scope) -> Result<Arc<Acceptance>, Vec<Finding>> {
-    let text = global.text(acceptance::KEY).unwrap_or_default();
+    let text = global.text(acceptance::IGNORE_CONFIG).unwrap_or_default();
     text.parse::<Acceptance>().map(Arc::new).map_err(|why| {
         vec![Finding {
             kind: FindingKind::Value,
             origin: None,
             severity: Severity::Error,
-            key: acceptance::KEY.to_owned(),
+            key: acceptance::IGNORE_CONFIG.to_owned(),
             value: Some(quote(&text)),
             rule: "is invalid".to_owned(),
             fix: why.text,

@@ -168,7 +168,7 @@ pub(super) fn load_checkpoint(
     };
     read_ahead(decode, |decoded| {
         progress(total_bytes, decoded.done_bytes);
-        let replayed = replayer.in_runs(
+        let replayed = replayer.replay_in_runs(
             &decoded.records,
             |read| Some((&read.as_ref().ok()?.record, end.prev())),
             |replayer, read| {

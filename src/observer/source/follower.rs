@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use kraftd_core::node::Published;
+use kraftd_core::node::PublishedState;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::Offset;
 use kraftd_shell::storage::StorageFault;
@@ -25,13 +25,13 @@ pub struct LogFollower {
     dir: PathBuf,
     cursor: Cursor,
     next: Offset,
-    /// [`Published::replaced_end`] of the log that `cursor` reads.
+    /// [`PublishedState::replaced_end`] of the log that `cursor` reads.
     replaced_end: Offset,
 }
 
 impl LogFollower {
     /// Begins at `next` of `log`, which is in the partition's directory `dir`.
-    pub fn new(dir: &Path, next: Offset, log: &Published) -> Self {
+    pub fn new(dir: &Path, next: Offset, log: &PublishedState) -> Self {
         Self {
             dir: dir.to_path_buf(),
             cursor: Cursor::new(dir),
@@ -46,12 +46,12 @@ impl LogFollower {
     }
 
     /// The start of `log`, if that has passed this position. An open segment may still be readable.
-    pub fn passed_by(&self, log: &Published) -> Option<Offset> {
+    pub fn passed_by(&self, log: &PublishedState) -> Option<Offset> {
         Some(log.log_start.max(log.replaced_end)).filter(|start| self.next < *start)
     }
 
     /// The next batches below the end of `log`.
-    pub fn read(&mut self, log: &Published) -> Result<Read, StorageFault> {
+    pub fn read(&mut self, log: &PublishedState) -> Result<Read, StorageFault> {
         if self.replaced_end != log.replaced_end {
             (self.cursor, self.replaced_end) = (Cursor::new(&self.dir), log.replaced_end);
         }
@@ -96,7 +96,7 @@ mod tests {
             batch.push(None, Some(b"value"));
             std::fs::write(log_path(dir.path(), base), batch.build().bytes()).unwrap();
         }
-        let mut log = Published::nothing();
+        let mut log = PublishedState::empty();
         let mut follower = LogFollower::new(dir.path(), Offset::ZERO, &log);
         for (offsets, expected) in [
             ([0, 2, 3], "missing until 2"),

@@ -8,18 +8,18 @@ use std::time::Duration;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
 use kraftd_core::controller::configs::own;
-use kraftd_core::controller::rehearsal::Counts;
+use kraftd_core::controller::rehearsal::RehearsalCounts;
 use kraftd_core::image::Image;
 use kraftd_core::keys::PROTECTIONS;
-use kraftd_core::node::{Published, Status};
+use kraftd_core::node::{PublishedState, Status};
 use kraftd_core::types::protection::{Force, Protection, Standing};
 use kraftd_core::types::report::NodeReport;
 use kraftd_core::types::{BrokerNote, Diagnosis, NodeId, Offset, Timestamp};
-use kraftd_diagnosis::checks::quorum::doubt_voters;
+use kraftd_diagnosis::checks::quorum::mark_doubted_voters;
 use kraftd_diagnosis::facts::broker::Brokers;
-use kraftd_diagnosis::facts::node::{Heard, OwnNode, answers};
+use kraftd_diagnosis::facts::node::{LocalNode, VoterQueryResult, answers};
 use kraftd_diagnosis::facts::source::Source;
-use kraftd_diagnosis::health::Applied;
+use kraftd_diagnosis::health::LastApplied;
 use kraftd_diagnosis::{ClusterFacts, Fact, Suspects};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -52,7 +52,7 @@ pub struct Sampled {
 /// The image, the status and the recent changes of a running node.
 #[derive(Debug)]
 pub struct Live {
-    published: Arc<ArcSwap<Published>>,
+    published: Arc<ArcSwap<PublishedState>>,
     /// The node's status, with the time of its publication.
     status: ArcSwap<(Arc<Status>, Instant)>,
     commits: watch::Sender<Offset>,
@@ -60,12 +60,12 @@ pub struct Live {
     recent: Recent,
     older_changes: OnDemand,
     dir: PathBuf,
-    rehearsed: ArcSwapOption<Counts>,
+    rehearsed: ArcSwapOption<RehearsalCounts>,
     sampled: ArcSwap<Fact<Sampled>>,
     min_isr: ArcSwapOption<usize>,
     measured: ArcSwapOption<Measured>,
     report: ArcSwap<NodeReport>,
-    voters: Refreshed<BTreeMap<NodeId, Heard>>,
+    voters: Refreshed<BTreeMap<NodeId, VoterQueryResult>>,
     source: Refreshed<Source>,
     protections: ArcSwapOption<Judged>,
 }
@@ -79,7 +79,7 @@ struct Judged {
 
 impl Live {
     /// Creates the shared state of a node whose metadata partition is in `dir`.
-    pub fn new(published: Arc<ArcSwap<Published>>, dir: PathBuf) -> Self {
+    pub fn new(published: Arc<ArcSwap<PublishedState>>, dir: PathBuf) -> Self {
         let commits = watch::Sender::new(published.load().end);
         Self {
             published,
@@ -100,7 +100,7 @@ impl Live {
         }
     }
 
-    pub fn published(&self) -> Arc<Published> {
+    pub fn published(&self) -> Arc<PublishedState> {
         self.published.load_full()
     }
 
@@ -143,7 +143,7 @@ impl Live {
         &self.dir
     }
 
-    pub fn publish(&self, published: Arc<Published>) {
+    pub fn publish(&self, published: Arc<PublishedState>) {
         let end = published.end;
         self.published.store(published);
 
@@ -153,7 +153,7 @@ impl Live {
     }
 
     /// The counts of `observe --rehearse`.
-    pub fn set_rehearsed(&self, counts: Option<Counts>) {
+    pub fn set_rehearsed(&self, counts: Option<RehearsalCounts>) {
         self.rehearsed.store(counts.map(Arc::new));
     }
 
@@ -162,7 +162,7 @@ impl Live {
     }
 
     /// The offset of an image of this node in the metadata log; `None` if it is of the brokers.
-    pub fn log_offset(&self, published: &Published) -> Option<Offset> {
+    pub fn log_offset(&self, published: &PublishedState) -> Option<Offset> {
         let is_of_log = self.source.get().broker_view().is_none();
         is_of_log.then(|| published.end.prev())
     }
@@ -189,11 +189,7 @@ impl Live {
     /// of them restarts. `own` is a user's statement to an observer, or only a guess from the file
     /// of a controller.
     pub fn min_isr(&self, own: Option<usize>) -> Option<usize> {
-        let stated = if self.status().only_observes {
-            own
-        } else {
-            None
-        };
+        let stated = if self.status().is_observer { own } else { None };
         stated
             .or_else(|| self.source.get().broker_view()?.min_isr.value().copied())
             .or_else(|| self.min_isr.load().as_deref().copied())
@@ -232,7 +228,7 @@ impl Live {
     }
 
     /// The last answers of the other voters. Filled only while HTTP is on.
-    pub const fn voters(&self) -> &Refreshed<BTreeMap<NodeId, Heard>> {
+    pub const fn voters(&self) -> &Refreshed<BTreeMap<NodeId, VoterQueryResult>> {
         &self.voters
     }
 
@@ -258,7 +254,7 @@ impl Live {
         let source = self.source.get();
         if let Some(view) = source.broker_view() {
             let mut facts = ClusterFacts::new(Vec::from_iter(view.leader()), None);
-            doubt_voters(&mut facts);
+            mark_doubted_voters(&mut facts);
             facts.quorum.notes.extend(self.own_notes());
             return ClusterFacts {
                 source: Source::clone(&source),
@@ -273,17 +269,17 @@ impl Live {
             self.report(status),
             &self.voters.get(),
         );
-        let node = OwnNode {
+        let node = LocalNode {
             status: Arc::clone(status),
-            applied: Applied {
+            applied: LastApplied {
                 offset: published.end.prev(),
                 time: published.last_timestamp,
             },
-            expiring: status.expiring.clone(),
+            expiring_certificates: status.expiring_certificates.clone(),
         };
 
         let mut facts = ClusterFacts::new(answers, Some(node));
-        doubt_voters(&mut facts);
+        mark_doubted_voters(&mut facts);
         facts.source.offset = Some(published.end.prev());
         let levels = if status.lacks_content() {
             None
@@ -312,14 +308,14 @@ impl Live {
     pub fn set_protections(&self, standings: Vec<Standing>, image: &Image) {
         self.protections.store(Some(Arc::new(Judged {
             standings: standings.into(),
-            mode: own::stored(image, PROTECTIONS).map(str::to_owned),
+            mode: own::stored_default(image, PROTECTIONS).map(str::to_owned),
         })));
     }
 
     /// The last result of the protections' checks, or `None` if the mode has changed since then.
     fn protections(&self) -> Option<Arc<[Standing]>> {
         let last = self.protections.load_full()?;
-        if last.mode.as_deref() == own::stored(&self.published().image, PROTECTIONS) {
+        if last.mode.as_deref() == own::stored_default(&self.published().image, PROTECTIONS) {
             return Some(Arc::clone(&last.standings));
         }
         Some(Arc::new(Protection::ALL.map(|protection| Standing {
@@ -345,7 +341,7 @@ impl Live {
         status
             .protections
             .extend(own.map(|own| (status.node_id, own)));
-        status.rehearsed = self.rehearsed.load().as_deref().copied();
+        status.rehearsal_counts = self.rehearsed.load().as_deref().copied();
         self.status
             .store(Arc::new((Arc::new(status), Instant::now())));
     }

@@ -11,9 +11,9 @@ use kraftd_core::types::format::age_ms;
 use kraftd_core::types::silence::STOP_EVIDENCE_MS;
 use kraftd_diagnosis::checks::agreement::with_authorizer;
 use kraftd_diagnosis::checks::quorum;
-use kraftd_diagnosis::facts::source::{SourceKind, files_end};
+use kraftd_diagnosis::facts::source::{SourceKind, describe_log_end};
 use kraftd_diagnosis::{
-    ClusterFacts, Counts, Defaults, Scope, Severity, Subject, Timeline, access, health, stop,
+    ClusterFacts, Counts, MinIsrDefaults, Scope, Severity, Subject, Timeline, access, health, stop,
 };
 use serde_json::{Value, json};
 
@@ -143,7 +143,7 @@ impl Observation {
 
     /// Reads all partitions, which only [`Self::subject`] needs.
     pub fn count(&mut self) {
-        let defaults = Defaults::new(self.image(), self.min_isr());
+        let defaults = MinIsrDefaults::new(self.image(), self.min_isr());
         Arc::make_mut(&mut self.metadata.counts).update(&self.metadata.image, defaults);
     }
 
@@ -162,13 +162,13 @@ impl Observation {
             SourceKind::Log => {}
             SourceKind::Nothing => all.push(Doubt::NoMetadata),
             SourceKind::Files { end, .. } => {
-                let end = files_end(*end, self.now);
+                let end = describe_log_end(*end, self.now);
                 all.push(Doubt::Files(format!("{end}; later changes are unknown.")));
             }
             SourceKind::Brokers(view) => {
-                all.extend(view.why_old().map(|lack| Doubt::OldView(lack.text)));
+                all.extend(view.why_outdated().map(|lack| Doubt::OldView(lack.text)));
                 all.extend(
-                    view.why_any_hidden(self.image())
+                    view.why_topics_hidden(self.image())
                         .map(|_| Doubt::HiddenTopics),
                 );
                 all.extend((!view.knows_acls).then_some(Doubt::HiddenAcls));
@@ -272,11 +272,11 @@ impl Observation {
         let doubts = self.doubts();
         let mut answer = question.answer(access::Evidence {
             acls: self.image().acls(),
-            added: &|id| self.metadata.timeline.acl_added(id),
+            time_added: &|id| self.metadata.timeline.acl_added(id),
             now: self.now,
             doubt: doubts.iter().rev().find_map(Doubt::against_acls),
         });
-        answer.doubt_denial(question, &with_authorizer(&self.cluster, false));
+        answer.doubt_denial_without_authorizer(question, &with_authorizer(&self.cluster, false));
         let assumption = self
             .staleness()
             .map(|why| format!("Assumed: the ACLs are current. {why}"));

@@ -17,7 +17,7 @@ use kraftd_shell::storage::listing::{Location, checkpoint_name};
 use kraftd_shell::storage::named::NamedPath;
 pub use kraftd_shell::storage::reader::Target;
 use kraftd_shell::storage::reader::{
-    DamageKind, Reach, Replay, Role, Source, SourceKind, Step, read_ahead,
+    DamageKind, LogReach, Replay, ReplayedRecord, Role, Source, SourceKind, read_ahead,
 };
 use kraftd_shell::storage::recovery::recorded_loss::RecordedLoss;
 
@@ -257,7 +257,7 @@ pub(super) fn load_with_changes(
     /// a few percent to the time for a million partitions.
     const EXTRA_RECORDS_MAX: i64 = 15_000;
 
-    let reach = Reach::Last {
+    let reach = LogReach::Last {
         ms: WINDOW_MS,
         extra_records: EXTRA_RECORDS_MAX,
     };
@@ -265,7 +265,7 @@ pub(super) fn load_with_changes(
     let mut load = |reach| {
         load_diagnosed(path, reach, target, |replay| {
             let mut scanner = ChangeScanner::of(replay);
-            let scan = |image: &Image, step: &Step| scanner.scan(image, step);
+            let scan = |image: &Image, step: &ReplayedRecord| scanner.scan(image, step);
             let replayer = replay_all(path.name, replay, progress, scan)?;
             changes = scanner.finish(replayer.image());
             Ok(replayer)
@@ -280,7 +280,7 @@ pub(super) fn load_with_changes(
 /// [`load_with`] that also sets [`Past::unknown_level`].
 fn load_diagnosed(
     path: NamedPath<'_>,
-    reach: Reach,
+    reach: LogReach,
     target: Target,
     read: impl FnOnce(&mut Replay<'_>) -> Result<Replayer, Failure>,
 ) -> Result<Past, Failure> {
@@ -301,7 +301,7 @@ fn load_diagnosed(
 /// [`load`] with the image that `read` builds; see [`Source::replay_since`].
 pub(super) fn load_with(
     path: NamedPath<'_>,
-    reach: impl Into<Reach>,
+    reach: impl Into<LogReach>,
     target: Target,
     read: impl FnOnce(&mut Replay<'_>) -> Result<Image, Failure>,
 ) -> Result<Past, Failure> {
@@ -330,15 +330,14 @@ pub(super) fn load_with(
     if let Some(damage) = replay.damage() {
         let is_torn = damage.kind == DamageKind::TornTail;
         if replay.newest().is_none() && (!is_directory(&source) || !is_torn) {
-            return Err(
-                FailureKind::Unreadable.with(format!("nothing can be read: {}.", damage.sentence))
-            );
+            return Err(FailureKind::Unreadable
+                .with(format!("nothing can be read: {}.", damage.description)));
         }
         lacks_records |= is_open_end && !is_torn;
         notes.push(if is_torn {
-            format!("{}.", damage.sentence)
+            format!("{}.", damage.description)
         } else {
-            format!("later records are missing: {}.", damage.sentence)
+            format!("later records are missing: {}.", damage.description)
         });
     }
 
@@ -353,7 +352,7 @@ pub(super) fn load_with(
             provenance.offset
         ));
     }
-    if let Some(fault) = source.of_another_topic() {
+    if let Some(fault) = source.wrong_topic_error() {
         lacks_records = true;
         notes.push(fault.to_string());
     }
@@ -367,7 +366,7 @@ pub(super) fn load_with(
     notes.extend(uncommitted(&source, target, provenance));
 
     let mut past = Past {
-        image: image.settled().clone(),
+        image: image.without_open_transaction().clone(),
         provenance,
         notes,
         cluster: cluster_id(&location),
@@ -388,7 +387,7 @@ fn cluster_id(location: &Location) -> Option<String> {
 /// Decoded records, with the bytes that were read up to them.
 #[derive(Default)]
 struct Decoded {
-    steps: Vec<Step>,
+    steps: Vec<ReplayedRecord>,
     done_bytes: u64,
 }
 
@@ -397,7 +396,7 @@ fn replay_all(
     name: &Path,
     replay: &mut Replay<'_>,
     progress: &mut dyn FnMut(u64, u64),
-    mut inspect: impl FnMut(&Image, &Step),
+    mut inspect: impl FnMut(&Image, &ReplayedRecord),
 ) -> Result<Replayer, Failure> {
     /// The records of one handover between the threads: few enough for the processor's cache, and
     /// enough to make handovers rare.
@@ -416,12 +415,12 @@ fn replay_all(
         Ok(decoded.steps.len() == STEPS_MAX)
     };
     read_ahead(decode, |decoded| {
-        let replayed = replayer.in_runs(
+        let replayed = replayer.replay_in_runs(
             &decoded.steps,
             |step| Some((&step.record.record, step.offset)),
             |replayer, step| {
                 inspect(replayer.image(), step);
-                replayer.record(&step.record.record, step.offset)
+                replayer.replay_record(&step.record.record, step.offset)
             },
         );
         replayed.map_err(|bad| {

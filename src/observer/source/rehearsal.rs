@@ -4,7 +4,7 @@ use std::path::Path;
 
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::Settings;
-use kraftd_core::controller::rehearsal::{Counts, Difference, Rehearsal, Report};
+use kraftd_core::controller::rehearsal::{Difference, Rehearsal, RehearsalCounts, Report};
 use kraftd_core::image::Image;
 use kraftd_core::image::replayer::BadRecord;
 use kraftd_core::records::VersionedRecord;
@@ -83,10 +83,10 @@ pub fn json(report: &Report) -> Value {
             "offset": it.offset.0,
             "cause": it.cause,
             "partition": it.partition,
-            "log": it.log.as_ref().map(record),
-            "kraftd": it.own.as_ref().ok().and_then(Option::as_ref).map(record),
-            "refusal": it.own.as_ref().err(),
-            "known": it.known,
+            "log": it.logged_record.as_ref().map(record),
+            "kraftd": it.kraftd_record.as_ref().ok().and_then(Option::as_ref).map(record),
+            "refusal": it.kraftd_record.as_ref().err(),
+            "known": it.known_reason,
         })
     });
     let counts = report.counts;
@@ -115,7 +115,7 @@ pub fn lines(it: &Difference) -> [String; 3] {
         None => "no record".to_owned(),
     };
     let own = it
-        .own
+        .kraftd_record
         .as_ref()
         .map_or_else(|why| format!("rejects the request with {why}"), show);
     let partition = it
@@ -129,7 +129,7 @@ pub fn lines(it: &Difference) -> [String; 3] {
             it.cause,
             partition.unwrap_or_default()
         ),
-        format!("  log:    {}", show(&it.log)),
+        format!("  log:    {}", show(&it.logged_record)),
         format!("  kraftd: {own}"),
     ]
     .map(|line| OneLine(&line).to_string())
@@ -139,7 +139,7 @@ pub fn lines(it: &Difference) -> [String; 3] {
 pub fn doubt(report: &Report, is_complete: bool) -> Option<String> {
     match report.counts {
         _ if !is_complete => Some("a part of the log cannot be read".to_owned()),
-        Counts {
+        RehearsalCounts {
             unexplained: number @ 1..,
             ..
         } => Some(format!(
@@ -147,7 +147,7 @@ pub fn doubt(report: &Report, is_complete: bool) -> Option<String> {
             count(number, "partition change"),
             examples(&report.unexplained, number as usize)
         )),
-        Counts { decisions: 0, .. } => {
+        RehearsalCounts { decisions: 0, .. } => {
             Some("the log has no controller decision to compare".to_owned())
         }
         _ => None,
@@ -197,7 +197,7 @@ pub fn text(report: &Report, doubt: Option<&str>) -> Vec<String> {
         ),
     });
     text.extend(coverage(report));
-    for (why, number) in &report.known {
+    for (why, number) in &report.known_reasons {
         text.push(format!(
             "  {} with a known cause: {why}.",
             count(*number, "difference")
@@ -215,7 +215,10 @@ pub fn text(report: &Report, doubt: Option<&str>) -> Vec<String> {
             count(*number, "decision")
         ));
     }
-    let unknown = report.differences.iter().filter(|it| it.known.is_none());
+    let unknown = report
+        .differences
+        .iter()
+        .filter(|it| it.known_reason.is_none());
     let left_out = counts.different - counts.known - unknown.clone().count() as u64;
     text.extend(unknown.flat_map(lines));
     text.extend((left_out > 0).then(|| format!("and {left_out} more")));

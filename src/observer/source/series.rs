@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kraftd_core::image::Image;
-use kraftd_core::node::Published;
+use kraftd_core::node::PublishedState;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Offset, Timestamp};
 use kraftd_diagnosis::Counts;
-use kraftd_diagnosis::facts::series::{Recorder, Series};
+use kraftd_diagnosis::facts::series::{Series, SeriesRecorder};
 use kraftd_shell::storage::listing;
 use tokio::time::Instant;
 
@@ -35,7 +35,7 @@ pub enum Reach {
 /// Builds the series of a running node. It reads the log on demand, so commits cost nothing.
 pub struct SeriesFollower {
     /// The state at the node's start, which can save the load of a snapshot.
-    initial: Option<Arc<Published>>,
+    initial: Option<Arc<PublishedState>>,
     min_isr: Option<usize>,
     /// The offset at which reading began.
     first: Offset,
@@ -43,7 +43,7 @@ pub struct SeriesFollower {
 }
 
 struct Reading {
-    recorder: Recorder,
+    recorder: SeriesRecorder,
     log: LogFollower,
     unread: VecDeque<Batch>,
     /// Whether the recorder has released its image for a burst.
@@ -52,7 +52,7 @@ struct Reading {
 
 impl SeriesFollower {
     /// Creates a follower. `min_isr` is the value in the brokers' `server.properties`, if known.
-    pub const fn new(initial: Arc<Published>, min_isr: Option<usize>) -> Self {
+    pub const fn new(initial: Arc<PublishedState>, min_isr: Option<usize>) -> Self {
         Self {
             initial: Some(initial),
             min_isr,
@@ -63,7 +63,7 @@ impl SeriesFollower {
 
     /// Loads the first state that the log follows, unless reading began there or earlier. An
     /// observer that copies the log again can get older segments.
-    pub fn begin(&mut self, dir: &Path, published: &Published, reach: Reach) {
+    pub fn begin(&mut self, dir: &Path, published: &PublishedState, reach: Reach) {
         if reach == Reach::NodeStart && self.reading.is_some() {
             return;
         }
@@ -92,7 +92,7 @@ impl SeriesFollower {
         };
         if let Some((image, end, time)) = ends.iter().copied().find_map(load) {
             self.reading = Some(Reading {
-                recorder: Recorder::new(image, end, time, self.min_isr),
+                recorder: SeriesRecorder::new(image, end, time, self.min_isr),
                 log: LogFollower::new(dir, end, published),
                 unread: VecDeque::new(),
                 is_paused: false,
@@ -104,20 +104,25 @@ impl SeriesFollower {
 
     /// Reads for about `budget`. Returns whether more can be read. After a gap in the log, the
     /// series is empty until the next [`Self::begin`].
-    pub fn catch_up(&mut self, published: &Published, budget: Duration) -> bool {
+    pub fn catch_up(&mut self, published: &PublishedState, budget: Duration) -> bool {
         self.read(published, budget, |_| false)
     }
 
     /// A burst is under way at the time `now`. Reads up to its records, and then releases the image
     /// until [`Self::resume`]. Older records are never skipped, as when a node catches up.
-    pub fn pause_for_burst(&mut self, published: &Published, now: Timestamp, budget: Duration) {
+    pub fn pause_for_burst(
+        &mut self,
+        published: &PublishedState,
+        now: Timestamp,
+        budget: Duration,
+    ) {
         let is_of_burst =
             |batch: &Batch| is_bulk(batch) && batch.max_timestamp().0.abs_diff(now.0) <= BURST_MS;
         self.read(published, budget, is_of_burst);
     }
 
     /// Ends a pause with the `counts` of `published`.
-    pub fn resume(&mut self, published: &Published, counts: &Counts) {
+    pub fn resume(&mut self, published: &PublishedState, counts: &Counts) {
         // The image lacks the records of an open transaction.
         if let Some(reading) = &mut self.reading
             && reading.is_paused
@@ -136,7 +141,7 @@ impl SeriesFollower {
 
     fn read(
         &mut self,
-        published: &Published,
+        published: &PublishedState,
         budget: Duration,
         pauses_at: impl Fn(&Batch) -> bool,
     ) -> bool {

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use kraftd_common::Failure;
-use kraftd_core::node::Published;
+use kraftd_core::node::PublishedState;
 use kraftd_core::types::Offset;
 use kraftd_diagnosis::Timeline;
 use kraftd_diagnosis::facts::baseline::Baseline;
@@ -80,7 +80,7 @@ pub struct Follower {
 
 impl Follower {
     /// Reads a limited part of the log in `dir`. Returns whether more can be read.
-    pub fn catch_up(&mut self, dir: &Path, published: &Published) -> bool {
+    pub fn catch_up(&mut self, dir: &Path, published: &PublishedState) -> bool {
         let has_more = self.read_log(dir, published);
 
         if let Some(history_start) = self.timeline.wanted_baseline() {
@@ -92,7 +92,7 @@ impl Follower {
         has_more
     }
 
-    fn read_log(&mut self, dir: &Path, published: &Published) -> bool {
+    fn read_log(&mut self, dir: &Path, published: &PublishedState) -> bool {
         let may_lack_older = self.log.is_none() || self.first > Offset::ZERO;
         let oldest = may_lack_older.then(|| listing::list(dir).ok()?.logs.into_iter().min());
         let oldest = oldest.flatten();
@@ -140,7 +140,7 @@ mod tests {
     use kraftd_core::records::batch::BatchBuilder;
     use kraftd_core::records::{Record, RemoveTopicRecord, TopicRecord};
     use kraftd_core::types::{Epoch, OffsetAndEpoch, Timestamp, Uuid};
-    use kraftd_diagnosis::{Check, ClusterFacts, Counts, Defaults, Scope, Subject, diagnose};
+    use kraftd_diagnosis::{Check, ClusterFacts, Counts, MinIsrDefaults, Scope, Subject, diagnose};
     use kraftd_shell::storage::copy::CopiedSegment;
     use kraftd_shell::storage::snapshot::SnapshotWriter;
 
@@ -158,7 +158,7 @@ mod tests {
     }
 
     /// Writes a snapshot with one topic, and a log that deletes it and creates `OFFSETS`.
-    fn write_replaced_topic(dir: &Path, name: &str) -> Published {
+    fn write_replaced_topic(dir: &Path, name: &str) -> PublishedState {
         let start = OffsetAndEpoch {
             offset: Offset(10),
             epoch: Epoch(1),
@@ -179,18 +179,18 @@ mod tests {
         let mut segment = CopiedSegment::create(dir, start.offset).unwrap();
         segment.append(batch.bytes()).unwrap();
 
-        Published {
+        PublishedState {
             end: batch.end_offset(),
             last_epoch: start.epoch,
             log_start: start.offset,
-            ..Published::nothing()
+            ..PublishedState::empty()
         }
     }
 
     fn reports_deletion(timeline: &Timeline) -> bool {
         let image = Image::default();
         let mut counts = Counts::default();
-        counts.update(&image, Defaults::new(&image, None));
+        counts.update(&image, MinIsrDefaults::new(&image, None));
         let subject = Subject {
             counts: &counts,
             timeline,
@@ -228,9 +228,9 @@ mod tests {
         let whole = read(&all, Offset(i64::MAX)).unwrap();
         let bases = Vec::from_iter(listing::list(&all).unwrap().logs);
         let (dir, mut follower) = (tempfile::tempdir().unwrap(), Follower::default());
-        let published = Published {
+        let published = PublishedState {
             end: whole.end(),
-            ..Published::nothing()
+            ..PublishedState::empty()
         };
         for base in bases.iter().rev() {
             let name = format!("{:020}.log", base.0);

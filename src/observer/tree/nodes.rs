@@ -110,7 +110,7 @@ impl<'a> View<'a> {
     }
 
     fn settled(self) -> &'a Image {
-        self.image.settled()
+        self.image.without_open_transaction()
     }
 
     /// The nodes in a directory, sorted by name, number or id, created on demand.

@@ -1,8 +1,8 @@
 //! The position of an image in the log.
 
-use kraftd_core::node::Published;
+use kraftd_core::node::PublishedState;
 use kraftd_core::types::{Epoch, Offset, Timestamp};
-use kraftd_diagnosis::health::Applied;
+use kraftd_diagnosis::health::LastApplied;
 
 /// The position of an image in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,8 +19,8 @@ pub struct Provenance {
 }
 
 impl Provenance {
-    pub const fn applied(self) -> Applied {
-        Applied {
+    pub const fn applied(self) -> LastApplied {
+        LastApplied {
             offset: self.offset,
             time: self.time,
         }
@@ -35,7 +35,7 @@ impl Provenance {
     };
 
     /// The position of the image of a running node.
-    pub fn of(published: &Published) -> Self {
+    pub fn of(published: &PublishedState) -> Self {
         if published.end == Offset::ZERO {
             return Self::NONE;
         }

@@ -229,7 +229,7 @@ pub(in crate::observer) fn numbers(list: &[i32]) -> String {
 
 /// A short description of the content of a directory.
 fn summary(view: View<'_>, directory: Directory<'_>) -> String {
-    let image = view.image.settled();
+    let image = view.image.without_open_transaction();
     match directory {
         Directory::Acls | Directory::AclsById => counted(image.acls().by_id().len(), "entry"),
         Directory::ClientQuotas => counted(image.quotas().len(), "entity"),

@@ -9,7 +9,7 @@ use kraftd_core::image::Image;
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
 use kraftd_core::types::{ErrorCode, NodeId};
 use kraftd_diagnosis::facts::meter::job::{
-    Ends, GroupProbe, Job, LATE_MS, Outcome, Probe, Stability, Task,
+    GroupProbe, Job, LATE_MS, Outcome, Probe, QueriedOffsets, Task, TransactionOffsets,
 };
 use kraftd_shell::server::brokers::{Edge, Pool, Target};
 use tokio::task::JoinSet;
@@ -69,7 +69,7 @@ impl Runner {
                 let known = Vec::from_iter(
                     probes
                         .iter()
-                        .filter(|probe| ends.of(probe, job.broker).is_some()),
+                        .filter(|probe| ends.offset_at(probe, job.broker).is_some()),
                 );
                 self.add_peers(&mut ends, &known).await;
                 Outcome::Ends(ends)
@@ -101,28 +101,30 @@ impl Runner {
         )))
     }
 
-    async fn stability(&self, broker: &Target, probes: &[Probe]) -> Stability {
+    async fn stability(&self, broker: &Target, probes: &[Probe]) -> TransactionOffsets {
         let id = broker.id.0;
         let select = |is_wanted: &dyn Fn(&&Probe) -> bool| {
             Vec::from_iter(probes.iter().filter(is_wanted).cloned())
         };
         let watermarks = self.own_ends(broker, probes, Edge::HighWatermark).await;
-        let written = select(&|probe| watermarks.of(probe, id) > Some(0));
+        let written = select(&|probe| watermarks.offset_at(probe, id) > Some(0));
         let stable = self.own_ends(broker, &written, Edge::Stable).await;
         let blocked = select(&|probe| {
-            let ends = stable.of(probe, id).zip(watermarks.of(probe, id));
+            let ends = stable
+                .offset_at(probe, id)
+                .zip(watermarks.offset_at(probe, id));
             ends.is_some_and(|(stable, watermark)| stable < watermark)
         });
         let starts = self.own_ends(broker, &blocked, Edge::Start).await;
-        Stability {
+        TransactionOffsets {
             watermarks,
             stable,
             starts,
         }
     }
 
-    async fn own_ends(&self, broker: &Target, probes: &[Probe], edge: Edge) -> Ends {
-        let mut ends = Ends::default();
+    async fn own_ends(&self, broker: &Target, probes: &[Probe], edge: Edge) -> QueriedOffsets {
+        let mut ends = QueriedOffsets::default();
         let start = Instant::now();
         if probes.is_empty() {
             return ends;
@@ -137,7 +139,7 @@ impl Runner {
         ends
     }
 
-    async fn visit(&self, leader: &Target, probes: &[Probe]) -> Ends {
+    async fn visit(&self, leader: &Target, probes: &[Probe]) -> QueriedOffsets {
         let mut ends = self.own_ends(leader, probes, Edge::End).await;
         let id = leader.id.0;
         if !ends.denied.is_empty() || ends.offsets.values().all(|end| *end == 0) {
@@ -148,7 +150,10 @@ impl Runner {
         let committed = self.own_ends(leader, probes, Edge::HighWatermark).await;
         let mut delayed = Vec::new();
         for probe in probes {
-            match ends.of(probe, id).zip(committed.of(probe, id)) {
+            match ends
+                .offset_at(probe, id)
+                .zip(committed.offset_at(probe, id))
+            {
                 Some((end, watermark)) if watermark < end => delayed.push(probe),
                 Some((_, watermark)) => ends.offsets.extend(
                     probe
@@ -166,7 +171,7 @@ impl Runner {
     }
 
     /// Queries all peers at the same time, which gives none an advantage.
-    async fn add_peers(&self, ends: &mut Ends, probes: &[&Probe]) {
+    async fn add_peers(&self, ends: &mut QueriedOffsets, probes: &[&Probe]) {
         let mut queries = JoinSet::new();
         for (id, broker) in &self.brokers {
             let own = probes.iter().filter(|probe| probe.peers.contains(id));
@@ -195,7 +200,7 @@ async fn offsets(pool: &Pool, broker: &Target, probes: &[Probe], edge: Edge) -> 
     pool.offsets(broker, &partitions, edge).await
 }
 
-fn add(ends: &mut Ends, broker: NodeId, probes: &[Probe], result: LogEnds) {
+fn add(ends: &mut QueriedOffsets, broker: NodeId, probes: &[Probe], result: LogEnds) {
     for (probe, found) in probes.iter().zip(result.unwrap_or_default()) {
         match found {
             Ok(log) => ends.offsets.extend([((probe.key(), broker.0), log.end)]),

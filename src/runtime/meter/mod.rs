@@ -17,7 +17,7 @@ use kraftd_core::image::Image;
 use kraftd_core::types::{self, Offset};
 use kraftd_diagnosis::facts::broker::Brokers;
 use kraftd_diagnosis::facts::meter::job::{Job, Outcome, Plan, TICK_MS};
-use kraftd_diagnosis::facts::meter::{Meter, Present};
+use kraftd_diagnosis::facts::meter::{Meter, MeterInput};
 use kraftd_diagnosis::facts::node::quorum_view;
 use kraftd_diagnosis::facts::{report, settings};
 use kraftd_shell::config::keys::BROKER_CLIENT_LISTENER;
@@ -58,8 +58,8 @@ impl Measurement {
         image: &'a Image,
         offset: Option<Offset>,
         warn_percent: i64,
-    ) -> Present<'a> {
-        Present {
+    ) -> MeterInput<'a> {
+        MeterInput {
             image,
             offset,
             warn_percent,
@@ -99,7 +99,7 @@ impl Measurement {
         while let Ok(Some(Ok((job, outcome)))) = timeout_at(end, self.jobs.join_next()).await {
             let (image, offset) = metadata();
             let present = self.present(&image, offset, warn_percent);
-            self.meter.learn(job, outcome, present);
+            self.meter.handle_outcome(job, outcome, present);
         }
         tokio::time::sleep_until(end).await;
     }
@@ -107,7 +107,7 @@ impl Measurement {
     fn start_jobs(&mut self, metadata: impl Fn() -> (Image, Option<Offset>), warn_percent: i64) {
         let (image, offset) = metadata();
         let present = self.present(&image, offset, warn_percent);
-        for job in self.meter.due(present) {
+        for job in self.meter.start_due_jobs(present) {
             let runner = Runner::new(&self.pool, &image, &job);
             self.jobs.spawn(Box::pin(runner.run(job)));
         }
@@ -208,7 +208,7 @@ impl Duty {
                 .map(|own| own.node_id);
             let running = running.get_or_insert_with(|| {
                 let plan = Plan {
-                    is_at_entrance: self.is_at_entrance,
+                    uses_client_listener: self.is_at_entrance,
                     has_tls: self.settings.protocol().has_tls(),
                     ..Plan::default()
                 };
@@ -239,7 +239,7 @@ impl Duty {
         let quorum = quorum_view(&status);
         let policy = SafeguardPolicy::resolve(&published.image, &quorum);
 
-        let may_query = status.only_observes || policy.sends_queries();
+        let may_query = status.is_observer || policy.sends_queries();
         let is_wanted = (self.has_http || status.is_active)
             && published.is_current
             && published.image.partition_count() > 0;

@@ -49,5 +49,5 @@ pub(super) async fn keep_looking(live: Weak<Live>, pool: impl Fn(&Live) -> Arc<P
 pub(super) fn is_needed(live: &Live) -> bool {
     let published = live.published();
     let quorum = live.quorum_facts(&live.status()).quorum;
-    published.is_current && quorum.needs_outside_watch(&published.image)
+    published.is_current && quorum.needs_local_sampling(&published.image)
 }

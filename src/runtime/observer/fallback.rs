@@ -9,12 +9,12 @@ use anyhow::Context as _;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::Settings;
-use kraftd_core::node::{BrokersState, Published, Replica, Status};
+use kraftd_core::node::{BrokersState, PublishedState, Replica, Status};
 use kraftd_core::raft::RoleName;
 use kraftd_core::types::format::{age_ms, duration};
 use kraftd_core::types::{HostPort, Offset, Timestamp};
 use kraftd_diagnosis::facts::source::{Source, SourceKind};
-use kraftd_diagnosis::health::missing_servers;
+use kraftd_diagnosis::health::missing_bootstrap_servers;
 use kraftd_shell::server::PeerSettings;
 use kraftd_shell::storage::backup::archive::temporary_dir;
 use tokio::sync::watch;
@@ -201,7 +201,7 @@ impl Fallback {
         let is_cut_off =
             status.leader.is_none() && age_ms(status.leader_since, status.at) > LEADERLESS_MS;
         is_cut_off.then(|| {
-            let why = missing_servers(&status).next();
+            let why = missing_bootstrap_servers(&status).next();
             FailureKind::Unreachable.with(
                 why.unwrap_or_else(|| "No quorum leader is sending the metadata log".to_owned()),
             )
@@ -241,7 +241,7 @@ impl Fallback {
         view.has_other_sight = false;
         let state = view.records.replace(Vec::new()).unwrap_or_default();
         let mut journal = Journal::create(&self.dir, state, self.clock.now().wall)?;
-        let published = Arc::new(ArcSwap::from_pointee(Published::nothing()));
+        let published = Arc::new(ArcSwap::from_pointee(PublishedState::empty()));
         let live = Arc::new(Live::new(published, journal.dir().to_path_buf()));
         self.publish(&live, &view, &journal, None);
         let (_running, stop) = watch::channel(());
@@ -324,7 +324,7 @@ impl Fallback {
                 && limits.error.is_none()
                 && began.get().elapsed() > Duration::from_millis(READING_MS_MAX)
             {
-                limits.outdate(format!(
+                limits.mark_outdated(format!(
                     "No broker has responded within {}",
                     duration(READING_MS_MAX)
                 ));
@@ -339,7 +339,7 @@ impl Fallback {
     fn publish(&self, live: &Live, view: &ClientView, journal: &Journal, began: Option<Instant>) {
         let mut source = Source::of_brokers(view.limits.clone());
         source.obstacle = self.why_needed();
-        let published = Published {
+        let published = PublishedState {
             image: view.image.clone(),
             role: RoleName::Observer,
             ..journal.published()
@@ -387,7 +387,7 @@ impl Fallback {
             uptime_ms: now.instant.0,
             started: self.identity.started,
             node_id: self.identity.node_id,
-            only_observes: true,
+            is_observer: true,
             role: RoleName::Observer,
             is_current: true,
             epoch: report.map_or(status.epoch, |report| report.hint.epoch),
@@ -400,7 +400,7 @@ impl Fallback {
                 .map(Replica::of)
                 .collect(),
             brokers: Some(BrokersState {
-                why_old: limits.why_old().map(|doubt| doubt.text),
+                staleness_reason: limits.why_outdated().map(|doubt| doubt.text),
             }),
             ..status
         }

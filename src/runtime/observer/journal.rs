@@ -6,7 +6,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
 use anyhow::Context as _;
-use kraftd_core::node::Published;
+use kraftd_core::node::PublishedState;
 use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::records::{NoOpRecord, Record, VersionedRecord};
 use kraftd_core::types::format::age_ms;
@@ -87,14 +87,14 @@ impl Journal {
     }
 
     /// The extent of the journal, as readers see it. The caller adds the image.
-    pub(super) fn published(&self) -> Published {
-        Published {
+    pub(super) fn published(&self) -> PublishedState {
+        PublishedState {
             end: self.end,
             last_epoch: START.epoch,
             last_timestamp: self.time,
             log_start: START.offset,
             is_current: true,
-            ..Published::nothing()
+            ..PublishedState::empty()
         }
     }
 }

@@ -4,8 +4,8 @@
 use std::path::{Path, PathBuf};
 
 use kraftd_common::{Failure, FailureKind};
-use kraftd_core::image::replayer::{BadRecord, Incomplete, OnFault, Replayer, Visitor};
-use kraftd_core::node::{Published, RetentionRules};
+use kraftd_core::image::replayer::{BadRecord, OnFault, Replayer, SkippedRecords, Visitor};
+use kraftd_core::node::{PublishedState, RetentionRules};
 use kraftd_core::raft::QuorumState;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::format::age_ms;
@@ -116,7 +116,7 @@ pub struct Mirror {
     failed_snapshot: Option<OffsetAndEpoch>,
     /// Since when the next bytes of the source have not formed a valid batch.
     blocked_at: Option<Instant>,
-    /// See [`Published::replaced_end`].
+    /// See [`PublishedState::replaced_end`].
     replaced_end: Offset,
 }
 
@@ -152,7 +152,7 @@ impl Mirror {
         self.copy.extent().end()
     }
 
-    pub(super) const fn incomplete(&self) -> Option<&Incomplete> {
+    pub(super) const fn incomplete(&self) -> Option<&SkippedRecords> {
         self.image.0.incomplete()
     }
 
@@ -161,11 +161,11 @@ impl Mirror {
     }
 
     /// The image and the log, as readers see them.
-    pub fn published(&self) -> Published {
+    pub fn published(&self) -> PublishedState {
         let extent = self.copy.extent();
         let CopyImage(replayer) = &self.image;
-        Published {
-            image: replayer.image().settled().clone(),
+        PublishedState {
+            image: replayer.image().without_open_transaction().clone(),
             end: extent.end(),
             last_epoch: extent.epoch_at(extent.end().prev()).unwrap_or_default(),
             last_timestamp: replayer.time(),
@@ -173,7 +173,7 @@ impl Mirror {
             replaced_end: self.replaced_end,
             log_start: extent.start(),
             is_provisional: true,
-            ..Published::nothing()
+            ..PublishedState::empty()
         }
     }
 
@@ -201,7 +201,7 @@ impl Mirror {
                 self.image.add(batch);
             } else if batch.base_offset() > end {
                 return Err(FailureKind::Unreadable.with(format!("The log lacks offset {end}")));
-            } else if let Some(offset) = comparison.conflict(&self.copy, batch)? {
+            } else if let Some(offset) = comparison.first_difference(&self.copy, batch)? {
                 return Ok(Progress::Conflict(offset));
             }
         }
@@ -233,7 +233,7 @@ impl Mirror {
             if overlap.is_none()
                 && first > Offset::ZERO
                 && let Some(&id) = snapshots.first()
-                && !self.copy.extent().has(id)
+                && !self.copy.extent().contains_end_of(id)
             {
                 if let Some(image) = self.copy.restart(dir, id)? {
                     self.image = image;
@@ -285,15 +285,15 @@ impl Default for CopyImage {
 }
 
 impl Content for CopyImage {
-    fn of_snapshot(dir: NamedPath<'_>, id: OffsetAndEpoch) -> anyhow::Result<Self> {
+    fn from_snapshot(dir: NamedPath<'_>, id: OffsetAndEpoch) -> anyhow::Result<Self> {
         let loaded = snapshot::load_whole(dir, id, true)?;
         let time = loaded.stored.last_timestamp.unwrap_or_default();
         let replayer = Replayer::new(loaded.image, id.offset, OnFault::Skip);
-        Ok(Self(replayer.with_past(time, loaded.incomplete)))
+        Ok(Self(replayer.with_initial_state(time, loaded.incomplete)))
     }
 
     fn add(&mut self, batch: &Batch) {
-        let _ = self.0.batch(batch, &mut WithoutOffset);
+        let _ = self.0.replay_batch(batch, &mut WithoutOffset);
     }
 }
 

@@ -29,7 +29,7 @@ use kraftd_core::node::{Event, Node};
 use kraftd_core::types::{NodeId, Offset};
 use kraftd_shell::server::{PeerSettings, Peers};
 use kraftd_shell::storage::FaultKind;
-use kraftd_shell::storage::directory::{Opened, PARTITION_DIR};
+use kraftd_shell::storage::directory::{OpenedDirectories, PARTITION_DIR};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 
@@ -230,7 +230,7 @@ impl Observer {
         home: &Home<'_>,
         shell: &Shell,
         sender: &Sender<Message>,
-    ) -> anyhow::Result<Opened> {
+    ) -> anyhow::Result<OpenedDirectories> {
         // An observer has no vote to lose.
         let options = shell::directories(&self.client.config, None, Default::default());
         let opened = match shell::open(options.clone(), sender, &shell.thread).await? {
@@ -444,7 +444,7 @@ fn cause_of(end: Option<End>, home: &Home<'_>) -> anyhow::Result<Cause> {
     }
 }
 
-fn log_start(id: NodeId, opened: &Opened) {
+fn log_start(id: NodeId, opened: &OpenedDirectories) {
     tracing::info!(
         "kraftd {} observes cluster.id={} as node.id={id}; metadata log from {} to {}",
         crate::version::VERSION,

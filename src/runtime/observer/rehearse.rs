@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use kraftd_core::controller::Settings;
 use kraftd_core::controller::rehearsal::Rehearsal;
-use kraftd_core::node::Published;
+use kraftd_core::node::PublishedState;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -47,7 +47,11 @@ pub(super) fn spawn(
             }
             if let Some(it) = &mut running {
                 let report = &mut it.rehearsal.report;
-                for difference in report.differences.drain(..).filter(|it| it.known.is_none()) {
+                for difference in report
+                    .differences
+                    .drain(..)
+                    .filter(|it| it.known_reason.is_none())
+                {
                     let lines = rehearsal::lines(&difference).join(";");
                     tracing::warn!("kraftd would have decided differently at {lines}");
                 }
@@ -73,7 +77,7 @@ struct Running {
 }
 
 impl Running {
-    fn new(live: &Live, published: &Published, settings: &Settings) -> anyhow::Result<Self> {
+    fn new(live: &Live, published: &PublishedState, settings: &Settings) -> anyhow::Result<Self> {
         let read = |last| rehearsal::read(live.dir(), last, settings, &mut |_, _| ());
         // The node may publish records before they are in its files.
         let (rehearsal, past) = read(Some(published.end.prev())).or_else(|_| read(None))?;
@@ -81,7 +85,7 @@ impl Running {
         Ok(Self { rehearsal, log })
     }
 
-    fn catch_up(&mut self, published: &Published) -> anyhow::Result<()> {
+    fn catch_up(&mut self, published: &PublishedState) -> anyhow::Result<()> {
         while let Read::Batches(batches) = self.log.read(published)? {
             silently(|| batches.iter().try_for_each(|it| self.rehearsal.apply(it)))?;
         }

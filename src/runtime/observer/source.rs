@@ -10,7 +10,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
-use kraftd_core::node::{Published, SourceState, Status};
+use kraftd_core::node::{PublishedState, SourceState, Status};
 use kraftd_core::raft::RoleName;
 use kraftd_core::types::{Instant, Now, Offset};
 use kraftd_shell::net::kubernetes;
@@ -102,7 +102,7 @@ impl Publisher {
     fn publish(&mut self, now: Now, error: Option<String>) {
         let status = &mut self.status;
         let old = self.live.published();
-        let new = Arc::new(Published {
+        let new = Arc::new(PublishedState {
             role: status.role.clone(),
             is_current: status.is_current,
             ..self.mirror.published()
@@ -117,7 +117,7 @@ impl Publisher {
         }
         status.source = Some(SourceState {
             idle_ms: self.grown_at.map(|at| now.instant.since(at)),
-            newest: new.last_timestamp,
+            newest_timestamp: new.last_timestamp,
             error,
         });
 
@@ -194,7 +194,7 @@ impl Observer {
             leader_since: started,
             node_id,
             cluster_id,
-            only_observes: true,
+            is_observer: true,
             role: RoleName::Observer,
             ..Status::default()
         };
@@ -217,7 +217,7 @@ impl Observer {
                 status: status.clone(),
                 grown_at: None,
             };
-            publisher.live.publish(Arc::new(Published::nothing()));
+            publisher.live.publish(Arc::new(PublishedState::empty()));
             publisher.publish(shell.clock.now(), None);
 
             let readers = monitor.serve(&publisher.live, Arc::clone(&settings), |_| ())?;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use kraftd_core::node::{Answer, Published, Request};
+pub use kraftd_core::node::{Answer, PublishedState, Request};
 use kraftd_core::types::NodeId;
 use tokio::sync::oneshot;
 
@@ -21,9 +21,9 @@ pub trait Core: Send + Sync + 'static {
     fn submit(&self, request: Box<Request>) -> Result<oneshot::Receiver<Answer>, Busy>;
 
     /// The committed metadata and the state of this node.
-    fn published(&self) -> Arc<Published>;
+    fn published(&self) -> Arc<PublishedState>;
 
-    /// The time since [`Published::leader`] last changed, or since the start.
+    /// The time since [`PublishedState::leader`] last changed, or since the start.
     fn since_leader_change(&self) -> Duration {
         Duration::MAX
     }

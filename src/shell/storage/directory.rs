@@ -15,7 +15,7 @@ use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use super::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use super::fs::{self, lock::DirLock};
 pub use super::listing::PARTITION_DIR;
-use super::recovery::{OpenOptions, Plan, RepairOptions, presence};
+use super::recovery::{OpenOptions, RecoveryPlan, RepairOptions, presence};
 use super::snapshot::bootstrap::{self, Bootstrap};
 use super::store::Store;
 use super::threads::Disk;
@@ -38,7 +38,7 @@ pub struct DirectoryOptions {
 
 /// A node's log directories after they were checked, locked and recovered.
 #[derive(Debug)]
-pub struct Opened<D = Disk> {
+pub struct OpenedDirectories<D = Disk> {
     pub cluster_id: String,
     /// The directory id of the metadata log directory, which identifies this node in the voter set.
     pub directory_id: Uuid,
@@ -58,9 +58,9 @@ pub struct Opened<D = Disk> {
 pub fn open(
     options: &DirectoryOptions,
     on_completion: impl FnMut(Completion) + Send + 'static,
-) -> Result<Opened> {
+) -> Result<OpenedDirectories> {
     let opened = open_store(options)?;
-    Ok(Opened {
+    Ok(OpenedDirectories {
         cluster_id: opened.cluster_id,
         directory_id: opened.directory_id,
         log_dirs: opened.log_dirs,
@@ -75,7 +75,7 @@ pub fn open(
 /// # Errors
 /// The first reason why the node cannot start. The directories are then unchanged, unless the file
 /// system failed during a repair.
-pub fn open_store(options: &DirectoryOptions) -> Result<Opened<Store>> {
+pub fn open_store(options: &DirectoryOptions) -> Result<OpenedDirectories<Store>> {
     let mut checked = check_directories(options)?;
     let locks = checked
         .dirs
@@ -111,7 +111,7 @@ pub fn open_store(options: &DirectoryOptions) -> Result<Opened<Store>> {
     let (disk, recovered) = Store::open(&partition_options, plan, locks)?;
     presence::mark_started(&options.metadata_log_dir)?;
 
-    Ok(Opened {
+    Ok(OpenedDirectories {
         cluster_id: checked.cluster_id,
         directory_id,
         log_dirs,
@@ -140,7 +140,7 @@ fn check_directories(options: &DirectoryOptions) -> Result<CheckedDirectories> {
         } else {
             "metadata.log.dir"
         };
-        match MetaProperties::of_directory(dir, config_name) {
+        match MetaProperties::read_from_log_dir(dir, config_name) {
             Ok(Some(meta)) => formatted.push((dir.to_path_buf(), meta)),
             Ok(None) => unformatted.push(dir),
             Err(fault) if dir == options.metadata_log_dir => return Err(fault),
@@ -323,7 +323,7 @@ fn check_writable(dir: &Path) -> Result<()> {
 fn check_voter_directory(
     options: &DirectoryOptions,
     checked: &CheckedDirectories,
-    plan: &Plan,
+    plan: &RecoveryPlan,
 ) -> Result<()> {
     let metadata_dir = checked
         .dirs

@@ -37,7 +37,7 @@ pub struct StorageFault {
     /// What to do: the last part of the message, if it can be shown separately.
     pub help: Option<String>,
     /// Whether the message offers `--accept-lost-log` as a fix.
-    pub offers_loss: bool,
+    pub offers_accept_lost_log: bool,
 }
 
 impl StorageFault {
@@ -48,7 +48,7 @@ impl StorageFault {
             what: what.into(),
             punctuation: "",
             help: None,
-            offers_loss: false,
+            offers_accept_lost_log: false,
         }
     }
 

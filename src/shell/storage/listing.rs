@@ -33,10 +33,10 @@ const SMALL_FILES: [&str; 8] = [
 ];
 
 /// The name prefix of the numbered directories into which a repair moves damaged files.
-pub(crate) const SET_ASIDE: &str = "damaged-";
+pub(crate) const DAMAGED_DIR_PREFIX: &str = "damaged-";
 
 /// The name prefix of the numbered directories that keep a log which `apply` has replaced.
-pub const REPLACED: &str = "replaced-";
+pub const REPLACED_DIR_PREFIX: &str = "replaced-";
 
 /// The directories that a path on the command line refers to.
 #[derive(Clone, Debug)]
@@ -87,22 +87,22 @@ pub struct Listing {
     pub checkpoints: BTreeSet<OffsetAndEpoch>,
     /// The offsets in the names of the producer snapshots. At each, a controller closed a segment
     /// or a start found the end of the log, so the log was durable up to there.
-    pub(crate) closed_at: BTreeSet<Offset>,
+    pub(crate) producer_snapshot_offsets: BTreeSet<Offset>,
     /// The index files and producer snapshots that accompany the segments.
-    pub(crate) beside_logs: Vec<PathBuf>,
+    pub(crate) companion_files: Vec<PathBuf>,
     /// The files that a start deletes: unfinished, temporary and `*.deleted` ones, and indexes
     /// without a segment.
     pub(crate) leftovers: Vec<PathBuf>,
     /// The `damaged-N` directories, with the files that a repair has replaced.
-    pub(crate) set_aside: Vec<PathBuf>,
+    pub(crate) damaged_dirs: Vec<PathBuf>,
     /// Files that neither the Java controller nor kraftd creates. A start ignores them.
-    pub(crate) strays: Vec<PathBuf>,
+    pub(crate) unknown_files: Vec<PathBuf>,
     /// Whether `kraftd-commit` exists, and the Java controller has not run since it was written.
     pub(crate) has_current_commit: bool,
 }
 
 /// The names in `dir`, sorted. Names that are not UTF-8 are left out.
-pub(crate) fn names(dir: &Path) -> Result<Vec<String>> {
+pub(crate) fn sorted_names(dir: &Path) -> Result<Vec<String>> {
     let mut names = fs::read_dir(dir).context("read directory", dir)?;
     names.sort_unstable();
     Ok(names)
@@ -117,30 +117,31 @@ pub fn list(dir: &Path) -> Result<Listing> {
     }
 
     // The Java controller deletes the guard file of `kraftd-vote` when it starts.
-    let names = names(dir)?;
+    let names = sorted_names(dir)?;
     let has = |file: &str| names.iter().any(|name| name == file);
     listing.has_current_commit = has(COMMIT_FILE) && (has(GUARD_FILE) || !has(VOTE_FILE));
 
     let mut indexes = Vec::new();
     for name in names {
         let path = dir.join(&name);
-        if let Some(base) = numbered(&name, "log") {
+        if let Some(base) = offset_in_name(&name, "log") {
             listing.logs.insert(base);
         } else if let Some(id) = checkpoint_id(&name) {
             listing.checkpoints.insert(id);
-        } else if let Some(offset) = numbered(&name, "snapshot") {
-            listing.closed_at.insert(offset);
-            listing.beside_logs.push(path);
-        } else if let Some(base) = numbered(&name, "index").or_else(|| numbered(&name, "timeindex"))
+        } else if let Some(offset) = offset_in_name(&name, "snapshot") {
+            listing.producer_snapshot_offsets.insert(offset);
+            listing.companion_files.push(path);
+        } else if let Some(base) =
+            offset_in_name(&name, "index").or_else(|| offset_in_name(&name, "timeindex"))
         {
-            listing.beside_logs.push(path.clone());
+            listing.companion_files.push(path.clone());
             indexes.push((base, path));
         } else if is_leftover(&name) && name != GUARD_FILE {
             listing.leftovers.push(path);
-        } else if name.starts_with(SET_ASIDE) {
-            listing.set_aside.push(path);
-        } else if !SMALL_FILES.contains(&&*name) && !name.starts_with(REPLACED) {
-            listing.strays.push(path);
+        } else if name.starts_with(DAMAGED_DIR_PREFIX) {
+            listing.damaged_dirs.push(path);
+        } else if !SMALL_FILES.contains(&&*name) && !name.starts_with(REPLACED_DIR_PREFIX) {
+            listing.unknown_files.push(path);
         }
     }
 
@@ -151,7 +152,7 @@ pub fn list(dir: &Path) -> Result<Listing> {
 }
 
 /// Parses the offset from a file name that consists of twenty digits, a dot and `extension`.
-pub(crate) fn numbered(name: &str, extension: &str) -> Option<Offset> {
+pub(crate) fn offset_in_name(name: &str, extension: &str) -> Option<Offset> {
     let digits = name.strip_suffix(extension)?.strip_suffix('.')?;
     parse_fixed_width(digits, 20).map(Offset)
 }
@@ -218,13 +219,26 @@ mod tests {
         }
         let listing = list(dir.path()).unwrap();
         assert_eq!(Vec::from_iter(listing.logs), [Offset(0)]);
-        assert_eq!(Vec::from_iter(listing.closed_at), [Offset(29)]);
+        assert_eq!(
+            Vec::from_iter(listing.producer_snapshot_offsets),
+            [Offset(29)]
+        );
         let newest = listing.checkpoints.last().copied().unwrap();
         assert_eq!((newest.offset, newest.epoch), (Offset(773), Epoch(5)));
         assert_eq!(listing.checkpoints.len(), 2);
-        assert_eq!(listing.beside_logs.len(), 4, "{:?}", listing.beside_logs);
+        assert_eq!(
+            listing.companion_files.len(),
+            4,
+            "{:?}",
+            listing.companion_files
+        );
         assert_eq!(listing.leftovers.len(), 5, "{:?}", listing.leftovers);
-        assert_eq!(listing.strays.len(), 5, "{:?}", listing.strays);
+        assert_eq!(
+            listing.unknown_files.len(),
+            5,
+            "{:?}",
+            listing.unknown_files
+        );
         assert_eq!(
             checkpoint_name(newest),
             "00000000000000000773-0000000005.checkpoint"

@@ -24,7 +24,7 @@ fn formatted_dirs_below(dir: &Path, configured: &[&Path]) -> Vec<PathBuf> {
     for _ in 0..DEPTH_MAX {
         let children = level.iter().flat_map(|parent| {
             // An unreadable folder, such as lost+found, is no log directory of this user.
-            let names = listing::names(parent).unwrap_or_default();
+            let names = listing::sorted_names(parent).unwrap_or_default();
             names.into_iter().map(|name| parent.join(name))
         });
         level = Vec::from_iter(

@@ -31,7 +31,7 @@
 //! | job or rule | file | function |
 //! |---|---|---|
 //! | committed records are never truncated | `store/mod.rs` | `check_committed` |
-//! | marks beyond the new end are removed first | `log/mod.rs` | `forget_after` |
+//! | marks beyond the new end are removed first | `log/mod.rs` | `remove_traces_after` |
 //! | segments are deleted from the last one on | `log/mod.rs` | `truncate` |
 //! | a snapshot lets the log start move | `log/clean.rs` | `move_start` |
 //! | a fetched snapshot replaces the log | `log/clean.rs` | `restart` |
@@ -73,14 +73,14 @@
 //! | check `meta.properties` of all directories | `directory.rs` | `check_directories` |
 //! | lock the directories | `fs/lock.rs` | `acquire` |
 //! | decide to start, repair or refuse | `recovery/mod.rs` | `plan` |
-//! | finish an interrupted repair | `recovery/aside.rs` | `finish` |
+//! | finish an interrupted repair | `recovery/aside.rs` | `finish_replacement` |
 //! | read all files, change nothing | `recovery/mod.rs` | `examine` |
 //! | scan the log | `recovery/log.rs` | `read` |
 //! | merge the two vote files, detect a lost vote | `recovery/vote.rs` | `read` |
 //! | choose the newest usable snapshot | `recovery/snapshots.rs` | `select` |
 //! | may a snapshot ahead of the log replace it? | `recovery/takeover.rs` | `contradiction` |
 //! | is a durable record missing? | `recovery/mod.rs` | `check_end` |
-//! | apply `--keep-history` | `recovery/choice.rs` | `choose` |
+//! | apply `--keep-history` | `recovery/choice.rs` | `apply_history_choice` |
 //! | can other voters replace damaged records? | `recovery/peers.rs` | `has_peers` |
 //! | record the loss, move damaged files aside | `recovery/repair.rs` | `repair` |
 //! | refuse what no repair removes | `recovery/mod.rs` | `accept` |
@@ -97,18 +97,18 @@
 //! | files are classified by name | `listing.rs` | `list` |
 //! | a command opens a directory or a file | `reader/source.rs` | `open_named` |
 //! | torn tail or damage? | `reader/walk.rs` | `report_invalid` |
-//! | sectors that a crash left unwritten | `reader/scan.rs` | `is_unwritten` |
+//! | sectors that a crash left unwritten | `reader/scan.rs` | `has_unwritten_sector` |
 //! | records are replayed to an offset or a time | `reader/replay.rs` | `new` |
 //! | committed records of a growing log | `reader/cursor.rs` | `read` |
 //! | a growing log that may be truncated | `reader/tail.rs` | `read` |
 //! | an observer opens its copy of a log | `copy/mod.rs` | `open` |
-//! | the copy is compared with its source | `copy/mod.rs` | `conflict` |
+//! | the copy is compared with its source | `copy/mod.rs` | `first_difference` |
 //!
 //! **Backup and restore**
 //!
 //! | job or rule | file | function |
 //! |---|---|---|
-//! | a log directory is built from one snapshot | `backup/rebuild.rs` | `fill` |
+//! | a log directory is built from one snapshot | `backup/rebuild.rs` | `write_files` |
 //! | it is packed, checked, then named | `backup/archive.rs` | `pack` |
 //! | commands read a backup like a directory | `backup/archive.rs` | `with_unpacked` |
 //! | `apply` replaces the log, then the config | `backup/replace.rs` | `write` |
@@ -148,5 +148,5 @@ pub mod verify;
 
 pub use fault::{FaultKind, StorageFault};
 pub use formats::meta_properties::MetaProperties;
-pub use recovery::finding::RESTORE;
+pub use recovery::finding::RESTORE_ADVICE;
 pub use recovery::{OpenOptions, RepairOptions};

@@ -38,6 +38,8 @@ pub fn list(path: &Path) -> Result<Vec<Stray>> {
         })
     };
     Ok(Vec::from_iter(
-        listing::names(&root)?.into_iter().filter_map(parse_stray),
+        listing::sorted_names(&root)?
+            .into_iter()
+            .filter_map(parse_stray),
     ))
 }

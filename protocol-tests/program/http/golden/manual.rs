@@ -3,7 +3,7 @@
 use std::fs;
 
 use kraftd_diagnosis::Check;
-use kraftd_diagnosis::checks::table::{GENERAL_ALERT, Trait};
+use kraftd_diagnosis::checks::table::{CheckTrait, GENERAL_ALERT};
 
 use crate::harness::process::{WAIT_MAX, poll};
 use crate::harness::program::output;
@@ -76,13 +76,13 @@ fn manual_has_each_check() {
                 let alert = check.alert().map_or(String::new(), |name| {
                     format!("[{name}](guide/alerts.md#{})", name.to_lowercase())
                 });
-                let topics = match check.has(Trait::OfTopics) {
+                let topics = match check.has(CheckTrait::OfTopics) {
                     true => " `--ignore` can name its topics.",
                     false => "",
                 };
                 format!(
                     "| `{check}` | {}{topics} | {needs} | {alert} |\n",
-                    check.about()
+                    check.description()
                 )
             });
         let head = "| check | finding | the facts that it needs | alert |\n|---|---|---|---|";

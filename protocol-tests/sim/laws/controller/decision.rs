@@ -44,7 +44,7 @@ impl<'a> Decision<'a> {
 
     /// Whether one step has all changes of a broker or an election.
     pub(super) fn is_whole(&self) -> bool {
-        self.settings.slice > self.before.partition_count() + 1
+        self.settings.changes_per_step > self.before.partition_count() + 1
     }
 
     /// Checks an error code, and returns whether it means success.

@@ -110,7 +110,7 @@ fn dynamic_ms(image: &Image) -> Option<u64> {
 }
 
 pub(super) fn wait_ms(image: &Image, settings: &Settings) -> u64 {
-    dynamic_ms(image).unwrap_or(settings.compare_ms)
+    dynamic_ms(image).unwrap_or(settings.log_comparison_ms)
 }
 
 /// Whether the operator has set the time, so that an election also waits for dead brokers.

@@ -5,8 +5,8 @@
 //! it passes the decisions to the laws of this folder, in their order. Decisions that are never
 //! committed are not checked.
 //!
-//! With a small [`Settings::slice`], a decision may leave partitions to later steps. The laws then
-//! check each change by itself, and what must hold after the last step.
+//! With a small [`Settings::changes_per_step`], a decision may leave partitions to later steps. The
+//! laws then check each change by itself, and what must hold after the last step.
 
 mod background_work;
 mod broker_runs;

@@ -9,8 +9,8 @@ use kraftd_core::keys::DEMOTED;
 use kraftd_core::types::NodeId;
 use kraftd_diagnosis::PartitionName;
 use kraftd_diagnosis::elect::{
-    Admin, Answer, Case, Obstacle, Options, Outcome, Refusals, Reorder, Restored, execute,
-    first_query, next_queries,
+    Admin, LogQueryResult, Obstacle, Options, Outcome, PartitionElection, Refusals, Reorder,
+    RestoreResult, execute, first_query, next_queries,
 };
 use kraftd_diagnosis::remedies::Action;
 
@@ -61,13 +61,13 @@ impl Admin for Command<'_> {
 
 impl World {
     /// Those of the active brokers, after all rounds of questions.
-    fn answers(&self, image: &Image, found: FoundPartition<'_>) -> BTreeMap<i32, Answer> {
+    fn answers(&self, image: &Image, found: FoundPartition<'_>) -> BTreeMap<i32, LogQueryResult> {
         let (
             mut answers,
             FoundPartition {
                 state: partition, ..
             },
-        ) = (BTreeMap::<i32, Answer>::new(), found);
+        ) = (BTreeMap::<i32, LogQueryResult>::new(), found);
         let is_active = |id: &&i32| {
             image
                 .broker(NodeId(**id))
@@ -105,16 +105,16 @@ impl World {
                 let answers = world.answers(image, found);
                 let case = |broker| {
                     let options = Options { broker, ..options };
-                    Case::new(&subject, found, options, |id| answers.get(&id).cloned())
+                    PartitionElection::new(&subject, found, options, |id| answers.get(&id).cloned())
                 };
                 // The command asks the operator to name a broker.
                 let named = answers.keys().map(|id| Some(*id));
                 let mut cases = [None].into_iter().chain(named).map(case);
-                let is_open = |case: &Case| {
-                    use Obstacle::{Replaced, Undecided, Unproven};
+                let is_open = |case: &PartitionElection| {
+                    use Obstacle::{BetterLogOn, OnlyRecommended, Undecided};
                     matches!(
                         case.outcome,
-                        Outcome::Skipped(Undecided | Unproven | Replaced(_))
+                        Outcome::Skipped(Undecided | OnlyRecommended | BetterLogOn(_))
                     )
                 };
                 cases
@@ -122,7 +122,7 @@ impl World {
                     .unwrap_or_else(|| case(None))
             }))
         });
-        let (then, mut restored) = (self.laws.images.newest().clone(), Restored::default());
+        let (then, mut restored) = (self.laws.images.newest().clone(), RestoreResult::default());
         execute(
             &mut Command {
                 planned: self.laws.images.newest().clone(),
@@ -136,7 +136,8 @@ impl World {
         .expect("no request fails");
         advice_followed::elected(&cases, &restored);
         // The command names this remedy itself.
-        let is_demoted = |it: &Case| matches!(it.outcome, Outcome::Skipped(Obstacle::Demoted(_)));
+        let is_demoted =
+            |it: &PartitionElection| matches!(it.outcome, Outcome::Skipped(Obstacle::Demoted(_)));
         if cases.iter().any(is_demoted) {
             self.command(&Action::DeleteConfigs(
                 ConfigResource::all_brokers(),

@@ -14,7 +14,7 @@ use kraftd_core::node::Answer;
 use kraftd_core::types::Timestamp;
 use kraftd_diagnosis::facts::node;
 use kraftd_diagnosis::remedies::{Action, MayLose};
-use kraftd_diagnosis::{ClusterFacts, Counts, Defaults, Scope, Subject, Timeline};
+use kraftd_diagnosis::{ClusterFacts, Counts, MinIsrDefaults, Scope, Subject, Timeline};
 
 use super::World;
 use super::link::{Call, Caller};
@@ -74,7 +74,7 @@ impl World {
         self.until_leader("a leader for the operator", None);
         let status = self.status(self.leader_now());
         let (image, mut counts) = (self.laws.images.newest(), Counts::default());
-        counts.update(image, Defaults::new(image, Some(1)));
+        counts.update(image, MinIsrDefaults::new(image, Some(1)));
         let subject = Subject {
             counts: &counts,
             timeline: self

@@ -7,7 +7,7 @@ use kraftd_core::types::{NodeId, Offset};
 use kraftd_diagnosis::ClusterFacts;
 use kraftd_diagnosis::facts::node::quorum_view;
 use kraftd_diagnosis::remedies::Action;
-use kraftd_diagnosis::stop::{Evidence, Nodes, Proof, Question, Reply};
+use kraftd_diagnosis::stop::{Evidence, LivenessProof, Nodes, Question, Reply};
 
 use crate::brokers::replica::incarnation;
 use crate::chance::{any, pick};
@@ -74,21 +74,21 @@ impl World {
 
     /// As the command does it, but without a look at the brokers' ports.
     fn can_stop(&mut self, id: i32, min_isr: Option<usize>) -> bool {
-        let (start, mut proof) = (self.now, Proof::default());
+        let (start, mut proof) = (self.now, LivenessProof::default());
         let quorum = loop {
             self.until_leader("a leader for the operator", None);
             let (mut report, ms) = (
                 quorum_view(&self.status(self.leader_now())),
                 self.now - start,
             );
-            if proof.judge(&mut report, ms..=ms) {
+            if proof.mark_unproven_nodes(&mut report, ms..=ms) {
                 break report;
             }
             self.wait(80);
         };
         let question = Question {
             nodes: Nodes::Ids(&[id]),
-            removes: false,
+            is_permanent: false,
             allows_unavoidable: false,
             min_isr,
             lists_all: false,

@@ -9,7 +9,7 @@ use kraftd_core::types::conflict::{HaltScope, HistoryConflict};
 use kraftd_core::types::{Epoch, NodeId, ReplicaKey, Uuid};
 use kraftd_diagnosis::ClusterFacts;
 use kraftd_diagnosis::facts::voter::Answer;
-use kraftd_diagnosis::facts::voter::Way;
+use kraftd_diagnosis::facts::voter::AnswerRoute;
 use kraftd_diagnosis::facts::voter::{VoterFacts, address_of};
 
 use super::*;
@@ -71,7 +71,7 @@ impl Survey {
         };
         let answer = |id| Answer {
             address: address_of(&endpoint(id)),
-            way: Way::Given,
+            route: AnswerRoute::Given,
             returned_ms: None,
             view: Ok(VoterFacts {
                 id: Some(NodeId(id)),
@@ -101,7 +101,7 @@ impl Survey {
     #[track_caller]
     fn shows(&self, checks: &[&str], part: &str) {
         let quorum = Quorum::new(&self.0);
-        let found = contradictions(&quorum, None);
+        let found = compare_controllers(&quorum, None);
         let text = print::text(
             Default::default(),
             &quorum,
@@ -156,7 +156,7 @@ fn wrong_advertised_address_of_a_running_voter_is_named() {
     survey.view(0).registered = [(NodeId(1), address.clone())].into();
     survey.0.push(Answer {
         address,
-        way: Way::Advertised,
+        route: AnswerRoute::Advertised,
         returned_ms: None,
         view: Err(refused()),
     });
@@ -189,10 +189,13 @@ fn behind_a_port_forward_only_the_reports_of_nodes_count() {
         let mut survey = Survey::healthy();
         let view = Ok(survey.view(id).clone());
         (0..3).for_each(|id| survey.stop(id));
-        survey.0.iter_mut().for_each(|it| it.way = Way::Advertised);
+        survey
+            .0
+            .iter_mut()
+            .for_each(|it| it.route = AnswerRoute::Advertised);
         survey.0.push(Answer {
             address: address_of(&endpoint(9)),
-            way: Way::Given,
+            route: AnswerRoute::Given,
             returned_ms: None,
             view,
         });
@@ -227,14 +230,14 @@ fn voters_that_miss_each_other_are_not_behind_a_port_forward() {
             }
             survey.0.push(Answer {
                 address: address_of(&(format!("given{id}"), 9093)),
-                way: Way::Given,
+                route: AnswerRoute::Given,
                 returned_ms: None,
                 view: Ok(view),
             });
         }
         for id in 0..3 {
             survey.stop(id);
-            survey.0[id].way = Way::Advertised;
+            survey.0[id].route = AnswerRoute::Advertised;
         }
         survey
     };
@@ -270,7 +273,7 @@ fn restarted_voter_lags_until_its_own_first_fetch() {
         (-1, &["lag"][..], "Voter 1 has not fetched"),
         (100, &[], "No problems"),
     ] {
-        survey.view(1).own = Some(LocalStatus {
+        survey.view(1).local_status = Some(LocalStatus {
             is_recovering: false,
             high_watermark,
             ..recovering_view()
@@ -338,7 +341,7 @@ fn recovering_view() -> LocalStatus {
 #[test]
 fn voter_that_recovers_or_waits_for_its_disk_is_named() {
     let mut survey = Survey::healthy();
-    survey.view(1).own = Some(recovering_view());
+    survey.view(1).local_status = Some(recovering_view());
     survey.shows(&["recovering"], "Node 1 is recovering");
     for (ms, check, text) in [
         (
@@ -348,11 +351,16 @@ fn voter_that_recovers_or_waits_for_its_disk_is_named() {
         ),
         (None, "recovering", "Node 1 is recovering"),
     ] {
-        survey.view(1).own.as_mut().unwrap().disk_overdue_ms = ms;
+        survey
+            .view(1)
+            .local_status
+            .as_mut()
+            .unwrap()
+            .disk_overdue_ms = ms;
         survey.shows(&[check], text);
     }
     let mut stalled = Survey::healthy();
-    stalled.view(0).own = survey.view(1).own.clone().map(|own| LocalStatus {
+    stalled.view(0).local_status = survey.view(1).local_status.clone().map(|own| LocalStatus {
         key: key(0, 7),
         is_recovering: false,
         disk_overdue_ms: Some(3_000),
@@ -365,7 +373,7 @@ fn voter_that_recovers_or_waits_for_its_disk_is_named() {
     survey.stop(0);
     let kinds = ["no-leader", "unreachable", "recovering"];
     survey.shows(&kinds, "Too few voters have an intact log");
-    if let Some(own) = &mut survey.view(1).own {
+    if let Some(own) = &mut survey.view(1).local_status {
         (own.key, own.is_recovering) = (key(1, 8), false);
     }
     let kinds = ["no-leader", "unreachable", "other-directory"];
@@ -377,7 +385,7 @@ fn voter_that_recovers_or_waits_for_its_disk_is_named() {
 fn voter_with_another_history_counts_as_stopped_until_the_choice() {
     let mut survey = Survey::healthy();
     survey.stop(0);
-    survey.view(2).own = Some(LocalStatus {
+    survey.view(2).local_status = Some(LocalStatus {
         key: key(2, 7),
         is_recovering: false,
         ..recovering_view()
@@ -392,10 +400,10 @@ fn voter_with_another_history_counts_as_stopped_until_the_choice() {
         }),
         ..recovering_view()
     };
-    survey.view(1).own = Some(view(None, HaltScope::Voter));
+    survey.view(1).local_status = Some(view(None, HaltScope::Voter));
     let kinds = ["no-leader", "unreachable", "two-histories"];
     survey.shows(&kinds, "conflicting metadata log does not vote");
-    survey.view(1).own = Some(view(Some(NodeId(2)), HaltScope::Quorum));
+    survey.view(1).local_status = Some(view(Some(NodeId(2)), HaltScope::Quorum));
     let kinds = ["no-leader", "unreachable", "recovering"];
     survey.shows(&kinds, "Too few voters have an intact log");
 }
@@ -407,7 +415,7 @@ fn advice_does_not_change_the_exit_code() {
 
     let mut with_ghost = Survey::healthy();
     with_ghost.view(0).registered = [(NodeId(4), address_of(&endpoint(4)))].into();
-    let mut findings = contradictions(&Quorum::new(&with_ghost.0), None);
+    let mut findings = compare_controllers(&Quorum::new(&with_ghost.0), None);
     assert_eq!(findings[0].check, Check::GhostRegistration);
     assert_eq!(exit_code(&quorum, &findings), 0);
 
@@ -428,7 +436,7 @@ fn ghost_gets_the_remedy_of_its_metadata_version() {
     let mut survey = Survey::healthy();
     survey.view(0).registered = [(NodeId(4), address_of(&endpoint(4)))].into();
     survey.shows(&["ghost-registration"], "cannot be removed");
-    survey.view(0).levels = [("metadata.version".to_owned(), 33)].into();
+    survey.view(0).feature_levels = [("metadata.version".to_owned(), 33)].into();
     survey.shows(
         &["ghost-registration"],
         "kafka-cluster.sh unregister-controller",
@@ -457,7 +465,7 @@ fn json_keys_are_documented() {
     let quorum = Quorum::new(&survey.0);
     let report = print::json(
         &quorum,
-        &contradictions(&quorum, None),
+        &compare_controllers(&quorum, None),
         Bootstrap::Variable,
         NOW,
     );
@@ -529,7 +537,7 @@ fn other_topics_count_only_at_one_offset() {
                 from: Offset(from),
                 to: Offset(to),
             });
-            survey.view(id as usize).own = Some(own);
+            survey.view(id as usize).local_status = Some(own);
         }
         survey.shows(
             checks,
@@ -561,7 +569,7 @@ fn nearly_full_volume_of_a_controller_is_a_problem() {
     for (total, free, is_full) in [(100, 50, false), (100, 5, true), (1 << 40, 1 << 34, false)] {
         let (mut survey, mut own) = (Survey::healthy(), recovering_view());
         own.report.volume = Some(Volume { total, free });
-        survey.view(1).own = Some(own);
+        survey.view(1).local_status = Some(own);
         let verdict = diagnose(
             &Subject {
                 counts: &Counts::default(),

@@ -3,14 +3,14 @@
 use kraftd_core::types::Timestamp;
 use kraftd_core::types::report::NodeReport;
 use kraftd_diagnosis::Severity;
-use kraftd_diagnosis::checks::quorum::{doubt_voters, findings};
+use kraftd_diagnosis::checks::quorum::{findings, mark_doubted_voters};
 
 use super::*;
 
 impl Survey {
     /// Makes voter `id` a kraftd with this report.
     fn report(&mut self, id: usize, report: NodeReport) {
-        self.view(id).own = Some(LocalStatus {
+        self.view(id).local_status = Some(LocalStatus {
             key: key(id as i32, 7),
             is_recovering: false,
             high_watermark: 100,
@@ -21,7 +21,7 @@ impl Survey {
 
     fn facts(&self) -> ClusterFacts {
         let mut facts = ClusterFacts::new(self.0.clone(), None);
-        doubt_voters(&mut facts);
+        mark_doubted_voters(&mut facts);
         facts
     }
 }
@@ -61,7 +61,7 @@ fn java_voter_is_starting_if_a_node_has_just_seen_it_down() {
 fn start_hides_no_loss_and_a_stop_cannot_rely_on_a_stopping_voter() {
     let mut survey = Survey::healthy();
     survey.report(1, after(500));
-    survey.view(1).own.as_mut().unwrap().is_recovering = true;
+    survey.view(1).local_status.as_mut().unwrap().is_recovering = true;
     survey.shows(&["recovering"], "Node 1 is recovering");
 
     let stopping = NodeReport {
@@ -84,7 +84,7 @@ fn first_voter_of_a_new_cluster_waits_for_a_minute() {
         survey.stop(0);
         survey.stop(2);
         survey.report(1, after(uptime_ms));
-        survey.view(1).own.as_mut().unwrap().log_end = log_end;
+        survey.view(1).local_status.as_mut().unwrap().log_end = log_end;
 
         let found = findings(&survey.facts(), Timestamp(NOW));
         let severities = Vec::from_iter(found.iter().map(|finding| finding.severity));
@@ -103,7 +103,7 @@ fn only_a_voter_that_may_run_java_gets_the_warning_of_its_fatal_fault() {
     };
     survey.report(1, report);
 
-    let found = contradictions(&Quorum::new(&survey.0), None);
+    let found = compare_controllers(&Quorum::new(&survey.0), None);
     let warned = found.iter().filter(|finding| finding.warning.is_some());
     assert!(warned.map(|finding| finding.controller).eq([Some(0)]));
 }

@@ -3,12 +3,14 @@
 //!
 //! A broker of a large cluster is in the ISRs of a hundred thousand partitions. Changing them in
 //! one step would block all other requests for a quarter of a second. So a step makes at most
-//! [`leaders::SLICE`] changes, and the rest is a task that periodic work continues.
+//! [`leaders::CHANGES_PER_STEP`] changes, and the rest is a task that periodic work continues.
 //!
 //! Changes between two steps need no special handling:
 //!
-//! * Each step is computed from the image at that time. The last step of [`Goal::Fence`] and
-//!   [`Goal::Shutdown`] checks all partitions and finds at most one slice, so a broker that joined
+//! * Each step is computed from the image at that time. The last step of [`HandoverGoal::Fence`]
+//!   and
+//!   [`HandoverGoal::Shutdown`] checks all partitions and finds at most one slice, so a broker that
+//!   joined
 //!   an ISR again after an earlier step leaves it then.
 //! * Fencing changes the ISRs first and the registration last. A controller that takes over in
 //!   between finds a silent, unfenced broker and fences it.
@@ -30,7 +32,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use super::sessions::Sessions;
 use crate::controller::View;
-use crate::controller::partitions::leaders::{self, CHECKS_MAX, Cause, registration_change};
+use crate::controller::partitions::leaders::{self, BrokerChange, CHECKS_MAX, registration_change};
 use crate::controller::safeguards::DecisionDraft;
 use crate::image::{Broker, Image, ScanPosition};
 use crate::records::{Record, VersionedRecord};
@@ -38,7 +40,7 @@ use crate::types::{BrokerEpoch, Instant, NodeId, Offset, Uuid};
 
 /// What a handover task must achieve for its broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Goal {
+enum HandoverGoal {
     /// Remove the broker from all ISRs, and then fence it.
     Fence,
     /// Move all leaders away from the broker, for its controlled shutdown (KIP-841).
@@ -49,7 +51,7 @@ enum Goal {
     RemoveDirectories(Vec<Uuid>),
 }
 
-impl Goal {
+impl HandoverGoal {
     fn removes_directories(&self) -> bool {
         matches!(self, Self::RemoveDirectories(_))
     }
@@ -57,13 +59,13 @@ impl Goal {
 
 /// The remaining work of one broker's handover.
 #[derive(Clone, Debug)]
-pub(super) struct Task {
+pub(super) struct HandoverTask {
     /// The id and epoch of the broker, or `None` for a task that elects leaders among all brokers.
     broker: Option<(NodeId, BrokerEpoch)>,
-    goal: Goal,
+    goal: HandoverGoal,
     position: ScanPosition,
     /// Whether the first pass has ended. It covers the partitions that the broker leads or, for
-    /// [`Goal::RemoveDirectories`], those in the failed directories.
+    /// [`HandoverGoal::RemoveDirectories`], those in the failed directories.
     is_first_pass_done: bool,
     /// The offset of the last record that elected a new leader, and the time until which the next
     /// step waits for the commit of that record.
@@ -78,7 +80,7 @@ const COMMIT_WAIT_MS: u64 = 25;
 /// directories.
 #[derive(Clone, Debug, Default)]
 pub struct Handovers {
-    tasks: VecDeque<Task>,
+    tasks: VecDeque<HandoverTask>,
 }
 
 /// The value of `fenced` in a BrokerRegistrationChangeRecord that fences the broker.
@@ -92,13 +94,13 @@ impl Handovers {
     #[must_use]
     pub(in crate::controller) fn new(image: &Image) -> Self {
         let has_leaderless = image.leaderless_count() > 0;
-        let task = has_leaderless.then(|| Task::new(None, Goal::Elect));
+        let task = has_leaderless.then(|| HandoverTask::new(None, HandoverGoal::Elect));
         Self {
             tasks: task.into_iter().collect(),
         }
     }
 
-    pub(in crate::controller) fn pending(&self) -> bool {
+    pub(in crate::controller) fn has_tasks(&self) -> bool {
         !self.tasks.is_empty()
     }
 
@@ -116,8 +118,10 @@ impl Handovers {
     }
 
     /// Whether the next step belongs to a task that is not for broker `id`.
-    pub(in crate::controller) fn serve_other_than(&self, id: NodeId) -> bool {
-        self.tasks.front().is_some_and(|task| !task.is_of(id))
+    pub(in crate::controller) fn is_next_step_for_other_broker(&self, id: NodeId) -> bool {
+        self.tasks
+            .front()
+            .is_some_and(|task| !task.is_for_broker(id))
     }
 
     /// Removes the broker from every ISR and then fences it. Returns false if that needs more
@@ -128,7 +132,7 @@ impl Handovers {
         broker: &Broker,
         records: &mut DecisionDraft<'_>,
     ) -> bool {
-        let task = self.take_or_create_task(broker, Goal::Fence);
+        let task = self.take_or_create_task(broker, HandoverGoal::Fence);
         self.run_step(view, task, records)
     }
 
@@ -142,7 +146,7 @@ impl Handovers {
         if !broker.in_controlled_shutdown {
             records.push(shutdown_record(broker));
         }
-        let task = self.take_or_create_task(broker, Goal::Shutdown);
+        let task = self.take_or_create_task(broker, HandoverGoal::Shutdown);
         self.run_step(view, task, records)
     }
 
@@ -158,8 +162,8 @@ impl Handovers {
             record.fenced = UNFENCE;
         }));
 
-        let mut task = self.take_or_create_task(broker, Goal::Elect);
-        let cause = Cause::Comes(broker.id);
+        let mut task = self.take_or_create_task(broker, HandoverGoal::Elect);
+        let cause = BrokerChange::Unfencing(broker.id);
         let next = elect_leaderless(view, cause, true, ScanPosition::default(), records);
         if let Some(position) = next {
             task.position = position;
@@ -170,7 +174,7 @@ impl Handovers {
 
     /// Removes the broker's replicas in failed directories from the ISRs, and then removes the
     /// directories from its registration.
-    pub(super) fn lose_directories(
+    pub(super) fn handle_failed_directories(
         &mut self,
         view: &View<'_>,
         broker: &Broker,
@@ -183,15 +187,15 @@ impl Handovers {
             .filter(|directory| offline.contains(directory))
             .collect();
         if !failed_directories.is_empty() {
-            let task =
-                self.take_or_create_task(broker, Goal::RemoveDirectories(failed_directories));
+            let task = self
+                .take_or_create_task(broker, HandoverGoal::RemoveDirectories(failed_directories));
             self.run_step(view, task, records);
         }
     }
 
     /// Queues the fencing of a broker. It starts with the next periodic step.
     pub(in crate::controller) fn fence_later(&mut self, broker: &Broker) {
-        let task = self.take_or_create_task(broker, Goal::Fence);
+        let task = self.take_or_create_task(broker, HandoverGoal::Fence);
         self.tasks.push_back(task);
     }
 
@@ -199,15 +203,17 @@ impl Handovers {
     /// have left partitions without a leader.
     pub(super) fn cancel_fencing(&mut self, id: NodeId) {
         let mut tasks = self.tasks.iter_mut();
-        if let Some(task) = tasks.find(|task| task.is_of(id) && task.goal == Goal::Fence) {
-            *task = Task::new(task.broker, Goal::Elect);
+        if let Some(task) =
+            tasks.find(|task| task.is_for_broker(id) && task.goal == HandoverGoal::Fence)
+        {
+            *task = HandoverTask::new(task.broker, HandoverGoal::Elect);
         }
     }
 
     /// Queues another check of all leaderless partitions, because a request has failed after a
     /// broker left some of its ISRs. That broker stays unfenced, so no unfencing will elect it.
     pub(in crate::controller) fn elect_later(&mut self) {
-        let task = Task::new(None, Goal::Elect);
+        let task = HandoverTask::new(None, HandoverGoal::Elect);
         match self.tasks.iter_mut().find(|queued| queued.broker.is_none()) {
             Some(queued) => *queued = task,
             None => self.tasks.push_back(task),
@@ -215,18 +221,18 @@ impl Handovers {
     }
 
     /// Copies of the broker's tasks with their positions in the queue, for [`Self::restore`].
-    pub(super) fn tasks_of(&self, id: NodeId) -> Vec<(usize, Task)> {
+    pub(super) fn tasks_of(&self, id: NodeId) -> Vec<(usize, HandoverTask)> {
         self.tasks
             .iter()
             .enumerate()
-            .filter(|(_, task)| task.is_of(id))
+            .filter(|(_, task)| task.is_for_broker(id))
             .map(|(index, task)| (index, task.clone()))
             .collect()
     }
 
     /// Restores the broker's tasks. The tasks of other brokers must not have changed.
-    pub(super) fn restore(&mut self, id: NodeId, tasks: Vec<(usize, Task)>) {
-        self.tasks.retain(|task| !task.is_of(id));
+    pub(super) fn restore(&mut self, id: NodeId, tasks: Vec<(usize, HandoverTask)>) {
+        self.tasks.retain(|task| !task.is_for_broker(id));
         for (index, task) in tasks {
             self.tasks.insert(index, task);
         }
@@ -234,16 +240,17 @@ impl Handovers {
 
     /// Takes the broker's task for this goal, or creates one. A task with another goal is dropped:
     /// the new goal includes it or makes it obsolete.
-    fn take_or_create_task(&mut self, broker: &Broker, goal: Goal) -> Task {
+    fn take_or_create_task(&mut self, broker: &Broker, goal: HandoverGoal) -> HandoverTask {
         let incarnation = Some((broker.id, broker.epoch));
-        let is_replaced = |task: &Task| {
-            task.is_of(broker.id) && task.goal.removes_directories() == goal.removes_directories()
+        let is_replaced = |task: &HandoverTask| {
+            task.is_for_broker(broker.id)
+                && task.goal.removes_directories() == goal.removes_directories()
         };
 
         let index = self.tasks.iter().position(is_replaced);
         match index.and_then(|index| self.tasks.remove(index)) {
             Some(task) if task.broker == incarnation && task.goal == goal => task,
-            _ => Task::new(incarnation, goal),
+            _ => HandoverTask::new(incarnation, goal),
         }
     }
 
@@ -251,14 +258,14 @@ impl Handovers {
     fn run_step(
         &mut self,
         view: &View<'_>,
-        mut task: Task,
+        mut task: HandoverTask,
         records: &mut DecisionDraft<'_>,
     ) -> bool {
         let next = match (task.broker, &task.goal) {
-            (Some((id, _)), Goal::Fence | Goal::Shutdown) => {
+            (Some((id, _)), HandoverGoal::Fence | HandoverGoal::Shutdown) => {
                 leave_isrs_leaders_first(view, id, &mut task, records)
             }
-            (Some((id, _)), Goal::RemoveDirectories(failed_directories)) => {
+            (Some((id, _)), HandoverGoal::RemoveDirectories(failed_directories)) => {
                 let next = leave_directories(view, id, failed_directories, &task, records);
                 // If the first pass took several steps, replicas may have joined ISRs again
                 // meanwhile, so a second pass follows.
@@ -272,9 +279,13 @@ impl Handovers {
                     next
                 }
             }
-            (broker, _) => {
-                elect_leaderless(view, Cause::Came, broker.is_some(), task.position, records)
-            }
+            (broker, _) => elect_leaderless(
+                view,
+                BrokerChange::Unfenced,
+                broker.is_some(),
+                task.position,
+                records,
+            ),
         };
         if let Some(position) = next {
             task.position = position;
@@ -284,12 +295,12 @@ impl Handovers {
 
         // All partitions are updated, so the registration can change.
         match (task.broker, task.goal) {
-            (Some((id, epoch)), Goal::Fence) => {
+            (Some((id, epoch)), HandoverGoal::Fence) => {
                 records.push(registration_change(0, id, epoch, |record| {
                     record.fenced = FENCE;
                 }));
             }
-            (Some((id, _)), Goal::RemoveDirectories(failed_directories)) => {
+            (Some((id, _)), HandoverGoal::RemoveDirectories(failed_directories)) => {
                 records.extend(directory_removal_record(
                     view.image,
                     id,
@@ -302,8 +313,8 @@ impl Handovers {
     }
 }
 
-impl Task {
-    fn new(broker: Option<(NodeId, BrokerEpoch)>, goal: Goal) -> Self {
+impl HandoverTask {
+    fn new(broker: Option<(NodeId, BrokerEpoch)>, goal: HandoverGoal) -> Self {
         Self {
             broker,
             goal,
@@ -313,7 +324,7 @@ impl Task {
         }
     }
 
-    fn is_of(&self, id: NodeId) -> bool {
+    fn is_for_broker(&self, id: NodeId) -> bool {
         self.broker.is_some_and(|(broker, _)| broker == id)
     }
 
@@ -358,13 +369,13 @@ pub(in crate::controller) fn step(
 
     if is_done && let Some((id, _)) = broker {
         match goal {
-            Goal::Fence => sessions.report(id, true, -1),
-            Goal::Shutdown => {
-                let offset = view.last_of(records).0;
+            HandoverGoal::Fence => sessions.record_reported_state(id, true, -1),
+            HandoverGoal::Shutdown => {
+                let offset = view.last_offset_of(records).0;
                 sessions.set_shutdown_offset(id, offset);
             }
-            Goal::RemoveDirectories(_) => sessions.reset_offset(id),
-            Goal::Elect => {}
+            HandoverGoal::RemoveDirectories(_) => sessions.reset_offset(id),
+            HandoverGoal::Elect => {}
         }
     }
 }
@@ -375,29 +386,29 @@ pub(in crate::controller) fn step(
 fn leave_isrs_leaders_first(
     view: &View<'_>,
     id: NodeId,
-    task: &mut Task,
+    task: &mut HandoverTask,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     if task.is_first_pass_done {
-        return leaders::leave_in_sync(view, id, task.position, records);
+        return leaders::leave_isrs(view, id, task.position, records);
     }
 
     // If all changes fit into this step, their order does not matter. The partitions that the
     // broker leads have it in the ISR too, and are cheaper to find, so they are counted first.
     let start = ScanPosition::default();
     let earlier_count = records.len();
-    let capacity = view.settings.slice.saturating_sub(earlier_count);
+    let capacity = view.settings.changes_per_step.saturating_sub(earlier_count);
     let mut led_partitions = view.image.partitions_with_leader(id);
     let isr_partitions = || view.image.partitions_with_isr_member_around(id, start);
     if task.position == start
         && led_partitions.nth(capacity).is_none()
         && isr_partitions().nth(capacity).is_none()
     {
-        return leaders::leave_in_sync(view, id, start, records);
+        return leaders::leave_isrs(view, id, start, records);
     }
 
-    records.reserve(capacity.min(leaders::SLICE));
-    if let Some(next) = leaders::leave_led(view, id, task.position, records) {
+    records.reserve(capacity.min(leaders::CHANGES_PER_STEP));
+    if let Some(next) = leaders::leave_led_partitions(view, id, task.position, records) {
         return Some(next);
     }
     task.is_first_pass_done = true;
@@ -407,7 +418,7 @@ fn leave_isrs_leaders_first(
     if records.len() > earlier_count && current_leaders.any(|leader| leader >= 0 && leader != id.0)
     {
         task.commit_wait = Some((
-            view.last_of(records),
+            view.last_offset_of(records),
             view.now.instant.plus_ms(COMMIT_WAIT_MS),
         ));
         return Some(start);
@@ -421,7 +432,13 @@ fn leave_isrs_leaders_first(
     let changed = BTreeSet::from_iter(records[earlier_count..].iter().filter_map(partition_key));
     let unchanged = isr_partitions()
         .filter(|(_, partition)| !changed.contains(&(partition.topic.id(), partition.index.0)));
-    leaders::update_slice(view, Cause::Leaves(id), unchanged, usize::MAX, records)
+    leaders::update_slice(
+        view,
+        BrokerChange::LeavesIsrs(id),
+        unchanged,
+        usize::MAX,
+        records,
+    )
 }
 
 /// Updates a slice of the partitions with replicas in failed directories. The first pass checks all
@@ -431,11 +448,11 @@ fn leave_directories(
     view: &View<'_>,
     id: NodeId,
     failed_directories: &[Uuid],
-    task: &Task,
+    task: &HandoverTask,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     let image = view.image;
-    let cause = Cause::Leaves(id);
+    let cause = BrokerChange::LeavesIsrs(id);
     let from = task.position;
 
     if task.is_first_pass_done {
@@ -473,7 +490,7 @@ fn directory_removal_record(
 /// replicas. A task without a broker checks only partitions that could have a leader.
 fn elect_leaderless(
     view: &View<'_>,
-    cause: Cause,
+    cause: BrokerChange,
     checks_all: bool,
     from: ScanPosition,
     records: &mut DecisionDraft<'_>,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use kafka_protocol::messages::BrokerHeartbeatResponse;
 
-use super::handover::{Task, shutdown_record};
+use super::handover::{HandoverTask, shutdown_record};
 use super::register_broker::check_epoch;
 use super::sessions::BrokerState;
 use crate::controller::levels::metadata_version;
@@ -27,24 +27,24 @@ pub struct BrokerRollback {
     state: Option<BrokerState>,
     /// The broker's handover tasks with their positions in the queue. There are usually none, so a
     /// heartbeat allocates nothing.
-    tasks: Vec<(usize, Task)>,
+    tasks: Vec<(usize, HandoverTask)>,
 }
 
 impl SoftState {
     /// The state to [restore](Self::restore) if the decision on this request cannot be written;
     /// `None` if the request does not change any.
     #[must_use]
-    pub fn before(&self, request: &Request) -> Option<BrokerRollback> {
+    pub fn rollback_for_request(&self, request: &Request) -> Option<BrokerRollback> {
         let id = match request {
             Request::BrokerHeartbeat(body) => body.broker_id,
             Request::BrokerRegistration(body) => body.broker_id.0,
             Request::UnregisterBroker(body) => body.broker_id.0,
             _ => return None,
         };
-        Some(self.broker_state(NodeId(id)))
+        Some(self.rollback_for_broker(NodeId(id)))
     }
 
-    pub(in crate::controller) fn broker_state(&self, id: NodeId) -> BrokerRollback {
+    pub(in crate::controller) fn rollback_for_broker(&self, id: NodeId) -> BrokerRollback {
         BrokerRollback {
             id,
             state: self.brokers.state(id),
@@ -142,7 +142,8 @@ pub(in crate::controller) fn decide(
         handovers.cancel_fencing(id);
     }
 
-    soft.brokers.report(id, next.is_fenced(), metadata_offset);
+    soft.brokers
+        .record_reported_state(id, next.is_fenced(), metadata_offset);
     let outcome = HeartbeatOutcome {
         is_fenced: next.is_fenced(),
         is_starting: next == ControlState::Fenced && may_unfence && !request.want_shut_down,
@@ -152,7 +153,7 @@ pub(in crate::controller) fn decide(
 
     if metadata_version(view.image).directory_assignment() {
         let offline = &request.offline_log_dirs;
-        handovers.lose_directories(view, broker, offline, &mut records);
+        handovers.handle_failed_directories(view, broker, offline, &mut records);
     }
     if metadata_version(view.image).cordoned_log_dirs() {
         records.extend(cordoned_dirs_record(broker, request.cordoned_log_dirs));
@@ -162,7 +163,7 @@ pub(in crate::controller) fn decide(
     // is unknown while steps remain.
     if let Some(is_done) = is_shutdown_done {
         let offset = if is_done {
-            view.last_of(&records).0
+            view.last_offset_of(&records).0
         } else {
             i64::MAX
         };
@@ -176,7 +177,7 @@ pub(in crate::controller) fn decide(
         .with_is_caught_up(caught_up)
         .with_is_fenced(next.is_fenced())
         .with_should_shut_down(next == ControlState::ShutdownNow);
-    Ok(Decision::loose(
+    Ok(Decision::non_atomic(
         soft.safeguards.finish(view, records),
         Reply::BrokerHeartbeat(reply),
     ))
@@ -202,7 +203,8 @@ pub(in crate::controller) fn renew_session(
 
         soft.brokers.renew(id, epoch, view.now.instant);
         let offset = request.current_metadata_offset;
-        soft.brokers.report(id, broker.fenced, offset);
+        soft.brokers
+            .record_reported_state(id, broker.fenced, offset);
         soft.handovers.cancel_fencing(id);
         soft.safeguards
             .on_heartbeat_rejected(view, broker, &request.offline_log_dirs);

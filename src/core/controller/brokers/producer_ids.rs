@@ -43,7 +43,10 @@ pub(in crate::controller) fn decide(
         .with_producer_id_start(ProducerId(first))
         .with_producer_id_len(BLOCK_SIZE);
     let records = vec![Record::ProducerIds(record).at(0)];
-    Ok(Decision::loose(records, Reply::AllocateProducerIds(reply)))
+    Ok(Decision::non_atomic(
+        records,
+        Reply::AllocateProducerIds(reply),
+    ))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use kafka_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResp
 use super::registration::{check_endpoints, check_node_id, endpoints_and_features};
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::leaders;
-use crate::controller::unfinished::Registering;
+use crate::controller::unfinished::PendingRegistration;
 use crate::controller::{Decision, Reply, SoftState, View};
 use crate::image::{Broker, ScanPosition};
 use crate::records::{Endpoint, Record, RegisterBrokerRecord, SupportedFeature};
@@ -31,7 +31,7 @@ pub(in crate::controller) fn decide(
     let registered = view.image.broker(NodeId(request.broker_id.0));
     let listener = request.listeners.first();
     let address = listener.map(|first| format!("{}:{}", quote(&first.host), first.port));
-    let registering = Registering {
+    let registering = PendingRegistration {
         version,
         previous_epoch: registered.map(|broker| broker.epoch),
         request,
@@ -46,7 +46,7 @@ pub(in crate::controller) fn decide(
     })
 }
 
-impl Registering {
+impl PendingRegistration {
     pub(in crate::controller) fn broker(&self) -> NodeId {
         NodeId(self.request.broker_id.0)
     }
@@ -57,19 +57,19 @@ impl Registering {
 pub(in crate::controller) fn step(
     view: &View<'_>,
     soft: &mut SoftState,
-    registering: Registering,
+    registering: PendingRegistration,
 ) -> Result<Decision, ApiError> {
     let id = registering.broker();
     let incarnation = registering.request.incarnation_id;
 
     register(view, soft, registering).inspect_err(|error| {
         if error.code == ErrorCode::DuplicateBrokerRegistration {
-            soft.brokers.doubt(id);
+            soft.brokers.mark_possibly_crashed(id);
             soft.safeguards.on_registration_delayed(view, id);
         }
-        if let Some(line) = soft
-            .rejections
-            .line(id, incarnation, error, view.now.instant)
+        if let Some(line) =
+            soft.rejected_registrations
+                .record_rejection(id, incarnation, error, view.now.instant)
         {
             tracing::warn!("{line}");
         }
@@ -81,7 +81,7 @@ pub(in crate::controller) fn step(
 fn register(
     view: &View<'_>,
     soft: &mut SoftState,
-    mut registering: Registering,
+    mut registering: PendingRegistration,
 ) -> Result<Decision, ApiError> {
     let id = registering.broker();
     let request = &registering.request;
@@ -120,7 +120,7 @@ fn register(
 
         // The safeguards' records may have filled this step already.
         let from = registering.position;
-        let next = if records.len() < view.settings.slice {
+        let next = if records.len() < view.settings.changes_per_step {
             leaders::remove_incarnation(view, id, was_clean_shutdown, from, &mut records)
         } else {
             Some(from)
@@ -145,7 +145,7 @@ fn register(
     let version = metadata_version(view.image).register_broker_record_version();
     records.push(Record::RegisterBroker(record).at(version));
     let reply = BrokerRegistrationResponse::default().with_broker_epoch(epoch);
-    Ok(Decision::loose(
+    Ok(Decision::non_atomic(
         soft.safeguards.finish(view, records),
         Reply::BrokerRegistration(reply),
     ))

@@ -16,7 +16,7 @@ pub use kafka_protocol::messages::ControllerRegistrationRequest as Registration;
 
 /// The request with which this controller registers itself. `incarnation` is new at every start.
 #[must_use]
-pub fn own(
+pub fn local_registration(
     settings: &Settings,
     incarnation: Uuid,
     listeners: Vec<ControllerEndpoint>,
@@ -94,7 +94,7 @@ mod tests {
             security_protocol: 1,
             ..Endpoint::default()
         };
-        let request = own(&world.settings, Uuid::from_u128(7), vec![listener]);
+        let request = local_registration(&world.settings, Uuid::from_u128(7), vec![listener]);
         let request = Request::ControllerRegistration(request);
         let decision = world.decide(0, request).unwrap();
         let json = decision.records[0].json()["data"].to_string();

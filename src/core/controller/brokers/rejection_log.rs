@@ -34,7 +34,7 @@ pub(in crate::controller) struct RejectionLog {
 impl RejectionLog {
     /// Records a rejection and returns its log line. Returns `None` for a repetition, or if the
     /// interval has reached its limit of lines.
-    pub(super) fn line(
+    pub(super) fn record_rejection(
         &mut self,
         broker: NodeId,
         incarnation: Uuid,
@@ -74,7 +74,7 @@ mod tests {
         let error = ApiError::new(ErrorCode::InconsistentClusterId, "a\n".repeat(9_000));
         let mut line = |id, ms| {
             let now = Instant::default().plus_ms(ms);
-            log.line(NodeId(id), Uuid::nil(), &error, now)
+            log.record_rejection(NodeId(id), Uuid::nil(), &error, now)
         };
         let first = line(1, 0).unwrap();
         assert!(first.len() < 600 && !first.contains('\n'), "{first}");
@@ -86,7 +86,12 @@ mod tests {
     #[test]
     fn line_about_an_older_broker_names_the_remedy() {
         let error = ApiError::new(ErrorCode::UnsupportedVersion, "in any words");
-        let line = RejectionLog::default().line(NodeId(1), Uuid::nil(), &error, Instant::default());
+        let line = RejectionLog::default().record_rejection(
+            NodeId(1),
+            Uuid::nil(),
+            &error,
+            Instant::default(),
+        );
         assert!(line.unwrap().contains("KRAFTD_FORMAT_OPTIONS"));
     }
 }

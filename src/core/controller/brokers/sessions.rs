@@ -59,7 +59,7 @@ impl Sessions {
     }
 
     /// Ends the session of an incarnation that has crashed.
-    pub(super) fn end(&mut self, id: NodeId, epoch: BrokerEpoch) {
+    pub(super) fn end_session(&mut self, id: NodeId, epoch: BrokerEpoch) {
         self.last_heartbeats.remove(&(id, epoch));
     }
 
@@ -78,7 +78,11 @@ impl Sessions {
 
     /// Whether this controller has received a heartbeat of the broker within half a session
     /// timeout, and no other process has tried to register with its id since then.
-    pub(in crate::controller) fn is_present(&self, view: &View<'_>, broker: &Broker) -> bool {
+    pub(in crate::controller) fn has_recent_heartbeat(
+        &self,
+        view: &View<'_>,
+        broker: &Broker,
+    ) -> bool {
         let state = self.states.get(&broker.id);
         let half_session_ms = view.settings.session_timeout_ms / 2;
         state.is_some_and(|state| state.has_reported)
@@ -86,13 +90,13 @@ impl Sessions {
     }
 
     /// Whether this controller tracks the broker, but its registered process may have ended.
-    pub(in crate::controller) fn is_absent(&self, view: &View<'_>, broker: &Broker) -> bool {
-        self.states.contains_key(&broker.id) && !self.is_present(view, broker)
+    pub(in crate::controller) fn may_have_stopped(&self, view: &View<'_>, broker: &Broker) -> bool {
+        self.states.contains_key(&broker.id) && !self.has_recent_heartbeat(view, broker)
     }
 
     /// Records that another process wants this broker's id, so the registered process has probably
     /// crashed.
-    pub(super) fn doubt(&mut self, id: NodeId) {
+    pub(super) fn mark_possibly_crashed(&mut self, id: NodeId) {
         if let Some(state) = self.states.get_mut(&id) {
             state.has_reported = false;
         }
@@ -101,7 +105,7 @@ impl Sessions {
     /// Whether a heartbeat has told this controller the broker's metadata offset. Fencing the
     /// broker erases that offset.
     #[must_use]
-    pub fn is_heard(&self, id: NodeId) -> bool {
+    pub fn has_reported_offset(&self, id: NodeId) -> bool {
         self.states
             .get(&id)
             .is_some_and(|state| state.metadata_offset >= 0)
@@ -162,7 +166,7 @@ impl Sessions {
     /// Called when records from offset `first_unwritten` on could not be written: gives unfenced
     /// brokers without a session a new one, so that they are fenced later, and resets shutdown
     /// offsets that will not be reached.
-    pub(in crate::controller) fn retry_unwritten(
+    pub(in crate::controller) fn reset_after_failed_write(
         &mut self,
         image: &Image,
         now: Instant,
@@ -191,7 +195,7 @@ impl Sessions {
 
     /// Stores the metadata offset that a broker has reported. If the broker is `fenced`, its
     /// controlled shutdown is over.
-    pub fn report(&mut self, id: NodeId, fenced: bool, metadata_offset: i64) {
+    pub fn record_reported_state(&mut self, id: NodeId, fenced: bool, metadata_offset: i64) {
         let state = self.states.entry(id).or_insert(NO_REPORT);
         state.metadata_offset = metadata_offset;
         state.has_reported = true;
@@ -216,7 +220,7 @@ impl Sessions {
     }
 
     /// The ids of the brokers in controlled shutdown, in ascending order.
-    pub fn stopping(&self) -> impl Iterator<Item = NodeId> {
+    pub fn brokers_in_shutdown(&self) -> impl Iterator<Item = NodeId> {
         let states = self.states.iter();
         states.filter_map(|(id, state)| state.shutdown_offset.map(|_| *id))
     }

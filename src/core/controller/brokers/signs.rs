@@ -15,9 +15,9 @@ pub fn observe(view: &View<'_>, soft: &mut SoftState, signal: CrashSignal) -> Ve
         .decide_crash_fencing(view, &soft.brokers, signal, periodic_due);
     if let Some(broker) = crashed {
         // Ending the session lets the broker's next process register at once.
-        soft.brokers.end(broker.id, broker.epoch);
+        soft.brokers.end_session(broker.id, broker.epoch);
         if soft.handovers.fence(view, broker, &mut records) {
-            soft.brokers.report(broker.id, true, -1);
+            soft.brokers.record_reported_state(broker.id, true, -1);
         }
     }
     soft.safeguards.finish(view, records)

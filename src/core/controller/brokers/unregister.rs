@@ -6,8 +6,10 @@ use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::leaders;
 use crate::controller::safeguards::DecisionDraft;
-use crate::controller::unfinished::{Phase, Unregistering};
-use crate::controller::{Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, too_large};
+use crate::controller::unfinished::{PendingUnregistration, UnregistrationPhase};
+use crate::controller::{
+    Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, too_large_error,
+};
 use crate::image::{Broker, ScanPosition};
 use crate::records::rpc::{UnregisterControllerRequest, UnregisterControllerResponse};
 use crate::records::{Record, UnregisterBrokerRecord, UnregisterControllerRecord};
@@ -32,23 +34,23 @@ pub(in crate::controller) fn broker(
     let next = if soft.safeguards.has_pending_claims(view, id) {
         Some(start)
     } else {
-        leaders::leave_all(view, id, start, &mut records)
+        leaders::leave_all_partitions(view, id, start, &mut records)
     };
     let Some(position) = next else {
         return Ok(remove_registration(view, soft, broker, records));
     };
 
     // Nothing is written before it is known whether there are too many changes.
-    let pending = Unregistering {
+    let pending = PendingUnregistration {
         id,
         epoch: broker.epoch,
-        phase: Phase::Count(records.len()),
+        phase: UnregistrationPhase::CountChanges(records.len()),
         position,
     };
     Ok(Decision::unfinished(Vec::new(), success_reply(), pending))
 }
 
-impl Unregistering {
+impl PendingUnregistration {
     pub(in crate::controller) fn broker(&self) -> NodeId {
         self.id
     }
@@ -58,45 +60,47 @@ impl Unregistering {
 pub(in crate::controller) fn step(
     view: &View<'_>,
     soft: &mut SoftState,
-    mut pending: Unregistering,
+    mut pending: PendingUnregistration,
 ) -> Result<Decision, ApiError> {
     let id = pending.id;
     let broker = view.image.broker(id).ok_or_else(|| not_registered(id))?;
     if broker.epoch != pending.epoch {
         // The broker has registered again since the first step, and its new registration stays.
-        return Ok(Decision::only(success_reply()));
+        return Ok(Decision::reply_only(success_reply()));
     }
 
     let mut records = soft.safeguards.draft(view);
     let (position, next_phase) = match pending.phase {
-        Phase::Count(count) => {
-            let position = leaders::leave_all(view, id, pending.position, &mut records);
+        UnregistrationPhase::CountChanges(count) => {
+            let position = leaders::leave_all_partitions(view, id, pending.position, &mut records);
             let count = count + std::mem::take(&mut records).len();
             // At the limit, there is no room left for the UnregisterBrokerRecord.
             if count >= RECORDS_PER_OPERATION_MAX {
-                return Err(too_large());
+                return Err(too_large_error());
             }
-            pending.phase = Phase::Count(count);
+            pending.phase = UnregistrationPhase::CountChanges(count);
 
             if position.is_none() && soft.safeguards.has_pending_claims(view, id) {
-                (position, Phase::EndWaits)
+                (position, UnregistrationPhase::RunDeferredElections)
             } else {
-                (position, Phase::Leave)
+                (position, UnregistrationPhase::LeavePartitions)
             }
         }
-        Phase::EndWaits => {
+        UnregistrationPhase::RunDeferredElections => {
             let safeguards = &mut soft.safeguards;
             let position = safeguards.end_waits_of_broker(view, id, pending.position, &mut records);
-            (position, Phase::Leave)
+            (position, UnregistrationPhase::LeavePartitions)
         }
-        Phase::Leave => {
-            let position = leaders::leave_all(view, id, pending.position, &mut records);
-            (position, Phase::Rest)
+        UnregistrationPhase::LeavePartitions => {
+            let position = leaders::leave_all_partitions(view, id, pending.position, &mut records);
+            (position, UnregistrationPhase::LeaveRejoinedIsrs)
         }
-        Phase::Rest => match leaders::leave_in_sync(view, id, pending.position, &mut records) {
-            None => return Ok(remove_registration(view, soft, broker, records)),
-            position => (position, Phase::Rest),
-        },
+        UnregistrationPhase::LeaveRejoinedIsrs => {
+            match leaders::leave_isrs(view, id, pending.position, &mut records) {
+                None => return Ok(remove_registration(view, soft, broker, records)),
+                position => (position, UnregistrationPhase::LeaveRejoinedIsrs),
+            }
+        }
     };
 
     if position.is_none() {
@@ -126,7 +130,7 @@ fn remove_registration(
     tracing::info!("Unregistered broker {id}");
 
     soft.brokers.remove(id);
-    Decision::loose(soft.safeguards.finish(view, records), success_reply())
+    Decision::non_atomic(soft.safeguards.finish(view, records), success_reply())
 }
 
 fn success_reply() -> Reply {
@@ -242,7 +246,7 @@ mod tests {
         let before = world.image.clone();
         let (steps, answer) = world.steps_of(0, unregister_broker(2));
         assert_eq!(answer.unwrap_err().code, ErrorCode::PolicyViolation);
-        assert_eq!(steps.len(), most / leaders::SLICE);
+        assert_eq!(steps.len(), most / leaders::CHANGES_PER_STEP);
         assert!(world.image == before, "nothing is written");
     }
 

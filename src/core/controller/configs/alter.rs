@@ -9,7 +9,9 @@ use super::dynamic::{Level, why_ignored};
 use super::{client_metrics, group, min_isr, places, releases, topic};
 use crate::controller::security::authorize::{Operation, Resource, denied};
 use crate::controller::topics::topic_names;
-use crate::controller::{Context, SoftState, View, bounded, bounded_items, levels};
+use crate::controller::{
+    Context, SoftState, View, check_batch_item_limit, check_record_limit, levels,
+};
 use crate::image::{ConfigMap, ConfigResource, Image, configs};
 use crate::keys::{self, Mode, split_list};
 use crate::records::{ClearElrRecord, ConfigRecord, Record, VersionedRecord};
@@ -31,7 +33,7 @@ pub(super) const BROKER_LOGGER: i8 = 8;
 pub(super) type ResourceKey<'a> = (i8, &'a str);
 
 /// The records and the results of a request that alters configs.
-pub(super) struct Altered<'a> {
+pub(super) struct AlterResults<'a> {
     /// All records, with those that clear eligible leader replicas.
     pub(super) records: Vec<VersionedRecord>,
     /// The result for each resource. Resources of an unknown type come first.
@@ -43,21 +45,21 @@ pub(super) struct Altered<'a> {
 ///
 /// # Errors
 /// `POLICY_VIOLATION` when the request is too large.
-pub(super) fn each<'a, C: 'a>(
+pub(super) fn alter_each_resource<'a, C: 'a>(
     view: &View<'_>,
     soft: &SoftState,
     context: &Context,
     resources: impl ExactSizeIterator<Item = (ResourceKey<'a>, &'a [C])>,
     change: impl Fn(&ConfigResource, &[C]) -> Result<Vec<VersionedRecord>, ApiError>,
-) -> Result<Altered<'a>, ApiError> {
-    bounded_items(resources.len())?;
+) -> Result<AlterResults<'a>, ApiError> {
+    check_batch_item_limit(resources.len())?;
 
     // A resource that the request names twice gets `None`.
     let mut by_resource: IndexMap<ResourceKey<'a>, Option<&'a [C]>> = IndexMap::new();
     let mut outcomes = Vec::with_capacity(resources.len());
     for (resource_key, configs) in resources {
         // No resource has more keys, and more changes would not fit into one batch.
-        bounded_items(configs.len())?;
+        check_batch_item_limit(configs.len())?;
 
         let is_logger = resource_key.0 == BROKER_LOGGER;
         if !is_supported(view.image, resource_key) && !is_logger {
@@ -96,12 +98,12 @@ pub(super) fn each<'a, C: 'a>(
             }
             Err(error) => outcomes.push(((kind, name), Err(error))),
         }
-        bounded(&records)?;
+        check_record_limit(&records)?;
     }
 
     records.extend(clear_elr(view.image, &records));
-    bounded(&records)?;
-    Ok(Altered { records, outcomes })
+    check_record_limit(&records)?;
+    Ok(AlterResults { records, outcomes })
 }
 
 /// A config's name and its new value. The value `None` deletes the config.
@@ -229,13 +231,15 @@ pub(super) fn records(
 
     let mut records = Vec::with_capacity(changes.len());
     for (key, value) in changes {
-        if *resource == ConfigResource::all_brokers() && places::is_apart(image, &key) {
+        if *resource == ConfigResource::all_brokers()
+            && places::uses_placeholder_broker(image, &key)
+        {
             // The default moves to the placeholder broker, and must not remain in both places.
             let cluster_defaults = image.config(resource);
             if cluster_defaults.is_some_and(|defaults| defaults.get(&key).is_some()) {
                 records.push(record(resource, key.clone(), None));
             }
-            records.push(record(&places::APART, key, value));
+            records.push(record(&places::PLACEHOLDER_BROKER, key, value));
         } else {
             records.push(record(resource, key, value));
         }
@@ -276,7 +280,7 @@ fn check_permission(
     kind: i8,
     name: &str,
 ) -> Result<(), ApiError> {
-    match config_resource(kind, name) {
+    match acl_resource_of_config(kind, name) {
         Some((resource, code)) if !view.allows(context, Operation::AlterConfigs, resource) => {
             Err(denied(code))
         }
@@ -285,7 +289,7 @@ fn check_permission(
 }
 
 /// The ACL resource that protects a config resource, and the error code for a denial.
-pub(super) fn config_resource(kind: i8, name: &str) -> Option<(Resource<'_>, ErrorCode)> {
+pub(super) fn acl_resource_of_config(kind: i8, name: &str) -> Option<(Resource<'_>, ErrorCode)> {
     match kind {
         configs::TOPIC => Some((Resource::Topic(name), ErrorCode::TopicAuthorizationFailed)),
         configs::GROUP => Some((Resource::Group(name), ErrorCode::GroupAuthorizationFailed)),

@@ -14,14 +14,14 @@ use kafka_protocol::messages::describe_configs_response::{
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::alter::{BROKER_LOGGER, config_resource};
+use super::alter::{BROKER_LOGGER, acl_resource_of_config};
 use super::dynamic::{Level, has_effect, kind_of};
 use super::topic::{self, Layers, Source};
 use super::{group, places};
 use crate::controller::response_size::{self, ResponseSize};
 use crate::controller::security::authorize::{self, Audit, Operation, Requester};
 use crate::controller::topics::topic_names;
-use crate::controller::{Settings, bounded_items};
+use crate::controller::{Settings, check_batch_item_limit};
 use crate::image::{ConfigMap, ConfigResource, Image, configs};
 use crate::keys::loggers::{Level as LogLevel, Loggers};
 use crate::keys::{self as keys, CLIENT_METRICS_KEYS, GROUP_KEYS, Key, Kind, Mode};
@@ -35,9 +35,9 @@ const FROM_GROUP: i8 = 8;
 /// The approximate size of an entry in memory and in the response.
 fn entry_bytes(entry: &Entry) -> usize {
     let synonyms = entry.synonyms.iter();
-    let synonyms =
-        synonyms.map(|synonym| response_size::bytes_of(&synonym.name, synonym.value.as_ref()));
-    64 + response_size::bytes_of(&entry.name, entry.value.as_ref()) + synonyms.sum::<usize>()
+    let synonyms = synonyms
+        .map(|synonym| response_size::named_item_size(&synonym.name, synonym.value.as_ref()));
+    64 + response_size::named_item_size(&entry.name, entry.value.as_ref()) + synonyms.sum::<usize>()
 }
 
 /// Handles DescribeConfigs v1 to v4. Resources that the principal may not see come last.
@@ -57,7 +57,7 @@ pub fn describe(
         let requested_keys = resource.configuration_keys.as_ref();
         1 + requested_keys.map_or(0, Vec::len)
     };
-    bounded_items(request.resources.iter().map(item_count).sum())?;
+    check_batch_item_limit(request.resources.iter().map(item_count).sum())?;
 
     let describer = Describer {
         image,
@@ -114,7 +114,8 @@ fn denial_code(
     requester: Requester<'_>,
     resource: &DescribeConfigsResource,
 ) -> Option<ErrorCode> {
-    let (acl_resource, code) = config_resource(resource.resource_type, &resource.resource_name)?;
+    let (acl_resource, code) =
+        acl_resource_of_config(resource.resource_type, &resource.resource_name)?;
     let action = (Operation::DescribeConfigs, acl_resource);
     let rules = settings.authorizer.as_ref();
     (!authorize::allows(rules, image.acls(), requester, action, Audit::Both)).then_some(code)
@@ -183,7 +184,7 @@ impl Describer<'_> {
 
         let topic_config = self.image.topic_config(name);
         let topic_value = |key: &str| topic_config.and_then(|map| map.get(key));
-        let shown_keys = topic::shown(topic_value).into_iter();
+        let shown_keys = topic::described_keys(topic_value).into_iter();
         let shown_keys = shown_keys.filter(|key| requested.has(key.name));
         let entry = |key: &'static Key| match topic_value(key.name) {
             Some(value) => self.topic_entry(key, Some(value)),
@@ -217,7 +218,7 @@ impl Describer<'_> {
             synonyms.extend(self.server_synonyms(first, key.fallbacks));
         }
 
-        let value = self.layers.effective(key, topic_value).used();
+        let value = self.layers.effective(key, topic_value).parsed_value();
         let value = value.ok().flatten().map(|value| value.to_string());
         self.entry(key, value, synonyms)
     }
@@ -261,7 +262,7 @@ impl Describer<'_> {
         names.extend(self.settings.static_configs.keys().map(String::as_str));
         let levels = [
             (ConfigResource::all_brokers(), Level::Cluster),
-            (places::APART.clone(), Level::Cluster),
+            (places::PLACEHOLDER_BROKER.clone(), Level::Cluster),
             (ConfigResource::broker(local_id), Level::Node),
         ];
         for (resource, level) in levels {

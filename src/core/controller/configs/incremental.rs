@@ -31,17 +31,17 @@ pub(crate) enum Operation {
 
 /// The resource whose configuration changes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Subject<'a> {
+pub(crate) enum AlteredResource<'a> {
     /// A resource that must exist.
-    Known(&'a ConfigResource),
+    Existing(&'a ConfigResource),
     /// A topic that the same request creates.
-    New(&'a ConfigResource),
+    NewTopic(&'a ConfigResource),
 }
 
-impl<'a> Subject<'a> {
+impl<'a> AlteredResource<'a> {
     const fn resource(self) -> &'a ConfigResource {
         match self {
-            Self::Known(resource) | Self::New(resource) => resource,
+            Self::Existing(resource) | Self::NewTopic(resource) => resource,
         }
     }
 }
@@ -66,12 +66,17 @@ pub(in crate::controller) fn decide(
     });
     let change = |resource: &ConfigResource, configs: &[AlterableConfig]| {
         let operations = parse_operations(configs)?;
-        alter_resource(view, context, Subject::Known(resource), &operations)
+        alter_resource(
+            view,
+            context,
+            AlteredResource::Existing(resource),
+            &operations,
+        )
     };
-    let alter::Altered {
+    let alter::AlterResults {
         mut records,
         outcomes,
-    } = alter::each(view, soft, context, resources, change)?;
+    } = alter::alter_each_resource(view, soft, context, resources, change)?;
 
     if request.validate_only {
         records.clear();
@@ -95,7 +100,7 @@ pub(in crate::controller) fn decide(
 pub(in crate::controller) fn alter_and_clear_elr(
     view: &View<'_>,
     context: &Context,
-    subject: Subject<'_>,
+    subject: AlteredResource<'_>,
     operations: &Operations,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
     let mut records = alter_resource(view, context, subject, operations)?;
@@ -107,11 +112,11 @@ pub(in crate::controller) fn alter_and_clear_elr(
 fn alter_resource(
     view: &View<'_>,
     context: &Context,
-    subject: Subject<'_>,
+    subject: AlteredResource<'_>,
     operations: &Operations,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
     let resource = subject.resource();
-    let is_new_topic = matches!(subject, Subject::New(_));
+    let is_new_topic = matches!(subject, AlteredResource::NewTopic(_));
     let before = if is_new_topic {
         None
     } else {
@@ -121,7 +126,7 @@ fn alter_resource(
     let mut changes = Vec::new();
     for (key, operation) in operations {
         let old_value = if *resource == ConfigResource::all_brokers() {
-            places::default(view.image, key)
+            places::cluster_default(view.image, key)
         } else {
             before.and_then(|map| map.get(key))
         };

@@ -31,10 +31,10 @@ pub(in crate::controller) fn decide(
     let change = |resource: &ConfigResource, configs: &[AlterableConfig]| {
         replace_configs(view, context, resource, configs)
     };
-    let alter::Altered {
+    let alter::AlterResults {
         mut records,
         outcomes,
-    } = alter::each(view, soft, context, resources, change)?;
+    } = alter::alter_each_resource(view, soft, context, resources, change)?;
 
     if request.validate_only {
         records.clear();

@@ -9,14 +9,14 @@ use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsRe
 
 use super::alter::BROKER_LOGGER;
 use super::incremental::response;
-use crate::controller::bounded_items;
+use crate::controller::check_batch_item_limit;
 use crate::controller::security::authorize::denied;
 use crate::keys::loggers::{Change, Level, Loggers, ROOT};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
 /// The result for the loggers in a request.
 #[derive(Debug, Default)]
-pub struct Altered {
+pub struct AlteredLoggers {
     /// The changes of log levels to apply, in the order of the request.
     pub changes: Vec<Change>,
     /// One response per resource.
@@ -28,14 +28,14 @@ pub struct Altered {
 ///
 /// # Errors
 /// `POLICY_VIOLATION` when the request is too large.
-pub fn take(
+pub fn take_logger_changes(
     loggers: &Loggers,
     local_id: NodeId,
     request: &mut IncrementalAlterConfigsRequest,
     is_allowed: impl Fn() -> bool,
-) -> Result<Altered, ApiError> {
+) -> Result<AlteredLoggers, ApiError> {
     let is_logger = |resource: &AlterConfigsResource| resource.resource_type == BROKER_LOGGER;
-    let mut altered = Altered::default();
+    let mut altered = AlteredLoggers::default();
     if !request.resources.iter().any(is_logger) {
         return Ok(altered);
     }
@@ -47,7 +47,7 @@ pub fn take(
     let config_count: usize = logger_resources
         .map(|resource| resource.configs.len())
         .sum();
-    bounded_items(request.resources.len() + config_count)?;
+    check_batch_item_limit(request.resources.len() + config_count)?;
 
     // The other resources stay in the request, for the active controller.
     let (logger_resources, others) = std::mem::take(&mut request.resources)
@@ -172,7 +172,7 @@ mod tests {
                 .with_configs(vec![AlterableConfig::default(); keys]);
             let mut request =
                 IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-            let result = take(&Loggers::default(), NodeId(1), &mut request, || true);
+            let result = take_logger_changes(&Loggers::default(), NodeId(1), &mut request, || true);
             result.err().map(|error| error.code)
         };
         let most = RECORDS_PER_OPERATION_MAX;

@@ -12,7 +12,7 @@ pub const KEY: &str = "min.insync.replicas";
 
 /// The `min.insync.replicas` of the topics that do not set it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Defaults {
+pub struct MinIsrDefaults {
     /// The dynamic default for all brokers.
     cluster: Option<usize>,
     /// The dynamic values by broker id, only where they differ from the cluster default.
@@ -22,22 +22,22 @@ pub struct Defaults {
     assumed: usize,
     /// Whether a flag, this node's config or the brokers have supplied `assumed`. If not, `assumed`
     /// is only Kafka's default.
-    is_stated: bool,
+    is_static_value_known: bool,
 }
 
 /// The `min.insync.replicas` of one topic.
 #[derive(Clone, Copy)]
 pub struct MinIsr<'a> {
     /// The value in the topic's config, which overrides all defaults.
-    pub own: Option<usize>,
-    defaults: &'a Defaults,
+    pub topic_override: Option<usize>,
+    defaults: &'a MinIsrDefaults,
 }
 
 fn parse_count(text: &str) -> Option<usize> {
     text.trim().parse().ok()
 }
 
-impl Defaults {
+impl MinIsrDefaults {
     /// Reads the dynamic defaults from the image. `stated` is the value in the brokers'
     /// `server.properties`, if a flag, this node's config or the brokers have supplied it.
     pub fn new(image: &Image, stated: Option<usize>) -> Self {
@@ -56,19 +56,19 @@ impl Defaults {
             cluster,
             brokers: brokers.collect(),
             assumed: stated.unwrap_or(1),
-            is_stated: stated.is_some(),
+            is_static_value_known: stated.is_some(),
         }
     }
 
     /// Whether the default is only a guess, because neither the metadata nor anyone else has
     /// supplied it.
     pub const fn is_guessed(&self) -> bool {
-        self.cluster.is_none() && !self.is_stated
+        self.cluster.is_none() && !self.is_static_value_known
     }
 
     /// The value in the brokers' `server.properties`, if it was supplied.
-    pub fn stated(&self) -> Option<usize> {
-        self.is_stated.then_some(self.assumed)
+    pub fn static_value(&self) -> Option<usize> {
+        self.is_static_value_known.then_some(self.assumed)
     }
 
     /// The value that applies where the metadata has none. `None` if a cluster default covers all
@@ -86,7 +86,7 @@ impl Defaults {
     pub fn with_config(&self, config: Option<&ConfigMap>) -> MinIsr<'_> {
         let topic_value = config.and_then(|config| config.get(KEY));
         MinIsr {
-            own: topic_value.and_then(parse_count),
+            topic_override: topic_value.and_then(parse_count),
             defaults: self,
         }
     }
@@ -97,8 +97,12 @@ impl MinIsr<'_> {
     /// guessed.
     pub fn known_on_leader(self, leader: i32) -> Option<usize> {
         let defaults = self.defaults;
-        let specific = self.own.or_else(|| defaults.brokers.get(&leader).copied());
-        specific.or(defaults.cluster).or_else(|| defaults.stated())
+        let specific = self
+            .topic_override
+            .or_else(|| defaults.brokers.get(&leader).copied());
+        specific
+            .or(defaults.cluster)
+            .or_else(|| defaults.static_value())
     }
 
     /// How many replicas must be in sync for a write with `acks=all`.
@@ -116,14 +120,14 @@ impl MinIsr<'_> {
     /// Describes the value for an operator, with the brokers on which it differs.
     pub fn describe(self) -> String {
         let defaults = self.defaults;
-        let common = match self.own.or(defaults.cluster) {
+        let common = match self.topic_override.or(defaults.cluster) {
             Some(value) => format!("min ISR {value}"),
             None => format!(
                 "min ISR is in the brokers' server.properties; assuming {}",
                 defaults.assumed
             ),
         };
-        if self.own.is_some() {
+        if self.topic_override.is_some() {
             return common;
         }
 

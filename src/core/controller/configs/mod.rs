@@ -30,4 +30,4 @@ mod unknown;
 mod unusable;
 
 pub use self::dynamic::number;
-pub use self::unusable::{Unusable, min_isr_below_one, unusable};
+pub use self::unusable::{IgnoredConfig, min_isr_below_one, unusable};

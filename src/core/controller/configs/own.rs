@@ -1,8 +1,10 @@
 //! The kraftd-specific dynamic configs. Brokers and the Java controller store them, but ignore
 //! them.
 
-use super::places::default;
-pub use super::places::{APART, PREFIX, is_apart, place, store};
+use super::places::cluster_default;
+pub use super::places::{
+    PLACEHOLDER_BROKER, PREFIX, records_for_default, resource_for_default, uses_placeholder_broker,
+};
 use super::topic::Layers;
 use crate::controller::Settings;
 use crate::image::Image;
@@ -12,7 +14,7 @@ use crate::keys::{
 
 /// The configs that only a kraftd leader enforces, and that have no effect while a Java controller
 /// leads.
-pub const RULES: [&str; 5] = [
+pub const LEADER_ENFORCED_CONFIGS: [&str; 5] = [
     DEMOTED,
     PROTECTED_TOPICS,
     PARTITIONS_MAX,
@@ -33,6 +35,6 @@ pub fn leadership<'a>(image: &'a Image, settings: &'a Settings) -> (&'a str, Opt
 }
 
 /// The cluster default of a config as it is stored, even if the value is invalid.
-pub fn stored<'a>(image: &'a Image, key: &str) -> Option<&'a str> {
-    default(image, key).map(str::trim)
+pub fn stored_default<'a>(image: &'a Image, key: &str) -> Option<&'a str> {
+    cluster_default(image, key).map(str::trim)
 }

@@ -11,7 +11,9 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::quota_names::{CLIENT_ID, IP, MUTATION_RATE, USER};
-use crate::controller::{Decision, Reply, View, bounded, check_item_limit, error_fields, text};
+use crate::controller::{
+    Decision, Reply, View, check_item_limit, check_record_limit, error_fields, text,
+};
 use crate::image::{QuotaEntity, quota_record};
 use crate::records::{Record, VersionedRecord};
 use crate::types::java_order::as_hashed_in;
@@ -68,7 +70,7 @@ pub(in crate::controller) fn decide(
             Err(error) => Some(error),
         };
         outcomes.insert(entity, error);
-        bounded(&records)?;
+        check_record_limit(&records)?;
     }
 
     if request.body.validate_only {

@@ -42,7 +42,7 @@ impl Source {
 
 /// A topic config with its effective value.
 #[derive(Clone, Debug)]
-pub struct Effective {
+pub struct EffectiveConfig {
     /// The config's name, type and default.
     pub definition: &'static Key,
     /// The value as text, or `None` if no layer sets it and it has no default.
@@ -51,13 +51,13 @@ pub struct Effective {
     pub source: Source,
 }
 
-impl Effective {
+impl EffectiveConfig {
     /// The parsed value that a broker uses. The log can contain any value for a broker config, so
     /// an invalid inherited value gives way to the default.
     ///
     /// # Errors
     /// The topic sets an invalid value.
-    pub(super) fn used(&self) -> Result<Option<Value>, ValueError> {
+    pub(super) fn parsed_value(&self) -> Result<Option<Value>, ValueError> {
         let Some(text) = &self.value else {
             return Ok(None);
         };
@@ -131,7 +131,7 @@ impl<'a> Layers<'a> {
         };
 
         let [node, cluster] = [self.node, self.cluster].map(|map| map?.get(name));
-        let cluster = cluster.or_else(|| places::apart(self.image, name));
+        let cluster = cluster.or_else(|| places::placeholder_value(self.image, name));
         let file = self.file.get(name).map(String::as_str);
 
         [
@@ -148,9 +148,9 @@ impl<'a> Layers<'a> {
         self,
         definition: &'static Key,
         topic_value: Option<&str>,
-    ) -> Effective {
+    ) -> EffectiveConfig {
         if let Some(value) = topic_value {
-            return Effective {
+            return EffectiveConfig {
                 definition,
                 value: Some(value.to_owned()),
                 source: Source::Topic,
@@ -163,7 +163,7 @@ impl<'a> Layers<'a> {
             for name in definition.fallbacks {
                 let in_layer = self.lookup(name).find(|(source, _)| *source == layer);
                 if let Some((source, value)) = in_layer {
-                    return Effective {
+                    return EffectiveConfig {
                         definition,
                         value: Some(in_milliseconds(name, value)),
                         source,
@@ -172,7 +172,7 @@ impl<'a> Layers<'a> {
             }
         }
 
-        Effective {
+        EffectiveConfig {
             definition,
             value: definition.default.map(str::to_owned),
             source: Source::Default,
@@ -194,7 +194,9 @@ fn in_milliseconds(name: &str, value: &str) -> String {
 
 /// The configs that a description of a topic shows, sorted by name. `topic_value` returns the value
 /// that the topic sets for a config.
-pub(super) fn shown<'a>(topic_value: impl Fn(&str) -> Option<&'a str>) -> Vec<&'static Key> {
+pub(super) fn described_keys<'a>(
+    topic_value: impl Fn(&str) -> Option<&'a str>,
+) -> Vec<&'static Key> {
     let keys = TOPIC_KEYS.iter();
     let mut shown: Vec<&Key> = keys
         .filter(|key| !key.internal || topic_value(key.name).is_some())
@@ -220,8 +222,8 @@ pub(super) fn shown<'a>(topic_value: impl Fn(&str) -> Option<&'a str>) -> Vec<&'
 pub fn effective<'a>(
     layers: Layers<'_>,
     topic_value: impl Fn(&str) -> Option<&'a str>,
-) -> Vec<Effective> {
-    let shown = shown(&topic_value).into_iter();
+) -> Vec<EffectiveConfig> {
+    let shown = described_keys(&topic_value).into_iter();
     shown
         .map(|key| layers.effective(key, topic_value(key.name)))
         .collect()
@@ -315,7 +317,7 @@ pub(super) fn validate(
         .filter(|key| former_key(key.name).is_none());
     for key in current.chain(configs.keys().filter_map(|name| former_key(name))) {
         let text = configs.get(key.name).map(String::as_str);
-        let value = layers.effective(key, text).used()?;
+        let value = layers.effective(key, text).parsed_value()?;
         values.extend(value.map(|value| (key.name, value)));
     }
 
@@ -429,8 +431,8 @@ impl ParsedConfigs<'_> {
 
         if retention == -1 {
             return Err(invalid(format!(
-                "Invalid value {retention} for configuration {local}: Value must not be -1 as {total} \
-                 value is set as {limit}."
+                "Invalid value {retention} for configuration {local}: Value must not be -1 as \
+                 {total} value is set as {limit}."
             )));
         }
         if retention > limit {

@@ -8,17 +8,17 @@ use crate::keys::{self as keys, Kind};
 
 /// A dynamic config of this node, or a cluster default, that has no effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unusable {
+pub struct IgnoredConfig {
     /// The name of the config.
     pub key: String,
     /// The stored value, or a mask if it may be a secret.
     pub value: String,
     /// Whether the config is a cluster default. If not, it is set for this node.
-    pub of_all: bool,
+    pub is_cluster_default: bool,
     /// Why the value is ignored, as a clause for a message.
     pub why: String,
     /// The value that applies in place of the stored one, if there is any.
-    pub counts: Option<String>,
+    pub effective_value: Option<String>,
 }
 
 /// All dynamic configs that have no effect on this node: first those of the node, then the cluster
@@ -26,7 +26,7 @@ pub struct Unusable {
 pub fn unusable<'a>(
     image: &'a Image,
     settings: &'a Settings,
-) -> impl Iterator<Item = Unusable> + use<'a> {
+) -> impl Iterator<Item = IgnoredConfig> + use<'a> {
     let node = ConfigResource::broker(settings.node_id);
     let layers = [
         (Level::Node, image.config(&node)),
@@ -46,12 +46,12 @@ pub fn unusable<'a>(
                 return None;
             }
 
-            Some(Unusable {
+            Some(IgnoredConfig {
                 why,
-                counts: effective_value,
+                effective_value: effective_value,
                 key: key.to_owned(),
                 value: masked(key, value).to_owned(),
-                of_all: level == Level::Cluster,
+                is_cluster_default: level == Level::Cluster,
             })
         })
     })
@@ -126,7 +126,7 @@ mod tests {
         }
         let found = unusable(&world.image, &world.settings);
         let found: Vec<_> = found
-            .map(|it| (it.key, it.value, it.of_all, it.counts))
+            .map(|it| (it.key, it.value, it.is_cluster_default, it.effective_value))
             .collect();
         let expected = [
             ("listener.name.x.max.connections", "0", false, None),
@@ -158,7 +158,7 @@ mod tests {
         let listed = |world: &World| {
             let found = unusable(&world.image, &world.settings);
             found
-                .map(|it| (it.value, it.counts.unwrap_or_default()))
+                .map(|it| (it.value, it.effective_value.unwrap_or_default()))
                 .collect::<Vec<_>>()
         };
         let pair = |value: &str, counts: &str| vec![(value.to_owned(), counts.to_owned())];

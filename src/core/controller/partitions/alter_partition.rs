@@ -20,11 +20,11 @@ use kafka_protocol::messages::{
 };
 
 use super::leaders::{ElectionConfig, ElectionConfigs};
-use super::partition_change::{Change, NO_LEADER_CHANGE, RECOVERED, RECOVERING};
-use super::rules::Rules;
+use super::partition_change::{NO_LEADER_CHANGE, PartitionChangeBuilder, RECOVERED, RECOVERING};
+use super::rules::ElectionRules;
 use crate::controller::brokers::register_broker::check_epoch;
 use crate::controller::safeguards::{DecisionDraft, IsrDecision, SafeguardPolicy, Safeguards};
-use crate::controller::unfinished::AlteringIsrs;
+use crate::controller::unfinished::PendingAlterPartition;
 use crate::controller::{Decision, Reply, SoftState, View};
 use crate::image::{FoundPartition, Partition, TopicRef};
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
@@ -50,18 +50,18 @@ pub(in crate::controller) fn decide(
     let epoch = BrokerEpoch(request.broker_epoch);
     check_epoch(view, sender, epoch)?;
 
-    let pending = AlteringIsrs {
+    let pending = PendingAlterPartition {
         sender,
         epoch,
         version,
         results: Vec::with_capacity(request.topics.len()),
         topics: request.topics.into_iter(),
         partitions: Vec::new().into_iter(),
-        decided: 0,
+        decided_count: 0,
     };
 
     // An earlier request of the same broker must finish first, so this one is only queued.
-    if soft.works.has_isr_changes_of(sender) {
+    if soft.unfinished_requests.has_isr_changes_of(sender) {
         return Ok(unfinished_decision(Vec::new(), pending));
     }
     Ok(step(view, soft, pending))
@@ -71,7 +71,7 @@ pub(in crate::controller) fn decide(
 pub(in crate::controller) fn step(
     view: &View<'_>,
     soft: &mut SoftState,
-    mut pending: AlteringIsrs,
+    mut pending: PendingAlterPartition,
 ) -> Decision {
     let mut changes = IsrChanges {
         view,
@@ -80,7 +80,7 @@ pub(in crate::controller) fn step(
         sender: pending.sender,
         is_sender_stale: check_epoch(view, pending.sender, pending.epoch).is_err(),
         version: pending.version,
-        rules: Rules::new(SafeguardPolicy::of(view)),
+        rules: ElectionRules::new(SafeguardPolicy::of(view)),
         changed_partitions: BTreeSet::new(),
     };
     changes.add_slice(&mut pending);
@@ -93,15 +93,15 @@ pub(in crate::controller) fn step(
         return unfinished_decision(records, pending);
     }
     let response = AlterPartitionResponse::default().with_topics(pending.results);
-    Decision::loose(records, Reply::AlterPartition(response))
+    Decision::non_atomic(records, Reply::AlterPartition(response))
 }
 
-fn unfinished_decision(records: Vec<VersionedRecord>, pending: AlteringIsrs) -> Decision {
+fn unfinished_decision(records: Vec<VersionedRecord>, pending: PendingAlterPartition) -> Decision {
     let unused_reply = Reply::AlterPartition(AlterPartitionResponse::default());
     Decision::unfinished(records, unused_reply, pending)
 }
 
-impl AlteringIsrs {
+impl PendingAlterPartition {
     /// Starts the next topic if the current one has no partition left. Returns false when no topic
     /// is left either.
     fn advance_to_unfinished_topic(&mut self) -> bool {
@@ -133,7 +133,7 @@ struct IsrChanges<'a, 's> {
     /// Whether the sender has registered again, or was unregistered, since the first slice.
     is_sender_stale: bool,
     version: i16,
-    rules: Rules<'a>,
+    rules: ElectionRules<'a>,
     /// The topic id and index of each partition for which this slice has a record.
     changed_partitions: BTreeSet<(Uuid, i32)>,
     records: DecisionDraft<'a>,
@@ -141,10 +141,10 @@ struct IsrChanges<'a, 's> {
 
 impl IsrChanges<'_, '_> {
     /// Decides the next partitions of `pending`, as many as one step allows.
-    fn add_slice(&mut self, pending: &mut AlteringIsrs) {
+    fn add_slice(&mut self, pending: &mut PendingAlterPartition) {
         let configs = ElectionConfigs::new(self.view);
         // These partitions are spread over the whole image, so each costs twice the usual time.
-        let mut budget = self.view.settings.slice.div_ceil(2);
+        let mut budget = self.view.settings.changes_per_step.div_ceil(2);
 
         while budget > 0 && pending.advance_to_unfinished_topic() {
             let result = pending.results.last_mut().expect("a topic has begun");
@@ -160,7 +160,7 @@ impl IsrChanges<'_, '_> {
                     None => error_result(index, ErrorCode::UnknownTopicId),
                 });
             }
-            pending.decided += count;
+            pending.decided_count += count;
 
             // A topic without partitions takes time too, so it uses one unit of the budget.
             budget -= count.max(1);
@@ -214,7 +214,7 @@ impl IsrChanges<'_, '_> {
             return error_result(index, ErrorCode::OperationNotAttempted);
         }
 
-        let change = Change::new(self.rules, partition, config.min_isr)
+        let change = PartitionChangeBuilder::new(self.rules, partition, config.min_isr)
             .election(config.election)
             .isr(isr)
             .recovery(requested.leader_recovery_state);

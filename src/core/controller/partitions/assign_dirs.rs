@@ -8,14 +8,16 @@ use kafka_protocol::messages::{
     assign_replicas_to_dirs_response as reply,
 };
 
-use super::leaders::{self, Cause, ElectionConfigs};
-use super::partition_change::{Change, keep_directory};
-use super::rules::Rules;
+use super::leaders::{self, BrokerChange, ElectionConfigs};
+use super::partition_change::{PartitionChangeBuilder, keep_directory};
+use super::rules::ElectionRules;
 use crate::controller::brokers::register_broker::check_epoch;
 use crate::controller::safeguards::{
     DecisionDraft, DirectoryRefusal, ReplacedDiskRule, SafeguardPolicy, Safeguards,
 };
-use crate::controller::{Decision, Reply, SoftState, View, bounded_items, check_item_limit};
+use crate::controller::{
+    Decision, Reply, SoftState, View, check_batch_item_limit, check_item_limit,
+};
 use crate::image::{Broker, FoundPartition, TopicRef};
 use crate::records::Record;
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
@@ -32,7 +34,7 @@ pub(in crate::controller) fn decide(
     soft: &mut SoftState,
     request: AssignReplicasToDirsRequest,
 ) -> Result<Decision, ApiError> {
-    let rules = Rules::new(SafeguardPolicy::of(view));
+    let rules = ElectionRules::new(SafeguardPolicy::of(view));
     if !rules.metadata_version.directory_assignment() {
         return Err(ApiError::new(
             ErrorCode::UnsupportedVersion,
@@ -49,7 +51,7 @@ pub(in crate::controller) fn decide(
             .flat_map(|directory| &directory.topics)
     };
     let assignment_count = topics().map(|topic| topic.partitions.len()).sum();
-    bounded_items(assignment_count)?;
+    check_batch_item_limit(assignment_count)?;
     check_item_limit(request.directories.len() + topics().count())?;
 
     // A second process with the same broker id reports directories that the registered one lacks.
@@ -107,7 +109,7 @@ pub(in crate::controller) fn decide(
     }
 
     let reply = AssignReplicasToDirsResponse::default().with_directories(directories);
-    Ok(Decision::loose(
+    Ok(Decision::non_atomic(
         soft.safeguards.finish(view, records),
         Reply::AssignReplicasToDirs(reply),
     ))
@@ -140,7 +142,7 @@ fn in_offline_directories(
 /// the request. So for a partition in an offline directory, only the last record may change
 /// anything but directories.
 struct DirectoryChanges<'a> {
-    rules: Rules<'a>,
+    rules: ElectionRules<'a>,
     broker: &'a Broker,
     offline_replicas: OfflineReplicas,
     /// The directories in the request that belong to a second process with this broker's id.
@@ -192,8 +194,8 @@ impl<'a> DirectoryChanges<'a> {
             return Err(ErrorCode::LeaderNotAvailable);
         }
 
-        let change =
-            Change::new(self.rules, partition, min_isr).directory(self.broker.id.0, directory);
+        let change = PartitionChangeBuilder::new(self.rules, partition, min_isr)
+            .directory(self.broker.id.0, directory);
         if let Some(recorded_directory) = self.offline_replicas.get_mut(&(topic.id(), id)) {
             // This record changes only the directory. `finish` changes the leader and the ISR.
             if let Some(record) = change.assignment_record() {
@@ -215,7 +217,7 @@ impl<'a> DirectoryChanges<'a> {
         let first_isr_change = self.records.len();
         leaders::update(
             view,
-            Cause::Leaves(self.broker.id),
+            BrokerChange::LeavesIsrs(self.broker.id),
             offline_replicas,
             &mut self.records,
         );

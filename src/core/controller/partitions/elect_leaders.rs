@@ -5,13 +5,13 @@ use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaE
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
 
-use super::leaders::{ElectionType, Elections};
+use super::leaders::{ElectionType, LeaderElector};
 use crate::controller::safeguards::DecisionDraft;
 use crate::controller::topics::topic_names;
-use crate::controller::unfinished::{Electing, Results};
+use crate::controller::unfinished::{ElectionResults, PendingElectLeaders};
 use crate::controller::{
-    Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, bounded_items, check_item_limit,
-    text, too_large,
+    Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, check_batch_item_limit,
+    check_item_limit, text, too_large_error,
 };
 use crate::image::{FoundPartition, Partition, ScanPosition, TopicRef};
 use crate::records::VersionedRecord;
@@ -34,7 +34,7 @@ pub(in crate::controller) fn decide(
     request: ElectLeadersRequest,
 ) -> Result<Decision, ApiError> {
     if request.topic_partitions.as_ref().is_some_and(Vec::is_empty) {
-        return Ok(Decision::only(reply(Vec::new())));
+        return Ok(Decision::reply_only(reply(Vec::new())));
     }
 
     let requested_topics = request.topic_partitions.iter().flatten();
@@ -57,17 +57,17 @@ pub(in crate::controller) fn decide(
     // Elections may wait for log comparisons for half of the request's timeout. The other half is
     // for the queue, the commit and the response.
     let wait_ms = u64::try_from(request.timeout_ms / 2).unwrap_or(0);
-    let mut results = Results {
+    let mut results = ElectionResults {
         topics: Vec::new(),
         waiting: Vec::new(),
         deadline: view.now.instant.plus_ms(wait_ms.min(WAIT_MS_MAX)),
     };
 
     let Some(topics) = request.topic_partitions else {
-        return step(view, soft, Electing::new(view, kind, results));
+        return step(view, soft, PendingElectLeaders::new(view, kind, results));
     };
 
-    let elections = Elections::new(view, kind);
+    let elections = LeaderElector::new(view, kind);
     let mut records = soft.safeguards.draft(view);
     for requested in topics {
         let topic = find_topic(view, &requested.topic);
@@ -86,7 +86,7 @@ pub(in crate::controller) fn decide(
                     partition_result(index, ErrorCode::UnknownTopicOrPartition, Some(message))
                 }
             });
-            bounded_items(records.len() + results.waiting.len())?;
+            check_batch_item_limit(records.len() + results.waiting.len())?;
         }
         let topic_result = ReplicaElectionResult::default()
             .with_topic(requested.topic)
@@ -102,7 +102,12 @@ fn reply(results: Vec<ReplicaElectionResult>) -> Reply {
 
 fn find_topic<'a>(view: &View<'a>, name: &str) -> Result<TopicRef<'a>, StrBytes> {
     let topic = view.image.topic_by_name(name);
-    topic.ok_or_else(|| text(&format!("No such topic as {}", topic_names::shown(name))))
+    topic.ok_or_else(|| {
+        text(&format!(
+            "No such topic as {}",
+            topic_names::for_message(name)
+        ))
+    })
 }
 
 /// Looks up the requested partition. The error is the message for the client.
@@ -125,12 +130,12 @@ fn find_partition<'a>(
     }
 }
 
-impl Results {
+impl ElectionResults {
     /// Tries to elect a leader for one partition, and returns the partition's result. An unclean
     /// election that must wait for a log comparison is added to `waiting`.
     fn elect<'a>(
         &mut self,
-        elections: &Elections<'a>,
+        elections: &LeaderElector<'a>,
         partition: FoundPartition<'a>,
         records: &mut DecisionDraft<'_>,
     ) -> PartitionResult {
@@ -154,7 +159,7 @@ impl Results {
     /// log comparison.
     fn into_decision(self, records: Vec<VersionedRecord>) -> Decision {
         if self.waiting.is_empty() {
-            Decision::loose(records, reply(self.topics))
+            Decision::non_atomic(records, reply(self.topics))
         } else {
             Decision::unfinished(records, reply(Vec::new()), self)
         }
@@ -162,14 +167,16 @@ impl Results {
 }
 
 /// Writes the requested elections whose log comparison is over. The response follows the last one.
-pub(in crate::controller) fn compare(
+pub(in crate::controller) fn resume_after_comparison(
     view: &View<'_>,
     soft: &mut SoftState,
-    mut results: Results,
+    mut results: ElectionResults,
 ) -> Decision {
-    let records =
-        soft.safeguards
-            .conclude_requested_elections(view, &mut results, soft.handovers.pending());
+    let records = soft.safeguards.conclude_requested_elections(
+        view,
+        &mut results,
+        soft.handovers.has_tasks(),
+    );
     if !records.is_empty() || !results.waiting.is_empty() {
         return Decision::unfinished(records, reply(Vec::new()), results);
     }
@@ -217,12 +224,12 @@ fn partition_result(index: i32, code: ErrorCode, message: Option<StrBytes>) -> P
         .with_error_message(message)
 }
 
-impl Electing {
-    fn new(view: &View<'_>, kind: ElectionType, results: Results) -> Self {
+impl PendingElectLeaders {
+    fn new(view: &View<'_>, kind: ElectionType, results: ElectionResults) -> Self {
         let may_be_too_many = kind.needed_count(view.image) > RECORDS_PER_OPERATION_MAX;
         Self {
             kind,
-            count: may_be_too_many.then_some(0),
+            counted_changes: may_be_too_many.then_some(0),
             position: ScanPosition::default(),
             results,
             last_topic: None,
@@ -247,7 +254,7 @@ impl Electing {
 /// The maximum number of partitions that one step checks.
 const CHECKS_MAX: usize = 50_000;
 /// The maximum number of elections that one step attempts, whether or not they change the leader.
-pub(in crate::controller) const TRIES_MAX: usize = 2_000;
+pub(in crate::controller) const ATTEMPTS_MAX: usize = 2_000;
 
 /// Runs one step of an ElectLeaders request for all partitions.
 ///
@@ -256,12 +263,12 @@ pub(in crate::controller) const TRIES_MAX: usize = 2_000;
 pub(in crate::controller) fn step(
     view: &View<'_>,
     soft: &mut SoftState,
-    mut electing: Electing,
+    mut electing: PendingElectLeaders,
 ) -> Result<Decision, ApiError> {
     let kind = electing.kind;
     let from = electing.position;
-    let is_counting = electing.count.is_some();
-    let elections = Elections::new(view, kind);
+    let is_counting = electing.counted_changes.is_some();
+    let elections = LeaderElector::new(view, kind);
 
     // The counting pass uses a draft that defers nothing, so it also counts the elections that
     // would wait for a log comparison.
@@ -286,19 +293,19 @@ pub(in crate::controller) fn step(
         if !is_counting {
             electing.add_result(partition.topic, result);
         }
-        records.len() < view.settings.slice && attempts < TRIES_MAX
+        records.len() < view.settings.changes_per_step && attempts < ATTEMPTS_MAX
     });
     let mut records = soft.safeguards.finish(view, records);
 
-    if let Some(count) = electing.count {
+    if let Some(count) = electing.counted_changes {
         let count = count + records.len();
         if count > RECORDS_PER_OPERATION_MAX {
-            return Err(too_large());
+            return Err(too_large_error());
         }
 
         // The counting pass writes nothing. After it, the scan starts again from the beginning.
         records.clear();
-        electing.count = next.map(|_| count);
+        electing.counted_changes = next.map(|_| count);
     } else if next.is_none() {
         return Ok(electing.results.into_decision(records));
     }

@@ -1,7 +1,7 @@
 //! Kafka's election of a partition's leader. `safeguards` has each departure from it.
 
 /// The config that allows a replica outside of the ISR and the ELR to become leader.
-pub const UNCLEAN: &str = "unclean.leader.election.enable";
+pub const UNCLEAN_ELECTION_CONFIG: &str = "unclean.leader.election.enable";
 
 /// Which replicas an election may choose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,25 +16,25 @@ pub enum Election {
 
 /// The reason for which the Java controller elects a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::controller) enum Claim {
+pub(in crate::controller) enum ElectionBasis {
     /// The replica is in the ISR or, if the ISR is empty, in the ELR.
-    Member,
+    InIsrOrElr,
     /// The ISR and the ELR are empty, and the replica is the last known leader.
     LastLeader,
     /// Unclean elections are allowed, and this is the first replica that can lead.
-    First,
+    FirstAvailable,
 }
 
 /// The replica that the Java controller elects, with the reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::controller) struct Choice {
+pub(in crate::controller) struct LeaderChoice {
     pub broker: i32,
-    pub claim: Claim,
+    pub basis: ElectionBasis,
 }
 
 /// The replica lists that a change proposes for a partition, from which its leader is elected.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::controller) struct Proposed<'a> {
+pub(in crate::controller) struct ProposedPartition<'a> {
     /// The leader before the change.
     pub leader: i32,
     pub replicas: &'a [i32],
@@ -47,18 +47,23 @@ pub(in crate::controller) struct Proposed<'a> {
 /// Elects the leader as Kafka does, trying the replicas in `order`. Kafka's own order is that of
 /// the replica assignment.
 pub(in crate::controller) fn kafka_choice(
-    partition: &Proposed<'_>,
+    partition: &ProposedPartition<'_>,
     order: &[i32],
     kind: Election,
     may_lead: impl Fn(i32) -> bool,
-) -> Option<Choice> {
+) -> Option<LeaderChoice> {
     let members = if partition.isr.is_empty() {
         partition.elr
     } else {
         partition.isr
     };
     let is_valid = |id: &&i32| members.contains(id) && may_lead(**id);
-    let choose = |claim, broker| Some(Choice { broker, claim });
+    let choose = |claim, broker| {
+        Some(LeaderChoice {
+            broker,
+            basis: claim,
+        })
+    };
 
     // The current leader stays if it can, unless the election asks for the preferred replica.
     let preferred = if kind == Election::Preferred {
@@ -71,19 +76,19 @@ pub(in crate::controller) fn kafka_choice(
         .chain([&partition.leader])
         .chain(order);
     if let Some(member) = candidates.find(is_valid) {
-        return choose(Claim::Member, *member);
+        return choose(ElectionBasis::InIsrOrElr, *member);
     }
 
     // With an empty ISR and ELR, Kafka falls back to the last known leader (KIP-966).
     if let ([], [last_leader]) = (members, partition.last_known_elr)
         && may_lead(*last_leader)
     {
-        return choose(Claim::LastLeader, *last_leader);
+        return choose(ElectionBasis::LastLeader, *last_leader);
     }
 
     if kind != Election::Unclean {
         return None;
     }
     let first_available = order.iter().find(|id| may_lead(**id))?;
-    choose(Claim::First, *first_available)
+    choose(ElectionBasis::FirstAvailable, *first_available)
 }

@@ -6,8 +6,8 @@
 //! them, and the next one follows a moment later, so that requests are handled in between. The
 //! image counts the partitions that need an election, so a round without any ends immediately.
 
-use super::leaders::{ElectionType, Elections};
-use super::rules::Rules;
+use super::leaders::{ElectionType, LeaderElector};
+use super::rules::ElectionRules;
 use crate::controller::safeguards::{DecisionDraft, SafeguardPolicy, Safeguards};
 use crate::controller::{Settings, View};
 use crate::image::{Partition, ScanPosition};
@@ -16,7 +16,7 @@ use crate::types::{Instant, counted};
 /// The maximum number of leader changes in one step, the same as in the Java controller.
 const CHANGES_MAX: usize = 1_000;
 /// The maximum number of elections that one step attempts, whether or not they change the leader.
-const TRIES_MAX: usize = 5_000;
+const ATTEMPTS_MAX: usize = 5_000;
 /// The maximum number of partitions that one step checks.
 const CHECKS_MAX: usize = 100_000;
 /// The interval between two steps of a round, the same as in the Java controller.
@@ -24,7 +24,7 @@ const STEP_INTERVAL_MS: u64 = 10;
 
 /// The schedule and progress of the periodic elections of one type, preferred or unclean.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::controller) struct Round {
+pub(in crate::controller) struct ElectionRound {
     kind: ElectionType,
     due: Instant,
     position: ScanPosition,
@@ -32,7 +32,7 @@ pub(in crate::controller) struct Round {
     change_count: usize,
 }
 
-impl Round {
+impl ElectionRound {
     /// Schedules the first round one interval after the controller became active.
     pub(in crate::controller) fn new(
         kind: ElectionType,
@@ -116,11 +116,11 @@ impl Round {
             return None;
         }
 
-        let elections = Elections::new(view, self.kind);
-        let rules = Rules::new(SafeguardPolicy::of(view));
+        let elections = LeaderElector::new(view, self.kind);
+        let rules = ElectionRules::new(SafeguardPolicy::of(view));
         // With `wait-for-sync`, a broker gets no leadership back while it catches up (KIP-1358).
         let must_wait = |partition: Partition<'_>| {
-            let preferred = || rules.first_of(partition.replicas(), |_| true);
+            let preferred = || rules.best_ranked(partition.replicas(), |_| true);
             partition.leader() >= 0
                 && preferred().is_some_and(|id| safeguards.is_catching_up(view, id))
         };
@@ -137,7 +137,7 @@ impl Round {
             if self.kind == ElectionType::Preferred || elections.allows_unclean(partition.topic) {
                 records.add(elections.elect(partition));
             }
-            records.len() < changes_max && attempts < TRIES_MAX
+            records.len() < changes_max && attempts < ATTEMPTS_MAX
         })
     }
 }
@@ -241,7 +241,7 @@ mod tests {
 
     #[test]
     fn step_without_electable_replicas_is_limited() {
-        let mut world = world(vec![on_three(-1, &[]); TRIES_MAX + 1]);
+        let mut world = world(vec![on_three(-1, &[]); ATTEMPTS_MAX + 1]);
         world.config(2, "t", "unclean.leader.election.enable", "true");
         for id in 1..=3 {
             world.change(id, |it| it.fenced = 1);
@@ -252,9 +252,12 @@ mod tests {
             2 * INTERVAL_MS + STEP_INTERVAL_MS,
         ] {
             let mut records = DecisionDraft::default();
-            world.rule(|view, soft| soft.unclean.step(view, &mut soft.safeguards, &mut records));
+            world.rule(|view, soft| {
+                soft.unclean_elections
+                    .step(view, &mut soft.safeguards, &mut records)
+            });
             assert!(records.is_empty());
-            assert_eq!(world.soft.unclean.due().0, expected);
+            assert_eq!(world.soft.unclean_elections.due().0, expected);
             world.now_ms = expected;
         }
     }
@@ -337,13 +340,13 @@ mod tests {
                     }
                     skipped += world.rule(|view, _| {
                         let kind = ElectionType::Preferred;
-                        let elections = Elections::new(view, kind);
+                        let elections = LeaderElector::new(view, kind);
                         let found = view.image.partitions().next().unwrap();
                         if !kind.is_needed(found.state) || !elections.is_futile(found.state) {
                             return 0;
                         }
                         assert_eq!(
-                            elections.elect(found).ungated_record(),
+                            elections.elect(found).record_without_comparison(),
                             None,
                             "{leader} {isr:?} {fenced:?}"
                         );

@@ -1,13 +1,13 @@
 //! Updates the leaders and ISRs of many partitions at once, when a broker is fenced, unfenced,
 //! registered or unregistered, or loses a directory.
 
-use super::election::{Election, UNCLEAN};
-use super::partition_change::{Change, NO_LEADER};
-use super::rules::Rules;
+use super::election::{Election, UNCLEAN_ELECTION_CONFIG};
+use super::partition_change::{NO_LEADER, PartitionChangeBuilder};
+use super::rules::ElectionRules;
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::configs::topic::{cluster_min_isr, cluster_value, effective_value};
 use crate::controller::safeguards::{DecisionDraft, SafeguardPolicy};
-pub(in crate::controller) use crate::controller::settings::SLICE;
+pub(in crate::controller) use crate::controller::settings::CHANGES_PER_STEP;
 use crate::controller::{Settings, View, levels};
 use crate::image::{FoundPartition, Image, Partition, ScanPosition, TopicRef};
 use crate::records::{BrokerRegistrationChangeRecord, Record, VersionedRecord};
@@ -15,13 +15,13 @@ use crate::types::{BrokerEpoch, NodeId, PartitionId, Uuid};
 
 /// The change of a broker because of which the leaders and ISRs of partitions are updated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::controller) enum Cause {
+pub(in crate::controller) enum BrokerChange {
     /// The broker leaves the ISRs.
-    Leaves(NodeId),
+    LeavesIsrs(NodeId),
     /// The broker is being unfenced: it may lead, although the image still shows it as fenced.
-    Comes(NodeId),
+    Unfencing(NodeId),
     /// A broker has become able to lead, and the image already shows that.
-    Came,
+    Unfenced,
     /// The broker may have lost records: it leaves the ISRs and the ELRs (KIP-966).
     LostRecords(NodeId),
 }
@@ -29,7 +29,7 @@ pub(in crate::controller) enum Cause {
 /// Appends a change for each of `partitions` that needs one.
 pub(in crate::controller) fn update<'a>(
     view: &View<'a>,
-    cause: Cause,
+    cause: BrokerChange,
     partitions: impl Iterator<Item = FoundPartition<'a>>,
     records: &mut DecisionDraft<'_>,
 ) {
@@ -39,18 +39,21 @@ pub(in crate::controller) fn update<'a>(
     }
 }
 
-/// Appends changes of `partitions` until there are [`Settings::slice`] records or `checks_max`
-/// partitions were checked. Returns the position to continue from, `None` after the last partition.
+/// Appends changes of `partitions` until there are [`Settings::changes_per_step`] records or
+/// `checks_max` partitions were checked. Returns the position to continue from, `None` after the
+/// last partition.
 pub(in crate::controller) fn update_slice<'a>(
     view: &View<'a>,
-    cause: Cause,
+    cause: BrokerChange,
     partitions: impl Iterator<Item = (ScanPosition, FoundPartition<'a>)>,
     checks_max: usize,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     let mut updater = PartitionUpdater::new(view, cause);
     for (checked, (position, partition)) in partitions.enumerate() {
-        if records.len() >= view.settings.slice || checked >= checks_max.max(view.settings.slice) {
+        if records.len() >= view.settings.changes_per_step
+            || checked >= checks_max.max(view.settings.changes_per_step)
+        {
             return Some(position);
         }
         updater.update(partition, records);
@@ -59,22 +62,22 @@ pub(in crate::controller) fn update_slice<'a>(
 }
 
 /// The maximum number of partitions that one step checks, if many of them may need no change.
-pub(in crate::controller) const CHECKS_MAX: usize = 4 * SLICE;
+pub(in crate::controller) const CHECKS_MAX: usize = 4 * CHANGES_PER_STEP;
 
-/// Computes the leader and ISR changes of many partitions for one [`Cause`].
+/// Computes the leader and ISR changes of many partitions for one [`BrokerChange`].
 struct PartitionUpdater<'a> {
-    rules: Rules<'a>,
+    rules: ElectionRules<'a>,
     configs: ElectionConfigs<'a>,
-    cause: Cause,
+    cause: BrokerChange,
     /// The cached config of the last topic, because the partitions of a topic come one after
     /// another.
     last_topic: Option<(Uuid, ElectionConfig)>,
 }
 
 impl<'a> PartitionUpdater<'a> {
-    fn new(view: &View<'a>, cause: Cause) -> Self {
+    fn new(view: &View<'a>, cause: BrokerChange) -> Self {
         Self {
-            rules: Rules::new(SafeguardPolicy::of(view)),
+            rules: ElectionRules::new(SafeguardPolicy::of(view)),
             configs: ElectionConfigs::new(view),
             cause,
             last_topic: None,
@@ -104,11 +107,11 @@ impl<'a> PartitionUpdater<'a> {
         let may_lead = |broker: i32| self.may_lead(old, broker);
         let isr = old.isr().iter().filter(|&&id| !self.is_leaving(id));
 
-        let mut change = Change::new(self.rules, partition, config.min_isr)
+        let mut change = PartitionChangeBuilder::new(self.rules, partition, config.min_isr)
             .may_lead(&may_lead)
             .election(config.election)
             .isr(isr.copied().collect());
-        if let Cause::LostRecords(broker) = self.cause {
+        if let BrokerChange::LostRecords(broker) = self.cause {
             change = change.unclean_shutdown(broker.0);
         }
         records.add(change);
@@ -116,12 +119,13 @@ impl<'a> PartitionUpdater<'a> {
 
     fn is_leaving(&self, broker: i32) -> bool {
         let broker = NodeId(broker);
-        self.cause == Cause::Leaves(broker) || self.cause == Cause::LostRecords(broker)
+        self.cause == BrokerChange::LeavesIsrs(broker)
+            || self.cause == BrokerChange::LostRecords(broker)
     }
 
     fn may_lead(&self, partition: Partition<'_>, broker: i32) -> bool {
-        let is_active =
-            self.cause == Cause::Comes(NodeId(broker)) || self.rules.image.is_active(broker);
+        let is_active = self.cause == BrokerChange::Unfencing(NodeId(broker))
+            || self.rules.image.is_active(broker);
         is_active
             && !self.is_leaving(broker)
             && self.rules.image.has_online_replica(partition, broker)
@@ -132,7 +136,7 @@ impl<'a> PartitionUpdater<'a> {
     fn is_unchanged(&self, old: Partition<'_>, election: Election) -> bool {
         old.leader() == NO_LEADER
             && !self.rules.elr_enabled
-            && old.is_plain()
+            && old.has_no_reassignment_or_elr()
             && matches!(old.isr(), [last] if self.is_leaving(*last))
             && (election != Election::Unclean
                 || !old.replicas().iter().any(|id| self.may_lead(old, *id)))
@@ -167,16 +171,16 @@ impl ElectionType {
 }
 
 /// Runs preferred or unclean elections for single partitions.
-pub(in crate::controller) struct Elections<'a> {
-    pub(super) rules: Rules<'a>,
+pub(in crate::controller) struct LeaderElector<'a> {
+    pub(super) rules: ElectionRules<'a>,
     configs: ElectionConfigs<'a>,
     pub(super) kind: ElectionType,
 }
 
-impl<'a> Elections<'a> {
+impl<'a> LeaderElector<'a> {
     pub(in crate::controller) fn new(view: &View<'a>, kind: ElectionType) -> Self {
         Self {
-            rules: Rules::new(SafeguardPolicy::of(view)),
+            rules: ElectionRules::new(SafeguardPolicy::of(view)),
             configs: ElectionConfigs::new(view),
             kind,
         }
@@ -188,13 +192,17 @@ impl<'a> Elections<'a> {
     }
 
     /// The change that elects a leader for the partition. It writes no record if nothing changes.
-    pub(in crate::controller) fn elect(&self, partition: FoundPartition<'a>) -> Change<'a> {
+    pub(in crate::controller) fn elect(
+        &self,
+        partition: FoundPartition<'a>,
+    ) -> PartitionChangeBuilder<'a> {
         let topic = partition.topic;
         let election = match self.kind {
             ElectionType::Preferred => Election::Preferred,
             ElectionType::Unclean => Election::Unclean,
         };
-        Change::new(self.rules, partition, self.configs.of_topic(topic).min_isr).election(election)
+        PartitionChangeBuilder::new(self.rules, partition, self.configs.of_topic(topic).min_isr)
+            .election(election)
     }
 
     /// Cheaply detects a preferred election that would change nothing: the preferred replica cannot
@@ -204,10 +212,10 @@ impl<'a> Elections<'a> {
         let can_lead = |broker: i32| {
             partition.isr().contains(&broker) && self.rules.image.may_lead(partition, broker)
         };
-        let preferred = self.rules.first_of(partition.replicas(), |_| true);
+        let preferred = self.rules.best_ranked(partition.replicas(), |_| true);
 
         self.kind == ElectionType::Preferred
-            && partition.is_plain()
+            && partition.has_no_reassignment_or_elr()
             && !preferred.is_some_and(|id| can_lead(id) && id != partition.leader())
             && !self.rules.demoted.contains(partition.leader())
             && can_lead(partition.leader())
@@ -240,7 +248,11 @@ impl<'a> ElectionConfigs<'a> {
             image,
             settings,
             default: ElectionConfig {
-                election: election_for_unclean_config(cluster_value(image, settings, UNCLEAN)),
+                election: election_for_unclean_config(cluster_value(
+                    image,
+                    settings,
+                    UNCLEAN_ELECTION_CONFIG,
+                )),
                 min_isr: cluster_min_isr(image, settings),
             },
         }
@@ -251,10 +263,17 @@ impl<'a> ElectionConfigs<'a> {
     }
 
     fn election(&self, topic: TopicRef<'_>) -> Election {
-        let value = || effective_value(self.image, self.settings, topic.name(), UNCLEAN);
+        let value = || {
+            effective_value(
+                self.image,
+                self.settings,
+                topic.name(),
+                UNCLEAN_ELECTION_CONFIG,
+            )
+        };
         match topic
             .config()
-            .and_then(|topic_configs| topic_configs.get(UNCLEAN))
+            .and_then(|topic_configs| topic_configs.get(UNCLEAN_ELECTION_CONFIG))
         {
             Some(_) => election_for_unclean_config(value()),
             None => self.default.election,
@@ -306,49 +325,67 @@ pub(in crate::controller) fn remove_incarnation(
         let partitions = view.image.partitions_with_member_around(id, from);
         update_slice(
             view,
-            Cause::LostRecords(id),
+            BrokerChange::LostRecords(id),
             partitions,
             usize::MAX,
             records,
         )
     } else {
-        leave_in_sync(view, id, from, records)
+        leave_isrs(view, id, from, records)
     }
 }
 
 /// Removes a broker that is being unregistered from the ISRs, and updates the partitions that have
 /// it in their ELR. Each call handles one slice, and each partition is visited once.
-pub(in crate::controller) fn leave_all(
+pub(in crate::controller) fn leave_all_partitions(
     view: &View<'_>,
     id: NodeId,
     from: ScanPosition,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     let partitions = view.image.partitions_with_member_from(id, from);
-    update_slice(view, Cause::Leaves(id), partitions, CHECKS_MAX, records)
+    update_slice(
+        view,
+        BrokerChange::LeavesIsrs(id),
+        partitions,
+        CHECKS_MAX,
+        records,
+    )
 }
 
 /// Removes the broker from the ISRs, one slice per call. Returns `None` if this slice was the last
 /// one. Without eligible leader replicas, it stays in an ISR of which it is the only member.
-pub(in crate::controller) fn leave_in_sync(
+pub(in crate::controller) fn leave_isrs(
     view: &View<'_>,
     id: NodeId,
     from: ScanPosition,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     let partitions = view.image.partitions_with_isr_member_around(id, from);
-    update_slice(view, Cause::Leaves(id), partitions, usize::MAX, records)
+    update_slice(
+        view,
+        BrokerChange::LeavesIsrs(id),
+        partitions,
+        usize::MAX,
+        records,
+    )
 }
 
 /// Removes the broker from the ISRs of the partitions that it leads, one slice per call.
-pub(in crate::controller) fn leave_led(
+pub(in crate::controller) fn leave_led_partitions(
     view: &View<'_>,
     id: NodeId,
     from: ScanPosition,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     let led_partitions = view.image.partitions_with_leader_from(id, from);
-    update_slice(view, Cause::Leaves(id), led_partitions, usize::MAX, records)
+    update_slice(
+        view,
+        BrokerChange::LeavesIsrs(id),
+        led_partitions,
+        usize::MAX,
+        records,
+    )
 }
 
 /// Builds a BrokerRegistrationChangeRecord, in which `change` sets the changed field. `version` is
@@ -387,7 +424,7 @@ mod tests {
             world.change(2, |it| it.fenced = 1);
         }
         if unclean {
-            world.config(2, "t", UNCLEAN, "true");
+            world.config(2, "t", UNCLEAN_ELECTION_CONFIG, "true");
         }
         let moving = PartitionRecord {
             adding_replicas: vec![2],
@@ -407,7 +444,7 @@ mod tests {
     }
 
     /// The partitions that are skipped for this cause.
-    fn skipped(world: &mut World, cause: Cause) -> Vec<i32> {
+    fn skipped(world: &mut World, cause: BrokerChange) -> Vec<i32> {
         world.rule(|view, _| {
             let updater = PartitionUpdater::new(view, cause);
             let mut skipped = Vec::new();
@@ -449,14 +486,17 @@ mod tests {
             (true, false, true, &[]),
         ] {
             let mut world = world(elr, follower_lives, unclean);
-            for cause in [Cause::Leaves(one), Cause::LostRecords(one)] {
+            for cause in [
+                BrokerChange::LeavesIsrs(one),
+                BrokerChange::LostRecords(one),
+            ] {
                 let skipped = skipped(&mut world, cause);
                 assert_eq!(
                     skipped, wanted,
                     "{elr} {follower_lives} {unclean} {cause:?}"
                 );
             }
-            for cause in [Cause::Comes(one), Cause::Came] {
+            for cause in [BrokerChange::Unfencing(one), BrokerChange::Unfenced] {
                 assert_eq!(skipped(&mut world, cause), [0; 0], "{cause:?}");
             }
         }

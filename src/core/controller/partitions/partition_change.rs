@@ -6,8 +6,8 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use super::election::{Choice, Claim, Election, Proposed};
-use super::rules::Rules;
+use super::election::{Election, ElectionBasis, LeaderChoice, ProposedPartition};
+use super::rules::ElectionRules;
 use crate::controller::safeguards::{
     ComparisonGate, DeferredElection, ElectionOutcome, choose_leader,
 };
@@ -28,8 +28,8 @@ pub const RECOVERING: i8 = 1;
 /// thousand changes at once, and each leaves most of its lists as they are.
 type BrokerIds<'a> = Cow<'a, [i32]>;
 
-/// The result of a [`Change`].
-pub(in crate::controller) struct Changed {
+/// The result of a [`PartitionChangeBuilder`].
+pub(in crate::controller) struct PartitionChangeResult {
     /// The PartitionChangeRecord, or `None` if nothing changes.
     pub record: Option<VersionedRecord>,
     /// The election that was postponed until the logs of the replicas have been compared.
@@ -37,10 +37,10 @@ pub(in crate::controller) struct Changed {
 }
 
 /// A builder for the change of one partition, like Kafka's `PartitionChangeBuilder`.
-pub struct Change<'a> {
+pub struct PartitionChangeBuilder<'a> {
     partition: FoundPartition<'a>,
     old: Partition<'a>,
-    rules: Rules<'a>,
+    rules: ElectionRules<'a>,
     /// Decides which brokers may lead, in place of [`Image::may_lead`].
     may_lead: Option<&'a dyn Fn(i32) -> bool>,
     min_isr: usize,
@@ -57,11 +57,11 @@ pub struct Change<'a> {
     recovery: i8,
 }
 
-impl<'a> Change<'a> {
+impl<'a> PartitionChangeBuilder<'a> {
     /// Starts a change that keeps everything as it is. `min_isr` is the effective
     /// `min.insync.replicas`, at most the replication factor.
     #[must_use]
-    pub fn new(rules: Rules<'a>, partition: FoundPartition<'a>, min_isr: usize) -> Self {
+    pub fn new(rules: ElectionRules<'a>, partition: FoundPartition<'a>, min_isr: usize) -> Self {
         let old = partition.state;
         Self {
             partition,
@@ -147,20 +147,27 @@ impl<'a> Change<'a> {
     /// Builds the record without letting the election wait for a log comparison. This is for
     /// forecasts, and for elections whose comparison is over.
     #[must_use]
-    pub fn ungated_record(self) -> Option<VersionedRecord> {
+    pub fn record_without_comparison(self) -> Option<VersionedRecord> {
         self.record(None).record
     }
 
     /// Builds the record. If `gate` makes the election wait for a log comparison, the partition
     /// gets no leader, and the result has the deferred election.
     #[must_use]
-    pub(in crate::controller) fn record(mut self, gate: Option<&ComparisonGate<'_>>) -> Changed {
+    pub(in crate::controller) fn record(
+        mut self,
+        gate: Option<&ComparisonGate<'_>>,
+    ) -> PartitionChangeResult {
         let mut record = self.empty_record();
         self.complete_reassignment();
         self.update_elr();
 
-        let outcome =
-            ElectionOutcome::from_choice(self.choice(), gate, self.partition, &self.replicas);
+        let outcome = ElectionOutcome::from_choice(
+            self.leader_choice(),
+            gate,
+            self.partition,
+            &self.replicas,
+        );
         let (choice, deferred) = match outcome {
             ElectionOutcome::Now(choice) => (Some(choice), None),
             ElectionOutcome::AfterComparison(choice) => {
@@ -189,7 +196,7 @@ impl<'a> Change<'a> {
             record.leader_recovery_state = self.recovery;
         }
 
-        Changed {
+        PartitionChangeResult {
             record: self.finish(record),
             deferred,
         }
@@ -197,12 +204,12 @@ impl<'a> Change<'a> {
 
     /// Builds the record only if it gives the partition a leader with all committed messages.
     #[must_use]
-    pub fn clean_record(mut self) -> Option<VersionedRecord> {
+    pub fn record_if_clean_election(mut self) -> Option<VersionedRecord> {
         self.complete_reassignment();
         self.update_elr();
-        self.choice()
-            .filter(|choice| choice.claim == Claim::Member)?;
-        self.ungated_record()
+        self.leader_choice()
+            .filter(|choice| choice.basis == ElectionBasis::InIsrOrElr)?;
+        self.record_without_comparison()
     }
 
     /// Whether this change leaves the ISR as it is, and keeps the replica of `broker`.
@@ -292,7 +299,7 @@ impl<'a> Change<'a> {
     }
 
     /// Writes the elected leader into the record, with the ISR that its election implies.
-    fn write_leader(&mut self, choice: Option<Choice>, record: &mut PartitionChangeRecord) {
+    fn write_leader(&mut self, choice: Option<LeaderChoice>, record: &mut PartitionChangeRecord) {
         let leader = choice.map_or(NO_LEADER, |choice| choice.broker);
         if leader == self.old.leader() {
             return;
@@ -305,7 +312,7 @@ impl<'a> Change<'a> {
         }
 
         record.leader = leader;
-        if choice.is_some_and(|choice| choice.claim != Claim::Member) {
+        if choice.is_some_and(|choice| choice.basis != ElectionBasis::InIsrOrElr) {
             // The new leader may lack records that the others have, so they must copy from it.
             record.isr = Some(vec![leader]);
             if !self.old.recovering() {
@@ -315,8 +322,8 @@ impl<'a> Change<'a> {
     }
 
     /// Elects the leader after this change, as if the election did not wait for a log comparison.
-    pub(in crate::controller) fn choice(&self) -> Option<Choice> {
-        let proposed = Proposed {
+    pub(in crate::controller) fn leader_choice(&self) -> Option<LeaderChoice> {
+        let proposed = ProposedPartition {
             leader: self.old.leader(),
             replicas: &self.replicas,
             isr: &self.isr,

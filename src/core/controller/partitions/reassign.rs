@@ -17,12 +17,12 @@ use kafka_protocol::messages::{
 
 use super::election::Election;
 use super::leaders::{ElectionConfig, ElectionConfigs};
-use super::partition_change::Change;
-use super::rules::Rules;
+use super::partition_change::PartitionChangeBuilder;
+use super::rules::ElectionRules;
 use crate::controller::levels::metadata_version;
 use crate::controller::safeguards::{PendingClaim, SafeguardPolicy};
 use crate::controller::topics::new_partitions::check_assignment;
-use crate::controller::topics::protection::Limits;
+use crate::controller::topics::protection::PartitionLimits;
 use crate::controller::topics::topic_names;
 use crate::controller::{
     Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, check_item_limit, error_fields,
@@ -44,7 +44,9 @@ pub(in crate::controller) fn decide(
 ) -> Result<Decision, ApiError> {
     if request.topics.is_empty() {
         let response = AlterPartitionReassignmentsResponse::default();
-        return Ok(Decision::only(Reply::AlterPartitionReassignments(response)));
+        return Ok(Decision::reply_only(Reply::AlterPartitionReassignments(
+            response,
+        )));
     }
 
     let requested_topics = request.topics.iter();
@@ -63,7 +65,7 @@ pub(in crate::controller) fn decide(
     let image = view.image_after(&elections);
     let after_elections = View {
         image: &image,
-        next_offset: view.last_of(&elections).next(),
+        next_offset: view.last_offset_of(&elections).next(),
         ..*view
     };
     let mut decision = reassign(&after_elections, soft, request);
@@ -82,10 +84,10 @@ fn erased_claims<'a>(
         return Vec::new();
     }
     let configs = ElectionConfigs::new(view);
-    let rules = Rules::new(SafeguardPolicy::of(view));
+    let rules = ElectionRules::new(SafeguardPolicy::of(view));
     let allows_factor_change = request.allow_replication_factor_change;
-    let mut limits = Limits::new(view);
-    let drained_brokers = limits.drained(view, targets(view, request));
+    let mut limits = PartitionLimits::new(view);
+    let drained_brokers = limits.drained_brokers(view, targets(view, request));
 
     // The map has each partition once, although a request can name it twice.
     let mut claims = BTreeMap::new();
@@ -129,9 +131,9 @@ fn reassign(
     let mut records = soft.safeguards.draft(view);
     let mut changed_partitions = BTreeSet::new();
     let configs = ElectionConfigs::new(view);
-    let rules = Rules::new(SafeguardPolicy::of(view));
-    let mut limits = Limits::new(view);
-    let drained_brokers = limits.drained(view, targets(view, &request));
+    let rules = ElectionRules::new(SafeguardPolicy::of(view));
+    let mut limits = PartitionLimits::new(view);
+    let drained_brokers = limits.drained_brokers(view, targets(view, &request));
 
     let mut responses = Vec::with_capacity(request.topics.len());
     for requested in request.topics {
@@ -158,7 +160,7 @@ fn reassign(
                     ErrorCode::UnknownTopicOrPartition,
                     format!(
                         "Unable to find a topic named {}.",
-                        topic_names::shown(&requested.name)
+                        topic_names::for_message(&requested.name)
                     ),
                 )),
             };
@@ -217,12 +219,12 @@ fn targets<'a>(
 /// Validates the request for one partition, and returns the change that starts or cancels its
 /// reassignment.
 fn change_for_partition<'a>(
-    rules: Rules<'a>,
+    rules: ElectionRules<'a>,
     (topic, config): (TopicRef<'a>, ElectionConfig),
     requested: &ReassignablePartition,
     allows_factor_change: bool,
-    (limits, drained_brokers): (&mut Limits<'_>, &[i32]),
-) -> Result<Change<'a>, ApiError> {
+    (limits, drained_brokers): (&mut PartitionLimits<'_>, &[i32]),
+) -> Result<PartitionChangeBuilder<'a>, ApiError> {
     let id = PartitionId(requested.partition_index);
     let Some(old) = topic.partition(id) else {
         return Err(ApiError::new(
@@ -236,7 +238,7 @@ fn change_for_partition<'a>(
         state: old,
     };
 
-    let change = Change::new(rules, partition, config.min_isr);
+    let change = PartitionChangeBuilder::new(rules, partition, config.min_isr);
     let change = match &requested.replicas {
         None => cancel_reassignment(change.election(config.election), partition, config)?,
         Some(replicas) => {
@@ -245,7 +247,7 @@ fn change_for_partition<'a>(
             if !allows_factor_change {
                 check_replication_factor(old, replicas.len())?;
             }
-            limits.reassign(topic.name(), old, &replicas, drained_brokers)?;
+            limits.add_reassignment(topic.name(), old, &replicas, drained_brokers)?;
             start_reassignment(change, old, replicas)
         }
     };
@@ -269,10 +271,10 @@ fn add_directories(view: &View<'_>, record: &mut VersionedRecord) {
 
 /// Cancels a reassignment: restores the replicas that the partition had before it.
 fn cancel_reassignment<'a>(
-    change: Change<'a>,
+    change: PartitionChangeBuilder<'a>,
     partition: FoundPartition<'_>,
     config: ElectionConfig,
-) -> Result<Change<'a>, ApiError> {
+) -> Result<PartitionChangeBuilder<'a>, ApiError> {
     let FoundPartition {
         topic,
         index: id,
@@ -316,10 +318,10 @@ fn cancel_reassignment<'a>(
 
 /// Starts a reassignment to the replicas in `target`.
 fn start_reassignment<'a>(
-    mut change: Change<'a>,
+    mut change: PartitionChangeBuilder<'a>,
     old: Partition<'_>,
     target: Vec<i32>,
-) -> Change<'a> {
+) -> PartitionChangeBuilder<'a> {
     let old_replicas: BTreeSet<i32> = old.replicas().iter().copied().collect();
     let new_replicas: BTreeSet<i32> = target.iter().copied().collect();
     let removing: Vec<i32> = old_replicas.difference(&new_replicas).copied().collect();
@@ -411,7 +413,7 @@ pub(in crate::controller) fn list(
         .with_error_message(None)
         .with_topics(topics.collect());
     let reply = Reply::ListPartitionReassignments(response);
-    Ok(Decision::only(reply))
+    Ok(Decision::reply_only(reply))
 }
 
 fn ongoing_reassignment(

@@ -7,7 +7,7 @@ use crate::types::features::MetadataVersion;
 
 /// The features, brokers and broker rankings from which partition changes are computed.
 #[derive(Clone, Copy)]
-pub struct Rules<'a> {
+pub struct ElectionRules<'a> {
     /// The finalized metadata.version.
     pub metadata_version: MetadataVersion,
     /// Whether `eligible.leader.replicas.version` is at least 1.
@@ -20,7 +20,7 @@ pub struct Rules<'a> {
     pub sick: BrokerList<'a>,
 }
 
-impl<'a> Rules<'a> {
+impl<'a> ElectionRules<'a> {
     #[must_use]
     pub fn new(policy: SafeguardPolicy<'a>) -> Self {
         let image = policy.image;
@@ -35,7 +35,7 @@ impl<'a> Rules<'a> {
 
     /// The same rules without demoted and sick brokers, which the Java controller does not know.
     #[must_use]
-    pub const fn as_java(self) -> Self {
+    pub const fn without_rankings(self) -> Self {
         Self {
             demoted: BrokerList(None),
             sick: BrokerList(None),
@@ -45,7 +45,7 @@ impl<'a> Rules<'a> {
 
     /// The first of `replicas` that satisfies `is_candidate`. A demoted or sick broker is chosen
     /// only if there is no other candidate.
-    pub fn first_of(self, replicas: &[i32], is_candidate: impl Fn(i32) -> bool) -> Option<i32> {
+    pub fn best_ranked(self, replicas: &[i32], is_candidate: impl Fn(i32) -> bool) -> Option<i32> {
         let mut candidates = replicas.iter().copied().filter(|id| is_candidate(*id));
         match self.demoted.0.or(self.sick.0) {
             None => candidates.next(),

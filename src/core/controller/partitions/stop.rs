@@ -2,9 +2,9 @@
 
 use smallvec::SmallVec;
 
-use super::election::{Election, UNCLEAN};
-use super::partition_change::{Change, NO_LEADER_CHANGE, RECOVERING};
-use super::rules::Rules;
+use super::election::{Election, UNCLEAN_ELECTION_CONFIG};
+use super::partition_change::{NO_LEADER_CHANGE, PartitionChangeBuilder, RECOVERING};
+use super::rules::ElectionRules;
 use crate::controller::configs::min_isr::MinIsr;
 use crate::controller::configs::topic::Layers;
 use crate::image::{ConfigMap, FoundPartition, Image, Partition};
@@ -19,11 +19,13 @@ pub fn is_true(value: &str) -> bool {
 /// Returns a predicate: whether a topic with the given configs allows unclean elections. It sees
 /// only the configs in the metadata, not the static ones.
 pub fn allows_unclean(image: &Image) -> impl Fn(Option<&ConfigMap>) -> bool + use<> {
-    let default = Layers::of_broker(image, None).lookup(UNCLEAN).next();
+    let default = Layers::of_broker(image, None)
+        .lookup(UNCLEAN_ELECTION_CONFIG)
+        .next();
     let default = default.is_some_and(|(_, value)| is_true(value));
     move |config| {
         config
-            .and_then(|configs| configs.get(UNCLEAN))
+            .and_then(|configs| configs.get(UNCLEAN_ELECTION_CONFIG))
             .map_or(default, is_true)
     }
 }
@@ -47,31 +49,31 @@ pub fn blocks_writes(sick: &Diagnosis, partition: Partition<'_>, min_isr: MinIsr
 
 /// What the stop of brokers does to a partition. The variants are ordered from worst to mildest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Outcome {
+pub enum StopOutcome {
     LosesData,
     GoesOffline,
     StopsWrites,
     DelaysRecovery,
     /// The ISR shrinks to exactly the min ISR. This is the only outcome that allows the stop.
-    NoReserve,
+    AtMinIsr,
 }
 
-impl Outcome {
+impl StopOutcome {
     /// The outcome as a phrase that follows a subject such as "3 partitions".
-    pub const fn words(self) -> &'static str {
+    pub const fn description(self) -> &'static str {
         match self {
             Self::LosesData => "could lose messages in an unclean election",
             Self::GoesOffline => "would go offline",
             Self::StopsWrites => "would reject acks=all",
             Self::DelaysRecovery => "would stay offline or below min ISR for longer",
-            Self::NoReserve => "would have no spare replica above min ISR",
+            Self::AtMinIsr => "would have no spare replica above min ISR",
         }
     }
 }
 
 /// The leader and ISR that a partition would have without some of its brokers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct State {
+pub struct ForecastState {
     pub leader: i32,
     pub isr: Vec<i32>,
     /// The ISR size that a write with `acks=all` needs.
@@ -80,22 +82,22 @@ pub struct State {
 }
 
 /// The result of a stop for one partition.
-pub struct Effect {
-    pub outcome: Option<Outcome>,
-    pub after: State,
+pub struct StopEffect {
+    pub outcome: Option<StopOutcome>,
+    pub after: ForecastState,
     /// The replicas that are not in sync, if the outcome is harmful and would be different with all
     /// replicas in sync.
-    pub missing: Option<SmallVec<[i32; 4]>>,
+    pub out_of_sync_replicas: Option<SmallVec<[i32; 4]>>,
     /// Whether only sick brokers stop, which the partition cannot use anyway. The outcome is then
     /// no objection to the stop.
-    pub is_cure: bool,
+    pub stops_only_sick_brokers: bool,
 }
 
 /// Forecasts what the stop of some brokers does to the partitions of one topic.
-pub struct Stop<'a> {
-    pub rules: Rules<'a>,
+pub struct StopForecast<'a> {
+    pub rules: ElectionRules<'a>,
     /// Whether a broker is one of those that stop.
-    pub stops: &'a dyn Fn(i32) -> bool,
+    pub is_stopping: &'a dyn Fn(i32) -> bool,
     /// Whether a broker counts as stopped already, although it is not fenced.
     pub is_silent: &'a dyn Fn(i32) -> bool,
     /// Whether a broker runs, although it is fenced.
@@ -105,48 +107,49 @@ pub struct Stop<'a> {
     pub allows_unclean: bool,
 }
 
-impl Stop<'_> {
+impl StopForecast<'_> {
     /// Forecasts the effect of the stop on one partition. Returns `None` if the stopping brokers
     /// have no running replica of it.
-    pub fn effect(&self, found_partition: FoundPartition<'_>) -> Option<Effect> {
+    pub fn effect(&self, found_partition: FoundPartition<'_>) -> Option<StopEffect> {
         let partition = found_partition.state;
         let replicas = partition.replicas().iter().copied();
         let can_lead = |id| self.rules.image.may_lead(partition, id);
         let is_up = |id| can_lead(id) || (self.is_starting)(id);
         replicas
             .clone()
-            .find(|id| (self.stops)(*id) && is_up(*id))?;
+            .find(|id| (self.is_stopping)(*id) && is_up(*id))?;
 
         let is_down =
             |id| (self.is_silent)(id) || !can_lead(id) || self.is_left_behind(partition, id);
         let before = self.state_without(found_partition, &is_down);
-        let after = self.state_without(found_partition, &|id| is_down(id) || (self.stops)(id));
+        let after =
+            self.state_without(found_partition, &|id| is_down(id) || (self.is_stopping)(id));
         let outcome = self.outcome(partition, &before, &after);
 
         // An election after the stop needs a running replica with all committed messages.
-        let may_lack_successor = outcome == Some(Outcome::GoesOffline)
+        let may_lack_successor = outcome == Some(StopOutcome::GoesOffline)
             && partition.replicas().len() > 1
             && (before.min_isr < 2 || replicas.clone().any(is_down));
         let is_useless_replica = |id| self.is_useless(partition, id, &is_down);
-        let is_cure = outcome != Some(Outcome::LosesData)
+        let is_cure = outcome != Some(StopOutcome::LosesData)
             && !may_lack_successor
             && replicas
                 .clone()
-                .filter(|id| (self.stops)(*id))
+                .filter(|id| (self.is_stopping)(*id))
                 .all(is_useless_replica);
-        let outcome = outcome.filter(|outcome| !is_cure || *outcome != Outcome::DelaysRecovery);
+        let outcome = outcome.filter(|outcome| !is_cure || *outcome != StopOutcome::DelaysRecovery);
 
         let is_avoidable = !is_cure
-            && !matches!(outcome, None | Some(Outcome::NoReserve))
+            && !matches!(outcome, None | Some(StopOutcome::AtMinIsr))
             && outcome != self.outcome_in_sync(partition, &after);
         let is_missing = |id: &i32| {
-            (!(self.stops)(*id) || is_up(*id)) && (is_down(*id) || !before.isr.contains(id))
+            (!(self.is_stopping)(*id) || is_up(*id)) && (is_down(*id) || !before.isr.contains(id))
         };
-        Some(Effect {
-            missing: is_avoidable.then(|| replicas.filter(is_missing).collect()),
+        Some(StopEffect {
+            out_of_sync_replicas: is_avoidable.then(|| replicas.filter(is_missing).collect()),
             outcome,
             after,
-            is_cure,
+            stops_only_sick_brokers: is_cure,
         })
     }
 
@@ -158,14 +161,14 @@ impl Stop<'_> {
         };
         self.sick.iter().any(is_unreachable_leader)
             && id != partition.leader()
-            && (self.stops)(partition.leader())
+            && (self.is_stopping)(partition.leader())
             && self.min_isr.needed(partition) < 2
     }
 
     /// Whether broker `id` is so sick that the partition cannot use it. A broker that is only
     /// unreachable still works as a follower, and as a leader that needs or has no follower.
     fn is_useless(&self, partition: Partition<'_>, id: i32, is_down: &dyn Fn(i32) -> bool) -> bool {
-        let remains = |id: &i32| !is_down(*id) && !(self.stops)(*id);
+        let remains = |id: &i32| !is_down(*id) && !(self.is_stopping)(*id);
         let sick = self.sick.iter().find(|diagnosis| diagnosis.broker.0 == id);
         sick.is_some_and(|sick| match sick.illness {
             Illness::Unreachable => {
@@ -181,7 +184,7 @@ impl Stop<'_> {
         &self,
         found_partition: FoundPartition<'_>,
         is_down: &dyn Fn(i32) -> bool,
-    ) -> State {
+    ) -> ForecastState {
         let old = found_partition.state;
         let may_lead = |id| !is_down(id);
         let isr = old.isr().iter().copied().filter(|id| may_lead(*id));
@@ -190,14 +193,17 @@ impl Stop<'_> {
         } else {
             Election::Online
         };
-        let change = Change::new(self.rules, found_partition, self.min_isr.needed(old))
-            .may_lead(&may_lead)
-            .election(election)
-            .isr(isr.collect());
+        let change =
+            PartitionChangeBuilder::new(self.rules, found_partition, self.min_isr.needed(old))
+                .may_lead(&may_lead)
+                .election(election)
+                .isr(isr.collect());
 
         // The controller ends a reassignment only together with another change.
         let is_touched = old.leader() < 0 || old.isr().iter().any(|id| is_down(*id));
-        let record = is_touched.then(|| change.ungated_record()).flatten();
+        let record = is_touched
+            .then(|| change.record_without_comparison())
+            .flatten();
         let record = match record.map(|versioned| versioned.record) {
             Some(Record::PartitionChange(record)) => record,
             _ => PartitionChangeRecord::default(),
@@ -209,7 +215,7 @@ impl Stop<'_> {
             record.leader
         };
         let replicas = record.replicas.as_deref().unwrap_or_else(|| old.replicas());
-        State {
+        ForecastState {
             leader,
             min_isr: self.min_isr.needed_with(leader, replicas.len()),
             isr: record.isr.unwrap_or_else(|| old.isr().to_vec()),
@@ -220,21 +226,26 @@ impl Stop<'_> {
 
     /// The outcome for a partition that loses its leader. It can lose data if the first replica
     /// that returns may win an unclean election.
-    fn leaderless_outcome(&self, replica_count: usize) -> Outcome {
+    fn leaderless_outcome(&self, replica_count: usize) -> StopOutcome {
         if self.allows_unclean && replica_count > 1 {
-            Outcome::LosesData
+            StopOutcome::LosesData
         } else {
-            Outcome::GoesOffline
+            StopOutcome::GoesOffline
         }
     }
 
-    fn outcome(&self, partition: Partition<'_>, before: &State, after: &State) -> Option<Outcome> {
+    fn outcome(
+        &self,
+        partition: Partition<'_>,
+        before: &ForecastState,
+        after: &ForecastState,
+    ) -> Option<StopOutcome> {
         if after.is_unclean {
-            Some(Outcome::LosesData)
+            Some(StopOutcome::LosesData)
         } else if before.leader >= 0 && after.leader < 0 {
             Some(self.leaderless_outcome(partition.replicas().len()))
         } else if before.leader < 0 || before.isr.len() < before.min_isr {
-            Some(Outcome::DelaysRecovery)
+            Some(StopOutcome::DelaysRecovery)
         } else {
             outcome_for_writes(after.isr.len(), after.min_isr)
         }
@@ -242,11 +253,15 @@ impl Stop<'_> {
 
     /// The outcome that the stop would have with all replicas in sync and no reassignment under
     /// way.
-    fn outcome_in_sync(&self, partition: Partition<'_>, after: &State) -> Option<Outcome> {
+    fn outcome_in_sync(
+        &self,
+        partition: Partition<'_>,
+        after: &ForecastState,
+    ) -> Option<StopOutcome> {
         let replicas = partition.replicas().iter();
         let replicas = replicas.filter(|id| !partition.removing().contains(id));
         let replica_count = replicas.clone().count();
-        match replicas.filter(|id| !(self.stops)(**id)).count() {
+        match replicas.filter(|id| !(self.is_stopping)(**id)).count() {
             0 => Some(self.leaderless_outcome(replica_count)),
             remaining => outcome_for_writes(
                 remaining,
@@ -257,11 +272,11 @@ impl Stop<'_> {
 }
 
 /// What an ISR of `in_sync` replicas means for writes with `acks=all`, if they require `needed`.
-const fn outcome_for_writes(in_sync: usize, needed: usize) -> Option<Outcome> {
+const fn outcome_for_writes(in_sync: usize, needed: usize) -> Option<StopOutcome> {
     if in_sync < needed {
-        Some(Outcome::StopsWrites)
+        Some(StopOutcome::StopsWrites)
     } else if in_sync == needed {
-        Some(Outcome::NoReserve)
+        Some(StopOutcome::AtMinIsr)
     } else {
         None
     }

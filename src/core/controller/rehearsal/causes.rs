@@ -31,7 +31,7 @@ pub(super) type VersionedRequest = (i16, Request);
 
 /// The kind of request or event for which a controller wrote records. The numbers are broker ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Cause {
+pub(super) enum DecisionCause {
     Fence(i32),
     Unfence(i32),
     ShutDown(i32),
@@ -50,7 +50,11 @@ pub(super) enum Cause {
 /// Whether the log has no `metadata.version` yet. Its records so far are then bootstrap records,
 /// which no request has caused.
 pub(super) fn is_bootstrap(image: &Image) -> bool {
-    image.settled().features().metadata_version().is_none()
+    image
+        .without_open_transaction()
+        .features()
+        .metadata_version()
+        .is_none()
 }
 
 /// Whether the change moves leadership away from a broker that is listed as sick, or gives it a
@@ -151,7 +155,7 @@ pub(super) fn normalize(
     decided
 }
 
-impl Cause {
+impl DecisionCause {
     /// The cause of a record that changes a broker's registration, or `None` for any other record.
     pub(super) fn of_broker_record(record: &Record) -> Option<Self> {
         Some(match record {
@@ -179,7 +183,7 @@ impl Cause {
         match first {
             _ if is_bootstrap(image) || first.is_transaction_mark() => Err(None),
             Record::ProducerIds(_) | Record::ClearElr(_) => Err(None),
-            _ if leftovers::is_removal(image, first) => Err(None),
+            _ if leftovers::is_config_removal(image, first) => Err(None),
             _ if image.open_transaction().is_some() => Err(Some("they are inside a transaction")),
             Record::PartitionChange(change) if moves_sick_leader(image, change) => {
                 Err(Some(SICK_BROKER))
@@ -195,7 +199,8 @@ impl Cause {
             Record::Partition(_) => Err(Some(RANDOM_PLACEMENT)),
             Record::RemoveTopic(_) => Ok(Self::DeleteTopic),
             Record::Config(_)
-                if configs_in(records).any(|config| own::is_apart(image, &config.name)) =>
+                if configs_in(records)
+                    .any(|config| own::uses_placeholder_broker(image, &config.name)) =>
             {
                 Err(Some("kraftd stores kraftd-specific configs separately"))
             }

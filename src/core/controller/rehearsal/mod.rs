@@ -19,11 +19,11 @@ use std::cmp::Reverse;
 
 use indexmap::{IndexMap, IndexSet};
 
-use self::causes::Cause;
+use self::causes::DecisionCause;
 use self::logged::{
     LoggedRecord, TopicIdPartition, as_partition_change, changed_partition, partition_key,
 };
-pub use self::report::{Counts, Difference, Report};
+pub use self::report::{Difference, RehearsalCounts, Report};
 use super::brokers::handover::Handovers;
 use super::brokers::sessions::Sessions;
 use super::dispatch::decide;
@@ -45,7 +45,7 @@ type KraftdResult = Result<Vec<VersionedRecord>, String>;
 
 /// A decision about a broker, for which further partition changes may follow in the log.
 struct OpenBrokerDecision {
-    cause: Cause,
+    cause: DecisionCause,
     /// The partition changes that kraftd makes in this decision, and that the log has not had yet.
     expected: IndexMap<TopicIdPartition, VersionedRecord>,
     /// The offset of the record that changes the broker's registration.
@@ -60,7 +60,7 @@ struct OpenBrokerDecision {
 
 /// A partition change that kraftd makes in a decision, and that the log may still have later.
 struct AwaitedChange {
-    cause: Cause,
+    cause: DecisionCause,
     /// The offset of the decision's first record.
     decision_offset: Offset,
     record: VersionedRecord,
@@ -107,7 +107,7 @@ impl Rehearsal {
     pub fn new(image: Image, mut settings: Settings) -> Self {
         // Each request must be decided in one step, and the log has only those that passed the
         // quota.
-        settings.slice = usize::MAX;
+        settings.changes_per_step = usize::MAX;
         settings.has_mutation_quota = false;
         // The inferred requests have no cluster id.
         settings.cluster_id.clear();
@@ -208,7 +208,7 @@ impl Rehearsal {
         }
         self.close_open_decision();
 
-        if let Some(cause) = Cause::of_broker_record(record)
+        if let Some(cause) = DecisionCause::of_broker_record(record)
             && !causes::is_bootstrap(self.replayer.image())
         {
             return self.compare_broker_decision(cause, next);
@@ -241,7 +241,7 @@ impl Rehearsal {
     }
 
     fn replay(&mut self, logged: &LoggedRecord) -> Result<(), BadRecord> {
-        self.replayer.record(logged.record(), logged.offset)
+        self.replayer.replay_record(logged.record(), logged.offset)
     }
 
     /// Lets kraftd's controller decide the request on the current image.
@@ -295,7 +295,7 @@ impl Rehearsal {
         };
 
         for records in pending.chunks(decision_size) {
-            let cause = Cause::of(self.replayer.image(), records);
+            let cause = DecisionCause::of(self.replayer.image(), records);
             let was_awaited = self.compare_with_awaited(&records[0]);
             match cause {
                 _ if was_awaited => {}
@@ -334,7 +334,7 @@ impl Rehearsal {
     }
 
     /// Compares the records of one decision that is not about a broker.
-    fn compare_decision(&mut self, cause: &Cause, records: &[LoggedRecord]) {
+    fn compare_decision(&mut self, cause: &DecisionCause, records: &[LoggedRecord]) {
         let result = self.best_result(*cause, records);
         self.report.count_decision(cause);
 
@@ -369,7 +369,7 @@ impl Rehearsal {
 
     /// Tries the requests that can have caused `records`. Returns kraftd's result for the first
     /// request that gives exactly these records, or else for the most likely request.
-    fn best_result(&mut self, cause: Cause, records: &[LoggedRecord]) -> KraftdResult {
+    fn best_result(&mut self, cause: DecisionCause, records: &[LoggedRecord]) -> KraftdResult {
         let logged_records = || records.iter().map(|logged| &logged.versioned);
         let mut first_result = None;
         for request in cause.requests(self.replayer.image(), records) {
@@ -388,7 +388,10 @@ impl Rehearsal {
 
     /// Returns the pending partition changes that can belong to this decision about a broker, and
     /// compares the earlier pending records.
-    fn take_preceding_changes(&mut self, cause: Cause) -> Result<Vec<LoggedRecord>, BadRecord> {
+    fn take_preceding_changes(
+        &mut self,
+        cause: DecisionCause,
+    ) -> Result<Vec<LoggedRecord>, BadRecord> {
         // The changes of one decision have different partitions, and none keeps the broker in sync.
         let mut partitions = IndexSet::new();
         let mut change_count = 0;
@@ -431,7 +434,7 @@ impl Rehearsal {
     /// stays open if its partition changes follow that record.
     fn compare_broker_decision(
         &mut self,
-        cause: Cause,
+        cause: DecisionCause,
         broker_record: LoggedRecord,
     ) -> Result<(), BadRecord> {
         let changes = self.take_preceding_changes(cause)?;
@@ -476,7 +479,7 @@ impl Rehearsal {
     /// best with the partition `changes` before it.
     fn best_broker_decision(
         &mut self,
-        cause: Cause,
+        cause: DecisionCause,
         broker_record: &LoggedRecord,
         changes: &[LoggedRecord],
     ) -> BrokerDecisionCandidate {
@@ -525,7 +528,7 @@ impl Rehearsal {
 
         // After a log comparison, the election of another leader follows the unfencing in a
         // decision of its own.
-        let is_after_unfencing = open.has_paused && matches!(open.cause, Cause::Unfence(_));
+        let is_after_unfencing = open.has_paused && matches!(open.cause, DecisionCause::Unfence(_));
         if is_after_unfencing
             && change.leader >= 0
             && open.expected.get(&key) != Some(&logged.versioned)

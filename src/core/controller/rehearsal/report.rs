@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::causes::{Cause, RANDOM_PLACEMENT, UNKNOWN_CAUSE};
+use super::causes::{DecisionCause, RANDOM_PLACEMENT, UNKNOWN_CAUSE};
 use super::logged::{TopicIdPartition, as_partition_change, changed_partition, partition_key};
 use crate::controller::levels::metadata_version;
 use crate::image::Image;
@@ -49,27 +49,27 @@ const DECISION_KINDS: [&str; 13] = [
 ];
 
 /// The index of a cause in [`DECISION_KINDS`].
-const fn kind_index(cause: Cause) -> usize {
+const fn kind_index(cause: DecisionCause) -> usize {
     match cause {
-        Cause::Fence(_) => 0,
-        Cause::Unfence(_) => 1,
-        Cause::ShutDown(_) => 2,
-        Cause::Register(_) => 3,
-        Cause::Unregister(_) => 4,
-        Cause::LoseDirectories(_) => 5,
-        Cause::AssignDirectory(..) => 6,
-        Cause::AlterIsr => 7,
-        Cause::Reassign => 8,
-        Cause::Elect => 9,
-        Cause::CreateTopic => 10,
-        Cause::DeleteTopic => 11,
-        Cause::Configure => 12,
+        DecisionCause::Fence(_) => 0,
+        DecisionCause::Unfence(_) => 1,
+        DecisionCause::ShutDown(_) => 2,
+        DecisionCause::Register(_) => 3,
+        DecisionCause::Unregister(_) => 4,
+        DecisionCause::LoseDirectories(_) => 5,
+        DecisionCause::AssignDirectory(..) => 6,
+        DecisionCause::AlterIsr => 7,
+        DecisionCause::Reassign => 8,
+        DecisionCause::Elect => 9,
+        DecisionCause::CreateTopic => 10,
+        DecisionCause::DeleteTopic => 11,
+        DecisionCause::Configure => 12,
     }
 }
 
 /// The totals of a rehearsal. They count records, unless the name of a field says decisions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct RehearsalCounts {
     pub equal: u64,
     pub different: u64,
     /// How many of the `different` records have a known reason.
@@ -95,23 +95,23 @@ pub struct Difference {
     /// The name of the partition, if the record is about one.
     pub partition: Option<String>,
     /// The record in the log, or `None` if only kraftd writes one.
-    pub log: Option<VersionedRecord>,
+    pub logged_record: Option<VersionedRecord>,
     /// The record that kraftd writes, if any, or the error with which it rejects the request.
-    pub own: Result<Option<VersionedRecord>, String>,
+    pub kraftd_record: Result<Option<VersionedRecord>, String>,
     /// The reason for the difference, if it is a known one.
-    pub known: Option<&'static str>,
+    pub known_reason: Option<&'static str>,
 }
 
 /// The result of a rehearsal so far.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    pub counts: Counts,
+    pub counts: RehearsalCounts,
     /// The first differences of each known reason, and the first ones without a known reason.
     pub differences: Vec<Difference>,
-    /// The offsets of the first partition changes that [`Counts::unexplained`] counts.
+    /// The offsets of the first partition changes that [`RehearsalCounts::unexplained`] counts.
     pub unexplained: Vec<Offset>,
     /// The number of differences for each known reason.
-    pub known: BTreeMap<&'static str, u64>,
+    pub known_reasons: BTreeMap<&'static str, u64>,
     /// The number of decisions that were not compared, for each reason.
     pub not_compared: BTreeMap<&'static str, u64>,
     /// The timestamps of the first and the last batch.
@@ -135,22 +135,22 @@ pub(super) fn refusal_text(code: i16, message: Option<String>) -> String {
     message.map_or_else(|| name.to_owned(), |message| format!("{name}: {message}"))
 }
 
-fn describe_cause(cause: Cause) -> String {
+fn describe_cause(cause: DecisionCause) -> String {
     let of_broker = |event, id: i32| format!("the {event} of broker {id}");
     match cause {
-        Cause::Fence(id) => of_broker("fencing", id),
-        Cause::Unfence(id) => of_broker("unfencing", id),
-        Cause::ShutDown(id) => of_broker("shutdown", id),
-        Cause::Register(id) => of_broker("registration", id),
-        Cause::Unregister(id) => of_broker("removal", id),
-        Cause::LoseDirectories(id) => of_broker("failed directory", id),
-        Cause::AssignDirectory(id, _) => of_broker("new directory", id),
-        Cause::AlterIsr => "a change of the ISR".to_owned(),
-        Cause::Reassign => "a reassignment".to_owned(),
-        Cause::Elect => "an election".to_owned(),
-        Cause::CreateTopic => "a new topic".to_owned(),
-        Cause::DeleteTopic => "the deletion of a topic".to_owned(),
-        Cause::Configure => "a config change".to_owned(),
+        DecisionCause::Fence(id) => of_broker("fencing", id),
+        DecisionCause::Unfence(id) => of_broker("unfencing", id),
+        DecisionCause::ShutDown(id) => of_broker("shutdown", id),
+        DecisionCause::Register(id) => of_broker("registration", id),
+        DecisionCause::Unregister(id) => of_broker("removal", id),
+        DecisionCause::LoseDirectories(id) => of_broker("failed directory", id),
+        DecisionCause::AssignDirectory(id, _) => of_broker("new directory", id),
+        DecisionCause::AlterIsr => "a change of the ISR".to_owned(),
+        DecisionCause::Reassign => "a reassignment".to_owned(),
+        DecisionCause::Elect => "an election".to_owned(),
+        DecisionCause::CreateTopic => "a new topic".to_owned(),
+        DecisionCause::DeleteTopic => "the deletion of a topic".to_owned(),
+        DecisionCause::Configure => "a config change".to_owned(),
     }
 }
 
@@ -329,14 +329,14 @@ impl Report {
     }
 
     /// Counts a decision that is compared.
-    pub(super) fn count_decision(&mut self, cause: &Cause) {
+    pub(super) fn count_decision(&mut self, cause: &DecisionCause) {
         self.counts.decisions += 1;
         self.decisions_by_kind[kind_index(*cause)] += 1;
         self.has_restart |=
-            matches!(cause, Cause::Unfence(id) if self.stopped_brokers.contains(id));
+            matches!(cause, DecisionCause::Unfence(id) if self.stopped_brokers.contains(id));
 
         // The placement of a new topic's replicas is copied from the log, so it is not compared.
-        if *cause == Cause::CreateTopic {
+        if *cause == DecisionCause::CreateTopic {
             self.skip(RANDOM_PLACEMENT);
         }
     }
@@ -347,14 +347,14 @@ impl Report {
     pub(super) fn compare(
         &mut self,
         image: &Image,
-        cause: &Cause,
+        cause: &DecisionCause,
         offset: Offset,
         logged: Option<&VersionedRecord>,
         kraftd: Result<Option<&VersionedRecord>, &String>,
     ) {
         let logged_change = logged.and_then(as_partition_change);
         if let Some(change) = logged_change {
-            if let Cause::Fence(id) | Cause::ShutDown(id) = cause {
+            if let DecisionCause::Fence(id) | DecisionCause::ShutDown(id) = cause {
                 self.stopped_brokers.insert(*id);
             }
             self.counts.changes += 1;
@@ -392,11 +392,11 @@ impl Report {
             offset,
             cause: describe_cause(*cause),
             partition: logged_change.or(kraftd_change).and_then(partition_name),
-            log: logged.map(without_secrets),
-            own: kraftd
+            logged_record: logged.map(without_secrets),
+            kraftd_record: kraftd
                 .map(|record| record.map(without_secrets))
                 .map_err(String::clone),
-            known,
+            known_reason: known,
         });
     }
 
@@ -404,7 +404,7 @@ impl Report {
     fn known_reason(
         &self,
         image: &Image,
-        cause: Cause,
+        cause: DecisionCause,
         logged: Option<&VersionedRecord>,
         kraftd: Result<Option<&VersionedRecord>, &String>,
     ) -> Option<&'static str> {
@@ -413,9 +413,9 @@ impl Report {
 
         // The safeguard for replaced disks refuses a directory assignment, or changes directories
         // when a broker registers.
-        let refuses_assignment = matches!(cause, Cause::AssignDirectory(..))
+        let refuses_assignment = matches!(cause, DecisionCause::AssignDirectory(..))
             && kraftd.is_err_and(|refusal| refusal == ErrorCode::LeaderNotAvailable.name());
-        let changes_directories_on_registration = matches!(cause, Cause::Register(_))
+        let changes_directories_on_registration = matches!(cause, DecisionCause::Register(_))
             && logged.is_none()
             && kraftd_change
                 .is_some_and(|change| change.directories.is_some() && change.replicas.is_none());
@@ -436,7 +436,7 @@ impl Report {
         }
 
         let kraftd_change = kraftd_change?;
-        let elects_other_replica = cause == Cause::Elect
+        let elects_other_replica = cause == DecisionCause::Elect
             && logged_change
                 .is_some_and(|change| log_elects_other_replica(image, change, kraftd_change));
         if elects_other_replica || log_defers_election(image, logged_change, kraftd_change) {
@@ -454,7 +454,7 @@ impl Report {
         };
 
         self.counts.known += 1;
-        let count = self.known.entry(reason).or_default();
+        let count = self.known_reasons.entry(reason).or_default();
         *count += 1;
         *count
     }

@@ -3,8 +3,8 @@
 
 use super::{DecisionDraft, SafeguardPolicy};
 use crate::controller::View;
-use crate::controller::partitions::leaders::{ElectionType, Elections};
-use crate::controller::partitions::rules::Rules;
+use crate::controller::partitions::leaders::{ElectionType, LeaderElector};
+use crate::controller::partitions::rules::ElectionRules;
 use crate::image::ScanPosition;
 use crate::types::format::list;
 use crate::types::{Instant, NodeId};
@@ -47,8 +47,8 @@ impl BrokerDemotion {
         draft: &mut DecisionDraft<'_>,
     ) -> bool {
         let now = view.now.instant;
-        let rules = Rules::new(SafeguardPolicy::of(view));
-        let elections = Elections::new(view, ElectionType::Preferred);
+        let rules = ElectionRules::new(SafeguardPolicy::of(view));
+        let elections = LeaderElector::new(view, ElectionType::Preferred);
 
         let configured = Vec::from_iter(rules.demoted.ids());
         let has_demotion_ended = self.demoted.iter().any(|id| !configured.contains(id));
@@ -69,7 +69,7 @@ impl BrokerDemotion {
             .image
             .partitions_with_leader_from(NodeId(id), self.position)
         {
-            if draft.len() >= view.settings.slice {
+            if draft.len() >= view.settings.changes_per_step {
                 self.position = position;
                 return has_demotion_ended;
             }

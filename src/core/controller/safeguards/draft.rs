@@ -3,7 +3,9 @@
 use std::ops::{Deref, DerefMut};
 
 use super::log_comparison::gate::{ComparisonGate, DeferredElection};
-use crate::controller::partitions::partition_change::{Change, Changed};
+use crate::controller::partitions::partition_change::{
+    PartitionChangeBuilder, PartitionChangeResult,
+};
 use crate::records::{Record, VersionedRecord};
 
 /// The records that a handler has produced so far, and the elections that it has deferred for a log
@@ -21,12 +23,15 @@ pub(in crate::controller) struct DecisionDraft<'a> {
 impl DecisionDraft<'_> {
     /// Computes the `PartitionChangeRecord` for `change`, and the election that must wait for a log
     /// comparison, if any. Adds neither to this draft.
-    pub(in crate::controller) fn compute(&self, change: Change<'_>) -> Changed {
+    pub(in crate::controller) fn compute(
+        &self,
+        change: PartitionChangeBuilder<'_>,
+    ) -> PartitionChangeResult {
         change.record(self.gate.as_ref())
     }
 
     /// Adds a result of [`Self::compute`] to this draft.
-    pub(in crate::controller) fn keep(&mut self, changed: Changed) {
+    pub(in crate::controller) fn keep(&mut self, changed: PartitionChangeResult) {
         self.records.extend(changed.record);
         self.deferred.extend(changed.deferred);
     }
@@ -34,7 +39,7 @@ impl DecisionDraft<'_> {
     /// Computes `change` and adds the result. Returns the new record, or `None` if there is none.
     pub(in crate::controller) fn add(
         &mut self,
-        change: Change<'_>,
+        change: PartitionChangeBuilder<'_>,
     ) -> Option<&mut VersionedRecord> {
         let index = self.len();
         self.keep(self.compute(change));
@@ -43,14 +48,14 @@ impl DecisionDraft<'_> {
 
     /// Tries an election for a leaderless partition. Adds the record of `change` only if it elects
     /// a leader; a deferred election is added in any case.
-    pub(in crate::controller) fn add_election(&mut self, change: Change<'_>) {
+    pub(in crate::controller) fn add_election(&mut self, change: PartitionChangeBuilder<'_>) {
         let elects_leader = |written: &VersionedRecord| match &written.record {
             Record::PartitionChange(record) => record.leader >= 0,
             _ => false,
         };
 
-        let Changed { record, deferred } = self.compute(change);
-        self.keep(Changed {
+        let PartitionChangeResult { record, deferred } = self.compute(change);
+        self.keep(PartitionChangeResult {
             record: record.filter(elects_leader),
             deferred,
         });

@@ -4,17 +4,19 @@
 use std::borrow::Cow;
 
 use super::log_comparison::gate::ComparisonGate;
-use crate::controller::partitions::election::{Choice, Claim, Election, Proposed, kafka_choice};
-use crate::controller::partitions::rules::Rules;
+use crate::controller::partitions::election::{
+    Election, ElectionBasis, LeaderChoice, ProposedPartition, kafka_choice,
+};
+use crate::controller::partitions::rules::ElectionRules;
 use crate::image::FoundPartition;
 use crate::types::NodeId;
 
 /// Whether and when the replica that an election has chosen becomes the partition's leader.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::controller) enum ElectionOutcome {
-    Now(Choice),
+    Now(LeaderChoice),
     /// The partition has no leader until the logs of its replicas have been compared.
-    AfterComparison(Choice),
+    AfterComparison(LeaderChoice),
     /// No replica can lead.
     Offline,
 }
@@ -22,11 +24,11 @@ pub(in crate::controller) enum ElectionOutcome {
 /// The replica that Kafka would elect if the demoted brokers, and after them the sick ones, were at
 /// the end of the partition's replica list.
 pub(in crate::controller) fn choose_leader(
-    rules: Rules<'_>,
-    partition: &Proposed<'_>,
+    rules: ElectionRules<'_>,
+    partition: &ProposedPartition<'_>,
     kind: Election,
     may_lead: impl Fn(i32) -> bool,
-) -> Option<Choice> {
+) -> Option<LeaderChoice> {
     let mut order = Cow::Borrowed(partition.replicas);
     if rules.demoted.is_set() || rules.sick.is_set() {
         order.to_mut().sort_by_key(|id| rules.rank(*id));
@@ -37,12 +39,12 @@ pub(in crate::controller) fn choose_leader(
 
     // A demoted leader yields to any in-sync or eligible replica, not only to the preferred one.
     if rules.demoted.contains(partition.leader) {
-        let leaderless = Proposed {
+        let leaderless = ProposedPartition {
             leader: NodeId::NONE.0,
             ..*partition
         };
         if let Some(successor) = kafka_choice(&leaderless, &order, kind, &may_lead)
-            && successor.claim == Claim::Member
+            && successor.basis == ElectionBasis::InIsrOrElr
             && !rules.demoted.contains(successor.broker)
         {
             return Some(successor);
@@ -64,7 +66,7 @@ impl ElectionOutcome {
     /// comparison. `replicas` are the partition's replicas after the change. If `gate` is `None`,
     /// no election waits.
     pub(in crate::controller) fn from_choice(
-        choice: Option<Choice>,
+        choice: Option<LeaderChoice>,
         gate: Option<&ComparisonGate<'_>>,
         found: FoundPartition<'_>,
         replicas: &[i32],

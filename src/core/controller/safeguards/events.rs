@@ -17,7 +17,7 @@ use super::shutdown_guard::{ShutdownDecision, ShutdownGuard};
 use super::sick_brokers::{IsrDecision, SickBrokerSafeguard, UnfenceDecision};
 use super::wait_for_sync::CatchUpTracker;
 use crate::controller::brokers::sessions::Sessions;
-use crate::controller::unfinished::{Results, WorkQueue};
+use crate::controller::unfinished::{ElectionResults, WorkQueue};
 use crate::controller::{Request, Settings, View};
 use crate::image::{Broker, FoundPartition, Image};
 use crate::records::VersionedRecord;
@@ -294,7 +294,7 @@ impl Safeguards {
         };
         ReplacedDiskRule::new(view, sessions)
             .pin_replicas_to_old_directory(previous, directories)
-            .take(view.settings.slice)
+            .take(view.settings.changes_per_step)
             .collect()
     }
 
@@ -370,14 +370,14 @@ impl Safeguards {
     pub(in crate::controller) fn conclude_requested_elections(
         &mut self,
         view: &View<'_>,
-        results: &mut Results,
+        results: &mut ElectionResults,
         has_handover: bool,
     ) -> Vec<VersionedRecord> {
         let comparator = LogComparator::new(view, &self.directory_assignments);
         let mut draft = self.draft(view);
 
         results.waiting.retain(|key| {
-            if draft.len() < view.settings.slice && !has_handover {
+            if draft.len() < view.settings.changes_per_step && !has_handover {
                 self.comparisons.advance_election(
                     &comparator,
                     *key,
@@ -435,9 +435,9 @@ impl Safeguards {
         } else if self.comparisons.due() <= now && !has_handover {
             let comparator = LogComparator::new(view, &self.directory_assignments);
             self.comparisons
-                .step(&comparator, works.has_elections(), draft);
+                .step(&comparator, works.has_waiting_elections(), draft);
             if self.comparisons.due() > now {
-                works.wake();
+                works.requeue_parked();
             }
             outcome.has_used_step = true;
         } else if self.sick_brokers.due() <= now && !has_handover {

@@ -129,7 +129,7 @@ impl Safeguards {
 
 /// One note for each `kraftd.*` config of the safeguards that is set in the static config.
 fn static_config_notes(view: &View<'_>) -> impl Iterator<Item = BrokerNote> {
-    own::RULES
+    own::LEADER_ENFORCED_CONFIGS
         .into_iter()
         .chain([COMPARE_MS, DISK_WARN, PRODUCERS_WARN])
         .chain([PROTECTIONS, CRASH_DETECTION, TRUSTED_DISKS, SHUTDOWN_GUARD])
@@ -148,7 +148,7 @@ fn absent_brokers(view: &View<'_>, sessions: &Sessions) -> impl Iterator<Item = 
         .filter(|broker| broker.is_active())
         .filter(|broker| {
             let is_still_active = view.image.broker(broker.id).is_some_and(Broker::is_active);
-            !is_still_active || !sessions.is_present(view, broker)
+            !is_still_active || !sessions.has_recent_heartbeat(view, broker)
         })
         .map(|broker| broker.id)
 }

@@ -40,7 +40,7 @@ impl Safeguards {
                 let replayer = preview.get_or_insert_with(|| {
                     Replayer::new(view.image.clone(), view.next_offset, OnFault::Stop)
                 });
-                let replayed = replayer.record(&written.record, view.next_offset);
+                let replayed = replayer.replay_record(&written.record, view.next_offset);
                 replayed.expect("each ConfigRecord applies");
             }
         }

@@ -36,7 +36,7 @@ impl StaticConfigSource for Settings {
     }
 
     fn compare_ms(&self) -> u64 {
-        self.compare_ms
+        self.log_comparison_ms
     }
 }
 
@@ -119,7 +119,7 @@ impl<'a> SafeguardPolicy<'a> {
     /// The brokers that the controller has put in quarantine as sick. `kraftd.sick.brokers` exists
     /// only as a dynamic config.
     pub fn sick_brokers(image: &'a Image) -> BrokerList<'a> {
-        BrokerList(own::stored(image, SICK_BROKERS))
+        BrokerList(own::stored_default(image, SICK_BROKERS))
     }
 
     pub fn sick_action(self) -> SickBrokerAction {

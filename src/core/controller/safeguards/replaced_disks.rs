@@ -22,8 +22,8 @@ use super::{BrokerList, DecisionDraft, SafeguardPolicy};
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::partitions::leaders::ElectionConfigs;
-use crate::controller::partitions::partition_change::Change;
-use crate::controller::partitions::rules::Rules;
+use crate::controller::partitions::partition_change::PartitionChangeBuilder;
+use crate::controller::partitions::rules::ElectionRules;
 use crate::image::{Broker, FoundPartition, Image, Partition, PartitionKey, ScanPosition};
 use crate::records::VersionedRecord;
 use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED, is_reserved};
@@ -48,7 +48,7 @@ pub(in crate::controller) enum DirectoryRefusal {
 /// Decides, from the current metadata and broker sessions, whether an AssignReplicasToDirs entry
 /// could let an empty replica on a replaced disk become the leader.
 pub(in crate::controller) struct ReplacedDiskRule<'a> {
-    rules: Rules<'a>,
+    rules: ElectionRules<'a>,
     election_configs: ElectionConfigs<'a>,
     /// The brokers whose registered processes may have ended, to judge by their sessions.
     absent_brokers: BTreeSet<i32>,
@@ -61,10 +61,10 @@ impl<'a> ReplacedDiskRule<'a> {
         let brokers = view.image.brokers().values();
         Self {
             absent_brokers: brokers
-                .filter(|broker| sessions.is_absent(view, broker))
+                .filter(|broker| sessions.may_have_stopped(view, broker))
                 .map(|broker| broker.id.0)
                 .collect(),
-            rules: Rules::new(SafeguardPolicy::of(view)),
+            rules: ElectionRules::new(SafeguardPolicy::of(view)),
             election_configs: ElectionConfigs::new(view),
             trusted_brokers: SafeguardPolicy::of(view).trusted_disks(),
         }
@@ -158,7 +158,7 @@ impl<'a> ReplacedDiskRule<'a> {
         draft: &mut DecisionDraft<'_>,
     ) {
         let may_lead = |id| id == broker.id.0 && broker.is_active();
-        let choice = self.new_change(found).may_lead(&may_lead).choice();
+        let choice = self.new_change(found).may_lead(&may_lead).leader_choice();
         let can_compare = draft
             .gate
             .as_ref()
@@ -168,9 +168,9 @@ impl<'a> ReplacedDiskRule<'a> {
         }
     }
 
-    fn new_change(&self, found: FoundPartition<'a>) -> Change<'a> {
+    fn new_change(&self, found: FoundPartition<'a>) -> PartitionChangeBuilder<'a> {
         let min_isr = self.election_configs.of_topic(found.topic).min_isr;
-        Change::new(self.rules, found, min_isr)
+        PartitionChangeBuilder::new(self.rules, found, min_isr)
     }
 
     /// The record that assigns the replica of `broker` to `directory`, unless nothing changes.
@@ -376,7 +376,7 @@ impl PendingDirectoryAssignments {
             Some(from) => self.reports.range_mut(from..),
             None => self.reports.range_mut(..),
         };
-        for (&key, report) in reports.by_ref().take(view.settings.slice) {
+        for (&key, report) in reports.by_ref().take(view.settings.changes_per_step) {
             self.checked_without_change += 1;
 
             let replica = key.resolve(view.image);

@@ -13,9 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::SafeguardPolicy;
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
-use crate::controller::configs::min_isr::Defaults;
-use crate::controller::partitions::rules::Rules;
-use crate::controller::partitions::stop::{Outcome, Stop, allows_unclean};
+use crate::controller::configs::min_isr::MinIsrDefaults;
+use crate::controller::partitions::rules::ElectionRules;
+use crate::controller::partitions::stop::{StopForecast, StopOutcome, allows_unclean};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::keys::SHUTDOWN_GUARD;
 use crate::types::format::{duration, list};
@@ -155,15 +155,15 @@ enum ShutdownImpact {
 /// The outage that a broker's shutdown would cause in one partition, and the brokers whose return
 /// to the ISR can prevent it.
 struct AvoidableOutage {
-    outcome: Outcome,
+    outcome: StopOutcome,
     /// The brokers whose replicas can rejoin the ISR, and so prevent the outcome.
     awaited_brokers: Vec<i32>,
 }
 
 /// Predicts the effect of a broker's shutdown on its partitions, from the state at one heartbeat.
 struct ShutdownForecast<'a> {
-    rules: Rules<'a>,
-    min_isr_defaults: Defaults,
+    rules: ElectionRules<'a>,
+    min_isr_defaults: MinIsrDefaults,
     /// The brokers that we do not count on: those that are sick, are not active, or have no recent
     /// heartbeat.
     unavailable_brokers: BTreeSet<i32>,
@@ -181,7 +181,7 @@ impl<'a> ShutdownForecast<'a> {
         guard: &'a ShutdownGuard,
         sender: NodeId,
     ) -> Self {
-        let rules = Rules::new(SafeguardPolicy::of(view));
+        let rules = ElectionRules::new(SafeguardPolicy::of(view));
         let is_sick = |id: NodeId| {
             rules.sick.contains(id.0) || diagnoses.iter().any(|diagnosis| diagnosis.broker == id)
         };
@@ -191,14 +191,16 @@ impl<'a> ShutdownForecast<'a> {
             .values()
             .filter(|broker| broker.id != sender)
             .filter(|broker| {
-                is_sick(broker.id) || !broker.is_active() || !sessions.is_present(view, broker)
+                is_sick(broker.id)
+                    || !broker.is_active()
+                    || !sessions.has_recent_heartbeat(view, broker)
             })
             .map(|broker| broker.id.0)
             .collect();
 
         Self {
             rules,
-            min_isr_defaults: Defaults::new(view.image, view.settings.min_isr()),
+            min_isr_defaults: MinIsrDefaults::new(view.image, view.settings.min_isr()),
             unavailable_brokers,
             diagnoses,
             delayed: &guard.delayed,
@@ -252,7 +254,12 @@ impl<'a> ShutdownForecast<'a> {
         else {
             return ShutdownImpact::NoAvoidableOutage;
         };
-        let harm = format!("{}-{} {}", found.topic.name(), found.index, outcome.words());
+        let harm = format!(
+            "{}-{} {}",
+            found.topic.name(),
+            found.index,
+            outcome.description()
+        );
 
         awaited_brokers
             .retain(|other| self.can_rejoin_isr(*other, outcome, &mut BTreeSet::from([id.0])));
@@ -305,9 +312,9 @@ impl<'a> ShutdownForecast<'a> {
             return None;
         }
 
-        let stop = Stop {
+        let stop = StopForecast {
             rules: self.rules,
-            stops: &|other| other == id,
+            is_stopping: &|other| other == id,
             is_silent: &|other| self.unavailable_brokers.contains(&other),
             is_starting: &|_| false,
             sick: self.diagnoses,
@@ -320,7 +327,8 @@ impl<'a> ShutdownForecast<'a> {
         let can_return = |other: &i32| {
             self.unavailable_brokers.contains(other) || image.has_online_replica(partition, *other)
         };
-        let awaited_brokers = Vec::from_iter(effect.missing?.into_iter().filter(can_return));
+        let awaited_brokers =
+            Vec::from_iter(effect.out_of_sync_replicas?.into_iter().filter(can_return));
         if awaited_brokers.is_empty() {
             return None;
         }
@@ -332,7 +340,7 @@ impl<'a> ShutdownForecast<'a> {
 
     /// Whether broker `id` can rejoin an ISR while the brokers in `waiting` delay their shutdowns
     /// to prevent `outcome`. This follows the chain of delayed brokers, and adds each to `waiting`.
-    fn can_rejoin_isr(&self, id: i32, outcome: Outcome, waiting: &mut BTreeSet<i32>) -> bool {
+    fn can_rejoin_isr(&self, id: i32, outcome: StopOutcome, waiting: &mut BTreeSet<i32>) -> bool {
         let is_new = waiting.insert(id);
         if !is_new {
             return false;

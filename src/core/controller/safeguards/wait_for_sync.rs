@@ -71,7 +71,7 @@ impl CatchUpTracker {
 fn lagging_brokers(image: &Image, tolerated_percent: u64) -> impl Iterator<Item = i32> {
     let mut lagging_counts = BTreeMap::<i32, u64>::new();
     for found in image
-        .partitions_not_whole()
+        .partitions_not_fully_in_sync()
         .filter(|found| found.state.leader() >= 0)
     {
         let partition = found.state;

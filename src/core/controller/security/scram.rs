@@ -13,7 +13,8 @@ use kafka_protocol::messages::{
 
 use crate::controller::response_size::{self, ResponseSize};
 use crate::controller::{
-    Decision, Reply, View, bounded, bounded_items, error_fields, levels, text, unique_items,
+    Decision, Reply, View, check_batch_item_limit, check_record_limit, error_fields, levels, text,
+    unique_items,
 };
 use crate::image::{Image, ScramKey};
 use crate::records::{
@@ -30,7 +31,7 @@ pub(in crate::controller) fn decide(
     view: &View<'_>,
     request: &AlterUserScramCredentialsRequest,
 ) -> Result<Decision, ApiError> {
-    bounded_items(request.deletions.len() + request.upsertions.len())?;
+    check_batch_item_limit(request.deletions.len() + request.upsertions.len())?;
     let is_supported = levels::metadata_version(view.image).supports_scram();
 
     // Deletions are checked before upsertions.
@@ -83,7 +84,7 @@ pub(in crate::controller) fn decide(
         );
     }
 
-    bounded(&records)?;
+    check_record_limit(&records)?;
     let reply = AlterUserScramCredentialsResponse::default().with_results(results);
     let reply = Reply::AlterUserScramCredentials(reply);
     Ok(Decision::atomic(records, reply))
@@ -188,7 +189,7 @@ pub fn describe(
 
     let mut size = ResponseSize::default();
     let results = users.into_iter().map(|(name, unique)| {
-        size.add(response_size::bytes([name]))?;
+        size.add(response_size::item_size([name]))?;
         let result = DescribeUserScramCredentialsResult::default().with_user(text(name));
         let failed = |code: ErrorCode, message: &str| {
             let message = text(&format!("{message}: {name}"));

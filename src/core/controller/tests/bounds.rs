@@ -181,12 +181,15 @@ fn changes_of_a_broker_are_limited_per_step() {
     let step = |partitions: usize| {
         let mut records = DecisionDraft::default();
         let rest = world(partitions).rule(|view, _| {
-            leaders::leave_all(view, NodeId(2), ScanPosition::default(), &mut records)
+            leaders::leave_all_partitions(view, NodeId(2), ScanPosition::default(), &mut records)
         });
         (records.len(), rest.is_some())
     };
     assert_eq!(step(50), (50, false));
-    assert_eq!(step(leaders::SLICE + 50), (leaders::SLICE, true));
+    assert_eq!(
+        step(leaders::CHANGES_PER_STEP + 50),
+        (leaders::CHANGES_PER_STEP, true)
+    );
 }
 
 #[test]

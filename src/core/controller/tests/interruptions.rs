@@ -3,7 +3,7 @@
 use kafka_protocol::messages::{BrokerId, ElectLeadersRequest, UnregisterBrokerRequest};
 
 use super::{World, dir, partition, state};
-use crate::controller::partitions::election::UNCLEAN;
+use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::{Request, periodic};
 use crate::keys::{BROKER, DEMOTED};
 use crate::records::PartitionRecord;
@@ -42,7 +42,7 @@ enum Event {
 fn cluster(each: &PartitionRecord) -> World {
     let mut world = World::with_brokers(&[2, 3]);
     world.broker(1, &[dir(1), dir(11)]);
-    world.settings.slice = 2;
+    world.settings.changes_per_step = 2;
     world.reset_soft();
     world.topic("first", FIRST_TOPIC, vec![each.clone(); 3]);
     world.topic("last", LAST_TOPIC, vec![each.clone(); 3]);
@@ -54,7 +54,7 @@ fn step(world: &mut World) -> bool {
     if periodic::next_due(&world.soft).0 > world.now_ms {
         return false;
     }
-    if !world.soft.works.take_turn() {
+    if !world.soft.unfinished_requests.take_turn() {
         for record in world.rule(periodic::run) {
             world.replay(&record);
         }
@@ -121,7 +121,7 @@ impl Work {
             Self::Demotion => return world.alter_default(DEMOTED, Some("1")),
         };
         if let Some(left) = decision.unwrap().unfinished {
-            world.soft.works.add(Ticket(1), left);
+            world.soft.unfinished_requests.add(Ticket(1), left);
         }
     }
 
@@ -268,10 +268,10 @@ fn work_for_an_unregistered_broker_ends() {
 fn each_step_of_a_fencing_follows_the_current_config_for_unclean_elections() {
     for (before, after, unclean_count) in [("true", "false", 2), ("false", "true", 4)] {
         let mut world = cluster(&partition(&REPLICAS, &[1], 1));
-        world.config(BROKER, "", UNCLEAN, before);
+        world.config(BROKER, "", UNCLEAN_ELECTION_CONFIG, before);
         Work::Fencing.request(&mut world);
 
-        world.config(BROKER, "", UNCLEAN, after);
+        world.config(BROKER, "", UNCLEAN_ELECTION_CONFIG, after);
         finish(&mut world);
         assert!(Work::Fencing.is_done(&world));
         assert_eq!(world.led_by(2), unclean_count, "{before} to {after}");

@@ -369,7 +369,7 @@ impl World {
         let Some(left) = first.unfinished else {
             return (steps, Ok(first.reply));
         };
-        self.soft.works.add(Ticket(1), left);
+        self.soft.unfinished_requests.add(Ticket(1), left);
         loop {
             let (len, answer) = self.step_of_work().expect("the request is unfinished");
             steps.push(len);
@@ -512,7 +512,7 @@ pub(super) fn settings() -> Settings {
     Settings {
         cluster_id: "cluster".into(),
         // No broker answers here; the tests of `log_comparison` turn the comparison on.
-        compare_ms: 0,
+        log_comparison_ms: 0,
         supported_features: features::supported_features(false)
             .into_iter()
             .map(|(name, min, max)| (name.to_owned(), (min, max)))

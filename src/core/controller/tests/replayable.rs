@@ -89,7 +89,7 @@ impl Run {
             self.world.soft.brokers.remove(NodeId(body.broker_id.0));
         }
         let cause = format!("v{version} {request:?}");
-        let has_slot = self.world.soft.works.has_slot(&request);
+        let has_slot = self.world.soft.unfinished_requests.has_room_for(&request);
         if let Some(decision) = has_slot
             .then(|| self.world.decide(version, request))
             .and_then(Result::ok)
@@ -97,7 +97,7 @@ impl Run {
             self.requests.note_token(&decision.reply);
             self.replay(&decision.records, &cause);
             if let Some(left) = decision.unfinished {
-                self.world.soft.works.add(Ticket(1), left);
+                self.world.soft.unfinished_requests.add(Ticket(1), left);
             }
         }
         self.world.now_ms += [0, 0, 1, 300, 1_000][self.rng.below(5) as usize];
@@ -105,7 +105,7 @@ impl Run {
             if periodic::next_due(&self.world.soft).0 > self.world.now_ms {
                 break;
             }
-            let records = if self.world.soft.works.take_turn() {
+            let records = if self.world.soft.unfinished_requests.take_turn() {
                 self.world.rule(works::step).map(|it| it.records)
             } else {
                 Some(self.world.rule(periodic::run))

@@ -4,7 +4,7 @@ use kafka_protocol::messages::{BrokerId, ElectLeadersRequest, UnregisterBrokerRe
 
 use super::{Answer, World, partition, reply, state};
 use crate::controller::partitions::elect_leaders;
-use crate::controller::partitions::leaders::{self, Cause, SLICE};
+use crate::controller::partitions::leaders::{self, BrokerChange, CHANGES_PER_STEP};
 use crate::controller::safeguards::DecisionDraft;
 use crate::controller::works::*;
 use crate::controller::{RECORDS_PER_OPERATION_MAX, Request};
@@ -14,7 +14,7 @@ use crate::types::{ErrorCode, NodeId, Ticket, Uuid};
 /// Topics of [`World::topics`].
 const TOPICS: usize = 5;
 /// Partitions of [`large`].
-const ALL: usize = TOPICS * SLICE / 2;
+const ALL: usize = TOPICS * CHANGES_PER_STEP / 2;
 const ONE: NodeId = NodeId(1);
 
 /// A partition on brokers 1 and 2 that is led by the first replica in sync.
@@ -41,19 +41,19 @@ fn elr_count(world: &World) -> usize {
 
 /// Broker 1 leads all partitions, and broker 2 follows.
 fn large() -> World {
-    topics_of(&on_both(&[1, 2], &[]), SLICE / 2)
+    topics_of(&on_both(&[1, 2], &[]), CHANGES_PER_STEP / 2)
 }
 
 /// Broker 1 is eligible in all partitions, and broker 2 leads.
 fn eligible() -> World {
-    topics_of(&on_both(&[2], &[1]), SLICE / 2)
+    topics_of(&on_both(&[2], &[1]), CHANGES_PER_STEP / 2)
 }
 
 /// Broker 1 leads half of the partitions of each topic and is eligible in the others.
 fn mixed() -> World {
     let mut world = large();
     for topic in 0..TOPICS {
-        for partition_id in (0..SLICE as i32 / 2).step_by(2) {
+        for partition_id in (0..CHANGES_PER_STEP as i32 / 2).step_by(2) {
             let change = PartitionChangeRecord {
                 topic_id: Uuid::from_u128(0x70 + topic as u128),
                 partition_id,
@@ -69,7 +69,7 @@ fn mixed() -> World {
 }
 
 /// The partitions after all changes in one step.
-fn at_once(mut world: World, cause: Cause, eligible_too: bool) -> Vec<String> {
+fn at_once(mut world: World, cause: BrokerChange, eligible_too: bool) -> Vec<String> {
     let records = world.rule(|view, _| {
         let mut records = DecisionDraft::default();
         let all = || view.image.partitions();
@@ -100,12 +100,18 @@ fn clean_restart_is_registered_in_slices() {
     let mut world = large();
     let request = registration(&world, world.epoch(1));
     let (steps, answer) = world.steps_of(4, request);
-    assert_eq!(steps, [SLICE, SLICE, SLICE / 2 + 1]);
+    assert_eq!(
+        steps,
+        [CHANGES_PER_STEP, CHANGES_PER_STEP, CHANGES_PER_STEP / 2 + 1]
+    );
     let epoch = registered_as(answer);
     // The offset of the first record of the step that registers it.
     assert_eq!(epoch, world.next_offset() - steps[2] as i64);
     assert_eq!(world.epoch(1), epoch);
-    assert_eq!(state(&world), at_once(large(), Cause::Leaves(ONE), false));
+    assert_eq!(
+        state(&world),
+        at_once(large(), BrokerChange::LeavesIsrs(ONE), false)
+    );
 }
 
 #[test]
@@ -114,10 +120,13 @@ fn unclean_restart_is_registered_in_slices() {
         let mut world = start();
         let request = registration(&world, -1);
         let (steps, answer) = world.steps_of(4, request);
-        assert_eq!(steps, [SLICE, SLICE, SLICE / 2 + 1]);
+        assert_eq!(
+            steps,
+            [CHANGES_PER_STEP, CHANGES_PER_STEP, CHANGES_PER_STEP / 2 + 1]
+        );
         assert_eq!(registered_as(answer), world.epoch(1));
         assert_eq!(elr_count(&world), 0);
-        let expected = at_once(start(), Cause::LostRecords(ONE), true);
+        let expected = at_once(start(), BrokerChange::LostRecords(ONE), true);
         assert_eq!(state(&world), expected);
     }
 }
@@ -127,7 +136,7 @@ fn registration_can_fail_in_a_later_step() {
     let mut world = large();
     let request = registration(&world, -1);
     let left = world.take(4, request).unwrap().unfinished.unwrap();
-    world.soft.works.add(Ticket(1), left);
+    world.soft.unfinished_requests.add(Ticket(1), left);
     world.settings.cluster_id = "another".into();
     let (len, answer) = world.step_of_work().unwrap();
     let rejected = answer.unwrap().unwrap_err();
@@ -140,8 +149,8 @@ fn newer_incarnation_wins_over_unfinished_registration() {
     let mut world = large();
     let older = registration(&world, -1);
     let left = world.take(4, older).unwrap().unfinished.unwrap();
-    world.soft.works.add(Ticket(1), left);
-    while world.memberships(1) > SLICE {
+    world.soft.unfinished_requests.add(Ticket(1), left);
+    while world.memberships(1) > CHANGES_PER_STEP {
         let (_, answer) = world.step_of_work().unwrap();
         assert!(answer.is_none());
     }
@@ -169,7 +178,7 @@ fn brokers_that_leave_together_do_not_elect_each_other_for_ever() {
             world.broker(id, &[super::dir(id)]);
         }
         world.config(4, "", "unclean.leader.election.enable", "true");
-        world.topics(&partition(&[1, 2], &[1, 2], 1), SLICE / 2);
+        world.topics(&partition(&[1, 2], &[1, 2], 1), CHANGES_PER_STEP / 2);
         if is_fenced {
             let broker = world.image.broker(NodeId(2)).unwrap();
             world.soft.handovers.fence_later(broker);
@@ -177,10 +186,10 @@ fn brokers_that_leave_together_do_not_elect_each_other_for_ever() {
         for id in 1..=2 - i32::from(is_fenced) {
             let request = Request::BrokerRegistration(world.registration(id, 77, -1));
             let left = world.take(4, request).unwrap().unfinished.unwrap();
-            world.soft.works.add(Ticket(id as u64), left);
+            world.soft.unfinished_requests.add(Ticket(id as u64), left);
         }
         for _ in 0..24 {
-            let records = match world.soft.works.take_turn() {
+            let records = match world.soft.unfinished_requests.take_turn() {
                 true => world.rule(step).map(|it| it.records).unwrap_or_default(),
                 false => world.rule(crate::controller::periodic::run),
             };
@@ -202,10 +211,16 @@ fn large_broker_is_unregistered_in_slices() {
         let (steps, answer) = world.steps_of(0, unregister());
         answer.unwrap();
         assert!(steps.len() > slices, "{steps:?}");
-        assert!(steps.iter().all(|len| *len <= SLICE + 1), "{steps:?}");
+        assert!(
+            steps.iter().all(|len| *len <= CHANGES_PER_STEP + 1),
+            "{steps:?}"
+        );
         assert_eq!(*steps.last().unwrap(), 1);
         assert!(world.image.broker(ONE).is_none());
-        assert_eq!(state(&world), at_once(start(), Cause::Leaves(ONE), true));
+        assert_eq!(
+            state(&world),
+            at_once(start(), BrokerChange::LeavesIsrs(ONE), true)
+        );
     }
 }
 
@@ -222,7 +237,7 @@ fn eligible_partitions_are_checked_in_slices() {
 fn unregistration_removes_rejoined_replicas() {
     let mut world = large();
     let left = world.take(0, unregister()).unwrap().unfinished.unwrap();
-    world.soft.works.add(Ticket(1), left);
+    world.soft.unfinished_requests.add(Ticket(1), left);
     while world.memberships(1) == ALL {
         world.step_of_work().unwrap();
     }
@@ -247,7 +262,7 @@ fn new_registration_cancels_unregistration() {
     let left = world.take(0, unregister()).unwrap().unfinished.unwrap();
     let request = registration(&world, world.epoch(1));
     registered_as(world.steps_of(4, request).1);
-    world.soft.works.add(Ticket(1), left);
+    world.soft.unfinished_requests.add(Ticket(1), left);
     let (len, answer) = world.step_of_work().unwrap();
     answer.unwrap().unwrap();
     assert_eq!(len, 0);
@@ -279,9 +294,12 @@ fn moved(size: usize) -> World {
 
 #[test]
 fn preferred_leaders_are_elected_in_slices() {
-    let mut world = moved(SLICE / 2);
+    let mut world = moved(CHANGES_PER_STEP / 2);
     let (steps, answer) = world.steps_of(2, elect(0));
-    assert_eq!(steps, [SLICE, SLICE, SLICE / 2]);
+    assert_eq!(
+        steps,
+        [CHANGES_PER_STEP, CHANGES_PER_STEP, CHANGES_PER_STEP / 2]
+    );
     assert_eq!(codes(answer), (vec![(0, ALL)], TOPICS));
     assert_eq!(world.led_by(1), ALL);
     let (steps, answer) = world.steps_of(2, elect(0));
@@ -298,17 +316,17 @@ fn too_many_elections_write_nothing() {
     let before = world.image.clone();
     let (steps, answer) = world.steps_of(2, elect(0));
     assert_eq!(answer.unwrap_err().code, ErrorCode::PolicyViolation);
-    assert_eq!(steps, [0; RECORDS_PER_OPERATION_MAX / SLICE + 1]);
+    assert_eq!(steps, [0; RECORDS_PER_OPERATION_MAX / CHANGES_PER_STEP + 1]);
     assert!(world.image == before);
 }
 
 #[test]
 fn partitions_without_electable_replicas_are_listed() {
-    let mut world = topics_of(&on_both(&[1], &[]), SLICE);
+    let mut world = topics_of(&on_both(&[1], &[]), CHANGES_PER_STEP);
     world.change(1, |it| it.fenced = 1);
     world.change(2, |it| it.fenced = 1);
     for topic in 0..TOPICS {
-        for partition_id in 0..SLICE as i32 {
+        for partition_id in 0..CHANGES_PER_STEP as i32 {
             let change = PartitionChangeRecord {
                 topic_id: Uuid::from_u128(0x70 + topic as u128),
                 partition_id,
@@ -322,31 +340,35 @@ fn partitions_without_electable_replicas_are_listed() {
         }
     }
     let (steps, answer) = world.steps_of(2, elect(1));
-    let all = TOPICS * SLICE;
-    assert_eq!(steps, vec![0; all / elect_leaders::TRIES_MAX + 1]);
+    let all = TOPICS * CHANGES_PER_STEP;
+    assert_eq!(steps, vec![0; all / elect_leaders::ATTEMPTS_MAX + 1]);
     assert_eq!(codes(answer), (vec![(83, all)], TOPICS));
 }
 
 #[test]
 fn number_of_unfinished_requests_is_limited() {
-    let election = moved(SLICE).take(2, elect(0)).unwrap().unfinished.unwrap();
+    let election = moved(CHANGES_PER_STEP)
+        .take(2, elect(0))
+        .unwrap()
+        .unfinished
+        .unwrap();
     let mut works = WorkQueue::default();
     for ticket in 0..2 {
-        assert!(works.has_slot(&elect(0)));
+        assert!(works.has_room_for(&elect(0)));
         works.add(Ticket(ticket), election.clone());
     }
-    assert!(!works.has_slot(&elect(1)), "their limit is lower");
+    assert!(!works.has_room_for(&elect(1)), "their limit is lower");
     let mut world = large();
     let request = registration(&world, -1);
     let left = world.take(4, request.clone()).unwrap().unfinished.unwrap();
     for ticket in 2..WorkQueue::COUNT_MAX as u64 {
-        assert!(works.has_slot(&request) && works.has_slot(&unregister()));
+        assert!(works.has_room_for(&request) && works.has_room_for(&unregister()));
         works.add(Ticket(ticket), left.clone());
     }
-    assert!(!works.has_slot(&request) && !works.has_slot(&unregister()));
+    assert!(!works.has_room_for(&request) && !works.has_room_for(&unregister()));
     let named = ElectLeadersRequest::default().with_topic_partitions(Some(Vec::new()));
     assert!(
-        works.has_slot(&Request::ElectLeaders(named)),
+        works.has_room_for(&Request::ElectLeaders(named)),
         "a single step"
     );
     assert_eq!(works.drain().count(), WorkQueue::COUNT_MAX);

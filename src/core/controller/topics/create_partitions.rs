@@ -6,13 +6,13 @@ use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use kafka_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse, TopicName};
 
-use super::mutation_quota::{self, Meter};
+use super::mutation_quota::{self, QuotaMeter};
 use super::new_partitions::{self, ALL_FENCED, NewPartition};
-use super::protection::Limits;
+use super::protection::PartitionLimits;
 use crate::controller::security::authorize::{Audit, Operation, Resource};
 use crate::controller::{
-    Context, Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, bounded, bounded_items,
-    error_fields, unique_items,
+    Context, Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, check_batch_item_limit,
+    check_record_limit, error_fields, unique_items,
 };
 use crate::image::TopicRef;
 use crate::records::VersionedRecord;
@@ -29,7 +29,7 @@ pub(in crate::controller) fn decide(
     context: &Context,
     request: CreatePartitionsRequest,
 ) -> Result<Decision, ApiError> {
-    bounded_items(request.topics.len())?;
+    check_batch_item_limit(request.topics.len())?;
     let topics = request.topics.into_iter();
     let topics = unique_items(topics.map(|topic| (topic.name.clone(), topic)));
 
@@ -43,9 +43,15 @@ pub(in crate::controller) fn decide(
     let allowed = topics.iter().filter(|(name, _)| !denied.contains(*name));
     check_partition_total(view, allowed.filter_map(|(_, topic)| topic.as_ref()))?;
 
-    let strict_since = mutation_quota::CREATE_PARTITIONS_STRICT;
-    let mut meter = Meter::new(view, &mut soft.mutations, context, version, strict_since);
-    let mut limits = Limits::new(view);
+    let strict_since = mutation_quota::CREATE_PARTITIONS_STRICT_SINCE;
+    let mut meter = QuotaMeter::new(
+        view,
+        &mut soft.mutation_buckets,
+        context,
+        version,
+        strict_since,
+    );
+    let mut limits = PartitionLimits::new(view);
     let mut records = Vec::new();
     let mut results = Vec::with_capacity(topics.len());
     for (name, topic) in topics {
@@ -73,7 +79,7 @@ pub(in crate::controller) fn decide(
                 .with_error_code(code)
                 .with_error_message(message),
         );
-        bounded(&records)?;
+        check_record_limit(&records)?;
     }
 
     if request.validate_only {
@@ -100,7 +106,7 @@ pub(in crate::controller) fn refuses_all(
         )
     };
     let names = request.topics.iter().map(|topic| (topic.name.clone(), ()));
-    bounded_items(names.len()).is_ok()
+    check_batch_item_limit(names.len()).is_ok()
         && !unique_items(names)
             .iter()
             .any(|(name, unique)| unique.is_some() && allows(name))
@@ -129,8 +135,8 @@ fn check_partition_total<'a>(
 fn add_partitions(
     view: &View<'_>,
     soft: &mut SoftState,
-    meter: &mut Meter,
-    limits: &mut Limits<'_>,
+    meter: &mut QuotaMeter,
+    limits: &mut PartitionLimits<'_>,
     requested: &CreatePartitionsTopic,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
     let topic = view.image.topic_by_name(&requested.name);
@@ -162,7 +168,7 @@ fn add_partitions(
         ));
     }
 
-    meter.charge(view, &mut soft.mutations, additional)?;
+    meter.charge(view, &mut soft.mutation_buckets, additional)?;
 
     // New partitions get the replication factor of the first one.
     let Some(first) = topic.partition(PartitionId(0)) else {
@@ -191,7 +197,7 @@ fn add_partitions(
         None => place_added_partitions(view, soft, topic, additional, replication_factor)?,
     };
 
-    limits.add(
+    limits.add_partitions(
         topic.name(),
         partitions.iter().map(|partition| &partition.replicas[..]),
     )?;

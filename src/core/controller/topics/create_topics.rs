@@ -8,15 +8,15 @@ use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment
 use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, TopicName};
 
-use super::mutation_quota::{self, Meter};
+use super::mutation_quota::{self, QuotaMeter};
 use super::new_partitions::{self, ALL_FENCED, AssignmentError, NewPartition};
-use super::protection::Limits;
+use super::protection::PartitionLimits;
 use super::{leftovers, topic_names};
 use crate::controller::configs::incremental::{self, Operation};
 use crate::controller::security::authorize::{self, Audit, Resource};
 use crate::controller::{
-    Context, Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, bounded, error_fields,
-    unique_items,
+    Context, Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, check_record_limit,
+    error_fields, unique_items,
 };
 use crate::image::ConfigResource;
 use crate::records::{Record, TopicRecord, VersionedRecord};
@@ -39,13 +39,19 @@ pub(in crate::controller) fn decide(
         return Err(too_many_partitions());
     }
 
-    let strict_since = mutation_quota::CREATE_TOPICS_STRICT;
-    let mut meter = Meter::new(view, &mut soft.mutations, context, version, strict_since);
+    let strict_since = mutation_quota::CREATE_TOPICS_STRICT_SINCE;
+    let mut meter = QuotaMeter::new(
+        view,
+        &mut soft.mutation_buckets,
+        context,
+        version,
+        strict_since,
+    );
     let (mut topics, mut rejected) = reject_invalid_names(request.topics);
     keep_authorized(view, context, &mut topics, &mut rejected);
     check_partition_total(view, &topics)?;
 
-    let mut limits = Limits::new(view);
+    let mut limits = PartitionLimits::new(view);
     let mut records = Vec::new();
     let mut results = Vec::with_capacity(topics.len() + rejected.len());
     for topic in topics {
@@ -66,7 +72,7 @@ pub(in crate::controller) fn decide(
                 error_result(topic.name, error)
             }
         });
-        bounded(&records)?;
+        check_record_limit(&records)?;
     }
 
     let rejected = rejected.into_iter();
@@ -178,8 +184,8 @@ fn create_topic(
     view: &View<'_>,
     soft: &mut SoftState,
     context: &Context,
-    meter: &mut Meter,
-    limits: &mut Limits<'_>,
+    meter: &mut QuotaMeter,
+    limits: &mut PartitionLimits<'_>,
     topic: &CreatableTopic,
 ) -> Result<(Vec<VersionedRecord>, CreatableTopicResult), ApiError> {
     let name = topic.name.as_str();
@@ -197,11 +203,11 @@ fn create_topic(
         .map_or(0, |partition| partition.replicas.len());
     let policies = &view.settings.policies;
     policies.check_new_topic(name, partitions.len(), replication_factor)?;
-    limits.add(
+    limits.add_partitions(
         name,
         partitions.iter().map(|partition| &partition.replicas[..]),
     )?;
-    meter.charge(view, &mut soft.mutations, partitions.len())?;
+    meter.charge(view, &mut soft.mutation_buckets, partitions.len())?;
 
     let topic_id = soft.rng.uuid();
     let mut result = CreatableTopicResult::default()
@@ -225,7 +231,7 @@ fn create_topic(
         ..TopicRecord::default()
     };
     // A snapshot of the Java controller can have the configs of a deleted topic with this name.
-    let mut records = Vec::from_iter(leftovers::removals(view.image, name));
+    let mut records = Vec::from_iter(leftovers::config_removals(view.image, name));
     records.push(Record::Topic(record).at(0));
     records.extend(config_records);
     let partitions = (0..).zip(partitions);
@@ -293,7 +299,7 @@ fn config_records(
         .iter()
         .map(|(key, value)| ((*key).to_owned(), Operation::Set(Some((*value).to_owned()))))
         .collect();
-    let subject = incremental::Subject::New(&resource);
+    let subject = incremental::AlteredResource::NewTopic(&resource);
     incremental::alter_and_clear_elr(view, context, subject, &operations)
 }
 

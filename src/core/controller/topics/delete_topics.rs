@@ -7,12 +7,12 @@ use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse, TopicName};
 
 use super::leftovers;
-use super::mutation_quota::{self, Meter};
-use super::protection::Protected;
+use super::mutation_quota::{self, QuotaMeter};
+use super::protection::ProtectedTopics;
 use crate::controller::security::authorize::{self, Audit, Operation, Resource};
 use crate::controller::{
-    Context, Decision, Reply, SoftState, View, bounded, bounded_items, error_fields, text,
-    unique_items,
+    Context, Decision, Reply, SoftState, View, check_batch_item_limit, check_record_limit,
+    error_fields, text, unique_items,
 };
 use crate::records::{Record, RemoveTopicRecord, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, Uuid};
@@ -49,7 +49,7 @@ pub(in crate::controller) fn decide(
         };
         return Err(ApiError::new(code, message));
     }
-    bounded_items(request.topics.len() + request.topic_names.len())?;
+    check_batch_item_limit(request.topics.len() + request.topic_names.len())?;
 
     let mut results = Vec::new();
     let requested = RequestedTopics::read(request, &mut results);
@@ -57,9 +57,15 @@ pub(in crate::controller) fn decide(
 
     let mut records = Vec::with_capacity(names.len());
     let mut config_removals = Vec::new();
-    let strict_since = mutation_quota::DELETE_TOPICS_STRICT;
-    let mut meter = Meter::new(view, &mut soft.mutations, context, version, strict_since);
-    let protected = Protected::new(view);
+    let strict_since = mutation_quota::DELETE_TOPICS_STRICT_SINCE;
+    let mut meter = QuotaMeter::new(
+        view,
+        &mut soft.mutation_buckets,
+        context,
+        version,
+        strict_since,
+    );
+    let protected = ProtectedTopics::new(view);
     for (id, name) in names {
         let removal = protected
             .check(&name)
@@ -67,14 +73,14 @@ pub(in crate::controller) fn decide(
         let error = match removal {
             Ok(record) => {
                 records.push(record);
-                config_removals.extend(leftovers::removals(view.image, &name));
+                config_removals.extend(leftovers::config_removals(view.image, &name));
                 None
             }
             Err(error) => Some(error),
         };
         results.push(topic_result(Some(name), id, error));
     }
-    bounded(&records)?;
+    check_record_limit(&records)?;
     records.append(&mut config_removals);
 
     // The request order would reveal which name belongs to an id that the client may not describe.
@@ -82,7 +88,7 @@ pub(in crate::controller) fn decide(
     let reply = DeleteTopicsResponse::default()
         .with_throttle_time_ms(meter.throttle_time_ms())
         .with_responses(results);
-    Ok(Decision::loose(records, Reply::DeleteTopics(reply)))
+    Ok(Decision::non_atomic(records, Reply::DeleteTopics(reply)))
 }
 
 /// Whether deletion is disabled, or every item of the request is invalid. ACLs do not count here:
@@ -90,18 +96,18 @@ pub(in crate::controller) fn decide(
 pub(in crate::controller) fn refuses_all(view: &View<'_>, request: &DeleteTopicsRequest) -> bool {
     let is_empty = |topics: RequestedTopics| topics.names.is_empty() && topics.ids.is_empty();
     !view.settings.delete_topic_enable
-        || (bounded_items(request.topics.len() + request.topic_names.len()).is_ok()
+        || (check_batch_item_limit(request.topics.len() + request.topic_names.len()).is_ok()
             && is_empty(RequestedTopics::read(request, &mut Vec::new())))
 }
 
 fn delete_topic(
     view: &View<'_>,
     soft: &mut SoftState,
-    meter: &mut Meter,
+    meter: &mut QuotaMeter,
     id: Uuid,
 ) -> Result<VersionedRecord, ApiError> {
     let topic = view.image.topic_by_id(id).ok_or_else(unknown_id)?;
-    meter.charge(view, &mut soft.mutations, topic.partition_count())?;
+    meter.charge(view, &mut soft.mutation_buckets, topic.partition_count())?;
     let record = RemoveTopicRecord {
         topic_id: id,
         ..RemoveTopicRecord::default()

@@ -61,7 +61,7 @@ impl BrokerLoads {
 }
 
 /// The inputs for balancing the partitions that are added to a topic.
-pub(super) struct Growth<'a> {
+pub(super) struct TopicGrowth<'a> {
     pub(super) brokers: BTreeMap<i32, UsableBroker<'a>>,
     /// The unfenced brokers that may get more than their share of the random placement.
     pub(super) targets: Vec<i32>,
@@ -71,11 +71,11 @@ pub(super) struct Growth<'a> {
     pub(super) salt: u32,
 }
 
-impl Growth<'_> {
+impl TopicGrowth<'_> {
     /// Changes the replica lists of the `added` partitions: balances the preferred leaders first,
     /// and then the followers.
-    pub(super) fn fit(&self, added: &mut [Vec<i32>]) {
-        self.fit_leaders(added);
+    pub(super) fn balance(&self, added: &mut [Vec<i32>]) {
+        self.balance_leaders(added);
 
         let mut loads = self.count_loads(added, usize::MAX);
         for replicas in added {
@@ -105,7 +105,7 @@ impl Growth<'_> {
 
     /// Balances the preferred leaders. Brokers still take turns, so that a broker without leaders
     /// does not lead all added partitions.
-    fn fit_leaders(&self, added: &mut [Vec<i32>]) {
+    fn balance_leaders(&self, added: &mut [Vec<i32>]) {
         let mut leaders = self.count_loads(added, 1);
         let unfenced_count = self
             .brokers
@@ -169,7 +169,7 @@ mod tests {
             }));
             let [factor, old, new] = [size.min(4), 12, 12].map(|it| 1 + rng.below(it) as usize);
             let [old, drawn] = [old, new].map(|it| place(rng, &brokers, it, factor).unwrap());
-            let growth = Growth {
+            let growth = TopicGrowth {
                 brokers: brokers.iter().map(|it| (it.id, *it)).collect(),
                 targets: brokers
                     .iter()
@@ -180,7 +180,7 @@ mod tests {
                 salt,
             };
             let mut fitted = drawn.clone();
-            growth.fit(&mut fitted);
+            growth.balance(&mut fitted);
             let shape = |list: &Vec<i32>| {
                 let all = || list.iter().map(|id| growth.brokers[id]);
                 let crowd = all().map(|own| all().filter(|it| it.rack == own.rack).count());

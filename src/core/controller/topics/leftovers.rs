@@ -11,7 +11,7 @@ use crate::image::{ConfigMap, Image, configs};
 use crate::records::{ConfigRecord, Record, VersionedRecord};
 
 /// The records that delete each config stored under this topic name.
-pub(super) fn removals(image: &Image, topic: &str) -> impl Iterator<Item = VersionedRecord> {
+pub(super) fn config_removals(image: &Image, topic: &str) -> impl Iterator<Item = VersionedRecord> {
     let topic_configs = image.topic_config(topic).into_iter();
     topic_configs
         .flat_map(ConfigMap::iter)
@@ -28,7 +28,7 @@ pub(super) fn removals(image: &Image, topic: &str) -> impl Iterator<Item = Versi
 }
 
 /// Whether the record deletes a config of a topic that does not exist in `image`.
-pub(crate) fn is_removal(image: &Image, record: &Record) -> bool {
+pub(crate) fn is_config_removal(image: &Image, record: &Record) -> bool {
     matches!(record, Record::Config(config)
         if config.resource_type == configs::TOPIC
             && config.value.is_none()

@@ -15,11 +15,11 @@ use crate::types::{ApiError, ErrorCode, Instant};
 
 /// The first version of CreateTopics that has the error THROTTLING_QUOTA_EXCEEDED. Clients of older
 /// versions are delayed instead.
-pub(super) const CREATE_TOPICS_STRICT: i16 = 6;
+pub(super) const CREATE_TOPICS_STRICT_SINCE: i16 = 6;
 /// The first version of DeleteTopics that has the error THROTTLING_QUOTA_EXCEEDED.
-pub(super) const DELETE_TOPICS_STRICT: i16 = 5;
+pub(super) const DELETE_TOPICS_STRICT_SINCE: i16 = 5;
 /// The first version of CreatePartitions that has the error THROTTLING_QUOTA_EXCEEDED.
-pub(super) const CREATE_PARTITIONS_STRICT: i16 = 3;
+pub(super) const CREATE_PARTITIONS_STRICT_SINCE: i16 = 3;
 
 /// The maximum number of token buckets. At this limit the fuller half is removed, because their
 /// owners gain least from a new, full bucket.
@@ -52,7 +52,7 @@ type Quotas = OrderedMap<QuotaEntity, QuotaValues>;
 
 /// The token buckets of the mutation quota on the active controller.
 #[derive(Debug, Default)]
-pub struct Buckets {
+pub struct MutationBuckets {
     buckets: BTreeMap<OwnerHash, Bucket>,
     /// The quotas of the last image that was used, and how many of them there are of each entity
     /// type.
@@ -193,7 +193,7 @@ fn effective_rate(
         .or_else(|| configured_rate(quotas, default_user, default_client))
 }
 
-impl Buckets {
+impl MutationBuckets {
     /// The entity counts of the quotas in `image`. The cached counts are updated if the quotas have
     /// changed.
     fn refresh_entity_counts(&mut self, image: &Image) -> EntityCounts {
@@ -256,7 +256,7 @@ struct AppliedQuota {
 }
 
 impl AppliedQuota {
-    fn of(view: &View<'_>, buckets: &mut Buckets, context: &Context) -> Option<Self> {
+    fn of(view: &View<'_>, buckets: &mut MutationBuckets, context: &Context) -> Option<Self> {
         if !view.settings.has_mutation_quota {
             return None;
         }
@@ -286,19 +286,19 @@ impl AppliedQuota {
 
 /// Charges one request to its mutation quota, and computes how long its client must wait.
 #[derive(Debug)]
-pub(super) struct Meter {
+pub(super) struct QuotaMeter {
     quota: Option<AppliedQuota>,
     /// Whether requests above the quota are rejected; otherwise the client is delayed.
     is_strict: bool,
     throttle_ms: i32,
 }
 
-impl Meter {
+impl QuotaMeter {
     /// Creates the meter for one request. From version `strict_since` on, a request above the quota
     /// is rejected.
     pub(super) fn new(
         view: &View<'_>,
-        buckets: &mut Buckets,
+        buckets: &mut MutationBuckets,
         context: &Context,
         version: i16,
         strict_since: i16,
@@ -317,7 +317,7 @@ impl Meter {
     pub(super) fn charge(
         &mut self,
         view: &View<'_>,
-        buckets: &mut Buckets,
+        buckets: &mut MutationBuckets,
         partitions: usize,
     ) -> Result<(), ApiError> {
         let Some(quota) = &self.quota else {
@@ -394,10 +394,14 @@ mod tests {
         let version = i16::from(*mode == "strict");
         let mut results: Vec<String> = cells[..3].iter().map(|cell| (*cell).to_owned()).collect();
         world.rule(|view, soft| {
-            let mut meter = Meter::new(view, &mut soft.mutations, &context, version, 1);
+            let mut meter = QuotaMeter::new(view, &mut soft.mutation_buckets, &context, version, 1);
             for charge in charges {
                 let partitions = charge.split(' ').next().unwrap();
-                let outcome = meter.charge(view, &mut soft.mutations, partitions.parse().unwrap());
+                let outcome = meter.charge(
+                    view,
+                    &mut soft.mutation_buckets,
+                    partitions.parse().unwrap(),
+                );
                 let word = match outcome {
                     Ok(()) => "ok",
                     Err(error) => {
@@ -449,7 +453,7 @@ mod tests {
             &["alice", "app", "strict", "9000 ok", "9000 ok", "0"],
         );
         assert_eq!(results[3..], ["9000 ok", "9000 ok", "0"]);
-        assert!(world.soft.mutations.buckets.is_empty());
+        assert!(world.soft.mutation_buckets.buckets.is_empty());
     }
 
     #[test]
@@ -473,7 +477,7 @@ mod tests {
             if id == "client-5" {
                 charged(&mut world, &["alice", &id, "permissive", "5000 ok", "0"]);
             }
-            assert!(world.soft.mutations.buckets.len() <= BUCKETS_MAX);
+            assert!(world.soft.mutation_buckets.buckets.len() <= BUCKETS_MAX);
         }
         let results = charged(
             &mut world,
@@ -483,7 +487,7 @@ mod tests {
         // Full buckets are removed first.
         world.now_ms += 100_000;
         charged(&mut world, &["alice", "new", "strict", "1 ok", "0"]);
-        assert!(world.soft.mutations.buckets.len() <= BUCKETS_MAX);
+        assert!(world.soft.mutation_buckets.buckets.len() <= BUCKETS_MAX);
     }
 
     #[test]
@@ -499,7 +503,7 @@ mod tests {
             let (user, client_id) = (long(number.to_string()), long(format!("c{number}")));
             charge(&mut world, &user, &client_id, "12 ok");
         }
-        let buckets = &world.soft.mutations.buckets;
+        let buckets = &world.soft.mutation_buckets.buckets;
         assert_eq!(buckets.len(), 40);
         assert!(buckets.keys().all(|owner| owner.len() == 32));
         // Different owners have different buckets.
@@ -597,7 +601,7 @@ mod tests {
         let names = ["a", "b"].map(|name| km::TopicName(name.into()));
         let delete = km::DeleteTopicsRequest::default().with_topic_names(names.into());
         for (version, codes, wait) in [(5, [0, 89], 4_000), (4, [0, 0], 19_000)] {
-            world.soft.mutations = Buckets::default();
+            world.soft.mutation_buckets = MutationBuckets::default();
             let request = Request::DeleteTopics(delete.clone());
             let reply = reply!(world.decide(version, request).unwrap().reply, DeleteTopics);
             let mut results: Vec<i16> = reply.responses.iter().map(|it| it.error_code).collect();
@@ -612,7 +616,7 @@ mod tests {
         };
         let grow = km::CreatePartitionsRequest::default().with_topics(vec![grow("a"), grow("b")]);
         for (version, codes, wait) in [(3, [0, 89], 4_000), (2, [0, 0], 19_000)] {
-            world.soft.mutations = Buckets::default();
+            world.soft.mutation_buckets = MutationBuckets::default();
             let request = Request::CreatePartitions(grow.clone());
             let reply = world.decide(version, request).unwrap().reply;
             assert_eq!(reply.throttle_time_ms(), wait as u32);

@@ -2,10 +2,10 @@
 
 use kafka_protocol::messages::BrokerId;
 
-use super::growth::Growth;
+use super::growth::TopicGrowth;
 use super::placement::{self, PlacementError, UsableBroker};
 use crate::controller::levels::metadata_version;
-use crate::controller::partitions::rules::Rules;
+use crate::controller::partitions::rules::ElectionRules;
 use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::{SoftState, View};
 use crate::image::{Broker, Image, TopicRef};
@@ -118,7 +118,7 @@ pub(in crate::controller) fn place(
     replication_factor: usize,
 ) -> Result<Option<Vec<NewPartition>>, PlacementError> {
     let image = view.image;
-    let stopping = Vec::from_iter(soft.brokers.stopping());
+    let stopping = Vec::from_iter(soft.brokers.brokers_in_shutdown());
     let mut usable = Vec::with_capacity(image.brokers().len());
     let candidates = image
         .brokers()
@@ -136,7 +136,12 @@ pub(in crate::controller) fn place(
 
     let mut placed = placement::place(&mut soft.rng, &usable, partition_count, replication_factor)?;
     if let Some(topic) = topic {
-        growth_of_topic(Rules::new(SafeguardPolicy::of(view)), topic, &usable).fit(&mut placed);
+        growth_of_topic(
+            ElectionRules::new(SafeguardPolicy::of(view)),
+            topic,
+            &usable,
+        )
+        .balance(&mut placed);
     }
 
     Ok(placed
@@ -147,10 +152,10 @@ pub(in crate::controller) fn place(
 
 /// Collects what is needed to balance added partitions with the existing ones of `topic`.
 fn growth_of_topic<'a>(
-    rules: Rules<'_>,
+    rules: ElectionRules<'_>,
     topic: TopicRef<'a>,
     usable: &[UsableBroker<'a>],
-) -> Growth<'a> {
+) -> TopicGrowth<'a> {
     let is_target = |id: &i32| {
         rules.image.is_active(*id) && !rules.demoted.contains(*id) && !rules.sick.contains(*id)
     };
@@ -164,7 +169,7 @@ fn growth_of_topic<'a>(
         &partition.replicas()[..kept_count]
     });
 
-    Growth {
+    TopicGrowth {
         brokers: usable.iter().map(|broker| (broker.id, *broker)).collect(),
         targets: usable
             .iter()

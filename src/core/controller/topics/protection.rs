@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use regex::Regex;
 
 use crate::controller::View;
-use crate::controller::partitions::rules::Rules;
+use crate::controller::partitions::rules::ElectionRules;
 use crate::controller::safeguards::SafeguardPolicy;
 use crate::image::{Image, Partition};
 use crate::keys::{self, BROKER_PARTITIONS_MAX, PARTITIONS_MAX, PROTECTED_TOPICS};
@@ -31,9 +31,9 @@ fn policy_violation(message: String) -> Result<(), ApiError> {
 }
 
 /// The name patterns of the topics that cannot be deleted.
-pub(super) struct Protected(Vec<Regex>);
+pub(super) struct ProtectedTopics(Vec<Regex>);
 
-impl Protected {
+impl ProtectedTopics {
     pub(super) fn new(view: &View<'_>) -> Self {
         let config = SafeguardPolicy::of(view).value(PROTECTED_TOPICS);
         let patterns = keys::split_list(config.unwrap_or_default());
@@ -55,7 +55,7 @@ impl Protected {
 
 /// The partition limits, and the counts that they apply to during one request. Each reassignment is
 /// counted as if it had completed.
-pub(in crate::controller) struct Limits<'a> {
+pub(in crate::controller) struct PartitionLimits<'a> {
     image: &'a Image,
     partition_count: usize,
     partitions_max: Option<usize>,
@@ -64,7 +64,7 @@ pub(in crate::controller) struct Limits<'a> {
     broker_replicas_max: Option<usize>,
 }
 
-impl<'a> Limits<'a> {
+impl<'a> PartitionLimits<'a> {
     pub(in crate::controller) fn new(view: &View<'a>) -> Self {
         let limit = |key| SafeguardPolicy::of(view).value(key)?.parse().ok();
         Self {
@@ -77,7 +77,7 @@ impl<'a> Limits<'a> {
     }
 
     /// Counts new partitions with these replica lists, or rejects them if they exceed a limit.
-    pub(super) fn add<'b>(
+    pub(super) fn add_partitions<'b>(
         &mut self,
         topic: &str,
         replica_lists: impl ExactSizeIterator<Item = &'b [i32]>,
@@ -122,13 +122,13 @@ impl<'a> Limits<'a> {
 
     fn replica_count(&self, id: i32) -> usize {
         let changed = self.changed_replica_counts.get(&id).copied();
-        changed.unwrap_or_else(|| self.image.kept_replicas(id))
+        changed.unwrap_or_else(|| self.image.kept_replica_count(id))
     }
 
     /// The brokers that a request drains: it removes all their replicas, or it removes some and
     /// they are down, cordoned or demoted. `reassignments` has each partition with its target
     /// replicas.
-    pub(in crate::controller) fn drained(
+    pub(in crate::controller) fn drained_brokers(
         &self,
         view: &View<'a>,
         reassignments: impl Iterator<Item = (Partition<'a>, Vec<i32>)>,
@@ -145,7 +145,7 @@ impl<'a> Limits<'a> {
             }
         }
 
-        let rules = Rules::new(SafeguardPolicy::of(view));
+        let rules = ElectionRules::new(SafeguardPolicy::of(view));
         let takes_replicas = |id| {
             view.image
                 .broker(NodeId(id))
@@ -161,7 +161,7 @@ impl<'a> Limits<'a> {
 
     /// Counts a reassignment, or rejects it if it exceeds a limit. One that only moves replicas
     /// away from `drained` brokers is never rejected.
-    pub(in crate::controller) fn reassign(
+    pub(in crate::controller) fn add_reassignment(
         &mut self,
         topic: &str,
         old: Partition<'_>,

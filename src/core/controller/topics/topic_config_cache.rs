@@ -9,7 +9,7 @@ use kafka_protocol::messages::create_topics_response::CreatableTopicConfigs;
 use kafka_protocol::protocol::StrBytes;
 
 use crate::controller::View;
-use crate::controller::configs::topic::{self, Effective, Source};
+use crate::controller::configs::topic::{self, EffectiveConfig, Source};
 use crate::image::{ConfigMap, ConfigResource};
 
 /// The dynamic configs of this node and the cluster-wide broker defaults.
@@ -55,7 +55,7 @@ fn effective_configs(
     effective.into_iter().map(response_entry).collect()
 }
 
-fn response_entry(effective: Effective) -> CreatableTopicConfigs {
+fn response_entry(effective: EffectiveConfig) -> CreatableTopicConfigs {
     // Most values are static defaults, which need no allocation.
     let value = match effective.source {
         Source::Default => effective.definition.default.map(StrBytes::from_static_str),

@@ -10,7 +10,7 @@ const SHOWN_LENGTH_MAX: usize = 1_000;
 
 /// The name as an error message shows it. A name that is too long for a topic is truncated, because
 /// a response may repeat it for every partition.
-pub(in crate::controller) fn shown(name: &str) -> Cow<'_, str> {
+pub(in crate::controller) fn for_message(name: &str) -> Cow<'_, str> {
     truncated(name, LENGTH_MAX)
 }
 

@@ -5,7 +5,7 @@
 //! the images may come from different processes with different interned ids and slots.
 //!
 //! A difference is empty exactly if the images are equal. Open transactions are compared, too; to
-//! ignore them, compare the results of [`Image::settled`].
+//! ignore them, compare the results of [`Image::without_open_transaction`].
 
 mod fields;
 #[cfg(test)]

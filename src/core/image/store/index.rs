@@ -61,7 +61,7 @@ impl Index {
 
     /// The positions that `other` lacks, or has for another hash. Memory that both share is not
     /// compared.
-    pub(in crate::image) fn only_here<'a>(
+    pub(in crate::image) fn positions_missing_in<'a>(
         &'a self,
         other: &'a Self,
     ) -> impl Iterator<Item = usize> {

@@ -14,7 +14,7 @@ use super::index::{Index, hash_of};
 use super::table::Table;
 
 /// A pool may always have this many unused values before a sweep starts.
-const SLACK: usize = 1024;
+const UNUSED_VALUES_ALLOWED: usize = 1024;
 
 /// A set of interned values, each with a small id.
 #[derive(Clone, Debug)]
@@ -138,7 +138,7 @@ impl<T> Pool<T> {
     /// Whether more than half of the values may be unused. The limit grows with `rows`, so that a
     /// sweep over all rows is cheap compared with adding the new values.
     pub(in crate::image) fn is_sweep_due(&self, rows: usize) -> bool {
-        self.len() > 2 * self.len_after_sweep + rows / 16 + SLACK
+        self.len() > 2 * self.len_after_sweep + rows / 16 + UNUSED_VALUES_ALLOWED
     }
 
     /// Starts a sweep with only id 0 marked.

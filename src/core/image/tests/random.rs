@@ -195,7 +195,7 @@ pub(in crate::image) fn any_record(rng: &mut SplitMix) -> Record {
     record
 }
 
-pub(in crate::image) fn emitted(image: &Image) -> (Vec<VersionedRecord>, Losses) {
+pub(in crate::image) fn emitted(image: &Image) -> (Vec<VersionedRecord>, OmittedParts) {
     let mut records = Vec::new();
     let losses = image.emit(&mut |record| records.push(record));
     (records, losses)
@@ -212,7 +212,7 @@ fn assert_survives_a_snapshot(image: &Image) {
         copy.replay(&record.record, Offset(9))
             .expect("emitted by an image");
     }
-    assert!(copy == *image.settled());
+    assert!(copy == *image.without_open_transaction());
     assert_eq!(emitted(&copy).0, records);
 }
 
@@ -303,7 +303,7 @@ proptest! {
             let record = valid_record(&image, &mut rng);
             image.replay(&record, Offset(1_001 + offset as i64)).expect("a valid record");
             plain.replay(&record, Offset(1_001 + offset as i64)).expect("a valid record");
-            prop_assert!(*image.settled() == untouched);
+            prop_assert!(*image.without_open_transaction() == untouched);
         }
         prop_assert_eq!(emitted(&image).0, emitted(&untouched).0);
         prop_assert_eq!(image.open_transaction(), Some(Offset(1_000)));
@@ -314,7 +314,7 @@ proptest! {
         prop_assert!(aborted.diff(&untouched).is_empty());
         let end = Record::from(EndTransactionRecord::default());
         image.replay(&end, Offset(2_000)).expect("one is open");
-        prop_assert!(image == plain && *image.settled() == plain);
+        prop_assert!(image == plain && *image.without_open_transaction() == plain);
         image.check().expect("a valid image");
     }
 }

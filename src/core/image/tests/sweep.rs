@@ -22,7 +22,11 @@ fn row(index: i32, rng: &mut SplitMix) -> PartitionRecord {
 
 fn sizes(image: &Image) -> [usize; 3] {
     let pools = &image.topics.pools;
-    [pools.lists.len(), pools.directories.len(), pools.rest.len()]
+    [
+        pools.lists.len(),
+        pools.directories.len(),
+        pools.rare_fields.len(),
+    ]
 }
 
 /// The image after emitting and replaying its records, with new pools.

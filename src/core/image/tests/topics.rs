@@ -261,7 +261,7 @@ fn transaction_is_hidden_until_its_end() {
     let open = replayed(&image, [begin.clone().into(), other]);
     assert_eq!(open.open_transaction(), Some(Offset(100)));
     assert_eq!(open.open_transaction_name(), Some("n"));
-    assert!(*open.settled() == image);
+    assert!(*open.without_open_transaction() == image);
     assert!(open.topic_by_name("u").is_some());
     assert_eq!(
         fault(&open, begin),
@@ -271,7 +271,7 @@ fn transaction_is_hidden_until_its_end() {
     assert!(aborted == image);
     let ended = replayed(&open, [EndTransactionRecord::default().into()]);
     assert_eq!(ended.open_transaction(), None);
-    assert_eq!(ended.settled().topic_count(), 2);
+    assert_eq!(ended.without_open_transaction().topic_count(), 2);
     let end = EndTransactionRecord::default();
     assert_eq!(fault(&image, end), ReplayFault::NoTransaction);
     let abort = AbortTransactionRecord::default();
@@ -336,15 +336,15 @@ fn partitions_in_a_run_give_the_same_image_as_one_by_one() {
         let [mut single, mut runs] = [OnFault::Skip; 2].map(Replayer::empty);
         let numbered = Vec::from_iter(records.iter().zip((0..).map(Offset)));
         for (record, offset) in &numbered {
-            single.record(record, *offset).unwrap();
+            single.replay_record(record, *offset).unwrap();
         }
         appended += numbered.len();
-        let replayed = runs.in_runs(
+        let replayed = runs.replay_in_runs(
             &numbered,
             |item| Some(*item),
             |runs, (record, offset)| {
                 appended -= 1;
-                runs.record(record, *offset)
+                runs.replay_record(record, *offset)
             },
         );
         replayed.unwrap();

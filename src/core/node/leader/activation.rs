@@ -5,7 +5,7 @@
 //! other events in between. It decides nothing before the last piece. The log shows whether an
 //! epoch bump is unfinished (`image::gap`), and the next leader then writes it again.
 
-use crate::controller::configs::min_isr::Defaults;
+use crate::controller::configs::min_isr::MinIsrDefaults;
 use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::{SoftState, View};
 use crate::image::gap::{self};
@@ -41,7 +41,7 @@ impl Activation {
 
 /// Returns whether this leader has to write an epoch bump, and logs why. `is_unproven` means that
 /// it leads without proof that it has all committed records.
-pub(super) fn report_gap(working: &NodeImage, is_unproven: bool) -> bool {
+pub(super) fn check_epoch_bump_needed(working: &NodeImage, is_unproven: bool) -> bool {
     let is_unfinished = gap::is_unfinished(working.image());
     if is_unproven {
         tracing::warn!(
@@ -49,7 +49,7 @@ pub(super) fn report_gap(working: &NodeImage, is_unproven: bool) -> bool {
              record is from {}. Producer ids and leader epochs skip ahead. If there were later \
              changes, they are lost: `kraftd recover` can restore them from a broker's copy of the \
              metadata log",
-            iso_time(working.written())
+            iso_time(working.last_data_timestamp())
         );
     } else if is_unfinished {
         tracing::info!(
@@ -61,11 +61,11 @@ pub(super) fn report_gap(working: &NodeImage, is_unproven: bool) -> bool {
 }
 
 /// Logs that this node has become the active controller, and how its shutdown guard is configured.
-pub(super) fn report_active(view: &View<'_>, epoch: Epoch) {
+pub(super) fn log_activation(view: &View<'_>, epoch: Epoch) {
     tracing::info!("This node is the active controller in epoch {epoch}");
     if let limit @ 1.. = SafeguardPolicy::of(view).shutdown_guard_ms() {
         tracing::info!("The shutdown guard delays an unsafe broker shutdown by up to {limit} ms");
-        if Defaults::new(view.image, view.settings.min_isr()).is_guessed() {
+        if MinIsrDefaults::new(view.image, view.settings.min_isr()).is_guessed() {
             tracing::warn!(
                 "The shutdown guard assumes min.insync.replicas=1 for topics that do not set it: \
                  set min.insync.replicas to the brokers' value in this controller's \

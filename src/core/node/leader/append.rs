@@ -1,17 +1,17 @@
 //! What a leader appends, from its activation to the loss of its leadership.
 
-use super::activation::{report_active, report_gap};
+use super::activation::{check_epoch_bump_needed, log_activation};
 use super::batching::{EncodedRecords, encode, server_error};
-use super::leading::Leading;
-use super::text_of;
+use super::error_text;
+use super::leading::LeaderStage;
 use super::writer::Writer;
 use crate::controller;
-use crate::controller::audit::{Origin, Summary, is_logged};
+use crate::controller::audit::{ChangeSummary, RequestOrigin, is_enabled};
 use crate::image::ScanPosition;
-use crate::image::gap::{self, Gap};
+use crate::image::gap::{self, EpochBump};
 use crate::node::core::Node;
 use crate::node::interface::Effect;
-use crate::node::ports::hand_over_ports;
+use crate::node::ports::hand_over_prober;
 use crate::raft::Input;
 use crate::records::VersionedRecord;
 use crate::types::features::MetadataVersion;
@@ -20,26 +20,27 @@ use crate::types::{ApiError, Epoch, Now, Offset};
 impl Node {
     /// Begins the activation if this node is elected and has replayed its whole log.
     pub(in crate::node) fn activate_if_ready(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let Leading::Elected(epoch) = self.leading else {
+        let LeaderStage::Elected(epoch) = self.leader_stage else {
             return;
         };
-        if self.stopping || self.metadata.working().end() != self.raft.log_end() {
+        if self.is_stopping || self.metadata.working().end() != self.raft.log_end() {
             return;
         }
 
         let position = ScanPosition::default();
         let writer = Writer::new(epoch, self.settings.linger_ms);
-        self.leading = Leading::Activating { writer, position };
+        self.leader_stage = LeaderStage::Activating { writer, position };
 
         let voters = self.raft.voter_ids();
         let view = self.view(now, &voters);
         let bootstrap = self.activation.bootstrap();
-        let (records, atomic) = match controller::activation::records(&view, bootstrap) {
+        let (records, atomic) = match controller::activation::activation_records(&view, bootstrap) {
             Ok(activation) => activation,
             Err(error) => return self.halt(error.to_string(), None, effects),
         };
 
-        let needs_epoch_bump = report_gap(self.metadata.working(), self.raft.leads_unproven());
+        let needs_epoch_bump =
+            check_epoch_bump_needed(self.metadata.working(), self.raft.leads_unproven());
         if !self.write_activation(now, records, atomic, effects) {
             return;
         }
@@ -50,13 +51,13 @@ impl Node {
         }
         let begin_records = Vec::from_iter(gap::begin(self.metadata.working().image(), epoch));
         if self.write_activation(now, begin_records, true, effects) {
-            self.continue_gap(now, effects);
+            self.continue_epoch_bump(now, effects);
         }
     }
 
     /// Writes the records for the next partitions of the epoch bump, if this node is writing one.
-    pub(in crate::node) fn continue_gap(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let Leading::Activating { writer, position } = &self.leading else {
+    pub(in crate::node) fn continue_epoch_bump(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        let LeaderStage::Activating { writer, position } = &self.leader_stage else {
             return;
         };
         let epoch = writer.epoch();
@@ -66,14 +67,18 @@ impl Node {
         }
 
         let image = self.metadata.working().image();
-        let (records, next) = Gap::of_leader(epoch).piece(image, position, self.settings.slice);
+        let (records, next) = EpochBump::of_leader(epoch).next_partition_records(
+            image,
+            position,
+            self.settings.changes_per_step,
+        );
         if !self.write_activation(now, records, false, effects) {
             return;
         }
 
         match next {
             Some(next) => {
-                if let Leading::Activating { position, .. } = &mut self.leading {
+                if let LeaderStage::Activating { position, .. } = &mut self.leader_stage {
                     *position = next;
                 }
                 self.propose(now, effects);
@@ -94,12 +99,17 @@ impl Node {
         // during the activation.
         let voters = self.raft.voter_ids();
         let mut soft = self.activation.soft_state(&self.view(now, &voters), epoch);
-        hand_over_ports(std::mem::take(&mut self.ports), &mut soft, &self.raft, now);
-        if let Some(writer) = self.leading.take_writer() {
-            self.leading = Leading::Active { writer, soft };
+        hand_over_prober(
+            std::mem::take(&mut self.standby_prober),
+            &mut soft,
+            &self.raft,
+            now,
+        );
+        if let Some(writer) = self.leader_stage.take_writer() {
+            self.leader_stage = LeaderStage::Active { writer, soft };
         }
 
-        report_active(&self.view(now, &voters), epoch);
+        log_activation(&self.view(now, &voters), epoch);
         self.publish_again(effects);
         self.register_self(now, effects);
     }
@@ -116,8 +126,8 @@ impl Node {
         let Err(error) = self.append(now, records, atomic, None, effects) else {
             return true;
         };
-        if self.leading.writer().is_some() {
-            let reason = format!("Cannot write the activation records: {}", text_of(error));
+        if self.leader_stage.writer().is_some() {
+            let reason = format!("Cannot write the activation records: {}", error_text(error));
             self.halt(reason, None, effects);
         }
         false
@@ -125,7 +135,7 @@ impl Node {
 
     /// The offset that the next appended record gets.
     pub fn next_offset(&self) -> Offset {
-        let open_end = self.leading.writer().and_then(Writer::open_end);
+        let open_end = self.leader_stage.writer().and_then(Writer::open_end);
         open_end.unwrap_or_else(|| self.raft.log_end())
     }
 
@@ -142,11 +152,11 @@ impl Node {
         now: Now,
         records: Vec<VersionedRecord>,
         atomic: bool,
-        origin: Option<&Origin>,
+        origin: Option<&RequestOrigin>,
         effects: &mut Vec<Effect>,
     ) -> Result<(), ApiError> {
         if records.is_empty() {
-            return self.check_writing();
+            return self.check_still_leader();
         }
 
         // An audit record is a NoOpRecord, which an old metadata.version does not support.
@@ -155,7 +165,7 @@ impl Node {
         let has_audit_records =
             self.settings.has_audit_records && level.is_some_and(MetadataVersion::supports_no_op);
         let encode_audit_record = |count| match origin {
-            Some(origin) if has_audit_records => encode(&origin.record(count)).map(Some),
+            Some(origin) if has_audit_records => encode(&origin.audit_record(count)).map(Some),
             _ => Ok(None),
         };
 
@@ -172,11 +182,11 @@ impl Node {
         // Each round appends the part of the records that fits into one batch.
         let mut appended_count = 0;
         while appended_count < records.len() {
-            let writer = self.leading.writer();
+            let writer = self.leader_stage.writer();
             if writer.is_some_and(|writer| writer.lacks_space(&encoded, appended_count)) {
                 self.propose(now, effects);
             }
-            let part_end = appended_count + encoded.count_in_batch(appended_count);
+            let part_end = appended_count + encoded.count_fitting_empty_batch(appended_count);
             let part = &records[appended_count..part_end];
             let part_audit_record = if part.len() < records.len() {
                 encode_audit_record(part.len())?
@@ -185,7 +195,7 @@ impl Node {
             };
 
             // The proposal above runs raft, which can end the leadership.
-            let Some(writer) = self.leading.writer_mut() else {
+            let Some(writer) = self.leader_stage.writer_mut() else {
                 return Err(self.not_controller());
             };
             let log_end = self.raft.log_end();
@@ -196,15 +206,16 @@ impl Node {
             // The summary for the audit log needs the image from before the records.
             let first_offset = writer.open_end().unwrap_or(log_end);
             let audit_line = match origin {
-                Some(origin) if is_logged() => {
-                    Some((origin, Summary::of(part, self.metadata.working().image())))
-                }
+                Some(origin) if is_enabled() => Some((
+                    origin,
+                    ChangeSummary::of(part, self.metadata.working().image()),
+                )),
                 _ => None,
             };
 
             for (record, value) in part.iter().zip(encoded.values(appended_count)) {
                 let offset = writer.push(value, log_end, now);
-                if let Err(reason) = self.metadata.replay_own(&record.record, offset) {
+                if let Err(reason) = self.metadata.replay_leader_record(&record.record, offset) {
                     self.counters.metadata_errors += 1;
                     tracing::error!("Rejected a decision with an invalid record (bug): {reason}");
                     if let Err(why) = writer.undo(begin, features_end, log_end, &mut self.metadata)
@@ -224,34 +235,38 @@ impl Node {
         }
 
         self.metadata.end_decision(begin);
-        if self.leading.writer().is_some_and(Writer::has_large_batch) {
+        if self
+            .leader_stage
+            .writer()
+            .is_some_and(Writer::has_large_batch)
+        {
             self.propose_after_linger(now, effects);
         }
-        self.check_writing()
+        self.check_still_leader()
     }
 
     /// Gives the open batch to raft, unless the batch must still wait for more records.
     pub(in crate::node) fn propose_after_linger(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let writer = self.leading.writer();
+        let writer = self.leader_stage.writer();
         let has_stream = self.raft.has_stream_of_writes(now.instant);
-        if writer.is_some_and(|writer| !writer.lingers(now.instant, has_stream)) {
+        if writer.is_some_and(|writer| !writer.is_lingering(now.instant, has_stream)) {
             self.propose(now, effects);
         }
     }
 
     /// Gives the open batch to raft.
     pub(in crate::node) fn propose(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if !self.halted
-            && let Some(writer) = self.leading.writer_mut()
+        if !self.is_halted
+            && let Some(writer) = self.leader_stage.writer_mut()
             && let Some(proposal) = writer.close_batch(self.metadata.working(), now.instant)
         {
-            self.drive(now, Input::Propose(proposal), effects);
+            self.drive_raft(now, Input::Propose(proposal), effects);
         }
     }
 
     /// Fails with NOT_CONTROLLER unless this node appends records as the leader.
-    fn check_writing(&self) -> Result<(), ApiError> {
-        match self.leading.writer() {
+    fn check_still_leader(&self) -> Result<(), ApiError> {
+        match self.leader_stage.writer() {
             Some(_) => Ok(()),
             None => Err(self.not_controller()),
         }
@@ -260,17 +275,17 @@ impl Node {
     /// Discards the uncommitted state of the leadership, and responds to all requests that wait.
     pub(in crate::node) fn lose_leadership(&mut self, effects: &mut Vec<Effect>) {
         self.audit
-            .abandon(self.leading.writer().and_then(Writer::open_start));
+            .abandon(self.leader_stage.writer().and_then(Writer::open_start));
 
         let mut waiting = Vec::new();
         let mut unfinished = Vec::new();
-        if let Leading::Active { soft, .. } = &mut self.leading {
-            unfinished.extend(soft.works.drain());
-            self.ports = std::mem::take(soft.safeguards.port_prober());
+        if let LeaderStage::Active { soft, .. } = &mut self.leader_stage {
+            unfinished.extend(soft.unfinished_requests.drain());
+            self.standby_prober = std::mem::take(soft.safeguards.port_prober());
         }
-        if let Some(writer) = self.leading.take_writer() {
+        if let Some(writer) = self.leader_stage.take_writer() {
             waiting = writer.abandon(&mut self.metadata);
-            self.skipped_work = None;
+            self.skipped_periodic_tasks = None;
         }
 
         // A committed write keeps its response. Only the requests without a commit fail.

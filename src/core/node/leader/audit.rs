@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::controller::audit::{Origin, Summary};
+use crate::controller::audit::{ChangeSummary, RequestOrigin};
 use crate::raft::{self, ControlRecord, VoterNode};
 use crate::types::ids::base64url;
 use crate::types::{Offset, ReplicaKey, Ticket};
@@ -11,8 +11,8 @@ use crate::types::{Offset, ReplicaKey, Ticket};
 struct AuditLine {
     /// The offset of the first record with these changes.
     offset: Offset,
-    origin: Origin,
-    changes: Summary,
+    origin: RequestOrigin,
+    changes: ChangeSummary,
 }
 
 /// The audit lines that are not logged yet. The limits of waiting replies and of uncommitted
@@ -22,14 +22,14 @@ pub(in crate::node) struct AuditLog {
     /// The lines that wait for their commit, by ascending offset.
     lines: VecDeque<AuditLine>,
     /// The origins of the requests that continue in further steps.
-    pub(super) unfinished: BTreeMap<Ticket, Origin>,
+    pub(super) unfinished_origins: BTreeMap<Ticket, RequestOrigin>,
     /// The requests to add or remove a voter that have no response yet.
-    voter_requests: BTreeMap<Ticket, (Origin, ReplicaKey)>,
+    voter_requests: BTreeMap<Ticket, (RequestOrigin, ReplicaKey)>,
 }
 
 impl AuditLog {
     /// Adds a line, which is logged when the batch with the record at `offset` is committed.
-    pub(super) fn add(&mut self, offset: Offset, origin: &Origin, changes: Summary) {
+    pub(super) fn add(&mut self, offset: Offset, origin: &RequestOrigin, changes: ChangeSummary) {
         if !changes.is_empty() {
             self.lines.push_back(AuditLine {
                 offset,
@@ -50,7 +50,7 @@ impl AuditLog {
     /// leader may still commit their records, and does not know who requested them. Records from
     /// `proposed_end` on never reached raft, so their lines are dropped.
     pub(super) fn abandon(&mut self, proposed_end: Option<Offset>) {
-        self.unfinished.clear();
+        self.unfinished_origins.clear();
 
         let lines = self.lines.drain(..);
         for line in lines.filter(|line| proposed_end.is_none_or(|end| line.offset < end)) {
@@ -62,10 +62,10 @@ impl AuditLog {
     }
 
     /// Keeps the origin of a request to add or remove a voter, until raft responds to it.
-    pub(in crate::node) fn voter_requested(
+    pub(in crate::node) fn on_voter_request(
         &mut self,
         ticket: Ticket,
-        origin: Origin,
+        origin: RequestOrigin,
         request: &raft::Request,
     ) {
         let voter = match request {
@@ -77,13 +77,13 @@ impl AuditLog {
     }
 
     /// Forgets the origin of a voter change, because raft has responded to its request.
-    pub(in crate::node) fn raft_responded(&mut self, ticket: Ticket) {
+    pub(in crate::node) fn on_raft_response(&mut self, ticket: Ticket) {
         self.voter_requests.remove(&ticket);
     }
 
     /// Adds a line if the control records at `offset` add or remove a voter on request. `before`
     /// are the voters before these records.
-    pub(in crate::node) fn control_appended(
+    pub(in crate::node) fn on_control_records(
         &mut self,
         offset: Offset,
         before: &[VoterNode],
@@ -113,7 +113,7 @@ impl AuditLog {
         let id = voter.id;
         let directory = base64url(voter.directory);
 
-        let mut changes = Summary::default();
+        let mut changes = ChangeSummary::default();
         changes.add(format_args!(
             "{verb} voter {id} (directory {directory}): voters {before} -> {after}"
         ));

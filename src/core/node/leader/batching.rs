@@ -8,7 +8,7 @@ use crate::types::{ApiError, ErrorCode, Now, Offset};
 /// A batch that accepts more records. Its records are in the working image.
 pub(in crate::node) struct OpenBatch {
     /// When the batch was opened.
-    pub(super) since: Now,
+    pub(super) opened_at: Now,
     pub(super) builder: BatchBuilder,
 }
 
@@ -21,14 +21,14 @@ impl OpenBatch {
     }
 
     /// The offset of the first record in the batch.
-    pub(super) fn first(&self) -> Offset {
+    pub(super) fn first_offset(&self) -> Offset {
         let count = i64::from(self.builder.count());
         self.builder.next_offset().plus(-count)
     }
 
     /// Whether the batch has space for all of `records` from the index `from` on.
     pub(super) fn fits(&self, records: &EncodedRecords, from: usize) -> bool {
-        let count = records.count_after(self.builder.count(), self.builder.size(), from);
+        let count = records.count_fitting_after(self.builder.count(), self.builder.size(), from);
         from + count == records.ends.len()
     }
 }
@@ -65,8 +65,8 @@ impl EncodedRecords {
 
         // An atomic decision gets one batch. Any other gets as many as it needs, so the count stops
         // early only at a record that is too large for an empty batch.
-        let mut fitting_count = encoded.count_in_batch(0);
-        while !atomic && let count @ 1.. = encoded.count_in_batch(fitting_count) {
+        let mut fitting_count = encoded.count_fitting_empty_batch(0);
+        while !atomic && let count @ 1.. = encoded.count_fitting_empty_batch(fitting_count) {
             fitting_count += count;
         }
         if fitting_count == records.len() {
@@ -91,14 +91,14 @@ impl EncodedRecords {
     }
 
     /// How many records from the index `from` on fit into an empty batch.
-    pub(super) fn count_in_batch(&self, from: usize) -> usize {
-        self.count_after(0, HEADER_BYTES, from)
+    pub(super) fn count_fitting_empty_batch(&self, from: usize) -> usize {
+        self.count_fitting_after(0, HEADER_BYTES, from)
     }
 
     /// How many records from the index `from` on fit into a batch that already has `count` records
     /// and `size` bytes. The audit record counts only towards the size, so that it does not reduce
     /// the number of records that an operation may have.
-    fn count_after(&self, mut count: u32, mut size: usize, from: usize) -> usize {
+    fn count_fitting_after(&self, mut count: u32, mut size: usize, from: usize) -> usize {
         let free_count = RECORDS_PER_OPERATION_MAX.saturating_sub(count as usize);
         let mut try_add = |bytes| {
             size += record_bytes(count, None, Some(bytes));

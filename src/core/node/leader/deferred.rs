@@ -6,11 +6,11 @@ use crate::types::{Offset, Ticket};
 
 /// The replies that wait for a commit, each with the end offset that it waits for. They have the
 /// order of their decisions, so the offsets ascend.
-pub(crate) struct Deferred<R> {
+pub(crate) struct DeferredReplies<R> {
     queue: VecDeque<(Offset, Ticket, R)>,
 }
 
-impl<R> Default for Deferred<R> {
+impl<R> Default for DeferredReplies<R> {
     fn default() -> Self {
         Self {
             queue: VecDeque::new(),
@@ -22,7 +22,7 @@ impl<R> Default for Deferred<R> {
 /// because clients can disconnect while the disk is slow.
 const REPLIES_MAX: usize = 10_000;
 
-impl<R> Deferred<R> {
+impl<R> DeferredReplies<R> {
     pub(crate) fn is_full(&self) -> bool {
         self.queue.len() >= REPLIES_MAX
     }
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn reply_waits_for_its_offset() {
-        let mut deferred = Deferred::default();
+        let mut deferred = DeferredReplies::default();
         deferred.push(Offset(5), Ticket(1), 'a');
         deferred.push(Offset(5), Ticket(2), 'b');
         deferred.push(Offset(7), Ticket(3), 'c');

@@ -12,7 +12,7 @@ use crate::types::{Instant, Offset};
 
 /// A copy of the working image at the end of an uncommitted batch.
 pub(in crate::node) struct Fork {
-    pub(in crate::node) state: NodeImage,
+    pub(in crate::node) image: NodeImage,
     /// The size of the batch in bytes.
     pub(in crate::node) bytes: usize,
     /// When the batch was proposed to raft.
@@ -43,7 +43,7 @@ impl Forks {
         self.bytes += bytes;
         self.queue.push_back(Fork {
             bytes,
-            state,
+            image: state,
             appended_at,
         });
     }
@@ -57,7 +57,7 @@ impl Forks {
         latency_ms: &mut Series,
     ) -> Option<Fork> {
         let mut newest: Option<Fork> = None;
-        while let Some(fork) = self.queue.pop_front_if(|fork| fork.state.end() <= commit) {
+        while let Some(fork) = self.queue.pop_front_if(|fork| fork.image.end() <= commit) {
             self.bytes -= fork.bytes;
             latency_ms.add(now.since(fork.appended_at));
             let bytes = fork.bytes + newest.map_or(0, |older| older.bytes);
@@ -68,7 +68,7 @@ impl Forks {
 
     /// The image after the newest uncommitted batch.
     pub(super) fn newest(&self) -> Option<&NodeImage> {
-        self.queue.back().map(|fork| &fork.state)
+        self.queue.back().map(|fork| &fork.image)
     }
 
     /// The end offset of the newest uncommitted batch.
@@ -91,7 +91,7 @@ impl Forks {
 mod tests {
     use super::*;
     use crate::image::Image;
-    use crate::node::load::replayer::Policy;
+    use crate::node::load::replayer::ReplayPolicy;
     use crate::types::Timestamp;
 
     /// Batches of these sizes, which end at 10, 20 and so on.
@@ -99,7 +99,7 @@ mod tests {
         let mut forks = Forks::default();
         for (number, bytes) in (1..).zip(sizes) {
             let end = Offset(10 * number);
-            let state = NodeImage::new(Image::empty(), end, Timestamp(0), None, Policy::Skip);
+            let state = NodeImage::new(Image::empty(), end, Timestamp(0), None, ReplayPolicy::Skip);
             forks.push(*bytes, state, Instant(0));
         }
         forks
@@ -107,7 +107,7 @@ mod tests {
 
     fn commit(forks: &mut Forks, end: i64) -> Option<(i64, usize)> {
         let fork = forks.commit(Offset(end), Instant(0), &mut Series::default())?;
-        Some((fork.state.end().0, fork.bytes))
+        Some((fork.image.end().0, fork.bytes))
     }
 
     /// The bytes determine when the next snapshot is due.

@@ -9,9 +9,9 @@ use crate::raft::Request;
 use crate::types::{Epoch, NodeId, Now};
 
 /// How far this node is in becoming the active controller.
-pub(in crate::node) enum Leading {
+pub(in crate::node) enum LeaderStage {
     /// This node is not the Raft leader.
-    No,
+    NotLeader,
     /// This node leads this epoch, but has not yet replayed all committed records.
     Elected(Epoch),
     /// This node writes its activation records. An epoch bump continues at the partition at
@@ -27,7 +27,7 @@ pub(in crate::node) enum Leading {
     },
 }
 
-impl Leading {
+impl LeaderStage {
     pub(in crate::node) const fn is_active(&self) -> bool {
         matches!(self, Self::Active { .. })
     }
@@ -37,23 +37,23 @@ impl Leading {
     pub(in crate::node) const fn writer(&self) -> Option<&Writer> {
         match self {
             Self::Activating { writer, .. } | Self::Active { writer, .. } => Some(writer),
-            Self::No | Self::Elected(_) => None,
+            Self::NotLeader | Self::Elected(_) => None,
         }
     }
 
     pub(in crate::node) const fn writer_mut(&mut self) -> Option<&mut Writer> {
         match self {
             Self::Activating { writer, .. } | Self::Active { writer, .. } => Some(writer),
-            Self::No | Self::Elected(_) => None,
+            Self::NotLeader | Self::Elected(_) => None,
         }
     }
 
     /// Resets the stage to that of a node that does not lead, and returns the writer if there was
     /// one.
     pub(super) fn take_writer(&mut self) -> Option<Writer> {
-        match std::mem::replace(self, Self::No) {
+        match std::mem::replace(self, Self::NotLeader) {
             Self::Activating { writer, .. } | Self::Active { writer, .. } => Some(writer),
-            Self::No | Self::Elected(_) => None,
+            Self::NotLeader | Self::Elected(_) => None,
         }
     }
 

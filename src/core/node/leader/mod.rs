@@ -11,13 +11,13 @@ pub(super) mod propagation;
 mod replies;
 pub(super) mod writer;
 
-use self::leading::Leading;
+use self::leading::LeaderStage;
 use self::writer::Writer;
 use super::core::Node;
 use super::interface::{Effect, RequestMeta};
 use super::ports::send_probes;
-use super::register::Route;
-use crate::controller::audit::{Origin, Summary, is_logged};
+use super::register::RegistrationRoute;
+use crate::controller::audit::{ChangeSummary, RequestOrigin, is_enabled};
 use crate::controller::brokers::signs;
 use crate::controller::safeguards::{CrashSignal, PortProber};
 use crate::controller::{
@@ -38,7 +38,7 @@ impl Node {
             return false;
         }
 
-        let is_active = |id| self.leading.is_active() && self.published().image.is_active(id);
+        let is_active = |id| self.leader_stage.is_active() && self.published().image.is_active(id);
         match request {
             super::Request::Controller {
                 request: Request::BrokerHeartbeat(heartbeat),
@@ -55,7 +55,8 @@ impl Node {
                 ..
             } => {
                 let mut voters = self.raft.voters().iter();
-                self.leading.is_active() && voters.all(|voter| voter.key.id != fetch.replica.id)
+                self.leader_stage.is_active()
+                    && voters.all(|voter| voter.key.id != fetch.replica.id)
             }
             _ => false,
         }
@@ -64,15 +65,15 @@ impl Node {
     /// The progress of the AlterPartition requests that take several steps, so that the simulation
     /// can check each step by itself. See [`works::WorkQueue::isr_progress`].
     pub fn isr_progress(&self) -> Vec<(Ticket, usize)> {
-        match &self.leading {
-            Leading::Active { soft, .. } => soft.works.isr_progress().collect(),
+        match &self.leader_stage {
+            LeaderStage::Active { soft, .. } => soft.unfinished_requests.isr_progress().collect(),
             _ => Vec::new(),
         }
     }
 
     /// Handles a request for the active controller: rejects it, or decides it and schedules its
     /// reply.
-    pub(super) fn controller_request(
+    pub(super) fn handle_controller_request(
         &mut self,
         now: Now,
         meta: RequestMeta,
@@ -95,18 +96,21 @@ impl Node {
     /// registration and an attempt is due.
     pub(super) fn register_self(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let image = &self.metadata.published().image;
-        let is_running_controller = !self.stopping && !self.halted && !self.only_observes();
+        let is_running_controller = !self.is_stopping && !self.is_halted && !self.is_observer();
         if !is_running_controller || !self.registrar.is_missing_in(image, self.settings.node_id) {
             return self.registrar.reset();
         }
 
-        let is_active = self.leading.is_active();
-        match self.registrar.attempt(&self.raft, is_active, now.instant) {
-            Some(Route::Remote(to)) => {
+        let is_active = self.leader_stage.is_active();
+        match self
+            .registrar
+            .begin_attempt(&self.raft, is_active, now.instant)
+        {
+            Some(RegistrationRoute::Remote(to)) => {
                 let registration = Box::new(self.registrar.registration().clone());
                 effects.push(Effect::Register { to, registration });
             }
-            Some(Route::Local) => self.register_locally(now, effects),
+            Some(RegistrationRoute::Local) => self.register_locally(now, effects),
             None => {}
         }
     }
@@ -128,7 +132,7 @@ impl Node {
             .check_load(now, &meta, &request)
             .and_then(|()| self.decide(now, meta, request, effects));
         if let Err(error) = result {
-            self.registrar.failed_locally(&error, now.instant);
+            self.registrar.on_local_failure(&error, now.instant);
         }
     }
 
@@ -153,7 +157,7 @@ impl Node {
         meta: &RequestMeta,
         request: &Request,
     ) -> Result<(), ApiError> {
-        let Leading::Active { writer, soft } = &self.leading else {
+        let LeaderStage::Active { writer, soft } = &self.leader_stage else {
             return Err(self.not_controller());
         };
 
@@ -172,9 +176,9 @@ impl Node {
         let message = if limit_ms.is_some_and(|limit_ms| waited >= limit_ms) {
             tracing::debug!("Rejected a request that was queued for {waited} ms");
             None
-        } else if let Some(overload_message) = writer.overload() {
+        } else if let Some(overload_message) = writer.overload_message() {
             Some(overload_message)
-        } else if !soft.works.has_slot(request) {
+        } else if !soft.unfinished_requests.has_room_for(request) {
             Some("Too many multi-step requests are in progress.".to_owned())
         } else {
             return Ok(());
@@ -186,8 +190,8 @@ impl Node {
 
         // A rejected heartbeat still renews its session: a slow controller must not fence healthy
         // brokers.
-        self.with_soft(now, |view, soft| {
-            controller::note_undecided(view, soft, request);
+        self.with_soft_state(now, |view, soft| {
+            controller::on_rejected_for_overload(view, soft, request);
         });
         Err(ApiError {
             code: ErrorCode::RequestTimedOut,
@@ -231,10 +235,10 @@ impl Node {
     ) -> Result<Option<Reply>, ApiError> {
         // The rule consumes the request and changes the soft state, so the rollback and the audit
         // log take what they need first.
-        let rollback = self.with_soft(now, |_, soft| soft.before(&request));
+        let rollback = self.with_soft_state(now, |_, soft| soft.rollback_for_request(&request));
         let is_audited =
-            request.is_administrative() && (self.settings.has_audit_records || is_logged());
-        let origin = is_audited.then(|| Origin::new(&meta.context, request.name()));
+            request.is_administrative() && (self.settings.has_audit_records || is_enabled());
+        let origin = is_audited.then(|| RequestOrigin::new(&meta.context, request.name()));
 
         let Decision {
             records,
@@ -242,7 +246,7 @@ impl Node {
             atomic,
             kraft_version,
             unfinished,
-        } = self.with_soft(now, |view, soft| {
+        } = self.with_soft_state(now, |view, soft| {
             controller::decide(view, soft, meta.version, &meta.context, request)
         })?;
 
@@ -253,7 +257,7 @@ impl Node {
         }) = kraft_version
         {
             if let Err(reason) = self.raft.check_kraft_version(level) {
-                return Ok(Some(controller::features::refused(&reason)));
+                return Ok(Some(controller::features::rejection_reply(&reason)));
             }
             if !validate_only {
                 self.upgrade_kraft_version(now, level, origin.as_ref(), effects);
@@ -270,9 +274,11 @@ impl Node {
         let Some(work) = unfinished else {
             return Ok(Some(reply));
         };
-        self.with_soft(now, |_, soft| soft.works.add(meta.ticket, work));
+        self.with_soft_state(now, |_, soft| {
+            soft.unfinished_requests.add(meta.ticket, work)
+        });
         if let Some(origin) = origin {
-            self.audit.unfinished.insert(meta.ticket, origin);
+            self.audit.unfinished_origins.insert(meta.ticket, origin);
         }
         Ok(None)
     }
@@ -283,19 +289,19 @@ impl Node {
         &mut self,
         now: Now,
         level: u16,
-        origin: Option<&Origin>,
+        origin: Option<&RequestOrigin>,
         effects: &mut Vec<Effect>,
     ) {
         let offset = self.next_offset();
         let old = self.raft.kraft_version();
-        self.drive(now, Input::UpgradeKraftVersion(level), effects);
+        self.drive_raft(now, Input::UpgradeKraftVersion(level), effects);
         let new = self.raft.kraft_version();
 
         if let Some(origin) = origin
             && new != old
             && self.raft.is_leader()
         {
-            let mut changes = Summary::default();
+            let mut changes = ChangeSummary::default();
             changes.add(format_args!("feature kraft.version {old} -> {new}"));
             self.audit.add(offset, origin, changes);
         }
@@ -308,7 +314,8 @@ impl Node {
         rollback: Option<BrokerRollback>,
     ) -> Result<(), ApiError> {
         if result.is_err()
-            && let (Some(rollback), Leading::Active { soft, .. }) = (rollback, &mut self.leading)
+            && let (Some(rollback), LeaderStage::Active { soft, .. }) =
+                (rollback, &mut self.leader_stage)
         {
             soft.restore(rollback);
         }
@@ -316,11 +323,15 @@ impl Node {
     }
 
     /// Runs a rule on the working image and the soft state.
-    fn with_soft<T>(&mut self, now: Now, rule: impl FnOnce(&View<'_>, &mut SoftState) -> T) -> T {
+    fn with_soft_state<T>(
+        &mut self,
+        now: Now,
+        rule: impl FnOnce(&View<'_>, &mut SoftState) -> T,
+    ) -> T {
         let metadata = &self.metadata;
         let voters = self.raft.voter_ids();
         let view = metadata.view(&self.settings, &self.raft, self.next_offset(), now, &voters);
-        let Leading::Active { soft, .. } = &mut self.leading else {
+        let LeaderStage::Active { soft, .. } = &mut self.leader_stage else {
             unreachable!("rules run only on the active controller");
         };
         rule(&view, soft)
@@ -333,9 +344,9 @@ impl Node {
     }
 
     /// What the safeguards know about individual brokers. Only the active controller has notes.
-    pub(super) fn notes(&self, now: Now) -> Vec<BrokerNote> {
-        match &self.leading {
-            Leading::Active { soft, .. } => {
+    pub(super) fn broker_notes(&self, now: Now) -> Vec<BrokerNote> {
+        match &self.leader_stage {
+            LeaderStage::Active { soft, .. } => {
                 soft.safeguards.notes(&self.view(now, &[]), &soft.brokers)
             }
             _ => Vec::new(),
@@ -345,12 +356,14 @@ impl Node {
     /// Whether periodic work may run. While too many records are uncommitted, it waits for the next
     /// commit.
     pub(super) fn can_run_periodic(&self) -> bool {
-        !self.stopping && !self.halted && !self.leading.writer().is_some_and(Writer::is_busy)
+        !self.is_stopping
+            && !self.is_halted
+            && !self.leader_stage.writer().is_some_and(Writer::is_busy)
     }
 
     /// When the next periodic task is due. A leadership handover between brokers can pause the
     /// tasks, so that they do not delay the commit of its new partition leaders.
-    pub(super) fn periodic_due(&self, soft: &SoftState) -> Instant {
+    pub(super) fn periodic_due_at(&self, soft: &SoftState) -> Instant {
         let paused_until = soft.handovers.paused_until(self.metadata.high_watermark());
         controller::periodic::next_due(soft).max(paused_until)
     }
@@ -358,35 +371,35 @@ impl Node {
     /// Runs one due periodic task. Only one runs per call, so that other events are handled between
     /// two tasks.
     pub(super) fn run_periodic(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let Leading::Active { soft, .. } = &self.leading else {
+        let LeaderStage::Active { soft, .. } = &self.leader_stage else {
             return;
         };
-        if !self.can_run_periodic() || self.periodic_due(soft) > now.instant {
+        if !self.can_run_periodic() || self.periodic_due_at(soft) > now.instant {
             return;
         }
 
         // Requests that need several steps get every second turn.
-        if self.with_soft(now, |_, soft| soft.works.take_turn()) {
+        if self.with_soft_state(now, |_, soft| soft.unfinished_requests.take_turn()) {
             return self.continue_work(now, effects);
         }
 
-        let records = self.with_soft(now, controller::periodic::run);
-        self.probe(now, effects);
+        let records = self.with_soft_state(now, controller::periodic::run);
+        self.send_requested_probes(now, effects);
         self.write_periodic(now, records, effects);
     }
 
     /// Passes evidence for or against a broker's crash to crash detection, and writes the records
     /// that fence a crashed broker.
-    pub(super) fn observe_broker(
+    pub(super) fn handle_crash_signal(
         &mut self,
         now: Now,
         signal: CrashSignal,
         effects: &mut Vec<Effect>,
     ) {
         // A standby controller only records which broker listeners it can reach.
-        if !self.leading.is_active() {
+        if !self.leader_stage.is_active() {
             if let CrashSignal::Probed(probe, state) = signal {
-                self.with_ports(now, |prober, view| {
+                self.with_standby_prober(now, |prober, view| {
                     prober.on_baseline_result(view, probe, state)
                 });
             }
@@ -401,48 +414,48 @@ impl Node {
             CrashSignal::Disconnected(_) => return,
         };
 
-        let records = self.with_soft(now, |view, soft| signs::observe(view, soft, signal));
+        let records = self.with_soft_state(now, |view, soft| signs::observe(view, soft, signal));
         self.counters.crashed_brokers += u64::from(!records.is_empty());
-        self.probe(now, effects);
+        self.send_requested_probes(now, effects);
         self.write_periodic(now, records, effects);
     }
 
     /// Passes a broker's response about the log ends of its replicas to the safeguards.
-    pub(super) fn log_ends_received(&mut self, now: Now, answer: &LogAnswer) {
-        if self.leading.is_active() {
-            self.with_soft(now, |view, soft| soft.safeguards.on_answer(view, answer));
+    pub(super) fn handle_log_ends(&mut self, now: Now, answer: &LogAnswer) {
+        if self.leader_stage.is_active() {
+            self.with_soft_state(now, |view, soft| soft.safeguards.on_answer(view, answer));
         }
     }
 
     /// Sends the probes of broker listeners that the rules of the active controller have requested.
-    fn probe(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        self.with_soft(now, |_, soft| {
+    fn send_requested_probes(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        self.with_soft_state(now, |_, soft| {
             send_probes(soft.safeguards.port_prober(), effects)
         });
     }
 
     /// Whether this node is a standby controller with current metadata. Only such a standby probes
     /// brokers, because old metadata can name addresses that no longer belong to a broker.
-    pub(super) fn stands_by(&self) -> bool {
-        let is_active = self.leading.is_active();
-        self.metadata.published().is_current && !is_active && !self.only_observes()
+    pub(super) fn is_current_standby(&self) -> bool {
+        let is_active = self.leader_stage.is_active();
+        self.metadata.published().is_current && !is_active && !self.is_observer()
     }
 
     /// On a standby controller, sends the probes of broker listeners that are due.
-    pub(super) fn watch_ports(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if self.ports.has_standby_work(now.instant) && self.stands_by() {
-            self.with_ports(now, PortProber::run_as_standby);
-            send_probes(&mut self.ports, effects);
+    pub(super) fn probe_as_standby(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        if self.standby_prober.has_standby_work(now.instant) && self.is_current_standby() {
+            self.with_standby_prober(now, PortProber::run_as_standby);
+            send_probes(&mut self.standby_prober, effects);
         }
     }
 
     /// Runs a rule of a standby controller on its prober of broker listeners.
-    fn with_ports(&mut self, now: Now, rule: impl FnOnce(&mut PortProber, &View<'_>)) {
+    fn with_standby_prober(&mut self, now: Now, rule: impl FnOnce(&mut PortProber, &View<'_>)) {
         let next_offset = self.next_offset();
         let view = self
             .metadata
             .view(&self.settings, &self.raft, next_offset, now, &[]);
-        rule(&mut self.ports, &view);
+        rule(&mut self.standby_prober, &view);
     }
 
     /// Writes the records of periodic work. If that fails, this node resigns: the soft state has
@@ -460,12 +473,12 @@ impl Node {
         let Err(error) = self.append(now, records, false, None, effects) else {
             return;
         };
-        if self.halted || error.code == ErrorCode::NotController {
+        if self.is_halted || error.code == ErrorCode::NotController {
             return;
         }
 
-        let text = text_of(error);
-        if let Some(count) = &mut self.skipped_work {
+        let text = error_text(error);
+        if let Some(count) = &mut self.skipped_periodic_tasks {
             *count += 1;
             let count = *count;
             // The failure can repeat for as long as this node leads, so it is logged ever more
@@ -477,7 +490,7 @@ impl Node {
                      kraftd: {text}"
                 );
             }
-            return self.with_soft(now, controller::periodic::left_undone);
+            return self.with_soft_state(now, controller::periodic::on_write_failed);
         }
 
         tracing::error!(
@@ -485,40 +498,40 @@ impl Node {
         );
         self.resign(now, effects);
         // This must follow the resignation, because the loss of leadership resets the count.
-        self.skipped_work = Some(0);
+        self.skipped_periodic_tasks = Some(0);
     }
 
     /// Ends the leadership of this node, if it leads, without naming a successor.
     pub fn resign(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        self.drive(now, Input::Resign, effects);
+        self.drive_raft(now, Input::Resign, effects);
     }
 
     /// Runs the next step of a request that needs several steps.
     fn continue_work(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let Some(step) = self.with_soft(now, works::step) else {
+        let Some(step) = self.with_soft_state(now, works::step) else {
             return;
         };
 
         if !step.records.is_empty() {
             self.propagation.on_records(step.ticket);
         }
-        let origin = self.audit.unfinished.remove(&step.ticket);
+        let origin = self.audit.unfinished_origins.remove(&step.ticket);
         let appended = self.append(now, step.records, false, origin.as_ref(), effects);
-        let result = self.restore_on_error(appended, step.before);
+        let result = self.restore_on_error(appended, step.rollback);
 
         // The audit log needs the origin again if another step follows.
         if let Some(origin) = origin
             && step.answer.is_none()
             && result.is_ok()
         {
-            self.audit.unfinished.insert(step.ticket, origin);
+            self.audit.unfinished_origins.insert(step.ticket, origin);
         }
-        self.work_continued(now, step.ticket, step.answer, result, effects);
+        self.reply_if_work_ended(now, step.ticket, step.answer, result, effects);
     }
 
     /// Replies to a request with several steps after its last step, or after a step whose records
     /// cannot be written.
-    pub(super) fn work_continued(
+    pub(super) fn reply_if_work_ended(
         &mut self,
         now: Now,
         ticket: Ticket,
@@ -531,10 +544,10 @@ impl Node {
             (None, Ok(())) => return,
             (None, Err(error)) => {
                 // If the leadership was lost, `lose_leadership` has already failed the request.
-                let Leading::Active { soft, .. } = &mut self.leading else {
+                let LeaderStage::Active { soft, .. } = &mut self.leader_stage else {
                     return;
                 };
-                soft.works.forget(ticket);
+                soft.unfinished_requests.forget(ticket);
                 Err(error)
             }
         };
@@ -545,7 +558,7 @@ impl Node {
     }
 }
 
-fn text_of(error: ApiError) -> String {
+fn error_text(error: ApiError) -> String {
     error.message.unwrap_or_else(|| error.code.to_string())
 }
 

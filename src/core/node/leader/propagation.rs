@@ -18,7 +18,7 @@ use super::writer::DecidedReply;
 use crate::controller::topics::protection::is_internal;
 use crate::controller::{Context, Request};
 use crate::image::Image;
-use crate::node::interface::{Effect, Published};
+use crate::node::interface::{Effect, PublishedState};
 use crate::raft::Raft;
 use crate::types::{Instant, NodeId, Offset, Ticket};
 
@@ -111,7 +111,7 @@ impl Propagation {
         &mut self,
         now: Instant,
         (ticket, result): DecidedReply,
-        published: &Published,
+        published: &PublishedState,
         effects: &mut Vec<Effect>,
     ) {
         let has_written = self.open_requests.remove(&ticket) == Some(true);
@@ -133,7 +133,7 @@ impl Propagation {
     /// Gives each late broker a new commit to receive in time, unless it still has one. Commits of
     /// NoOpRecords count too, so a broker that was slow once is awaited again by the time of the
     /// next admin request.
-    pub(super) fn on_commit(&mut self, now: Instant, published: &Published) {
+    pub(super) fn on_commit(&mut self, now: Instant, published: &PublishedState) {
         let expected = (published.end, now.plus_ms(self.limit_ms));
 
         // A fenced broker usually returns as a new process, so it no longer counts as late.
@@ -217,7 +217,7 @@ impl Propagation {
     }
 
     /// All held responses, oldest first.
-    pub(super) fn held(&self) -> impl Iterator<Item = &DecidedReply> {
+    pub(super) fn held_responses(&self) -> impl Iterator<Item = &DecidedReply> {
         let stages = self.applying.iter().chain(&self.receiving);
         stages.flat_map(|held| &held.responses)
     }

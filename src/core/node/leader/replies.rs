@@ -18,7 +18,7 @@ impl Node {
     ) {
         let is_not_controller =
             matches!(&result, Err(error) if error.code == ErrorCode::NotController);
-        let ready_reply = match self.leading.writer_mut() {
+        let ready_reply = match self.leader_stage.writer_mut() {
             Some(writer) if !is_not_controller => writer.defer((ticket, result)),
             _ => Some((ticket, result)),
         };
@@ -38,7 +38,7 @@ impl Node {
         end: Offset,
         effects: &mut Vec<Effect>,
     ) {
-        let Some(writer) = self.leading.writer_mut() else {
+        let Some(writer) = self.leader_stage.writer_mut() else {
             return;
         };
         let published = self.metadata.published();
@@ -52,7 +52,7 @@ impl Node {
 
     /// The replies that wait for the brokers. The simulation checks them at their commit.
     pub fn held_replies(&self) -> impl Iterator<Item = (Ticket, &Result<Reply, ApiError>)> {
-        let held = self.propagation.held();
+        let held = self.propagation.held_responses();
         held.map(|(ticket, result)| (*ticket, result))
     }
 

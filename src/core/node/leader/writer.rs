@@ -2,7 +2,7 @@
 //! the log is being written, share a batch, a copy of the image and a write.
 
 use super::batching::{EncodedRecords, OpenBatch};
-use super::deferred::Deferred;
+use super::deferred::DeferredReplies;
 use super::forks::{Fork, Forks};
 use crate::controller::Reply;
 use crate::image::replayer::BadRecord;
@@ -15,7 +15,7 @@ use crate::types::statistics::Series;
 use crate::types::{ApiError, Epoch, Instant, Now, Offset, Ticket};
 
 /// A batch of this size no longer waits for further decisions to join it.
-const SHARED_BYTES_MAX: usize = 64 << 10;
+const LARGE_BATCH_BYTES: usize = 64 << 10;
 
 /// How long decisions may wait for the previous write of the log. The wait is limited because the
 /// other voters can commit them even if this node's disk is slow.
@@ -34,7 +34,7 @@ pub(in crate::node) struct Writer {
     open_batch: Option<OpenBatch>,
     forks: Forks,
     /// The replies that wait for a commit.
-    deferred_replies: Deferred<Result<Reply, ApiError>>,
+    deferred_replies: DeferredReplies<Result<Reply, ApiError>>,
 }
 
 impl Writer {
@@ -44,7 +44,7 @@ impl Writer {
             linger_ms,
             open_batch: None,
             forks: Forks::default(),
-            deferred_replies: Deferred::default(),
+            deferred_replies: DeferredReplies::default(),
         }
     }
 
@@ -66,13 +66,15 @@ impl Writer {
             linger_ms => linger_ms,
         };
         let open_batch = self.open_batch.as_ref();
-        open_batch.map_or(Instant::NEVER, |batch| batch.since.instant.plus_ms(wait_ms))
+        open_batch.map_or(Instant::NEVER, |batch| {
+            batch.opened_at.instant.plus_ms(wait_ms)
+        })
     }
 
     /// Whether the open batch must wait for more records, because of the configured linger. During
     /// a stream of writes, a small batch also waits for the commit of the previous batch: the
     /// voters fetch no further records before that.
-    pub(super) fn lingers(&self, now: Instant, has_stream: bool) -> bool {
+    pub(super) fn is_lingering(&self, now: Instant, has_stream: bool) -> bool {
         let awaits_commit = has_stream && self.forks.end().is_some() && !self.has_large_batch();
         (self.linger_ms > 0 || awaits_commit) && now < self.deadline()
     }
@@ -83,7 +85,7 @@ impl Writer {
     }
 
     /// The error message for the client, if too much is uncommitted to accept another request.
-    pub(super) fn overload(&self) -> Option<String> {
+    pub(super) fn overload_message(&self) -> Option<String> {
         if self.forks.is_full() {
             return Some(format!(
                 "More than {} batches or {} bytes are waiting to be written to disk.",
@@ -106,13 +108,13 @@ impl Writer {
     /// Whether the open batch is too large to wait for further decisions.
     pub(super) fn has_large_batch(&self) -> bool {
         let open_batch = self.open_batch.as_ref();
-        open_batch.is_some_and(|batch| batch.builder.size() >= SHARED_BYTES_MAX)
+        open_batch.is_some_and(|batch| batch.builder.size() >= LARGE_BATCH_BYTES)
     }
 
     /// Adds an encoded record to the open batch, or to a new one at `log_end`. Returns its offset.
     pub(super) fn push(&mut self, value: &[u8], log_end: Offset, now: Now) -> Offset {
         let open_batch = self.open_batch.get_or_insert_with(|| OpenBatch {
-            since: now,
+            opened_at: now,
             builder: BatchBuilder::data(log_end, self.epoch, now.wall),
         });
         open_batch.push(value)
@@ -148,7 +150,7 @@ impl Writer {
         let open_batch = self.open_batch.take()?;
         let batch = open_batch.builder.build();
         let mut image = working.clone();
-        image.end_own_batch(open_batch.since.wall);
+        image.end_leader_batch(open_batch.opened_at.wall);
 
         let proposal = Proposal {
             epoch: batch.epoch(),
@@ -188,7 +190,7 @@ impl Writer {
 
     /// The first offset that raft does not have, if there is an open batch.
     pub(super) fn open_start(&self) -> Option<Offset> {
-        self.open_batch.as_ref().map(OpenBatch::first)
+        self.open_batch.as_ref().map(OpenBatch::first_offset)
     }
 
     /// Discards the uncommitted records at the end of the leadership. Returns the tickets of the
@@ -216,7 +218,7 @@ fn rebuild_until(
     open_batch: OpenBatch,
     image: &mut NodeImage,
 ) -> Result<Option<OpenBatch>, UndoError> {
-    let since = open_batch.since;
+    let since = open_batch.opened_at;
     if begin <= first {
         return Ok(None);
     }
@@ -233,5 +235,8 @@ fn rebuild_until(
         image.replay_record(&decoded.record, record.offset)?;
         builder.push(None, Some(&value));
     }
-    Ok(Some(OpenBatch { since, builder }))
+    Ok(Some(OpenBatch {
+        opened_at: since,
+        builder,
+    }))
 }

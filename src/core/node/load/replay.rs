@@ -7,9 +7,9 @@ use super::replayer::NodeImage;
 use crate::disk::Command;
 use crate::image::Image;
 use crate::node::core::Node;
-use crate::node::disk::{ReadRange, Reading};
+use crate::node::disk::{ReadPurpose, ReadRange};
 use crate::node::interface::Effect;
-use crate::node::metadata::Stop;
+use crate::node::metadata::ReplayStop;
 use crate::types::features::UnsupportedVersion;
 use crate::types::{Epoch, Now, Offset, OffsetAndEpoch};
 
@@ -36,7 +36,7 @@ impl Node {
 
     /// Continues the check at the start with the batches that the disk has read. After the last
     /// ones, handles the events that have waited.
-    pub(in crate::node) fn check_batches(
+    pub(in crate::node) fn continue_start_check(
         &mut self,
         now: Now,
         batches: Bytes,
@@ -69,7 +69,7 @@ impl Node {
     }
 
     /// The number of topics in the local log, while this node knows of conflicting metadata logs.
-    pub(in crate::node) fn topics_of_split(&self) -> Option<usize> {
+    pub(in crate::node) fn conflict_topic_count(&self) -> Option<usize> {
         self.raft
             .conflict()
             .map(|_| self.newest_image().topic_count())
@@ -83,7 +83,7 @@ impl Node {
 
     /// Handles the commit of all records below `end`: publishes them, and releases the replies that
     /// waited for them.
-    pub(in crate::node) fn records_committed(
+    pub(in crate::node) fn handle_commit(
         &mut self,
         now: Now,
         end: Offset,
@@ -101,7 +101,7 @@ impl Node {
         effects.push(Effect::Disk(Command::SaveCommit { commit }));
 
         // A node without a writer has not replayed these records yet.
-        let Some(writer) = self.leading.writer_mut() else {
+        let Some(writer) = self.leader_stage.writer_mut() else {
             return self.replay_more(now, effects);
         };
 
@@ -109,7 +109,7 @@ impl Node {
         // because they do not change the image.
         let mut committed = self.metadata.committed().clone();
         if let Some(fork) = writer.commit(end, now.instant, &mut self.counters.commit_ms) {
-            committed = fork.state;
+            committed = fork.image;
             self.snapshots.add_committed(fork.bytes);
         }
         committed.pass_control_batches(end);
@@ -124,7 +124,10 @@ impl Node {
     /// after a slice of records, so that this node keeps fetching and voting.
     pub(in crate::node) fn replay_more(&mut self, now: Now, effects: &mut Vec<Effect>) {
         self.is_replay_paused = false;
-        if self.disk.is_reading_for_replay() || self.halted || self.leading.writer().is_some() {
+        if self.disk.is_reading_for_replay()
+            || self.is_halted
+            || self.leader_stage.writer().is_some()
+        {
             return;
         }
 
@@ -137,9 +140,11 @@ impl Node {
             self.snapshots.add_committed(bytes);
         }
 
-        let slice_end = self.replayed_end().plus(self.settings.slice as i64);
+        let slice_end = self
+            .replayed_end()
+            .plus(self.settings.changes_per_step as i64);
         while !self.metadata.is_replayed()
-            && let Some(batch) = self.disk.batch(self.metadata.working().end())
+            && let Some(batch) = self.disk.cached_batch(self.metadata.working().end())
         {
             if self.replayed_end() >= slice_end {
                 self.is_replay_paused = true;
@@ -148,8 +153,8 @@ impl Node {
 
             let bytes = batch.len();
             match self.metadata.replay_batches(batch) {
-                Ok(Stop::NotCommitted) => break,
-                Ok(Stop::AtEnd) => self.snapshots.add_committed(bytes),
+                Ok(ReplayStop::NotCommitted) => break,
+                Ok(ReplayStop::AtEnd) => self.snapshots.add_committed(bytes),
                 Err(error) => return self.halt_for_record(error, effects),
             }
         }
@@ -160,7 +165,11 @@ impl Node {
 
         if self.metadata.is_replayed() {
             self.activate_if_ready(now, effects);
-        } else if self.disk.batch(self.metadata.working().end()).is_none() {
+        } else if self
+            .disk
+            .cached_batch(self.metadata.working().end())
+            .is_none()
+        {
             let from = self.metadata.working().end();
             let range = ReadRange {
                 from,
@@ -168,7 +177,7 @@ impl Node {
                 max_bytes: REPLAY_BYTES_MAX,
             };
             self.disk
-                .submit_read(range, Reading::Replay { from }, effects);
+                .submit_read(range, ReadPurpose::Replay { from }, effects);
         }
     }
 
@@ -183,7 +192,7 @@ impl Node {
     }
 
     /// Replays the batches that the disk has read from the offset `from` on.
-    pub(in crate::node) fn replay_read(
+    pub(in crate::node) fn replay_read_batches(
         &mut self,
         now: Now,
         from: Offset,
@@ -204,8 +213,8 @@ impl Node {
                 self.publish_if_complete(now, effects);
                 self.replay_more(now, effects);
             }
-            Ok(Stop::NotCommitted) => {}
-            Ok(Stop::AtEnd) => {
+            Ok(ReplayStop::NotCommitted) => {}
+            Ok(ReplayStop::AtEnd) => {
                 let reason = format!("The log has no batch at the committed offset {from}");
                 self.halt(reason, None, effects);
             }
@@ -219,7 +228,7 @@ impl Node {
 
     pub(in crate::node) fn publish(&mut self, committed: NodeImage, effects: &mut Vec<Effect>) {
         let last_epoch = self.epoch_below(committed.end());
-        let is_active = self.leading.is_active();
+        let is_active = self.leader_stage.is_active();
         let effect = self.metadata.publish(
             committed,
             last_epoch,

@@ -1,9 +1,9 @@
 //! What a node adds to the replay of an image: it rejects an unsupported metadata.version, tracks
 //! the epoch of the finalized features, and notices elections of partition leaders.
 
-use crate::image::replayer::{Admission, BadRecord, Incomplete, OnFault, Replayer, Visitor};
+use crate::image::replayer::{Admission, BadRecord, OnFault, Replayer, SkippedRecords, Visitor};
 use crate::image::{Features, Image};
-use crate::node::elections::Elected;
+use crate::node::elections::ReplayedElection;
 use crate::records::Record;
 use crate::records::batch::Batch;
 use crate::types::features::{METADATA_VERSION, UnsupportedVersion};
@@ -11,14 +11,14 @@ use crate::types::{Offset, Timestamp};
 
 /// Which records a node accepts.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::node) enum Policy {
+pub(in crate::node) enum ReplayPolicy {
     /// A controller applies every record or stops.
     Strict { metadata_version_max: i16 },
     /// An observer skips what it cannot apply.
     Skip,
 }
 
-impl Policy {
+impl ReplayPolicy {
     /// Rejects a metadata.version that the image can replay, but that this controller does not
     /// support.
     fn check_level(self, name: &str, level: i16) -> Result<(), UnsupportedVersion> {
@@ -47,10 +47,10 @@ impl Policy {
 pub(in crate::node) struct NodeImage {
     replayer: Replayer,
     /// The timestamp of the last batch with metadata records.
-    written: Timestamp,
+    last_data_timestamp: Timestamp,
     /// The end offset of the decision that last changed the finalized features.
     features_end: Offset,
-    policy: Policy,
+    policy: ReplayPolicy,
 }
 
 impl NodeImage {
@@ -59,16 +59,16 @@ impl NodeImage {
         image: Image,
         end: Offset,
         timestamp: Timestamp,
-        incomplete: Option<Incomplete>,
-        policy: Policy,
+        incomplete: Option<SkippedRecords>,
+        policy: ReplayPolicy,
     ) -> Self {
         let on_fault = match policy {
-            Policy::Strict { .. } => OnFault::Stop,
-            Policy::Skip => OnFault::Skip,
+            ReplayPolicy::Strict { .. } => OnFault::Stop,
+            ReplayPolicy::Skip => OnFault::Skip,
         };
         Self {
-            replayer: Replayer::new(image, end, on_fault).with_past(timestamp, incomplete),
-            written: timestamp,
+            replayer: Replayer::new(image, end, on_fault).with_initial_state(timestamp, incomplete),
+            last_data_timestamp: timestamp,
             features_end: end,
             policy,
         }
@@ -90,8 +90,8 @@ impl NodeImage {
 
     /// The timestamp of the last batch with metadata records. It ignores control batches, because
     /// every new leader writes one first.
-    pub(in crate::node) const fn written(&self) -> Timestamp {
-        self.written
+    pub(in crate::node) const fn last_data_timestamp(&self) -> Timestamp {
+        self.last_data_timestamp
     }
 
     /// The end offset of the decision that last changed the features, exclusive. Its batch may
@@ -101,11 +101,11 @@ impl NodeImage {
         self.features_end
     }
 
-    pub(in crate::node) const fn policy(&self) -> Policy {
+    pub(in crate::node) const fn policy(&self) -> ReplayPolicy {
         self.policy
     }
 
-    pub(in crate::node) const fn incomplete(&self) -> Option<&Incomplete> {
+    pub(in crate::node) const fn incomplete(&self) -> Option<&SkippedRecords> {
         self.replayer.incomplete()
     }
 
@@ -128,9 +128,9 @@ impl NodeImage {
     }
 
     /// Marks the end of a batch that this leader has written with this timestamp.
-    pub(in crate::node) const fn end_own_batch(&mut self, timestamp: Timestamp) {
+    pub(in crate::node) const fn end_leader_batch(&mut self, timestamp: Timestamp) {
         self.replayer.advance(self.end(), timestamp);
-        self.written = timestamp;
+        self.last_data_timestamp = timestamp;
     }
 
     /// Advances the image to `end`, over control batches. This leader has written no further
@@ -150,14 +150,14 @@ impl NodeImage {
     pub(in crate::node) fn replay_batch(
         &mut self,
         batch: &Batch,
-    ) -> Result<Vec<Elected>, (Offset, String)> {
+    ) -> Result<Vec<ReplayedElection>, (Offset, String)> {
         if !batch.is_control() {
-            self.written = batch.max_timestamp();
+            self.last_data_timestamp = batch.max_timestamp();
         }
 
         let mut elected = Vec::new();
         let mut visitor = NodeVisitor::new(self.policy, &mut self.features_end, Some(&mut elected));
-        let replayed = self.replayer.batch(batch, &mut visitor);
+        let replayed = self.replayer.replay_batch(batch, &mut visitor);
         replayed.map_err(|bad_record| (bad_record.offset, bad_record.to_string()))?;
 
         self.end_decision(batch.base_offset());
@@ -165,26 +165,26 @@ impl NodeImage {
     }
 
     #[cfg(test)]
-    pub(in crate::node) const fn set_policy(&mut self, policy: Policy) {
+    pub(in crate::node) const fn set_policy(&mut self, policy: ReplayPolicy) {
         self.policy = policy;
     }
 }
 
 /// Applies the policy to each replayed record, and notices changed features and elections.
 struct NodeVisitor<'a> {
-    policy: Policy,
+    policy: ReplayPolicy,
     /// The features before the current record, if that record can change them.
     features_before: Option<Features>,
     features_end: &'a mut Offset,
     /// Collects the elections of partition leaders, if the caller wants them.
-    elected: Option<&'a mut Vec<Elected>>,
+    elected: Option<&'a mut Vec<ReplayedElection>>,
 }
 
 impl<'a> NodeVisitor<'a> {
     const fn new(
-        policy: Policy,
+        policy: ReplayPolicy,
         features_end: &'a mut Offset,
-        elected: Option<&'a mut Vec<Elected>>,
+        elected: Option<&'a mut Vec<ReplayedElection>>,
     ) -> Self {
         Self {
             policy,
@@ -198,14 +198,15 @@ impl<'a> NodeVisitor<'a> {
 impl Visitor for NodeVisitor<'_> {
     fn before(&mut self, image: &Image, record: &Record, offset: Offset) -> Admission {
         if let Some(elected) = &mut self.elected {
-            elected.extend(Elected::by(record, offset, image));
+            elected.extend(ReplayedElection::from_record(record, offset, image));
         }
 
         // The end of a transaction can change the features too, because it makes its records
         // visible.
         let may_change_features =
             matches!(record, Record::FeatureLevel(_)) || record.is_transaction_mark();
-        self.features_before = may_change_features.then(|| image.settled().features().clone());
+        self.features_before =
+            may_change_features.then(|| image.without_open_transaction().features().clone());
 
         match self.policy.check_record(record) {
             Ok(()) => Admission::Replay,
@@ -215,7 +216,7 @@ impl Visitor for NodeVisitor<'_> {
 
     fn after(&mut self, image: &Image, _: &Record, offset: Offset) {
         if let Some(before) = &self.features_before
-            && before != image.settled().features()
+            && before != image.without_open_transaction().features()
         {
             *self.features_end = offset.next();
         }
@@ -241,27 +242,27 @@ mod tests {
         let image =
             |policy| NodeImage::new(Image::empty(), Offset::ZERO, Timestamp(0), None, policy);
 
-        let mut controller = image(Policy::Strict {
+        let mut controller = image(ReplayPolicy::Strict {
             metadata_version_max: i16::MAX,
         });
         let (_, stop) = controller.replay_batch(&batch).err().unwrap();
         assert!(stop.contains(&expected), "{stop}");
 
-        let mut observer = image(Policy::Skip);
+        let mut observer = image(ReplayPolicy::Skip);
         observer.replay_batch(&batch).unwrap();
         assert_eq!(observer.incomplete().unwrap().reasons, [expected]);
     }
 
     #[test]
     fn only_a_controller_rejects_a_metadata_version_above_its_limit() {
-        let strict = Policy::Strict {
+        let strict = ReplayPolicy::Strict {
             metadata_version_max: 32,
         };
         for (policy, name, feature_level, is_accepted) in [
             (strict, METADATA_VERSION, 32, true),
             (strict, METADATA_VERSION, 33, false),
             (strict, "group.version", 33, true),
-            (Policy::Skip, METADATA_VERSION, 33, true),
+            (ReplayPolicy::Skip, METADATA_VERSION, 33, true),
         ] {
             let record = Record::from(FeatureLevelRecord {
                 name: name.to_owned(),

@@ -11,7 +11,7 @@
 use bytes::Bytes;
 
 use super::replayer::NodeImage;
-use crate::node::disk::{DiskQueue, ReadRange, Reading};
+use crate::node::disk::{DiskQueue, ReadPurpose, ReadRange};
 use crate::node::interface::{Effect, Event};
 use crate::raft::Write;
 use crate::records::batch::Batch;
@@ -23,7 +23,7 @@ const READ_BYTES_MAX: usize = 4 << 20;
 /// The image after the records that were checked.
 #[derive(Clone)]
 pub(in crate::node) struct CheckedImage {
-    state: NodeImage,
+    image: NodeImage,
     /// The total size of the checked batches, which follow the newest snapshot.
     bytes: usize,
 }
@@ -49,7 +49,7 @@ impl StartCheck {
         }
         Self::Running {
             checked: CheckedImage {
-                state: image.clone(),
+                image: image.clone(),
                 bytes: 0,
             },
             deferred: Vec::new(),
@@ -63,7 +63,7 @@ impl StartCheck {
     /// The image of the whole log, from the end of the check until it is used or discarded.
     pub(in crate::node) const fn image(&self) -> Option<&NodeImage> {
         match self {
-            Self::Passed(checked) => Some(&checked.state),
+            Self::Passed(checked) => Some(&checked.image),
             Self::Running { .. } | Self::Over => None,
         }
     }
@@ -104,12 +104,12 @@ impl StartCheck {
             return Ok(Vec::new());
         };
 
-        let from = checked.state.end();
+        let from = checked.image.end();
         checked.replay(batches)?;
 
         // A read without progress also ends the check. The missing batches are reported by the
         // replay, once they are committed.
-        let end = checked.state.end();
+        let end = checked.image.end();
         if end > from && end < log_end {
             checked.read_more(log_end, disk, effects);
             return Ok(Vec::new());
@@ -133,8 +133,11 @@ impl StartCheck {
         &mut self,
         committed: Offset,
     ) -> Option<(NodeImage, usize)> {
-        let CheckedImage { state, bytes } = match self {
-            Self::Passed(checked) if checked.state.end() <= committed => checked.clone(),
+        let CheckedImage {
+            image: state,
+            bytes,
+        } = match self {
+            Self::Passed(checked) if checked.image.end() <= committed => checked.clone(),
             _ => return None,
         };
         *self = Self::Over;
@@ -145,20 +148,20 @@ impl StartCheck {
 impl CheckedImage {
     fn read_more(&self, log_end: Offset, disk: &mut DiskQueue, effects: &mut Vec<Effect>) {
         let range = ReadRange {
-            from: self.state.end(),
+            from: self.image.end(),
             until: log_end,
             max_bytes: READ_BYTES_MAX,
         };
-        disk.submit_read(range, Reading::StartCheck, effects);
+        disk.submit_read(range, ReadPurpose::StartCheck, effects);
     }
 
     fn replay(&mut self, mut batches: Bytes) -> Result<(), (Offset, String)> {
         loop {
             let next = Batch::take_from(&mut batches);
-            match next.map_err(|error| (self.state.end(), error.to_string()))? {
-                Some(batch) if batch.last_offset() < self.state.end() => {}
+            match next.map_err(|error| (self.image.end(), error.to_string()))? {
+                Some(batch) if batch.last_offset() < self.image.end() => {}
                 Some(batch) => {
-                    self.state.replay_batch(&batch)?;
+                    self.image.replay_batch(&batch)?;
                     self.bytes += batch.size();
                 }
                 None => return Ok(()),

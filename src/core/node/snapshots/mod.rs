@@ -17,8 +17,8 @@ use std::sync::Arc;
 use self::retention::Deletion;
 use self::snapshot_state::CHECK_INTERVAL_MS;
 use super::core::Node;
-use super::interface::{Effect, FailedLoad, Loaded};
-use super::leader::leading::Leading;
+use super::interface::{Effect, FailedSnapshotLoad, ReplayedSnapshot};
+use super::leader::leading::LeaderStage;
 use super::load::replayer::NodeImage;
 use crate::disk::{self, Command, Content, ReceiveError, SnapshotOrder, StoredSnapshot};
 use crate::image::Image;
@@ -45,10 +45,10 @@ impl Content for ImageContent {
 
 impl Node {
     /// Handles the operator's request for a snapshot, and logs why if it cannot be written at once.
-    pub(super) fn snapshot_requested(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let newest = self.snapshots.newest;
+    pub(super) fn handle_snapshot_request(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        let newest = self.snapshots.newest_end;
         let committed = self.metadata.committed();
-        if self.stopping {
+        if self.is_stopping {
             return tracing::info!("No snapshot is written during the shutdown");
         }
         if committed.end() <= newest {
@@ -58,8 +58,8 @@ impl Node {
             );
         }
 
-        self.snapshots.requested = true;
-        if self.snapshots.writing {
+        self.snapshots.is_requested = true;
+        if self.snapshots.is_writing {
             tracing::info!("A snapshot is being written; the requested one will follow it");
         } else if committed.incomplete().is_some() {
             tracing::info!("Snapshot skipped: this node's view of the metadata is incomplete");
@@ -75,12 +75,12 @@ impl Node {
         let committed = self.metadata.committed();
         let image = committed.image();
         let end = committed.end();
-        if self.stopping || self.halted || image.open_transaction().is_some() {
+        if self.is_stopping || self.is_halted || image.open_transaction().is_some() {
             return;
         }
         // An epoch bump changes every partition, so a snapshot during it would keep a whole second
         // image in memory.
-        if matches!(self.leading, Leading::Activating { .. }) {
+        if matches!(self.leader_stage, LeaderStage::Activating { .. }) {
             return;
         }
         // Skipped records must stay on disk, for a restart and for a newer release.
@@ -88,7 +88,7 @@ impl Node {
             return;
         }
 
-        let Some(why) = self.snapshots.is_due(now.instant, end) else {
+        let Some(why) = self.snapshots.check_due(now.instant, end) else {
             return;
         };
 
@@ -97,7 +97,7 @@ impl Node {
             epoch: self.raft.epoch_of(end.prev()),
         };
         tracing::info!("Writing snapshot {id}: {why}");
-        self.snapshots.begin(now.instant);
+        self.snapshots.begin_write(now.instant);
         effects.push(Effect::Disk(Command::WriteSnapshot(SnapshotOrder {
             id,
             last_timestamp: committed.timestamp(),
@@ -121,7 +121,7 @@ impl Node {
     }
 
     /// Records a snapshot that the disk has written, tells raft of it, and applies the retention.
-    pub(super) fn snapshot_written(
+    pub(super) fn handle_written_snapshot(
         &mut self,
         now: Now,
         stored: StoredSnapshot,
@@ -130,15 +130,15 @@ impl Node {
         let id = stored.id;
         let bytes = stored.bytes;
         tracing::info!("This node wrote the snapshot {id} ({bytes} bytes)");
-        self.snapshots.writing = false;
+        self.snapshots.is_writing = false;
         self.snapshots.last_written = Some((now.instant, bytes));
 
         // If a leader's snapshot has replaced the log meanwhile, the next start deletes the file.
         if id.offset >= self.raft.log_start() {
-            self.snapshots.newest = self.snapshots.newest.max(id.offset);
+            self.snapshots.newest_end = self.snapshots.newest_end.max(id.offset);
             self.snapshots.stored.add(stored);
             if self.raft.newest_snapshot().is_none_or(|newest| newest < id) {
-                self.drive(now, Input::SnapshotWritten(id), effects);
+                self.drive_raft(now, Input::SnapshotWritten(id), effects);
             }
             // While a replica fetches an older snapshot, the deletion waits for the next regular
             // check, so that the replica can finish.
@@ -153,10 +153,15 @@ impl Node {
     /// Applies the retention if its regular check is due, and then retries a failed snapshot.
     pub(super) fn check_retention(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let next_check_at = now.instant.plus_ms(CHECK_INTERVAL_MS);
-        if now.instant < *self.snapshots.check_at.get_or_insert(next_check_at) {
+        if now.instant
+            < *self
+                .snapshots
+                .retention_check_at
+                .get_or_insert(next_check_at)
+        {
             return;
         }
-        self.snapshots.check_at = Some(next_check_at);
+        self.snapshots.retention_check_at = Some(next_check_at);
 
         self.delete_old_snapshots(now, effects);
         if self.snapshots.retry_at.is_some() {
@@ -166,7 +171,7 @@ impl Node {
 
     /// Deletes the snapshots and the log that the retention does not keep.
     fn delete_old_snapshots(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if self.stopping || self.halted || self.snapshots.new_start.is_some() {
+        if self.is_stopping || self.is_halted || self.snapshots.pending_log_start.is_some() {
             return;
         }
 
@@ -194,10 +199,10 @@ impl Node {
         why: &str,
         effects: &mut Vec<Effect>,
     ) {
-        self.snapshots.new_start = Some(to);
-        self.drive(now, Input::Clean(to), effects);
+        self.snapshots.pending_log_start = Some(to);
+        self.drive_raft(now, Input::Clean(to), effects);
         if self.raft.log_start() != to.offset {
-            self.snapshots.new_start = None;
+            self.snapshots.pending_log_start = None;
             tracing::error!("Raft does not know snapshot {to} (bug)");
             return;
         }
@@ -206,21 +211,21 @@ impl Node {
 
     /// Records that the disk has deleted the log before the new log start, and continues with the
     /// retention.
-    pub(super) fn log_start_moved(
+    pub(super) fn handle_moved_log_start(
         &mut self,
         now: Now,
         removed_bytes: u64,
         effects: &mut Vec<Effect>,
     ) {
-        if let Some(to) = self.snapshots.new_start.take() {
-            self.snapshots.stored.removed(to, removed_bytes);
+        if let Some(to) = self.snapshots.pending_log_start.take() {
+            self.snapshots.stored.remove_before(to, removed_bytes);
         }
         self.delete_old_snapshots(now, effects);
     }
 
     /// Handles the end of the download of a leader's snapshot: loads the file, or tells raft why
     /// the download has failed.
-    pub(super) fn snapshot_received(
+    pub(super) fn handle_received_snapshot(
         &mut self,
         now: Now,
         id: OffsetAndEpoch,
@@ -237,7 +242,7 @@ impl Node {
             }
             Err(ReceiveError::Invalid(reason)) => {
                 tracing::warn!(target: super::LOAD, "A fetched snapshot is invalid: {reason}");
-                self.drive(now, Input::SnapshotFailed(id), effects);
+                self.drive_raft(now, Input::SnapshotFailed(id), effects);
             }
             Err(ReceiveError::NoSpace(reason)) => {
                 if !was_disk_full {
@@ -246,17 +251,17 @@ impl Node {
                          the leader until its disk has free space"
                     );
                 }
-                self.drive(now, Input::SnapshotDiskFull(id), effects);
+                self.drive_raft(now, Input::SnapshotDiskFull(id), effects);
             }
         }
     }
 
     /// Adopts a snapshot of the leader that the shell has loaded. If the node needs the snapshot
     /// but cannot replay it, the node halts, because the leader no longer has the log before it.
-    pub(super) fn snapshot_loaded(
+    pub(super) fn handle_loaded_snapshot(
         &mut self,
         now: Now,
-        loaded: Result<Box<Loaded>, FailedLoad>,
+        loaded: Result<Box<ReplayedSnapshot>, FailedSnapshotLoad>,
         effects: &mut Vec<Effect>,
     ) {
         self.snapshots.is_loading = false;
@@ -269,12 +274,12 @@ impl Node {
         };
         let is_needed =
             id.offset > self.metadata.committed().end() && self.raft.accepts_snapshot(id);
-        if self.stopping || !is_needed {
+        if self.is_stopping || !is_needed {
             tracing::warn!(target: super::LOAD, "Ignored the loaded snapshot {id}: not needed");
-            return self.drive(now, Input::SnapshotFailed(id), effects);
+            return self.drive_raft(now, Input::SnapshotFailed(id), effects);
         }
 
-        let Loaded {
+        let ReplayedSnapshot {
             stored,
             image,
             control,
@@ -301,6 +306,6 @@ impl Node {
 
         self.publish(self.metadata.working().clone(), effects);
         let loaded = LoadedSnapshot { id, control };
-        self.drive(now, Input::SnapshotLoaded(loaded), effects);
+        self.drive_raft(now, Input::SnapshotLoaded(loaded), effects);
     }
 }

@@ -73,7 +73,7 @@ impl StoredFiles {
     }
 
     /// Records that the snapshots older than `id`, and `log_bytes` of the log, were deleted.
-    pub(super) fn removed(&mut self, id: OffsetAndEpoch, log_bytes: u64) {
+    pub(super) fn remove_before(&mut self, id: OffsetAndEpoch, log_bytes: u64) {
         self.snapshots.retain(|other| other.id >= id);
         self.log_bytes = self.log_bytes.saturating_sub(log_bytes);
     }
@@ -198,12 +198,12 @@ mod tests {
         assert_eq!(next, id(51));
         let text = "the log (21742 bytes) and the snapshots (2002 bytes) exceed 9000 bytes";
         assert_eq!(why, text);
-        stored.removed(next, 0);
+        stored.remove_before(next, 0);
         assert_eq!(
             stored.next_start(rules(9_000, -1), Timestamp(5)).unwrap().0,
             id(93)
         );
-        stored.removed(id(93), 4_030);
+        stored.remove_before(id(93), 4_030);
         assert_eq!(stored.log_bytes, 17_712);
         assert_eq!(
             stored.next_start(rules(0, 0), Timestamp(99)),
@@ -270,7 +270,7 @@ mod tests {
             });
             while let Some((deletion, _)) = files.next_deletion(rules, now) {
                 match deletion {
-                    Deletion::Before(id) => files.removed(id, 0),
+                    Deletion::Before(id) => files.remove_before(id, 0),
                     Deletion::Only(id) => files.forget(id),
                 }
             }

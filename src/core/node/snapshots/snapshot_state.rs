@@ -31,26 +31,26 @@ pub struct SnapshotRules {
 pub(in crate::node) struct Snapshots {
     pub(super) rules: SnapshotRules,
     /// The bytes that were committed since the newest snapshot.
-    bytes: u64,
+    bytes_since_snapshot: u64,
     /// The value of `bytes` at the last check for a due snapshot, which follows each commit.
     checked_bytes: u64,
     /// When the current burst counts as ended.
     burst_ends_at: Instant,
     /// The end offset of the newest snapshot, exclusive, or 0 if there is none.
-    pub(super) newest: Offset,
+    pub(super) newest_end: Offset,
     /// When the newest snapshot was begun or adopted, or else the time of the first check for a due
     /// snapshot. `None` before that check.
-    since: Option<Instant>,
+    last_snapshot_at: Option<Instant>,
     /// Whether the operator has requested a snapshot that has not begun yet.
-    pub(super) requested: bool,
-    pub(super) writing: bool,
+    pub(super) is_requested: bool,
+    pub(super) is_writing: bool,
     /// When to try again, if the last snapshot could not be written.
     pub(super) retry_at: Option<Instant>,
     pub(in crate::node) stored: StoredFiles,
     /// The snapshot to whose end the disk is moving the log start, if it is moving it.
-    pub(super) new_start: Option<OffsetAndEpoch>,
+    pub(super) pending_log_start: Option<OffsetAndEpoch>,
     /// When to check the retention next. `None` before the first check.
-    pub(super) check_at: Option<Instant>,
+    pub(super) retention_check_at: Option<Instant>,
     /// When a replica last fetched a part of a snapshot.
     fetched_at: Option<Instant>,
     /// Whether the disk had no space for the last part of the leader's snapshot. The warning is
@@ -70,17 +70,17 @@ impl Snapshots {
     ) -> Self {
         Self {
             rules,
-            bytes: 0,
+            bytes_since_snapshot: 0,
             checked_bytes: 0,
             burst_ends_at: Instant(0),
-            newest,
-            since: None,
-            requested: false,
-            writing: false,
+            newest_end: newest,
+            last_snapshot_at: None,
+            is_requested: false,
+            is_writing: false,
             retry_at: None,
             stored,
-            new_start: None,
-            check_at: None,
+            pending_log_start: None,
+            retention_check_at: None,
             fetched_at: None,
             is_disk_full: false,
             is_loading: false,
@@ -90,14 +90,14 @@ impl Snapshots {
 
     /// Counts the size of committed batches towards the next snapshot.
     pub(in crate::node) fn add_committed(&mut self, bytes: usize) {
-        self.bytes = self.bytes.saturating_add(bytes as u64);
+        self.bytes_since_snapshot = self.bytes_since_snapshot.saturating_add(bytes as u64);
     }
 
-    pub(in crate::node) const fn log_appended(&mut self, bytes: usize) {
+    pub(in crate::node) const fn on_log_append(&mut self, bytes: usize) {
         self.stored.log_bytes += bytes as u64;
     }
 
-    pub(in crate::node) const fn log_truncated(&mut self, bytes: u64) {
+    pub(in crate::node) const fn on_log_truncation(&mut self, bytes: u64) {
         self.stored.log_bytes = self.stored.log_bytes.saturating_sub(bytes);
     }
 
@@ -111,7 +111,7 @@ impl Snapshots {
     }
 
     /// Adds the snapshots and the size of the log to `status`.
-    pub(in crate::node) fn describe(&self, now: Now, status: &mut Status) {
+    pub(in crate::node) fn fill_status(&self, now: Now, status: &mut Status) {
         let snapshots = self.stored.snapshots.iter().copied();
         status.snapshots = snapshots
             .filter(|snapshot| snapshot.id.offset > Offset::ZERO)
@@ -123,24 +123,24 @@ impl Snapshots {
     }
 
     /// Records that the write of a snapshot begins.
-    pub(super) fn begin(&mut self, now: Instant) {
-        self.writing = true;
-        self.requested = false;
+    pub(super) fn begin_write(&mut self, now: Instant) {
+        self.is_writing = true;
+        self.is_requested = false;
         self.retry_at = None;
-        self.bytes = 0;
-        self.since = Some(now);
+        self.bytes_since_snapshot = 0;
+        self.last_snapshot_at = Some(now);
     }
 
     /// Records a loaded snapshot of the leader. `replaces_log` tells whether it replaces the local
     /// log.
     pub(super) fn adopt(&mut self, stored: StoredSnapshot, replaces_log: bool, now: Instant) {
-        self.bytes = 0;
-        self.newest = stored.id.offset;
-        self.since = Some(now);
+        self.bytes_since_snapshot = 0;
+        self.newest_end = stored.id.offset;
+        self.last_snapshot_at = Some(now);
         self.retry_at = None;
         self.stored.add(stored);
         if replaces_log {
-            self.stored.removed(stored.id, u64::MAX);
+            self.stored.remove_before(stored.id, u64::MAX);
         }
     }
 
@@ -152,16 +152,21 @@ impl Snapshots {
 
     /// When to check the retention next.
     pub(in crate::node) fn next_check(&self) -> Instant {
-        self.check_at.unwrap_or(Instant::NEVER)
+        self.retention_check_at.unwrap_or(Instant::NEVER)
     }
 
     /// Handles a snapshot that could not be written, and schedules a retry. The node continues,
     /// because the log has all records.
-    pub(in crate::node) fn not_written(&mut self, now: Instant, id: OffsetAndEpoch, reason: &str) {
-        self.writing = false;
+    pub(in crate::node) fn on_write_failure(
+        &mut self,
+        now: Instant,
+        id: OffsetAndEpoch,
+        reason: &str,
+    ) {
+        self.is_writing = false;
         // The disk may be full, so the retention must not rely on the last measured free space.
         self.stored.free_bytes = None;
-        if id.offset <= self.newest {
+        if id.offset <= self.newest_end {
             return tracing::warn!(
                 "Snapshot {id} was not written: {reason} A newer one replaced it"
             );
@@ -170,7 +175,7 @@ impl Snapshots {
         let retry_at = now.plus_ms(CHECK_INTERVAL_MS);
         self.retry_at = Some(retry_at);
         // Schedule the retry, because there may be no further commit to trigger it.
-        self.check_at = Some(retry_at);
+        self.retention_check_at = Some(retry_at);
         tracing::warn!(
             "Snapshot {id} was not written: {reason} The log grows until the next one is \
              written: after {} s, or on request (SIGUSR1)",
@@ -182,32 +187,33 @@ impl Snapshots {
     /// snapshot keeps its image in memory, and a burst soon makes that a whole second copy. The
     /// wait ends when twice the configured bytes are committed.
     fn waits_for_burst_end(&mut self, now: Instant) -> bool {
-        let checked_before = std::mem::replace(&mut self.checked_bytes, self.bytes);
-        if self.bytes.saturating_sub(checked_before) >= BURST_BYTES {
+        let checked_before = std::mem::replace(&mut self.checked_bytes, self.bytes_since_snapshot);
+        if self.bytes_since_snapshot.saturating_sub(checked_before) >= BURST_BYTES {
             self.burst_ends_at = now.plus_ms(BURST_END_MS);
         }
-        now < self.burst_ends_at && self.bytes < self.rules.bytes_between.saturating_mul(2)
+        now < self.burst_ends_at
+            && self.bytes_since_snapshot < self.rules.bytes_between.saturating_mul(2)
     }
 
     /// If a snapshot of the records below `end` is due, returns the reason for the log message.
-    pub(super) fn is_due(&mut self, now: Instant, end: Offset) -> Option<String> {
-        let since = *self.since.get_or_insert(now);
+    pub(super) fn check_due(&mut self, now: Instant, end: Offset) -> Option<String> {
+        let since = *self.last_snapshot_at.get_or_insert(now);
         let waits_for_burst_end = self.waits_for_burst_end(now);
-        if self.writing || end <= self.newest {
+        if self.is_writing || end <= self.newest_end {
             return None;
         }
 
-        if self.requested {
+        if self.is_requested {
             return Some("requested by the operator".to_owned());
         }
         if let Some(retry_at) = self.retry_at {
             return (now >= retry_at).then(|| "the last attempt failed".to_owned());
         }
 
-        if self.bytes >= self.rules.bytes_between && !waits_for_burst_end {
+        if self.bytes_since_snapshot >= self.rules.bytes_between && !waits_for_burst_end {
             return Some(format!(
                 "{} bytes were committed since the last snapshot",
-                self.bytes
+                self.bytes_since_snapshot
             ));
         }
 
@@ -242,7 +248,7 @@ mod tests {
     }
 
     fn why(snapshots: &mut Snapshots, now: u64, end: i64) -> String {
-        let why = snapshots.is_due(Instant(now), Offset(end));
+        let why = snapshots.check_due(Instant(now), Offset(end));
         why.unwrap_or_else(|| "not due".to_owned())
     }
 
@@ -259,9 +265,9 @@ mod tests {
         assert_eq!(why(&mut snapshots, 6_000, 10), "not due");
         snapshots.add_committed(1);
         assert!(why(&mut snapshots, 5_001, 11).starts_with("100 bytes"));
-        snapshots.requested = true;
+        snapshots.is_requested = true;
         assert!(why(&mut snapshots, 5_001, 11).starts_with("requested"));
-        snapshots.writing = true;
+        snapshots.is_writing = true;
         assert_eq!(why(&mut snapshots, 5_001, 11), "not due");
     }
 
@@ -275,7 +281,7 @@ mod tests {
                 if ms / 10 <= commits {
                     snapshots.add_committed(100_000);
                 }
-                snapshots.is_due(Instant(*ms), Offset(11)).is_some()
+                snapshots.check_due(Instant(*ms), Offset(11)).is_some()
             };
             assert_eq!((10..1_000).step_by(10).find(is_due), Some(first_due_ms));
         }
@@ -285,12 +291,12 @@ mod tests {
     fn failed_snapshot_is_repeated_after_a_pause_or_on_request() {
         let mut snapshots = snapshots();
         snapshots.add_committed(500);
-        snapshots.writing = true;
-        snapshots.not_written(Instant(1_000), id(11), "No space.");
+        snapshots.is_writing = true;
+        snapshots.on_write_failure(Instant(1_000), id(11), "No space.");
         assert_eq!(why(&mut snapshots, 60_999, 11), "not due");
         assert_eq!(snapshots.next_check(), Instant(61_000));
         assert_eq!(why(&mut snapshots, 61_000, 11), "the last attempt failed");
-        snapshots.requested = true;
+        snapshots.is_requested = true;
         assert!(why(&mut snapshots, 1_001, 11).starts_with("requested"));
     }
 
@@ -304,11 +310,11 @@ mod tests {
         for fails_first in [true, false] {
             let mut snapshots = snapshots();
             if fails_first {
-                snapshots.not_written(Instant(1_000), id(11), "No space.");
+                snapshots.on_write_failure(Instant(1_000), id(11), "No space.");
             }
             snapshots.adopt(newer, true, Instant(1_000));
             if !fails_first {
-                snapshots.not_written(Instant(1_000), id(11), "No space.");
+                snapshots.on_write_failure(Instant(1_000), id(11), "No space.");
             }
             assert_eq!(snapshots.retry_at, None);
         }

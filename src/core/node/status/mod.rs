@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use self::counters::Counters;
 use crate::disk::StoredSnapshot;
-use crate::image::replayer::Incomplete;
+use crate::image::replayer::SkippedRecords;
 use crate::raft::{
     DescribeQuorumResponse, DownloadProgress, Loss, ProvenLoss, ReplicaState, RoleName,
 };
@@ -34,7 +34,7 @@ pub struct Status {
     pub directory_id: Uuid,
     pub cluster_id: String,
     /// Whether this is `kraftd observe`, and not a controller.
-    pub only_observes: bool,
+    pub is_observer: bool,
     pub role: RoleName,
     /// Whether this node is the active controller.
     pub is_active: bool,
@@ -53,7 +53,7 @@ pub struct Status {
     /// How long ago the metadata last had all records that were known to be committed.
     pub metadata_age_ms: u64,
     /// Whether a vote request or a leader's announcement has reached this process.
-    pub was_called: bool,
+    pub has_election_request: bool,
     pub reachability: Reachability,
     pub kraft_version: u16,
     /// Whether `controller.quorum.voters` is set but ignored, because the log has the voters.
@@ -89,10 +89,10 @@ pub struct Status {
     /// The active controller's notes about individual brokers, if it is kraftd.
     pub notes: Vec<BrokerNote>,
     /// What this node would respond to DescribeQuorum.
-    pub own_answer: Option<DescribeQuorumResponse>,
+    pub local_quorum_description: Option<DescribeQuorumResponse>,
     /// The leader's last response to DescribeQuorum, if it is recent and the leader is another
     /// node.
-    pub leader_answer: Option<DescribeQuorumResponse>,
+    pub leader_quorum_description: Option<DescribeQuorumResponse>,
     /// The state of each protection on this controller, and on the kraftd voters that have
     /// responded.
     pub protections: BTreeMap<NodeId, Arc<[Standing]>>,
@@ -100,20 +100,20 @@ pub struct Status {
     pub refusals: Vec<Refusal>,
     /// The listeners whose certificate is overdue for renewal, each with the time at which it
     /// expires.
-    pub expiring: Vec<(String, Timestamp)>,
+    pub expiring_certificates: Vec<(String, Timestamp)>,
     /// For each controller that has responded, whether it is kraftd.
     pub is_kraftd: BTreeMap<NodeId, bool>,
     /// The configured `broker.session.timeout.ms`.
     pub session_timeout_ms: u64,
     /// The records that an observer has skipped.
-    pub incomplete: Option<Incomplete>,
+    pub incomplete: Option<SkippedRecords>,
     /// The loss of votes or records from which this node is recovering.
     pub loss: Option<Loss>,
     pub proven_loss: Option<ProvenLoss>,
     /// The conflict of metadata logs, while this node waits for the operator to choose one of them.
     pub conflict: Option<HistoryConflict>,
     /// The number of topics in this node's log, while it knows of conflicting metadata logs.
-    pub topics: Option<usize>,
+    pub conflict_topic_count: Option<usize>,
     pub counters: Counters,
     /// The state of the followed files, on an observer that reads the files of another node. Of the
     /// quorum, such an observer knows only `leader`, `epoch` and `kraft_version`.
@@ -122,14 +122,14 @@ pub struct Status {
     /// journal, not the quorum's log.
     pub brokers: Option<BrokersState>,
     /// The counts of the rehearsal, on an observer that rehearses the controller's decisions.
-    pub rehearsed: Option<crate::controller::rehearsal::Counts>,
+    pub rehearsal_counts: Option<crate::controller::rehearsal::RehearsalCounts>,
 }
 
 /// The state of the metadata of an observer with broker access only.
 #[derive(Clone, Debug)]
 pub struct BrokersState {
     /// Why the metadata may be outdated, as a sentence.
-    pub why_old: Option<String>,
+    pub staleness_reason: Option<String>,
 }
 
 /// The files that an observer follows.
@@ -138,7 +138,7 @@ pub struct SourceState {
     /// For how long the files have not grown. `None` if they never grew while the observer watched.
     pub idle_ms: Option<u64>,
     /// The timestamp of the newest record in the files.
-    pub newest: Timestamp,
+    pub newest_timestamp: Timestamp,
     /// Why the last attempt to copy the files failed.
     pub error: Option<String>,
 }
@@ -148,7 +148,7 @@ impl Status {
     pub fn lacks_content(&self) -> bool {
         self.incomplete
             .as_ref()
-            .is_some_and(Incomplete::lacks_content)
+            .is_some_and(SkippedRecords::lacks_content)
     }
 
     pub fn is_voter(&self) -> bool {

@@ -40,7 +40,7 @@ impl Status {
             disk_overdue_ms: raft.disk_overdue_ms(now.instant),
             session_timeout_ms: settings.session_timeout_ms,
             loss: raft.loss(),
-            own_answer: Some(raft.describe(now)),
+            local_quorum_description: Some(raft.describe(now)),
             proven_loss: raft.proven_loss(),
             conflict,
             ..Self::default()

@@ -43,7 +43,7 @@ pub(in crate::node) struct Vitals {
     progress: Option<Progress>,
     freshness: Freshness,
     /// Whether a vote request or a leader's announcement has reached this process.
-    was_called: bool,
+    has_election_request: bool,
 }
 
 impl Vitals {
@@ -78,11 +78,11 @@ impl Vitals {
             .progress
             .map(|progress| (progress.epoch, now.wall_at(progress.at)));
         status.metadata_age_ms = now.instant.since(self.freshness.complete_at);
-        status.was_called = self.was_called;
+        status.has_election_request = self.has_election_request;
     }
 
     pub(in crate::node) const fn note_request(&mut self, request: &raft::Request) {
-        self.was_called |= matches!(
+        self.has_election_request |= matches!(
             request,
             raft::Request::Vote(_) | raft::Request::BeginQuorumEpoch(_)
         );
@@ -114,7 +114,10 @@ impl Vitals {
         let has_advanced = self
             .progress
             .is_none_or(|progress| progress.committed < committed);
-        let is_idle = committed >= raft.log_end().max(metadata.reported().unwrap_or_default());
+        let is_idle = committed
+            >= raft
+                .log_end()
+                .max(metadata.reported_high_watermark().unwrap_or_default());
 
         // A follower's evidence is only as recent as the leader's last response.
         let at = if raft.is_leader() {
@@ -134,7 +137,9 @@ impl Vitals {
     /// Updates the time at which the published metadata was last complete.
     fn update_freshness(&mut self, raft: &Raft, metadata: &Metadata, now: Now) {
         let (awaited, learned_at) = self.freshness.awaited;
-        let high_watermark = raft.high_watermark().max(metadata.reported());
+        let high_watermark = raft
+            .high_watermark()
+            .max(metadata.reported_high_watermark());
         let high_watermark = high_watermark.unwrap_or_default();
 
         // Under constant writes the metadata may never reach the newest high watermark, so reaching
@@ -151,7 +156,12 @@ impl Vitals {
 
     /// Records a contact with the leader: this node leads, or the leader has sent a valid response.
     /// The first contact in a new epoch ends an election.
-    pub(in crate::node) fn leader_seen(&mut self, raft: &Raft, counters: &mut Counters, now: Now) {
+    pub(in crate::node) fn record_leader_contact(
+        &mut self,
+        raft: &Raft,
+        counters: &mut Counters,
+        now: Now,
+    ) {
         let Some(leader) = raft.leader() else {
             return;
         };

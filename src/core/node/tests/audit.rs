@@ -5,7 +5,7 @@ use kafka_protocol::messages::UnregisterBrokerRequest;
 use super::batching::topic_record;
 use super::*;
 use crate::controller::RECORDS_PER_OPERATION_MAX;
-use crate::controller::audit::Origin;
+use crate::controller::audit::RequestOrigin;
 use crate::records::ConfigRecord;
 use crate::records::audit::Audit;
 use crate::records::batch::{BATCH_BYTES_MAX, Batch};
@@ -47,11 +47,11 @@ impl Bench {
             },
             ..controller::Context::default()
         };
-        let (origin, now) = (Origin::new(&context, "AlterConfigs"), self.now());
+        let (origin, now) = (RequestOrigin::new(&context, "AlterConfigs"), self.now());
         let mut effects = Vec::new();
         let node = &mut self.node;
         let appended = node.append(now, records, atomic, Some(&origin), &mut effects);
-        node.settle(now, &mut effects);
+        node.finish_events(now, &mut effects);
         self.take(effects);
         self.settle();
         appended
@@ -187,7 +187,7 @@ fn each_step_of_a_request_has_its_line_and_its_audit_record() {
     let (mut bench, _) = recording();
     bench.submit_create("t", 5);
     bench.settle();
-    bench.node.settings.slice = 2;
+    bench.node.settings.changes_per_step = 2;
     let batches = bench.log.len();
     let unregister = UnregisterBrokerRequest::default().with_broker_id(BrokerId(2));
     let lines = lines(|| {

@@ -75,10 +75,10 @@ fn follower_is_current_when_it_reaches_the_high_watermark_of_its_leader() {
     bench.follow(4);
     bench.answer_fetch(end, bytes(first));
     assert_eq!(bench.published.end, first.last().unwrap().1);
-    assert!(!bench.published.is_current && bench.published.own_log.is_some());
+    assert!(!bench.published.is_current && bench.published.local_log_image.is_some());
     bench.answer_fetch(end, bytes(rest));
     assert_eq!(bench.published.end, end);
-    assert!(bench.published.is_current && bench.published.own_log.is_none());
+    assert!(bench.published.is_current && bench.published.local_log_image.is_none());
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn adopted_snapshot_is_current_only_after_the_next_fetch() {
         bytes: 1_000,
         last_timestamp: None,
     };
-    let loaded = Loaded {
+    let loaded = ReplayedSnapshot {
         stored,
         image: bench.published.image.clone(),
         control: Vec::new(),

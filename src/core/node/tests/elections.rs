@@ -111,7 +111,7 @@ fn leader_counts_an_election_when_it_is_committed() {
         .node
         .append(now, records, true, None, &mut effects)
         .unwrap();
-    bench.node.settle(now, &mut effects);
+    bench.node.finish_events(now, &mut effects);
     bench.take(effects);
     assert_eq!(bench.node.counters.unclean_elections, 0);
     bench.settle();

@@ -70,7 +70,7 @@ fn committed_batches_are_replayed_from_memory() {
 fn long_replay_pauses_after_each_slice() {
     let log = leaders_log();
     let mut bench = Bench::given(&log);
-    bench.node.settings.slice = 1;
+    bench.node.settings.changes_per_step = 1;
     let (_, end, _) = log[log.len() - 1];
     bench.output(Output::Committed(end));
 
@@ -113,7 +113,7 @@ fn truncated_batches_leave_memory_and_log_size() {
         write: Write::Truncate { end: from },
         then: Vec::new(),
     });
-    assert!(bench.node.disk.batch(from).is_none());
+    assert!(bench.node.disk.cached_batch(from).is_none());
     let mut other = BatchBuilder::data(from, Epoch(5), Timestamp(1));
     let record = Record::from(crate::records::NoOpRecord::default());
     other.push_record(&record.at(0)).unwrap();

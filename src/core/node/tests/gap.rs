@@ -24,7 +24,7 @@ pub(super) fn elected(log: &[(Offset, Offset, Bytes)], epoch: i32, is_unproven: 
         ..QuorumState::default()
     };
     let mut bench = Bench::pair_with(log.to_vec(), Some(state));
-    (bench.ms, bench.node.settings.slice) = (20_000, 1);
+    (bench.ms, bench.node.settings.changes_per_step) = (20_000, 1);
     let vote = LocalStatus {
         is_unproven,
         ..view(9, LossSeverity::Copy, 0)
@@ -51,7 +51,7 @@ fn gap_goes_in_pieces_before_any_decision_and_the_next_leader_finishes_it() {
     let ticket = first.submit_create("early", 1);
     first.follow_all();
     assert_eq!(skipped(&first), 2);
-    assert!(!first.published.active);
+    assert!(!first.published.is_active);
     let Answer::Controller(Err(error)) = &first.replies[&ticket] else {
         panic!("a request was decided during the gap");
     };
@@ -59,15 +59,15 @@ fn gap_goes_in_pieces_before_any_decision_and_the_next_leader_finishes_it() {
 
     let mut second = elected(&first.log, JUMPED + 1, false);
     for _ in 0..6 {
-        assert!(!second.published.active);
+        assert!(!second.published.is_active);
         second.step(Event::WakeUp);
     }
     second.follow_all();
-    assert!(second.published.active);
+    assert!(second.published.is_active);
     assert_eq!(skipped(&second), 6);
 
     let third = elected(&second.log, JUMPED + 2, false);
-    assert!(third.published.active);
+    assert!(third.published.is_active);
     assert_eq!(epochs(&third.replayed()), epochs(&second.replayed()));
 
     // A snapshot would keep the image from before the next pieces.
@@ -107,7 +107,7 @@ fn leader_after_a_jump_skips_producer_ids_and_without_proof_also_epochs() {
             bench.win_with(is_unproven.then_some(&vote));
             bench.follow_all();
         });
-        assert!(bench.published.active);
+        assert!(bench.published.is_active);
         let image = bench.replayed();
         assert_eq!(image.next_producer_id() > 0, epoch == JUMPED);
         let first = first_producer_id(bench.published.epoch);

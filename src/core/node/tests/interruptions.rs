@@ -20,7 +20,7 @@ fn replaying_leader() -> Bench {
 
     bench.win();
     bench.has(bench.node.raft().log_end());
-    assert!(matches!(bench.node.leading, Leading::Elected(_)));
+    assert!(matches!(bench.node.leader_stage, LeaderStage::Elected(_)));
     bench
 }
 
@@ -32,7 +32,10 @@ fn bumping_leader() -> Bench {
 
     let mut bench = gap::elected(&old.log, JUMPED_EPOCH, true);
     bench.step(Event::WakeUp);
-    assert!(matches!(bench.node.leading, Leading::Activating { .. }));
+    assert!(matches!(
+        bench.node.leader_stage,
+        LeaderStage::Activating { .. }
+    ));
     bench
 }
 
@@ -49,8 +52,8 @@ fn activation_ends_at_each_stage_with_the_leadership() {
             bench.settle();
             bench.step(Event::WakeUp);
 
-            assert!(matches!(bench.node.leading, Leading::No));
-            assert!(!bench.published.active);
+            assert!(matches!(bench.node.leader_stage, LeaderStage::NotLeader));
+            assert!(!bench.published.is_active);
             assert_eq!(bench.node.raft().log_end(), log_end);
             assert_eq!(bench.halted, None);
 
@@ -75,7 +78,7 @@ fn interrupted_activation_is_completed_in_the_next_leadership() {
         }
         bench.follow_all();
 
-        assert!(bench.published.active);
+        assert!(bench.published.is_active);
         assert!(bench.published.image == bench.replayed());
 
         // The bump has reached all partitions. The log of the replaying leader has none.

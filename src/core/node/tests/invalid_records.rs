@@ -16,7 +16,7 @@ impl Bench {
     fn step_down(&mut self) {
         let now = self.now();
         let mut effects = Vec::new();
-        self.node.drive(now, Input::Resign, &mut effects);
+        self.node.drive_raft(now, Input::Resign, &mut effects);
         self.take(effects);
         assert_eq!(self.node.raft().role_name(), RoleName::Resigned);
     }
@@ -30,7 +30,7 @@ fn invalid_periodic_work_ends_only_the_leadership() {
     let all = [true, false].map(|fence| bench.heartbeat(2, epoch, epoch, fence));
     let end = bench.node.next_offset();
     bench.run_periodic_work(vec![topic_record(true), topic_record(false)]);
-    assert!(!bench.published.active);
+    assert!(!bench.published.is_active);
     assert_eq!(bench.node.raft().role_name(), RoleName::Resigned);
     assert_eq!(bench.node.raft().log_end(), end);
     for ticket in all {
@@ -39,7 +39,7 @@ fn invalid_periodic_work_ends_only_the_leadership() {
     }
     assert_eq!(bench.halted, None, "no restart");
     bench.pass(5_000);
-    assert!(bench.published.active && bench.published.epoch > term);
+    assert!(bench.published.is_active && bench.published.epoch > term);
     assert!(bench.published.image.topic_by_name("t").is_none());
     assert!(!bench.published.image.broker(NodeId(2)).unwrap().fenced);
     assert!(bench.published.image == bench.replayed());
@@ -60,9 +60,9 @@ fn repeated_invalid_periodic_work_is_skipped() {
         bench.run_periodic_work(invalid());
         bench.settle();
     }
-    assert!(bench.published.active && bench.published.epoch == term);
+    assert!(bench.published.is_active && bench.published.epoch == term);
     assert_eq!(bench.node.next_offset(), end);
-    assert_eq!(bench.node.skipped_work, Some(3));
+    assert_eq!(bench.node.skipped_periodic_tasks, Some(3));
     // Requests and other periodic work continue.
     let ticket = bench.heartbeat(2, epoch, epoch, false);
     bench.settle();
@@ -74,7 +74,7 @@ fn repeated_invalid_periodic_work_is_skipped() {
     // The end of a leadership for another reason resets this.
     bench.step_down();
     bench.pass(5_000);
-    assert!(bench.published.active && bench.published.epoch > term);
+    assert!(bench.published.is_active && bench.published.epoch > term);
     bench.run_periodic_work(invalid());
     assert_eq!(bench.node.raft().role_name(), RoleName::Resigned);
 }
@@ -85,7 +85,7 @@ fn periodic_work_that_fails_for_lost_leadership_does_not_count_as_invalid() {
     bench.step_down();
     bench.run_periodic_work(vec![topic_record(true)]);
     bench.pass(5_000);
-    assert!(bench.published.active);
+    assert!(bench.published.is_active);
     bench.run_periodic_work(vec![topic_record(false)]);
     assert_eq!(bench.node.raft().role_name(), RoleName::Resigned);
 }
@@ -117,7 +117,7 @@ fn failed_heartbeat_keeps_the_state_of_the_broker() {
     bench.settle();
     assert!(bench.reply(offset).is_ok());
     assert_eq!(leaderless(&bench), 3);
-    assert!(bench.published.active && bench.halted.is_none());
+    assert!(bench.published.is_active && bench.halted.is_none());
 }
 
 impl Bench {
@@ -139,7 +139,7 @@ impl Bench {
 
     /// The offset that the only active broker reported.
     fn reported_offset(&self) -> i64 {
-        let Leading::Active { soft, .. } = &self.node.leading else {
+        let LeaderStage::Active { soft, .. } = &self.node.leader_stage else {
             panic!("not the leader");
         };
         soft.brokers.lowest_active_offset(&self.published.image)
@@ -148,7 +148,7 @@ impl Bench {
     fn assert_too_long(&self, refused: Ticket) {
         let error = self.reply(refused).as_ref().unwrap_err();
         assert_eq!(error.code, ErrorCode::UnknownServerError);
-        assert!(self.published.active && self.halted.is_none());
+        assert!(self.published.is_active && self.halted.is_none());
     }
 }
 

@@ -160,11 +160,11 @@ fn lost_leadership_fails_a_request_between_its_steps() {
     assert_eq!(error.code, ErrorCode::NotController);
     assert_eq!(bench.leaderless(), 2_000);
     for _ in 0..100 {
-        if !bench.published.active {
+        if !bench.published.is_active {
             bench.pass(100);
         }
     }
-    assert!(bench.published.active);
+    assert!(bench.published.is_active);
     bench.pass(100);
     assert_eq!(bench.leaderless(), 0, "leads its in-sync partitions");
     bench.pass(11_000);
@@ -207,7 +207,7 @@ fn large_silent_broker_is_fenced() {
 fn periodic_work_waits_for_a_slow_disk() {
     let (mut bench, _) = Bench::with_broker();
     let mut topics = 0..;
-    while !bench.node.leading.writer().unwrap().is_busy() {
+    while !bench.node.leader_stage.writer().unwrap().is_busy() {
         let name = format!("topic-{}", topics.next().unwrap());
         bench.submit_create(&name, 1_000);
     }
@@ -244,15 +244,15 @@ fn lost_leadership_fails_requests_and_restores_the_image() {
         let error = bench.reply(ticket).as_ref().unwrap_err();
         assert_eq!(error.code, ErrorCode::NotController);
     }
-    assert!(!bench.published.active);
+    assert!(!bench.published.is_active);
     assert!(bench.published.image == committed);
-    assert!(bench.node.leading.writer().is_none());
+    assert!(bench.node.leader_stage.writer().is_none());
     let late = bench.heartbeat(2, epoch, epoch, false);
     let error = bench.reply(late).as_ref().unwrap_err();
     assert_eq!(error.code, ErrorCode::NotController);
     // The record is still in the log: the next leader commits it.
     bench.pass(5_000);
-    assert!(bench.published.active);
+    assert!(bench.published.is_active);
     assert!(bench.published.image.broker(NodeId(3)).is_some());
     let replayed = bench.replayed();
     assert!(bench.published.image == replayed);
@@ -263,7 +263,7 @@ fn each_leadership_begins_with_new_sessions() {
     let (mut bench, _) = Bench::with_broker();
     bench.pass(6_000);
     bench.depose();
-    while !bench.published.active {
+    while !bench.published.is_active {
         bench.pass(100);
     }
     bench.pass(8_000);
@@ -282,7 +282,7 @@ fn new_epoch_is_published_without_new_records() {
     let (end, epoch) = (bench.published.end, bench.published.epoch);
     bench.depose();
     // Enough for an election, too short for a NoOp record.
-    while !bench.published.active {
+    while !bench.published.is_active {
         bench.pass(1);
     }
     assert!(bench.published.epoch > epoch);

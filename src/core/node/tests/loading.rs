@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::disk::ReceiveError;
-use crate::node::FailedLoad;
+use crate::node::FailedSnapshotLoad;
 use crate::raft::BeginQuorumEpochRequest;
 
 fn id(offset: i64, epoch: i32) -> OffsetAndEpoch {
@@ -13,13 +13,13 @@ fn id(offset: i64, epoch: i32) -> OffsetAndEpoch {
 }
 
 /// A snapshot with these brokers.
-pub(super) fn loaded(id: OffsetAndEpoch, brokers: &[i32]) -> Box<Loaded> {
+pub(super) fn loaded(id: OffsetAndEpoch, brokers: &[i32]) -> Box<ReplayedSnapshot> {
     let mut bench = Bench::active();
     for broker in brokers {
         bench.register(*broker, 0xb00 + *broker as u128);
         bench.settle();
     }
-    Box::new(Loaded {
+    Box::new(ReplayedSnapshot {
         stored: StoredSnapshot {
             id,
             bytes: 1_000,
@@ -50,11 +50,12 @@ impl Bench {
     pub(super) fn output(&mut self, output: Output) {
         let now = self.now();
         let mut effects = Vec::new();
-        self.node.execute(now, vec![output], &mut effects);
+        self.node
+            .execute_raft_outputs(now, vec![output], &mut effects);
         self.take(effects);
     }
 
-    fn load(&mut self, loaded: Box<Loaded>) {
+    fn load(&mut self, loaded: Box<ReplayedSnapshot>) {
         self.step(Event::SnapshotLoaded(Ok(loaded)));
     }
 }
@@ -138,7 +139,7 @@ fn late_read_of_the_old_log_is_ignored() {
     let token = bench
         .node
         .disk
-        .begin_read(Reading::Replay { from: Offset::ZERO });
+        .begin_read(ReadPurpose::Replay { from: Offset::ZERO });
     bench.load(loaded(id(500, 4), &[2]));
     let batches: Vec<u8> = log.iter().flat_map(|(_, _, it)| it.to_vec()).collect();
     bench.step(Event::Disk(Completion::Read {
@@ -190,7 +191,7 @@ fn active_controller_ignores_a_loaded_snapshot() {
     let end = bench.published.end;
     bench.load(loaded(id(500, 4), &[2]));
     bench.settle();
-    assert!(bench.published.active);
+    assert!(bench.published.is_active);
     assert!(bench.published.image.brokers().is_empty());
     assert!(bench.published.end < Offset(500) && bench.published.end >= end);
     assert!(bench.starts.is_empty());
@@ -224,7 +225,7 @@ fn failed_load_of_a_snapshot_that_a_newer_one_has_replaced_is_ignored() {
 
 fn failed_load(id: OffsetAndEpoch, reason: &str) -> Event {
     let reason = reason.to_owned();
-    Event::SnapshotLoaded(Err(FailedLoad { id, reason }))
+    Event::SnapshotLoaded(Err(FailedSnapshotLoad { id, reason }))
 }
 
 #[test]
@@ -289,9 +290,12 @@ fn features_end_moves_only_with_a_snapshot_that_changes_them() {
 fn first_image_has_the_timestamp_of_a_snapshot_with_records() {
     for (id, timestamp) in [(id(500, 4), 77), (OffsetAndEpoch::BOOTSTRAP, 0)] {
         let mut parts = parts(&[], None, RetentionRules::default(), &[NodeId(9)]);
-        parts.stored.snapshots.push(loaded(id, &[]).stored);
+        parts.stored_files.snapshots.push(loaded(id, &[]).stored);
         let node = Node::new(parts);
         assert_eq!(node.published().last_timestamp, Timestamp(timestamp));
-        assert_eq!(node.metadata.working().written(), Timestamp(timestamp));
+        assert_eq!(
+            node.metadata.working().last_data_timestamp(),
+            Timestamp(timestamp)
+        );
     }
 }

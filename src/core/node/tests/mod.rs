@@ -31,8 +31,8 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::disk::Reading;
-use super::leader::leading::Leading;
+use super::disk::ReadPurpose;
+use super::leader::leading::LeaderStage;
 use super::*;
 use crate::controller::{self, Reply, Request as ControllerRequest, Settings};
 use crate::disk::{Command, Completion, SnapshotOrder, StoredSnapshot};
@@ -58,7 +58,7 @@ struct Bench {
     pending: Vec<Command>,
     log: Vec<(Offset, Offset, Bytes)>,
     replies: BTreeMap<Ticket, Answer>,
-    published: Published,
+    published: PublishedState,
     halted: Option<String>,
     /// Snapshots cannot be written.
     is_full: bool,
@@ -179,7 +179,7 @@ fn parts(
     quorum_state: Option<QuorumState>,
     retention: RetentionRules,
     voters: &[NodeId],
-) -> Parts {
+) -> NodeParts {
     let config = raft_config(voters);
     let boot = Boot {
         quorum_state,
@@ -190,17 +190,17 @@ fn parts(
     let registration = ControllerRegistrationRequest::default()
         .with_controller_id(1)
         .with_incarnation_id(INCARNATION);
-    Parts {
+    NodeParts {
         raft: Raft::new(config, boot, Instant(0)),
         image: Image::empty(),
         image_end: Offset::ZERO,
-        own_log: None,
-        snapshots: SnapshotRules {
+        local_log_image: None,
+        snapshot_rules: SnapshotRules {
             bytes_between: 800,
             interval_ms: None,
             retention,
         },
-        stored: StoredFiles::default(),
+        stored_files: StoredFiles::default(),
         settings: settings(),
         bootstrap: vec![feature("metadata.version", 33), feature("group.version", 1)],
         registration,
@@ -244,7 +244,7 @@ impl Bench {
             pending: Vec::new(),
             log,
             replies: BTreeMap::new(),
-            published: Published::nothing(),
+            published: PublishedState::empty(),
             halted: None,
             is_full: false,
             snapshots: Vec::new(),
@@ -265,7 +265,7 @@ impl Bench {
     fn active() -> Self {
         let mut bench = Self::new();
         bench.settle();
-        assert!(bench.published.active);
+        assert!(bench.published.is_active);
         bench
     }
 
@@ -277,7 +277,7 @@ impl Bench {
             ..QuorumState::default()
         };
         let mut bench = Self::from_log(Self::active().log, Some(state));
-        while !bench.published.active {
+        while !bench.published.is_active {
             bench.settle();
             bench.ms = bench.node.next_wakeup().0.max(bench.ms + 1);
             bench.step(Event::WakeUp);

@@ -111,7 +111,7 @@ fn restarted_node_replays_the_log_before_it_leads() {
     );
     again.settle();
     again.pass(5_000);
-    assert!(again.published.active, "{:?}", again.halted);
+    assert!(again.published.is_active, "{:?}", again.halted);
     assert_eq!(
         again.published.image.broker(NodeId(2)).unwrap().epoch.0,
         epoch

@@ -12,7 +12,7 @@ impl Bench {
         };
         let mut bench = Self::keeping(Vec::new(), None, retention);
         bench.settle();
-        assert!(bench.published.active);
+        assert!(bench.published.is_active);
         bench.snapshots.clear();
         bench
     }
@@ -108,7 +108,7 @@ fn failed_snapshot_is_repeated_and_the_node_continues() {
         bench.settle();
     }
     assert_eq!(bench.halted, None);
-    assert!(bench.published.active);
+    assert!(bench.published.is_active);
     assert_eq!(bench.snapshots.len(), tried, "repeated too early");
     bench.is_full = false;
     bench.ms += 60_000;
@@ -232,7 +232,7 @@ fn snapshot_is_kept_while_a_replica_fetches_it() {
 #[test]
 fn fetch_of_records_deleted_meanwhile_gets_the_snapshot() {
     let mut bench = Bench::keeping_bytes(4_000);
-    let old = Reading::Fetch {
+    let old = ReadPurpose::Fetch {
         ticket: Ticket(77),
         response: bench.fetch_response(),
         from: Offset(1),
@@ -259,7 +259,7 @@ fn fetch_of_records_deleted_meanwhile_gets_the_snapshot() {
 #[test]
 fn fetch_of_a_deleted_snapshot_is_not_found() {
     let mut bench = Bench::active();
-    let reading = Reading::Snapshot {
+    let reading = ReadPurpose::Snapshot {
         ticket: Ticket(78),
         response: FetchSnapshotResponse {
             error: raft::RaftError::None,

@@ -1,7 +1,7 @@
 //! A log of a newer release, which this one cannot replay.
 
 use super::*;
-use crate::node::load::replayer::Policy;
+use crate::node::load::replayer::ReplayPolicy;
 use crate::records::batch::BatchBuilder;
 
 /// A node that was the leader, with one more record in its log.
@@ -42,12 +42,12 @@ fn log_with_supported_records_passes_the_check() {
     assert_eq!(bench.halted, None);
     bench.settle();
     bench.pass(5_000);
-    assert!(bench.published.active);
+    assert!(bench.published.is_active);
 }
 
 #[test]
 fn snapshot_above_the_supported_level_is_rejected() {
-    let policy = Policy::Strict {
+    let policy = ReplayPolicy::Strict {
         metadata_version_max: 32,
     };
     let loaded = loading::loaded(

@@ -105,11 +105,11 @@ fn leader_reports_its_role_and_the_addresses_of_the_voters() {
 fn observer_reports_its_log_and_the_announcement_of_its_leader() {
     let (log, end) = leaders_log();
     let mut bench = Bench::observing(log, 9);
-    assert!(!bench.node.status(bench.now()).was_called);
+    assert!(!bench.node.status(bench.now()).has_election_request);
     bench.follow(4);
     bench.answer_fetch(end.plus(7), Bytes::new());
     let status = bench.node.status(bench.now());
-    assert!(status.was_called && !status.is_voter() && !status.is_current);
+    assert!(status.has_election_request && !status.is_voter() && !status.is_current);
     assert_eq!((status.at, status.epoch), (bench.now().wall, Epoch(4)));
     assert_eq!((status.log_end, status.log_end_epoch), (end, Epoch(1)));
     assert_eq!(status.high_watermark, Some(end.plus(7)));

@@ -111,7 +111,7 @@ fn leading() -> Bench {
     let mut bench = Bench::pair();
     bench.win();
     bench.follow_all();
-    assert!(bench.published.active);
+    assert!(bench.published.is_active);
     bench
 }
 
@@ -135,10 +135,10 @@ fn records_of_earlier_epochs_are_replayed_before_requests() {
     // The other voter has all records except the first one of this leader.
     bench.has(left);
     bench.settle();
-    assert!(!bench.published.active && bench.published.end == Offset::ZERO);
+    assert!(!bench.published.is_active && bench.published.end == Offset::ZERO);
     bench.has(bench.node.raft().log_end());
     bench.settle();
-    assert!(bench.published.active);
+    assert!(bench.published.is_active);
     assert_eq!(bench.published.image.brokers().len(), 2);
     assert_eq!(bench.halted, None);
 }
@@ -193,7 +193,7 @@ fn leader_without_followers_resigns_and_fails_requests() {
     }
     let code = bench.reply(ticket).as_ref().unwrap_err().code;
     assert_eq!(code, ErrorCode::NotController);
-    assert!(!bench.published.active);
+    assert!(!bench.published.is_active);
     assert_eq!(bench.published.end, end);
     assert!(bench.node.metadata.working().image().brokers().is_empty());
     assert_eq!(bench.halted, None);

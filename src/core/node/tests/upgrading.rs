@@ -131,7 +131,7 @@ fn only_a_node_that_is_registered_as_a_broker_alone_cannot_become_a_voter() {
         let mut effects = Vec::new();
         bench
             .node
-            .drive(now, Input::UpgradeKraftVersion(1), &mut effects);
+            .drive_raft(now, Input::UpgradeKraftVersion(1), &mut effects);
         bench.take(effects);
         bench.settle();
 

@@ -31,7 +31,7 @@ fn answer(question: &Question<'_>, image: &Image) -> Answer {
 fn evidence(image: &Image) -> Evidence<'_> {
     Evidence {
         acls: image.acls(),
-        added: &|id| (id.as_u128() == 2).then_some(Timestamp(61_000)),
+        time_added: &|id| (id.as_u128() == 2).then_some(Timestamp(61_000)),
         now: Timestamp(99_000),
         doubt: None,
     }
@@ -55,7 +55,7 @@ fn cluster_permits_a_deletion_and_useless_entries_are_named() {
             principal: parse_principal(who).ok(),
             operation,
             resource: Resource::Topic("orders.eu"),
-            also: Vec::new(),
+            further_permissions: Vec::new(),
             host: None,
             super_users: Some(BTreeSet::new()),
             allows_without_acl: Some(false),
@@ -108,7 +108,7 @@ fn answers_equal_those_of_java_to_random_questions() {
             } else {
                 Resource::Group(name)
             },
-            also: Vec::new(),
+            further_permissions: Vec::new(),
             host: host.parse().ok(),
             super_users: parse_super_users(set[1]).ok(),
             allows_without_acl: set[2].parse().ok(),
@@ -140,7 +140,7 @@ fn reading(principal: &str) -> Question<'static> {
         principal: parse_principal(principal).ok(),
         operation: Operation::Read,
         resource: Resource::Topic("billing.invoices"),
-        also: Vec::new(),
+        further_permissions: Vec::new(),
         host: None,
         super_users: Some(BTreeSet::new()),
         allows_without_acl: None,
@@ -206,7 +206,9 @@ fn answer_without_the_group_is_partial() {
         );
     }
     assert!(!reading("User:b").answer(evidence(&image)).is_partial);
-    question.also.push((Operation::Read, Resource::Group("g")));
+    question
+        .further_permissions
+        .push((Operation::Read, Resource::Group("g")));
     assert!(!question.answer(evidence(&image)).is_partial);
 }
 
@@ -268,11 +270,11 @@ fn answer_names_the_nodes_whose_static_config_decides() {
         );
         assert_eq!(assumed.contains(" decide"), is_forwarded, "{assumed}");
 
-        let open_controller = Nodes {
+        let open_controller = NodeIdsByRole {
             controllers: vec![1],
-            ..Nodes::default()
+            ..NodeIdsByRole::default()
         };
-        denied.doubt_denial(&question, &open_controller);
+        denied.doubt_denial_without_authorizer(&question, &open_controller);
         assert_eq!(denied.allowed.is_none(), is_forwarded, "{denied:?}");
 
         question.allows_without_acl = Some(true);

@@ -21,7 +21,7 @@ use crate::remedies::Action;
 
 /// Reports the active brokers whose certificate expires soon or has expired. Brokers often share a
 /// certificate, and then share the finding.
-pub(super) fn certificates(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn broker_certificate_findings(subject: &Subject<'_>) -> Vec<Finding> {
     let mut brokers_by_validity = BTreeMap::<Validity, Vec<i32>>::new();
     for (id, broker) in &subject.facts.brokers {
         let is_active = subject
@@ -100,7 +100,7 @@ fn findings_for_stalls(
 
 /// Reports that `__consumer_offsets` has more partitions than a broker uses. A broker keeps the
 /// partition count from its start, and serves no group in the further partitions.
-fn grown_topic(
+fn grown_offsets_topic_finding(
     subject: &Subject<'_>,
     id: i32,
     first_stall: &Stall,
@@ -123,18 +123,19 @@ fn grown_topic(
                   groups lose their offsets: save the offsets with kafka-consumer-groups.sh first. \
                   If all brokers have restarted since, search this broker's log for \"Failed to \
                   load\".";
-    (first_stall.index >= configured).then(|| Finding::of(Check::SettingConflict, text, advice))
+    (first_stall.index >= configured)
+        .then(|| Finding::degraded_or_advice(Check::SettingConflict, text, advice))
 }
 
 /// Reports the group coordinators that have not loaded their partitions.
-pub(super) fn coordinators(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn coordinator_findings(subject: &Subject<'_>) -> Vec<Finding> {
     findings_for_stalls(
         subject,
-        |broker| &broker.coordinators,
+        |broker| &broker.stalled_coordinators,
         |id, first_stall, names| {
             // The stalls are sorted by partition. If the first is beyond the broker's partition
             // count, so are all others.
-            if let Some(finding) = grown_topic(subject, id, first_stall, names) {
+            if let Some(finding) = grown_offsets_topic_finding(subject, id, first_stall, names) {
                 return finding;
             }
 
@@ -152,11 +153,15 @@ pub(super) fn coordinators(subject: &Subject<'_>) -> Vec<Finding> {
 }
 
 /// Reports the open transactions that block consumers for longer than the transaction timeout.
-pub(super) fn transactions(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn hanging_transaction_findings(subject: &Subject<'_>) -> Vec<Finding> {
     // A coordinator that cannot write ends no transaction, not even one that it has committed.
-    let coordinators_are_blocked = subject.counts.of_name(TRANSACTIONS).is_some_and(|counts| {
-        counts[Condition::Offline as usize] + counts[Condition::UnderMinIsr as usize] > 0
-    });
+    let coordinators_are_blocked =
+        subject
+            .counts
+            .of_topic_named(TRANSACTIONS)
+            .is_some_and(|counts| {
+                counts[Condition::Offline as usize] + counts[Condition::UnderMinIsr as usize] > 0
+            });
     let next_step = if coordinators_are_blocked {
         "Do not abort the transaction yet: its coordinator may be waiting for a partition of \
          __transaction_state that rejects writes. Repair that topic first."
@@ -167,7 +172,7 @@ pub(super) fn transactions(subject: &Subject<'_>) -> Vec<Finding> {
 
     let mut findings = findings_for_stalls(
         subject,
-        |broker| &broker.transactions,
+        |broker| &broker.hanging_transactions,
         |_, first_stall, names| {
             let text =
                 format!("An open transaction blocks consumers with read_committed in {names}.");
@@ -189,7 +194,7 @@ pub(super) fn transactions(subject: &Subject<'_>) -> Vec<Finding> {
     let rejects_writes = |name: &str| {
         subject
             .counts
-            .of_name(name)
+            .of_topic_named(name)
             .is_some_and(|counts| counts[Condition::UnderMinIsr as usize] > 0)
     };
     findings.retain(|finding| !finding.topics.iter().all(|name| rejects_writes(name)));

@@ -34,7 +34,7 @@ const OTHER_FILES_ADVICE: &str = "Look for the other files on the volume, but do
 
 /// Reports the disks of the active brokers that are full or filling, the fullest first.
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    let warn_percent = subject.policy().disk_warn_percent();
+    let warn_percent = subject.safeguard_policy().disk_warn_percent();
     let notable_disks = subject.facts.disks().filter(move |disk| {
         disk.is_notable(warn_percent)
             && subject
@@ -259,9 +259,9 @@ fn remedies(image: &Image, disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
 }
 
 /// Reports the kraftd controllers whose volume is nearly full.
-pub(super) fn of_controllers(subject: &Subject<'_>) -> Vec<Finding> {
-    let warn_percent = subject.policy().disk_warn_percent();
-    Vec::from_iter(subject.facts.controllers().own_views().filter_map(|status| {
+pub(super) fn controller_disk_findings(subject: &Subject<'_>) -> Vec<Finding> {
+    let warn_percent = subject.safeguard_policy().disk_warn_percent();
+    Vec::from_iter(subject.facts.controllers().local_statuses().filter_map(|status| {
         let id = status.key.id;
         let Volume { total, free } = status.report.volume?;
         let disk = Disk { total, free, ..Disk::default() };

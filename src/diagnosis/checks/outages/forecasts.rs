@@ -4,8 +4,8 @@ use super::{clients, disks};
 use crate::facts::subject::Subject;
 use crate::finding::Finding;
 
-pub(crate) fn forecasts(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
+pub(crate) fn imminent_failures(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     disks::findings(subject)
-        .chain(disks::of_controllers(subject))
-        .chain(clients::certificates(subject))
+        .chain(disks::controller_disk_findings(subject))
+        .chain(clients::broker_certificate_findings(subject))
 }

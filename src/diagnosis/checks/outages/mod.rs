@@ -7,17 +7,17 @@ mod producers;
 mod slow;
 pub(super) mod unresponsive;
 
-pub(crate) use self::forecasts::forecasts;
-pub(super) use self::producers::flood;
+pub(crate) use self::forecasts::imminent_failures;
+pub(super) use self::producers::producer_flood_finding;
 use super::full_volume;
 use crate::facts::subject::Subject;
 use crate::finding::Finding;
 
 pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    forecasts(subject)
-        .chain(full_volume::of_source(subject))
+    imminent_failures(subject)
+        .chain(full_volume::finding_for_source(subject))
         .chain(slow::findings(subject))
-        .chain(flood(subject))
-        .chain(clients::coordinators(subject))
-        .chain(clients::transactions(subject))
+        .chain(producer_flood_finding(subject))
+        .chain(clients::coordinator_findings(subject))
+        .chain(clients::hanging_transaction_findings(subject))
 }

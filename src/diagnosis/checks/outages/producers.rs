@@ -7,8 +7,8 @@ use crate::facts::subject::Subject;
 use crate::finding::{Finding, Severity};
 
 /// Reports a lasting rate of new producer ids that reaches the configured limit.
-pub(crate) fn flood(subject: &Subject<'_>) -> Option<Finding> {
-    let limit = subject.policy().producers_warn_rate();
+pub(crate) fn producer_flood_finding(subject: &Subject<'_>) -> Option<Finding> {
+    let limit = subject.safeguard_policy().producers_warn_rate();
     let mut rates = subject.timeline.producers.rates(subject.as_of);
     let rate = rates.find(|rate| rate.is_lasting && rate.per_second >= limit)?;
 

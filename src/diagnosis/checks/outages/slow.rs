@@ -10,7 +10,7 @@ use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::finding::{Finding, Severity};
 use crate::remedies::Action;
-use crate::stop::Cost;
+use crate::stop::StopCost;
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let replications = subject.facts.replications();
@@ -85,7 +85,7 @@ fn next_step(subject: &Subject<'_>, id: i32) -> (String, Action) {
     if is_copying {
         let text = "The broker is also catching up on other replicas, which can cause the delay.";
         (text.to_owned(), Action::Inspect(id))
-    } else if Cost::of(subject, id).harms_others {
+    } else if StopCost::of_broker(subject, id).harms_working_partitions {
         let text = format!("Stopping it would affect the partitions that {can_stop} lists.");
         (text, Action::Inspect(id))
     } else {

@@ -37,6 +37,6 @@ fn finding(id: i32, slow: SlowResponse) -> Finding {
     Finding {
         brokers: vec![id],
         remedies: vec![Action::Inspect(id).into()],
-        ..Finding::of(Check::BrokerUnresponsive, text, ADVICE)
+        ..Finding::degraded_or_advice(Check::BrokerUnresponsive, text, ADVICE)
     }
 }

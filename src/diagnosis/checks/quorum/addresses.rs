@@ -4,7 +4,7 @@ use kraftd_common::reason::CallStep;
 
 use super::voters::FATAL_FAULT_WARNING;
 use crate::facts::members::Quorum;
-use crate::facts::voter::{Answer, Way};
+use crate::facts::voter::{Answer, AnswerRoute};
 use crate::{Check, Finding};
 
 /// Whether nothing listens at an address that the user has given, and the leader shows that no
@@ -13,25 +13,26 @@ fn is_outdated_address(quorum: &Quorum<'_>, answer: &Answer) -> bool {
     let step = answer.failure().map(|failure| failure.step);
     matches!(step, Some(CallStep::Name | CallStep::Connect))
         && quorum.leader().is_some()
-        && !quorum.is_outside
+        && !quorum.is_outside_network
 }
 
 /// Builds the finding for an outdated address: the cluster is in order, and only the operator's
 /// list of addresses is not.
-fn outdated_address(answer: &Answer) -> Finding {
+fn outdated_address_finding(answer: &Answer) -> Finding {
     let address = &answer.address;
     let text = format!("No controller listens at {address}, and no voter has that address.");
     let advice = "If that controller was removed, take its address out of --bootstrap-controller, \
                   or out of the saved connection profile.";
-    Finding::of(Check::GhostRegistration, text, advice)
+    Finding::degraded_or_advice(Check::GhostRegistration, text, advice)
 }
 
 /// Reports the problems at addresses that belong to no member. Without a voter set, any of these
 /// addresses may be a voter's.
-pub(super) fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
+pub(super) fn other_address_findings(quorum: &Quorum<'_>) -> Vec<Finding> {
     let answers = quorum.answers.iter().filter(|answer| {
         let mut member_addresses = quorum.members.iter().flat_map(|member| &member.address);
-        (answer.way == Way::Given || (quorum.voters.is_empty() && !quorum.is_outside))
+        (answer.route == AnswerRoute::Given
+            || (quorum.voters.is_empty() && !quorum.is_outside_network))
             && !member_addresses.any(|address| *address == answer.address)
     });
 
@@ -45,8 +46,8 @@ pub(super) fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
     let findings = answers.filter_map(|answer| {
         let address = &answer.address;
         Some(match &answer.view {
-            Err(_) if is_outdated_address(quorum, answer) => outdated_address(answer),
-            Err(_) => Finding::of(
+            Err(_) if is_outdated_address(quorum, answer) => outdated_address_finding(answer),
+            Err(_) => Finding::degraded_or_advice(
                 Check::Unreachable,
                 format!(
                     "Cannot query a controller at {address}: {}.",
@@ -54,7 +55,7 @@ pub(super) fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
                 ),
                 &advice,
             ),
-            Ok(view) => Finding::of(
+            Ok(view) => Finding::degraded_or_advice(
                 Check::OtherCluster,
                 format!(
                     "{address} belongs to cluster {}.",

@@ -7,21 +7,22 @@ use kraftd_core::types::format::{count, list};
 use kraftd_core::types::{Offset, majority};
 
 use super::voters::{
-    DELAY_MS_MAX, is_silent_for_all, other_directory, recovering, symptom, wrong_process,
+    TOLERATED_DELAY_MS, advice_for_wrong_process, is_silent_for_all, other_directory_finding,
+    port_symptom, recovering_finding,
 };
-use crate::checks::histories::{self, Side};
+use crate::checks::histories::{self, ConflictSide};
 use crate::facts::members::{Controller, Quorum};
 use crate::facts::since::Since;
 use crate::facts::voter::VoterFacts;
 use crate::{Check, Finding, health};
 
 /// Reports conflicting metadata logs for which a voter waits for the operator's choice.
-pub(super) fn two_histories(quorum: &Quorum<'_>) -> Option<Finding> {
+pub(super) fn conflicting_logs_finding(quorum: &Quorum<'_>) -> Option<Finding> {
     let statuses = || {
         quorum
             .views
             .iter()
-            .filter_map(|(_, view)| view.own.as_ref())
+            .filter_map(|(_, view)| view.local_status.as_ref())
     };
     let awaiting_choice =
         statuses().find(|status| status.conflict.is_some_and(HistoryConflict::awaits_choice))?;
@@ -38,11 +39,11 @@ pub(super) fn two_histories(quorum: &Quorum<'_>) -> Option<Finding> {
         let advice = "The quorum has continued without it. Restart it with the --keep-history of \
                       the other voters, or stop it and move its __cluster_metadata-0 away. The \
                       metadata that only this node has is then lost.";
-        Finding::of(Check::TwoHistories, text, advice)
+        Finding::degraded_or_advice(Check::TwoHistories, text, advice)
     } else {
-        histories::finding(conflict, |id| {
+        histories::halted_quorum_finding(conflict, |id| {
             let status = statuses().find(|status| status.key.id == id)?;
-            Some(Side {
+            Some(ConflictSide {
                 log_end: Offset(status.log_end),
                 topics: status.topics,
             })
@@ -57,22 +58,25 @@ pub(super) fn two_histories(quorum: &Quorum<'_>) -> Option<Finding> {
 
 /// Reports that no controller responded as leader. This is for a command, which has only the
 /// controllers' responses.
-pub(super) fn missing_leader(quorum: &Quorum<'_>) -> Option<Finding> {
-    let newest = quorum.newest().filter(|view| view.replication.is_none())?;
+pub(super) fn missing_leader_finding(quorum: &Quorum<'_>) -> Option<Finding> {
+    let newest = quorum
+        .most_current_view()
+        .filter(|view| view.replication.is_none())?;
     if newest.denied.contains(&"DESCRIBE") {
         let text = "The controllers deny DescribeQuorum.".to_owned();
         let advice = "Use --command-config with a principal that has DESCRIBE on the cluster.";
-        return Some(Finding::of(Check::Denied, text, advice));
+        return Some(Finding::degraded_or_advice(Check::Denied, text, advice));
     }
 
-    if quorum.is_outside {
-        return cut_off(quorum, newest).or_else(|| Some(leader_from_outside(quorum, newest)));
+    if quorum.is_outside_network {
+        return unreachable_majority_finding(quorum, newest)
+            .or_else(|| Some(leader_out_of_reach_finding(quorum, newest)));
     }
-    Some(no_leader(quorum))
+    Some(leaderless_quorum_finding(quorum))
 }
 
 /// The finding for a new cluster that has not elected its first leader yet.
-pub(super) fn first_election(quorum: &Quorum<'_>) -> Finding {
+pub(super) fn first_election_finding(quorum: &Quorum<'_>) -> Finding {
     let voter_count = quorum.voters.len();
     let text = match voter_count {
         0 => {
@@ -87,11 +91,11 @@ pub(super) fn first_election(quorum: &Quorum<'_>) -> Finding {
     };
     let advice = "In a new cluster, start the other voters. In an existing cluster, start them \
                   with their original metadata directories; do not format them.";
-    Finding::of(Check::NoLeader, text, advice)
+    Finding::degraded_or_advice(Check::NoLeader, text, advice)
 }
 
 /// The finding for a running node that has no leader, but expects one within seconds.
-pub(super) fn handover(status: &Status) -> Finding {
+pub(super) fn handover_finding(status: &Status) -> Finding {
     let text = if status.is_stopping {
         "This node is stopping, and has no leader any more."
     } else if status.last_progress.is_none() {
@@ -103,13 +107,13 @@ pub(super) fn handover(status: &Status) -> Finding {
                   other voter now.";
     Finding {
         since: Some(Since::exactly(status.leader_since)),
-        ..Finding::of(Check::NoLeader, text.to_owned(), advice)
+        ..Finding::degraded_or_advice(Check::NoLeader, text.to_owned(), advice)
     }
 }
 
 /// The finding for a quorum without a leader. Its advice names what keeps the voters from electing
 /// one.
-pub(super) fn no_leader(quorum: &Quorum<'_>) -> Finding {
+pub(super) fn leaderless_quorum_finding(quorum: &Quorum<'_>) -> Finding {
     let voters = quorum
         .members
         .iter()
@@ -130,21 +134,27 @@ pub(super) fn no_leader(quorum: &Quorum<'_>) -> Finding {
 
     // Count the voters that respond, but cannot take part in a normal election.
     let is_halted = |member: &&Controller<'_>| {
-        let conflict = member.view.and_then(|view| view.own.as_ref()?.conflict);
+        let conflict = member
+            .view
+            .and_then(|view| view.local_status.as_ref()?.conflict);
         conflict.is_some_and(|conflict| conflict.kept.is_none())
     };
-    let has_other_directory = |member: &&Controller<'_>| other_directory(quorum, member).is_some();
-    let in_recovery = responding_voters.clone().filter_map(recovering).count();
+    let has_other_directory =
+        |member: &&Controller<'_>| other_directory_finding(quorum, member).is_some();
+    let in_recovery = responding_voters
+        .clone()
+        .filter_map(recovering_finding)
+        .count();
     let halted = responding_voters.clone().filter(is_halted).count();
     let with_other_directory = responding_voters.filter(has_other_directory).count();
 
     // Count the missing voters by what their address has shown.
     let with_wrong_process = voters
         .clone()
-        .filter_map(|member| wrong_process(quorum, member))
+        .filter_map(|member| advice_for_wrong_process(quorum, member))
         .count();
     let with_closed_port = voters
-        .filter(|member| symptom(member) == Some(PortSymptom::Refuses))
+        .filter(|member| port_symptom(member) == Some(PortSymptom::Refuses))
         .count();
 
     let lacks_majority = responding < needed;
@@ -172,12 +182,12 @@ pub(super) fn no_leader(quorum: &Quorum<'_>) -> Finding {
     } else {
         "An election may be under way. If this lasts, the logs of the voters say why."
     };
-    Finding::of(Check::NoLeader, text, advice)
+    Finding::degraded_or_advice(Check::NoLeader, text, advice)
 }
 
 /// Reports that the controllers themselves cannot reach enough voters for an election. That holds
 /// wherever this command runs.
-fn cut_off(quorum: &Quorum<'_>, newest: &VoterFacts) -> Option<Finding> {
+fn unreachable_majority_finding(quorum: &Quorum<'_>, newest: &VoterFacts) -> Option<Finding> {
     let members = quorum.members.iter();
     let silent = members.filter(|member| is_silent_for_all(quorum, member.id));
     let silent_voters = silent.filter_map(|member| {
@@ -198,12 +208,12 @@ fn cut_off(quorum: &Quorum<'_>, newest: &VoterFacts) -> Option<Finding> {
     let advice = "Start any missing voter with its original metadata directory. If the voter is \
                   running, check that it listens at that address, then check the network and the \
                   credentials.";
-    Some(Finding::of(Check::NoLeader, text, advice))
+    Some(Finding::degraded_or_advice(Check::NoLeader, text, advice))
 }
 
 /// The finding for a command behind a port-forward that has not reached the leader. Only the view
 /// of another controller can tell whether there is one.
-fn leader_from_outside(quorum: &Quorum<'_>, newest: &VoterFacts) -> Finding {
+fn leader_out_of_reach_finding(quorum: &Quorum<'_>, newest: &VoterFacts) -> Finding {
     let advice = "Run this command where the advertised addresses work, or add a port-forward to \
                   each controller to --bootstrap-controller.";
 
@@ -230,13 +240,13 @@ fn leader_from_outside(quorum: &Quorum<'_>, newest: &VoterFacts) -> Finding {
             "The leader cannot be reached from here.".to_owned(),
         ),
     };
-    Finding::of(check, text, advice)
+    Finding::degraded_or_advice(check, text, advice)
 }
 
 /// Reports that the quorum cannot commit: the leader's disk write is overdue, and the other voters
 /// that fetch are not a majority.
-pub(super) fn waits_for_leaders_disk(quorum: &Quorum<'_>) -> Option<Finding> {
-    let leader_status = quorum.leader()?.own.as_ref()?;
+pub(super) fn leader_disk_stall_finding(quorum: &Quorum<'_>) -> Option<Finding> {
+    let leader_status = quorum.leader()?.local_status.as_ref()?;
     let overdue_ms = leader_status.disk_overdue_ms?;
 
     let others = quorum
@@ -244,12 +254,14 @@ pub(super) fn waits_for_leaders_disk(quorum: &Quorum<'_>) -> Option<Finding> {
         .iter()
         .filter(|member| member.id != leader_status.key.id);
     let fetch_ages = others.filter_map(|member| member.voter.and(member.progress)?.fetch_age_ms);
-    let fetching_count = fetch_ages.filter(|age_ms| *age_ms < DELAY_MS_MAX).count();
+    let fetching_count = fetch_ages
+        .filter(|age_ms| *age_ms < TOLERATED_DELAY_MS)
+        .count();
 
     let disk_sentence =
-        health::slow_disk(format_args!("node {}", leader_status.key.id), overdue_ms);
+        health::slow_disk_sentence(format_args!("node {}", leader_status.key.id), overdue_ms);
     let text = format!("The quorum cannot commit without its leader. {disk_sentence}");
     let advice = "Check that disk, and start any missing voter.";
     (fetching_count < majority(quorum.voters.len()))
-        .then(|| Finding::of(Check::CommitsStalled, text, advice))
+        .then(|| Finding::degraded_or_advice(Check::CommitsStalled, text, advice))
 }

@@ -20,11 +20,11 @@ use crate::remedies::Action;
 
 /// The findings of `kraftd quorum`. `local_status` is the status of the running node that has
 /// collected the responses; a command has none.
-pub fn contradictions(quorum: &Quorum<'_>, local_status: Option<&Status>) -> Vec<Finding> {
+pub fn compare_controllers(quorum: &Quorum<'_>, local_status: Option<&Status>) -> Vec<Finding> {
     // Java controllers do not halt for conflicting logs. With a Java voter, the conflict is
     // reported for each halted voter instead.
     let log_conflict = if quorum.java_voters().is_empty() {
-        leader::two_histories(quorum)
+        leader::conflicting_logs_finding(quorum)
     } else {
         None
     };
@@ -32,9 +32,11 @@ pub fn contradictions(quorum: &Quorum<'_>, local_status: Option<&Status>) -> Vec
     // The conflict explains the missing leader, and the usual advice for that would mislead.
     if log_conflict.is_some() && quorum.leader().is_none() {
         let mut findings = Vec::from_iter(log_conflict);
-        if !quorum.is_outside {
+        if !quorum.is_outside_network {
             let members = quorum.members.iter();
-            findings.extend(members.filter_map(|member| voters::unreachable(quorum, member)));
+            findings.extend(
+                members.filter_map(|member| voters::unreachable_member_finding(quorum, member)),
+            );
         }
         voters::warn_of_fatal_faults(quorum, local_status, &mut findings);
         return findings;
@@ -42,22 +44,23 @@ pub fn contradictions(quorum: &Quorum<'_>, local_status: Option<&Status>) -> Vec
 
     let phase = QuorumPhase::of(quorum, local_status);
     let no_leader = match (phase, local_status) {
-        (QuorumPhase::Forming, _) => Some(leader::first_election(quorum)),
-        (QuorumPhase::HandingOver, Some(status)) => Some(leader::handover(status)),
-        (QuorumPhase::Leaderless, Some(status)) => Some(lost_leader(quorum, status)),
+        (QuorumPhase::Forming, _) => Some(leader::first_election_finding(quorum)),
+        (QuorumPhase::HandingOver, Some(status)) => Some(leader::handover_finding(status)),
+        (QuorumPhase::Leaderless, Some(status)) => Some(lost_leader_finding(quorum, status)),
         (_, Some(_)) => None,
-        (_, None) => leader::missing_leader(quorum),
+        (_, None) => leader::missing_leader_finding(quorum),
     };
 
-    let mut findings = Vec::from_iter(no_leader.or_else(|| leader::waits_for_leaders_disk(quorum)));
+    let mut findings =
+        Vec::from_iter(no_leader.or_else(|| leader::leader_disk_stall_finding(quorum)));
     findings.extend(log_conflict);
     findings.extend(
         quorum
             .members
             .iter()
-            .flat_map(|member| voters::of_member(quorum, member)),
+            .flat_map(|member| voters::member_findings(quorum, member)),
     );
-    findings.extend(addresses::other_addresses(quorum));
+    findings.extend(addresses::other_address_findings(quorum));
 
     // A voter of a new cluster has no log that its start could harm.
     if phase != QuorumPhase::Forming {
@@ -68,11 +71,11 @@ pub fn contradictions(quorum: &Quorum<'_>, local_status: Option<&Status>) -> Vec
 
 /// The finding for a running node without a leader. Unlike a command, it knows since when it has
 /// had none.
-fn lost_leader(quorum: &Quorum<'_>, status: &Status) -> Finding {
+fn lost_leader_finding(quorum: &Quorum<'_>, status: &Status) -> Finding {
     Finding {
-        text: node::no_leader(status, status.at),
+        text: node::describe_missing_leader(status, status.at),
         since: Some(Since::exactly(status.leader_since)),
-        ..leader::no_leader(quorum)
+        ..leader::leaderless_quorum_finding(quorum)
     }
 }
 
@@ -85,7 +88,10 @@ pub fn lacks_leader(facts: &ClusterFacts) -> bool {
     let quorum = facts.controllers();
     let no_controller_responds = quorum.views.is_empty() && !facts.answers.is_empty();
     no_controller_responds
-        || is_leaderless(&quorum, &contradictions(&quorum, local_status_in(facts)))
+        || is_leaderless(
+            &quorum,
+            &compare_controllers(&quorum, local_status_in(facts)),
+        )
 }
 
 fn is_leaderless(quorum: &Quorum<'_>, findings: &[Finding]) -> bool {
@@ -96,8 +102,8 @@ fn is_leaderless(quorum: &Quorum<'_>, findings: &[Finding]) -> bool {
 
 /// Marks each voter that has a finding as doubted. A stop must not rely on such a voter, even if it
 /// fetches.
-pub fn doubt_voters(facts: &mut ClusterFacts) {
-    let mut findings = contradictions(&facts.controllers(), local_status_in(facts));
+pub fn mark_doubted_voters(facts: &mut ClusterFacts) {
+    let mut findings = compare_controllers(&facts.controllers(), local_status_in(facts));
     findings.retain(|finding| finding.check != Check::SharedId);
 
     for voter in &mut facts.quorum.voters {
@@ -107,30 +113,36 @@ pub fn doubt_voters(facts: &mut ClusterFacts) {
     }
 }
 
-/// The findings of [`contradictions`] with their final severities, and those that the kraftd
+/// The findings of [`compare_controllers`] with their final severities, and those that the kraftd
 /// controllers report themselves.
 pub fn findings(facts: &ClusterFacts, now: Timestamp) -> Vec<Finding> {
     let quorum = facts.controllers();
     let local_status = local_status_in(facts);
 
-    let mut findings = contradictions(&quorum, local_status);
+    let mut findings = compare_controllers(&quorum, local_status);
     adjust_severities(&mut findings, &quorum, local_status);
     if let Some(status) = local_status {
-        add_details(&mut findings, &quorum, status);
+        add_local_details(&mut findings, &quorum, status);
     }
 
-    findings.extend(facts.quorum.notes.iter().filter_map(node::of_note));
+    findings.extend(
+        facts
+            .quorum
+            .notes
+            .iter()
+            .filter_map(node::finding_from_note),
+    );
 
     // Several nodes can report that the commits have stalled, but one such finding is enough.
     let of_local_node = facts
         .node
         .iter()
         .flat_map(|local_node| node::findings(local_node, now));
-    let reported = quorum.own_views().flat_map(|view| {
+    let reported = quorum.local_statuses().flat_map(|view| {
         view.report
             .findings
             .iter()
-            .map(|finding| node::of_reported(view.key.id, finding))
+            .map(|finding| node::finding_from_report(view.key.id, finding))
     });
     let is_stall = |finding: &Finding| finding.check == Check::CommitsStalled;
     for finding in of_local_node.chain(reported) {
@@ -142,7 +154,7 @@ pub fn findings(facts: &ClusterFacts, now: Timestamp) -> Vec<Finding> {
 
     let refused = Vec::from_iter(
         quorum
-            .own_views()
+            .local_statuses()
             .flat_map(|view| view.report.refusals.clone()),
     );
     findings.extend(refusals::findings(&refused, &facts.quorum, now));
@@ -170,13 +182,13 @@ fn adjust_severities(findings: &mut [Finding], quorum: &Quorum<'_>, local_status
 /// Adds what only a running node knows: since when a voter is missing. The node's status page
 /// cannot show the table of `kraftd quorum`, so the first such finding without a remedy gets that
 /// command.
-fn add_details(findings: &mut [Finding], quorum: &Quorum<'_>, status: &Status) {
+fn add_local_details(findings: &mut [Finding], quorum: &Quorum<'_>, status: &Status) {
     // The command needs the address of a controller that has responded.
     let mut needs_command = !quorum.views.is_empty();
     for finding in findings {
         let mut known_voters = status.voters.iter();
         let voter = known_voters.find(|voter| Some(voter.id.0) == finding.controller);
-        let Some(fault) = voter.and_then(|voter| health::fault(status, voter)) else {
+        let Some(fault) = voter.and_then(|voter| health::replica_fault(status, voter)) else {
             continue;
         };
 

@@ -21,7 +21,7 @@ use crate::{Check, Finding, health};
 const FETCH_AGE_MS_MAX: u64 = 1_500;
 /// A lag or a silence is reported from this duration on. Shorter ones occur in a healthy quorum
 /// under load.
-pub(super) const DELAY_MS_MAX: u64 = 5_000;
+pub(super) const TOLERATED_DELAY_MS: u64 = 5_000;
 /// The level of metadata.version 4.4-IV2, which UnregisterController needs.
 const UNREGISTER_MIN_LEVEL: i16 = 33;
 
@@ -34,34 +34,36 @@ pub(super) const FATAL_FAULT_WARNING: &str = "If its log ends with the Java cont
     docs/recovery.md#java-voters.";
 
 /// Returns all findings about one controller.
-pub(super) fn of_member(
+pub(super) fn member_findings(
     quorum: &Quorum<'_>,
     member: &Controller<'_>,
 ) -> impl Iterator<Item = Finding> + use<> {
     // Report only the first reason why a voter does not replicate.
-    let replication = other_history(member, !quorum.java_voters().is_empty())
-        .or_else(|| other_directory(quorum, member))
-        .or_else(|| slow_disk(member))
-        .or_else(|| recovering(member))
-        .or_else(|| progress(quorum, member))
-        .or_else(|| not_voting(quorum, member));
+    let replication = log_conflict_finding(member, !quorum.java_voters().is_empty())
+        .or_else(|| other_directory_finding(quorum, member))
+        .or_else(|| slow_disk_finding(member))
+        .or_else(|| recovering_finding(member))
+        .or_else(|| not_following_finding(quorum, member))
+        .or_else(|| not_voting_finding(quorum, member));
 
     // A failed query proves nothing from behind a port-forward, and a running node queries only the
     // voters. In both cases, rely on what the controllers report of this member.
-    let cannot_query = quorum.is_outside || (quorum.is_watched() && member.voter.is_none());
+    let cannot_query =
+        quorum.is_outside_network || (quorum.is_from_running_node() && member.voter.is_none());
     let contact = if cannot_query {
-        wrong_address(quorum, member).or_else(|| reported_silent(quorum, member))
+        wrong_address_finding(quorum, member).or_else(|| reported_silence_finding(quorum, member))
     } else {
-        unreachable(quorum, member).or_else(|| wrong_registration(quorum, member))
+        unreachable_member_finding(quorum, member)
+            .or_else(|| wrong_advertised_address_finding(quorum, member))
     };
 
     let findings = [
         contact,
         replication,
-        stale_voters(quorum, member),
-        other_metadata(quorum, member),
-        broken_link(quorum, member),
-        shared_id(quorum, member),
+        stale_voter_set_finding(quorum, member),
+        differing_topics_finding(quorum, member),
+        broken_link_finding(quorum, member),
+        shared_id_finding(quorum, member),
     ];
     let id = member.id.0;
     findings.into_iter().flatten().map(move |finding| Finding {
@@ -73,8 +75,9 @@ pub(super) fn of_member(
 /// Reports a controller that does not follow the leader. What the leader and the other voters know
 /// of a starting controller may be about its earlier process, so it only shows that the start has
 /// not ended.
-fn progress(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
-    let behind_finding = other_leader(quorum, member).or_else(|| lag(quorum, member));
+fn not_following_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+    let behind_finding =
+        other_leader_finding(quorum, member).or_else(|| lag_finding(quorum, member));
 
     let state = match member.phase {
         NodePhase::Starting
@@ -90,7 +93,7 @@ fn progress(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let advice = format!("{KEEP_OTHER_VOTERS} This takes a few seconds.");
     Some(Finding {
         warning: Some(KEEP_OTHER_VOTERS),
-        ..Finding::of(
+        ..Finding::degraded_or_advice(
             Check::NotReady,
             format!("{noun} {} {state}.", member.id),
             &advice,
@@ -105,15 +108,15 @@ fn is_silent_for_a_voter(quorum: &Quorum<'_>, member: &Controller<'_>) -> bool {
 }
 
 /// Whether the controller that reports this entry has had no response from that voter for
-/// [`DELAY_MS_MAX`] or longer.
+/// [`TOLERATED_DELAY_MS`] or longer.
 fn is_silent(entry: &VoterView) -> bool {
-    entry.silent_ms.map(i64::unsigned_abs) >= Some(DELAY_MS_MAX)
+    entry.silent_ms.map(i64::unsigned_abs) >= Some(TOLERATED_DELAY_MS)
 }
 
 /// Reports a voter that has halted because its metadata log conflicts with the leader's.
-fn other_history(member: &Controller<'_>, has_java_voter: bool) -> Option<Finding> {
-    let status = member.view?.own.as_ref()?;
-    histories::stopped_voter(status.conflict?, member.id, status.topics, has_java_voter)
+fn log_conflict_finding(member: &Controller<'_>, has_java_voter: bool) -> Option<Finding> {
+    let status = member.view?.local_status.as_ref()?;
+    histories::halted_voter_finding(status.conflict?, member.id, status.topics, has_java_voter)
 }
 
 /// The controller address to use in commands for Kafka's tools: the leader's, if there is one.
@@ -129,7 +132,7 @@ pub(super) fn tool_address(quorum: &Quorum<'_>) -> String {
 fn is_running(quorum: &Quorum<'_>, member: &Controller<'_>) -> bool {
     let fetch_age_ms = member.progress.and_then(|progress| progress.fetch_age_ms);
     member.view.is_some()
-        || ((quorum.is_outside || member.error.is_none())
+        || ((quorum.is_outside_network || member.error.is_none())
             && fetch_age_ms.is_some_and(|ms| ms <= FETCH_AGE_MS_MAX))
 }
 
@@ -140,15 +143,15 @@ pub(super) fn is_silent_for_all(quorum: &Quorum<'_>, id: NodeId) -> bool {
     let silences = entries
         .filter(|entry| entry.key.id == id)
         .map(|entry| entry.silent_ms.map(i64::unsigned_abs));
-    silences.min().flatten() >= Some(DELAY_MS_MAX)
+    silences.min().flatten() >= Some(TOLERATED_DELAY_MS)
 }
 
 /// Reports a voter that responds at an address that the user has given, but not at its recorded
 /// one. A port-forward does not explain that if the other controllers cannot reach it there either.
-fn wrong_address(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+fn wrong_address_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let id = member.id;
     let voter = member.voter?;
-    if !quorum.is_outside || !is_silent_for_all(quorum, id) {
+    if !quorum.is_outside_network || !is_silent_for_all(quorum, id) {
         return None;
     }
 
@@ -172,12 +175,16 @@ fn wrong_address(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding
         "Make it listen at the recorded address, or fix the network, its host name or the \
          credentials. If that address is wrong, {correction}."
     );
-    Some(Finding::of(Check::UnreachableEndpoint, text, &advice))
+    Some(Finding::degraded_or_advice(
+        Check::UnreachableEndpoint,
+        text,
+        &advice,
+    ))
 }
 
 /// Reports a member that this process cannot query, if the controllers have no contact with it.
-fn reported_silent(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
-    let has_evidence = quorum.leader().is_some() || member.silent_ms >= Some(DELAY_MS_MAX);
+fn reported_silence_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+    let has_evidence = quorum.leader().is_some() || member.silent_ms >= Some(TOLERATED_DELAY_MS);
     if !has_evidence || is_running(quorum, member) {
         return None;
     }
@@ -185,18 +192,22 @@ fn reported_silent(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Findi
     let id = member.id;
     if member.voter.is_none() {
         let text = format!("Controller {id} is registered, but is not a voter and does not fetch.");
-        return Some(ghost(quorum, id, text));
+        return Some(ghost_registration_finding(quorum, id, text));
     }
 
     let text = match member.silent_ms.map(span) {
         Some(silence) => format!("A controller has had no contact with voter {id} for {silence}."),
         None => format!("Voter {id} has not fetched from this leader."),
     };
-    Some(Finding::of(Check::Unreachable, text, advice_for_port(None)))
+    Some(Finding::degraded_or_advice(
+        Check::Unreachable,
+        text,
+        advice_for_port(None),
+    ))
 }
 
 /// What the failed query of this member has shown of its port.
-pub(super) fn symptom(member: &Controller<'_>) -> Option<PortSymptom> {
+pub(super) fn port_symptom(member: &Controller<'_>) -> Option<PortSymptom> {
     member.answer?.failure()?.symptom
 }
 
@@ -232,10 +243,10 @@ pub(super) fn warn_of_fatal_faults(
         };
 
         let may_have_exited = finding.check == Check::Unreachable
-            && !quorum.is_outside
+            && !quorum.is_outside_network
             && member.error.is_some()
-            && wrong_process(quorum, member).is_none()
-            && symptom(member) != Some(PortSymptom::Silent);
+            && advice_for_wrong_process(quorum, member).is_none()
+            && port_symptom(member) != Some(PortSymptom::Silent);
         if may_have_exited && may_run_java(quorum, local_status, member.id) {
             finding.advice += &format!(" {FATAL_FAULT_WARNING}");
             finding.warning = Some(FATAL_FAULT_WARNING);
@@ -255,7 +266,10 @@ fn may_run_java(quorum: &Quorum<'_>, local_status: Option<&Status>, id: NodeId) 
 }
 
 /// Reports a member that did not respond to this process at its address.
-pub(super) fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+pub(super) fn unreachable_member_finding(
+    quorum: &Quorum<'_>,
+    member: &Controller<'_>,
+) -> Option<Finding> {
     let id = member.id;
     let error = member.error.as_ref()?;
     let at_address = member
@@ -282,12 +296,16 @@ pub(super) fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Optio
             ""
         };
         let advice = format!("{advice}{combined_node_advice}");
-        return Some(Finding::of(Check::UnreachableEndpoint, text, &advice));
+        return Some(Finding::degraded_or_advice(
+            Check::UnreachableEndpoint,
+            text,
+            &advice,
+        ));
     }
 
     if member.voter.is_none() && !quorum.voters.is_empty() {
         let text = format!("Controller {id} is registered, but is not a voter and {failure}.");
-        return Some(ghost(quorum, id, text));
+        return Some(ghost_registration_finding(quorum, id, text));
     }
 
     let noun = member.voter.map_or("Controller", |_| "Voter");
@@ -296,19 +314,30 @@ pub(super) fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Optio
         None => String::new(),
     };
     let text = format!("{noun} {id} {failure}.{silence}");
-    if let Some(advice) = wrong_process(quorum, member) {
-        return Some(Finding::of(Check::Unreachable, text, advice));
+    if let Some(advice) = advice_for_wrong_process(quorum, member) {
+        return Some(Finding::degraded_or_advice(
+            Check::Unreachable,
+            text,
+            advice,
+        ));
     }
 
     Some(Finding {
         controller: Some(id.0),
-        ..Finding::of(Check::Unreachable, text, advice_for_port(symptom(member)))
+        ..Finding::degraded_or_advice(
+            Check::Unreachable,
+            text,
+            advice_for_port(port_symptom(member)),
+        )
     })
 }
 
 /// The advice for an unreachable member if some process does listen at its address, so that
 /// starting the member would not help.
-pub(super) fn wrong_process(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<&'static str> {
+pub(super) fn advice_for_wrong_process(
+    quorum: &Quorum<'_>,
+    member: &Controller<'_>,
+) -> Option<&'static str> {
     let (Some(answer), Some(_)) = (member.answer, &member.error) else {
         return None;
     };
@@ -334,7 +363,10 @@ pub(super) fn wrong_process(quorum: &Quorum<'_>, member: &Controller<'_>) -> Opt
 
 /// Reports a voter that responds at its address in the voter set, but not at the address that it
 /// advertises.
-fn wrong_registration(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+fn wrong_advertised_address_finding(
+    quorum: &Quorum<'_>,
+    member: &Controller<'_>,
+) -> Option<Finding> {
     let address = quorum.leader()?.registered.get(&member.id)?;
     let answer = quorum
         .answers
@@ -347,17 +379,25 @@ fn wrong_registration(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Fi
         format!("Node {id} is running, but not at its advertised address {address}: {error}.");
     let advice = "Other nodes use that address when this node is the active controller. Correct \
                   its advertised.listeners and restart it.";
-    Some(Finding::of(Check::UnreachableEndpoint, text, advice))
+    Some(Finding::degraded_or_advice(
+        Check::UnreachableEndpoint,
+        text,
+        advice,
+    ))
 }
 
 /// Builds the finding for a stopped controller that is registered, but is not a voter.
-fn ghost(quorum: &Quorum<'_>, id: NodeId, text: String) -> Finding {
+fn ghost_registration_finding(quorum: &Quorum<'_>, id: NodeId, text: String) -> Finding {
     let advice = "Its registration blocks upgrades to feature levels that this controller does not \
                   support. The registration cannot be removed below metadata.version 4.4-IV2. \
                   Before an upgrade, start a controller of the new release with this node.id once.";
-    let mut finding = Finding::of(Check::GhostRegistration, text, advice);
+    let mut finding = Finding::degraded_or_advice(Check::GhostRegistration, text, advice);
 
-    if quorum.newest().map(|view| view.level(METADATA_VERSION)) >= Some(UNREGISTER_MIN_LEVEL) {
+    if quorum
+        .most_current_view()
+        .map(|view| view.level(METADATA_VERSION))
+        >= Some(UNREGISTER_MIN_LEVEL)
+    {
         finding.advice =
             "Its registration can block upgrades. If the controller was retired, unregister it:"
                 .into();
@@ -380,7 +420,7 @@ fn ghost(quorum: &Quorum<'_>, id: NodeId, text: String) -> Finding {
 /// Reports a controller that has responded, and that the leader does not list as a voter. Its
 /// fetches alone would not be enough evidence: they can be those of a former combined node that is
 /// now a broker.
-fn not_voting(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+fn not_voting_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     if member.voter.is_some() || member.view.is_none() || quorum.leader().is_none() {
         return None;
     }
@@ -397,33 +437,42 @@ fn not_voting(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
         "A static quorum has only the voters of controller.quorum.voters: see \
          docs/guide/voters.md#grow-a-static-quorum. If it should not vote, stop it."
     };
-    Some(Finding::of(Check::ControllerNotVoting, text, advice))
+    Some(Finding::degraded_or_advice(
+        Check::ControllerNotVoting,
+        text,
+        advice,
+    ))
 }
 
 /// Reports a second process that fetches with the node id of this voter.
-fn shared_id(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+fn shared_id_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let voter = member.voter?.key;
 
     // A voter that has just restarted with another directory appears twice at the leader, but is
     // one process.
-    let status = member.view.and_then(|view| view.own.as_ref());
+    let status = member.view.and_then(|view| view.local_status.as_ref());
     if status.is_some_and(|status| !voter.names(status.key)) {
         return None;
     }
-    agreement::shared_id(&member.progress?, &quorum.observers)
+    agreement::shared_id_finding(&member.progress?, &quorum.observers)
 }
 
 /// Reports a node that has the id of a voter but another directory id, and so does not vote.
-pub(super) fn other_directory(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+pub(super) fn other_directory_finding(
+    quorum: &Quorum<'_>,
+    member: &Controller<'_>,
+) -> Option<Finding> {
     let voter = member.voter?.key;
-    if shared_id(quorum, member).is_some() {
+    if shared_id_finding(quorum, member).is_some() {
         return None;
     }
 
     // A kraftd node reports its own directory id. For any other node, search the leader's
     // observers. The leader lists a replaced directory there for five more minutes, so only an
     // observer that has fetched after the voter counts.
-    let reported_key = member.view.and_then(|view| Some(view.own.as_ref()?.key));
+    let reported_key = member
+        .view
+        .and_then(|view| Some(view.local_status.as_ref()?.key));
     let voter_fetch_age_ms = member.progress.and_then(|progress| progress.fetch_age_ms);
     let newer_observers = quorum.observers.iter().filter(|observer| {
         reported_key.is_none()
@@ -448,32 +497,44 @@ pub(super) fn other_directory(quorum: &Quorum<'_>, member: &Controller<'_>) -> O
     if is_its_only_voter {
         let advice = "Start it with the voter's original directory. If that is lost, follow the \
             advice for `stale-voter-set`.";
-        return Some(Finding::of(Check::OtherDirectory, text, advice));
+        return Some(Finding::degraded_or_advice(
+            Check::OtherDirectory,
+            text,
+            advice,
+        ));
     }
 
     // Only a leader shows the current voter set, and that the other voters are a majority.
     if quorum.leader().is_none() {
         let advice = "Start it with the voter's original directory. Only a quorum with a leader \
             can replace a voter.";
-        return Some(Finding::of(Check::OtherDirectory, text, advice));
+        return Some(Finding::degraded_or_advice(
+            Check::OtherDirectory,
+            text,
+            advice,
+        ));
     }
 
     let advice = "Start it with the voter's original directory. If that is lost, replace the voter \
                   while the quorum has a leader:";
     Some(Finding {
         remedies: vec![Action::ReplaceVoter(tool_address(quorum), voter).into()],
-        ..Finding::of(Check::OtherDirectory, text, advice)
+        ..Finding::degraded_or_advice(Check::OtherDirectory, text, advice)
     })
 }
 
-fn slow_disk(member: &Controller<'_>) -> Option<Finding> {
-    let overdue_ms = member.view?.own.as_ref()?.disk_overdue_ms?;
-    let text = health::slow_disk(format_args!("node {}", member.id), overdue_ms);
-    Some(Finding::of(Check::SlowDisk, text, health::CHECK_DISK))
+fn slow_disk_finding(member: &Controller<'_>) -> Option<Finding> {
+    let overdue_ms = member.view?.local_status.as_ref()?.disk_overdue_ms?;
+    let text = health::slow_disk_sentence(format_args!("node {}", member.id), overdue_ms);
+    Some(Finding::degraded_or_advice(
+        Check::SlowDisk,
+        text,
+        health::CHECK_DISK,
+    ))
 }
 
-pub(super) fn recovering(member: &Controller<'_>) -> Option<Finding> {
-    let status = member.view?.own.as_ref()?;
+pub(super) fn recovering_finding(member: &Controller<'_>) -> Option<Finding> {
+    let status = member.view?.local_status.as_ref()?;
     let text = format!(
         "Node {} is recovering: its metadata directory is new, restored or damaged, or the quorum \
          has moved.",
@@ -482,11 +543,11 @@ pub(super) fn recovering(member: &Controller<'_>) -> Option<Finding> {
     let advice = "Keep all other voters running. Its log shows what it is waiting for.";
     status
         .is_recovering
-        .then(|| Finding::of(Check::Recovering, text, advice))
+        .then(|| Finding::degraded_or_advice(Check::Recovering, text, advice))
 }
 
 /// Reports a controller that disagrees with the quorum's leader about the leader or the epoch.
-fn other_leader(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+fn other_leader_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let leader_and_epoch = |view: &VoterFacts| {
         Some(match (view.leader(), view.epoch()?) {
             (Some(leader), epoch) => format!("leader {leader} in epoch {epoch}"),
@@ -503,11 +564,11 @@ fn other_leader(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding>
     let advice = "This is normal during an election. If it lasts, check the network between both \
                   nodes, that both list the same voters, and that only one node was formatted with \
                   --standalone.";
-    (of_member != of_quorum).then(|| Finding::of(Check::OtherLeader, text, advice))
+    (of_member != of_quorum).then(|| Finding::degraded_or_advice(Check::OtherLeader, text, advice))
 }
 
 /// Reports a running voter that is behind the leader.
-fn lag(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+fn lag_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let progress = member.voter.and(member.progress)?;
     if !is_running(quorum, member) {
         return None;
@@ -515,7 +576,7 @@ fn lag(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
 
     // The leader's figures can be those of the process before a quick restart. A kraftd follower
     // without a high watermark has not fetched since its start, whatever the leader says.
-    let status = member.view.and_then(|view| view.own.as_ref());
+    let status = member.view.and_then(|view| view.local_status.as_ref());
     let has_not_fetched = status
         .is_some_and(|status| status.high_watermark < 0 && !status.is_recovering)
         && quorum.leader().and_then(VoterFacts::leader) != Some(member.id);
@@ -526,7 +587,7 @@ fn lag(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
         (Some(lag @ 1..), None) => {
             format!("lacks {} and has not caught up yet", counted(lag, "record"))
         }
-        (Some(lag), Some(ms @ DELAY_MS_MAX..)) => {
+        (Some(lag), Some(ms @ TOLERATED_DELAY_MS..)) => {
             format!(
                 "lacks {} and last caught up {} ago",
                 counted(lag, "record"),
@@ -543,12 +604,12 @@ fn lag(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let text = format!("Voter {} {state}.", member.id);
     Some(Finding {
         warning: Some(KEEP_OTHER_VOTERS),
-        ..Finding::of(Check::Lag, text, &advice)
+        ..Finding::degraded_or_advice(Check::Lag, text, &advice)
     })
 }
 
 /// Reports a controller whose voter set differs from the quorum's.
-fn stale_voters(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+fn stale_voter_set_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let member_voters = &member.view?.voters;
     let is_same = |a: ReplicaKey, b: ReplicaKey| a.names(b) || b.names(a);
     let is_in_quorum = |voter: &VoterView| {
@@ -590,7 +651,11 @@ fn stale_voters(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding>
          controller.quorum.bootstrap.servers. If the leader was formatted with --standalone by \
          mistake, stop the leader instead. `kraftd diff DIR DIR` shows which log has the topics."
     };
-    Some(Finding::of(Check::StaleVoterSet, text, advice))
+    Some(Finding::degraded_or_advice(
+        Check::StaleVoterSet,
+        text,
+        advice,
+    ))
 }
 
 /// Formats the ids of the voters, each with its directory id if it has one.
@@ -606,9 +671,17 @@ fn list_voters(voters: &[VoterView]) -> String {
 }
 
 /// Reports a voter whose topics differ from those of more controllers than they agree with.
-fn other_metadata(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
-    let digest = member.voter.and(member.view)?.own.as_ref()?.report.topics?;
-    let others = quorum.own_views().filter(|view| view.key.id != member.id);
+fn differing_topics_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+    let digest = member
+        .voter
+        .and(member.view)?
+        .local_status
+        .as_ref()?
+        .report
+        .topics?;
+    let others = quorum
+        .local_statuses()
+        .filter(|view| view.key.id != member.id);
     let others = others.filter_map(|view| Some((view.key.id, view.report.topics?)));
 
     let differing = Vec::from_iter(
@@ -629,12 +702,13 @@ fn other_metadata(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Findin
     let advice = "A failover can change the topics of the cluster. Do not restart any broker or \
                   wipe any directory: the majority may have the wrong metadata. `kraftd diff DIR \
                   DIR` compares the metadata of two voters, or that of a voter and a broker.";
-    (differing.len() > agreeing_count).then(|| Finding::of(Check::OtherMetadata, text, advice))
+    (differing.len() > agreeing_count)
+        .then(|| Finding::degraded_or_advice(Check::OtherMetadata, text, advice))
 }
 
 /// Reports a running voter that gets no response from another running voter. Otherwise that would
 /// show only at the next election.
-fn broken_link(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+fn broken_link_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let is_running_peer = |id| {
         let mut members = quorum.members.iter();
         // A voter with a wrong address gets the finding `unreachable-endpoint` instead.
@@ -642,7 +716,7 @@ fn broken_link(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
             other.id == id
                 && other.phase != NodePhase::Starting
                 && is_running(quorum, other)
-                && wrong_address(quorum, other).is_none()
+                && wrong_address_finding(quorum, other).is_none()
         })
     };
     let voters = member.voter.and(member.view)?.voters.iter();
@@ -667,6 +741,6 @@ fn broken_link(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
                   host names, firewalls, certificates and credentials.";
     Some(Finding {
         controller: Some(suspect.0),
-        ..Finding::of(Check::BrokenLink, text, advice)
+        ..Finding::degraded_or_advice(Check::BrokenLink, text, advice)
     })
 }

@@ -6,8 +6,8 @@ use kraftd_core::image::{FoundPartition, Image, PartitionKey};
 use kraftd_core::records::readings::Progress;
 use kraftd_core::types::{BrokerEpoch, Instant, NodeId, Uuid};
 
-use super::job::{Ends, Pace, Probe, Task};
-use crate::facts::layout::THROTTLED;
+use super::job::{Pace, Probe, QueriedOffsets, Task};
+use crate::facts::layout::THROTTLED_REPLICAS_KEYS;
 
 /// The most replicas of one group that are measured.
 const SAMPLE_MAX: usize = 200;
@@ -153,7 +153,7 @@ impl CatchUp {
         }
 
         let mut leaders_by_group = BTreeMap::<_, BTreeSet<i32>>::new();
-        let partitions = image.partitions_not_whole();
+        let partitions = image.partitions_not_fully_in_sync();
         for partition in partitions.filter(|partition| !hidden.contains(&partition.topic.id())) {
             let leader = partition.state.leader();
             let replicas = partition.state.replicas().iter();
@@ -176,7 +176,7 @@ impl CatchUp {
 
                 leaders.insert(leader);
                 group.sample.entry(partition.key()).or_default();
-                let mut throttled_lists = THROTTLED
+                let mut throttled_lists = THROTTLED_REPLICAS_KEYS
                     .iter()
                     .filter_map(|key| partition.topic.config()?.get(key));
                 group.is_throttled |= throttled_lists.any(|list| !list.trim().is_empty());
@@ -255,13 +255,21 @@ impl CatchUp {
     }
 
     /// Adds the log end offsets that a query of follower `id` and of its leaders has returned.
-    pub(super) fn add_offsets(&mut self, id: i32, probes: &[Probe], ends: &Ends, now: Instant) {
+    pub(super) fn add_offsets(
+        &mut self,
+        id: i32,
+        probes: &[Probe],
+        ends: &QueriedOffsets,
+        now: Instant,
+    ) {
         for (_, group) in self.groups.range_mut((id, false)..=(id, true)) {
             let mut total = group.totals.back().copied().unwrap_or_default();
 
             for probe in probes {
                 let leader = probe.peers[0];
-                let Some((end, leader_end)) = ends.of(probe, id).zip(ends.of(probe, leader)) else {
+                let Some((end, leader_end)) =
+                    ends.offset_at(probe, id).zip(ends.offset_at(probe, leader))
+                else {
                     continue;
                 };
                 let Some(position) = group.sample.get_mut(&probe.key()) else {

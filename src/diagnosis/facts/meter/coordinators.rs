@@ -179,7 +179,8 @@ impl Gauge for Coordinators {
 
     fn add_to(&self, facts: &mut BrokerFacts, _: &GaugeContext<'_>) {
         let Some(errors) = self.errors.value() else {
-            facts.coordinators = Fact::Missing(self.errors.gap().cloned().unwrap_or_default());
+            facts.stalled_coordinators =
+                Fact::Missing(self.errors.gap().cloned().unwrap_or_default());
             return;
         };
 
@@ -187,7 +188,7 @@ impl Gauge for Coordinators {
         let overdue = Vec::from_iter(overdue.map(|error| error.stall.clone()));
         let gap = (overdue.len() < errors.len())
             .then(|| Reason::Other("a coordinator is still loading".to_owned()));
-        facts.coordinators = Fact::new(overdue, gap);
+        facts.stalled_coordinators = Fact::new(overdue, gap);
     }
 
     fn restart(&mut self, _: bool, _: &GaugeContext<'_>) {
@@ -209,26 +210,26 @@ impl Gauge for Coordinators {
 
 impl ReportedFact for Coordinators {
     fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
-        let (value, gap) = entry.value_and_gap(&facts.coordinators);
+        let (value, gap) = entry.value_and_gap(&facts.stalled_coordinators);
         entry.coverage.coordinators = value.cloned().unwrap_or_default();
         entry.coverage.coordinators_gap = entry.write_gap(PART_NAME, gap);
     }
 
     fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
         let gap = entry.read_gap(PART_NAME, &entry.coverage.coordinators_gap);
-        facts.coordinators = Fact::new(entry.coverage.coordinators.clone(), gap);
+        facts.stalled_coordinators = Fact::new(entry.coverage.coordinators.clone(), gap);
     }
 
     fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
         local
-            .coordinators
-            .take_if_longer(&mut reported.coordinators);
+            .stalled_coordinators
+            .take_if_longer(&mut reported.stalled_coordinators);
     }
 }
 
 pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
     match subject.image().topic_by_name(OFFSETS_TOPIC) {
-        Some(_) => subject.at_brokers(|broker| broker.coordinators.gap()),
+        Some(_) => subject.missing_at_brokers(|broker| broker.stalled_coordinators.gap()),
         None => Vec::new(),
     }
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use kraftd_common::layers::{Layer, Layers, Place};
 use kraftd_core::keys::{self, Key, TOPIC_KEYS};
 
-use crate::facts::broker::Difference;
+use crate::facts::broker::ConfigDifference;
 
 /// A broker's default for each topic config, by the name of the topic config.
 pub(crate) type TopicDefaults = BTreeMap<&'static str, String>;
@@ -48,7 +48,7 @@ fn from_places(described: &Layers, is_included: fn(Place) -> bool) -> TopicDefau
 /// the broker's configs with their synonyms.
 pub(super) fn value_without_dynamic_config(
     described: &Layers,
-    difference: &Difference,
+    difference: &ConfigDifference,
 ) -> Option<String> {
     let name = difference.key.as_str();
     let own_name = [name];
@@ -57,7 +57,8 @@ pub(super) fn value_without_dynamic_config(
 
     // The broker can have kept a cluster-wide value too, which its own value hides. A cluster-wide
     // value of the metadata does not count, because the broker lists it even after a refusal.
-    let hides_cluster = difference.source == Some(Place::Broker) && difference.logged.is_empty();
+    let hides_cluster =
+        difference.source == Some(Place::Broker) && difference.metadata_value.is_empty();
     first_value(described, names.unwrap_or(&own_name), |place| match place {
         Place::File | Place::Default => true,
         Place::Cluster => hides_cluster,

@@ -520,8 +520,8 @@ impl Gauge for Disks {
     fn add_to(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
         let broker = context.broker;
         let filled = self.filled.iter().cloned();
-        facts.filled = filled.map(|disk| Disk { broker, ..disk }).collect();
-        facts.directories = self.directory_count;
+        facts.nearly_full_disks = filled.map(|disk| Disk { broker, ..disk }).collect();
+        facts.directory_count = self.directory_count;
         if context.is_active() {
             let volumes = self.volumes(broker, context.now);
             facts.disks = volumes
@@ -566,11 +566,14 @@ impl ReportedFact for Disks {
         let cut = entry.lacks_disks.then_some(&Reason::Cut);
         entry.coverage.disks_gap = entry.write_gap(PART_NAME, cut.or_else(|| facts.disks.gap()));
         let directory_count = facts
-            .directories
+            .directory_count
             .and_then(|directory_count| directory_count.try_into().ok());
         entry.coverage.directories = directory_count.unwrap_or(0);
         if !entry.is_cut {
-            entry.readings.filled.extend(facts.filled.first().cloned());
+            entry
+                .readings
+                .filled
+                .extend(facts.nearly_full_disks.first().cloned());
             add_old_gap(
                 &mut entry.readings.without_disks,
                 entry.broker,
@@ -597,8 +600,8 @@ impl ReportedFact for Disks {
         };
 
         let directory_count = entry.coverage.directories.try_into().ok();
-        facts.directories = directory_count.filter(|directory_count| *directory_count > 0);
-        facts.filled = of_this_broker(&entry.readings.filled);
+        facts.directory_count = directory_count.filter(|directory_count| *directory_count > 0);
+        facts.nearly_full_disks = of_this_broker(&entry.readings.filled);
     }
 
     /// This process has the newer disk usage, while the leader usually has the longer history of
@@ -614,9 +617,9 @@ impl ReportedFact for Disks {
         }
 
         local.disks.take_if_better(&mut reported.disks);
-        local.directories = local.directories.or(reported.directories);
-        if local.filled.is_empty() {
-            local.filled = std::mem::take(&mut reported.filled);
+        local.directory_count = local.directory_count.or(reported.directory_count);
+        if local.nearly_full_disks.is_empty() {
+            local.nearly_full_disks = std::mem::take(&mut reported.nearly_full_disks);
         }
     }
 }
@@ -647,6 +650,6 @@ fn add_history(disk: &mut Disk, reported_disks: &[Disk], has_rate: bool) {
 pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
     match subject.image().partition_count() {
         0 => Vec::new(),
-        _ => subject.at_brokers(|broker| broker.disks.gap()),
+        _ => subject.missing_at_brokers(|broker| broker.disks.gap()),
     }
 }

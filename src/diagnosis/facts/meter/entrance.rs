@@ -38,7 +38,7 @@ impl BrokerFacts {
         };
 
         if is_at_entrance {
-            self.entrance = validity.clone().map(drop).into();
+            self.new_connection = validity.clone().map(drop).into();
         }
         self.certificate = validity.into();
     }
@@ -46,7 +46,7 @@ impl BrokerFacts {
 
 impl Gauge for NewConnections {
     fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
-        (context.is_active() && (context.plan.is_at_entrance || context.plan.has_tls))
+        (context.is_active() && (context.plan.uses_client_listener || context.plan.has_tls))
             .then_some(self.next_query)
     }
 
@@ -80,7 +80,7 @@ impl Gauge for NewConnections {
         if context.is_active()
             && let Some(result) = &self.result
         {
-            facts.add_handshake(result.clone(), context.plan.is_at_entrance);
+            facts.add_handshake(result.clone(), context.plan.uses_client_listener);
         }
     }
 
@@ -122,7 +122,9 @@ impl ReportedFact for NewConnections {
             local.certificate = Fact::default();
         }
         local.certificate.take_if_better(&mut reported.certificate);
-        local.entrance.take_if_better(&mut reported.entrance);
+        local
+            .new_connection
+            .take_if_better(&mut reported.new_connection);
     }
 }
 
@@ -130,7 +132,7 @@ impl ReportedFact for NewConnections {
 /// gap.
 fn attempt_gap(broker: &BrokerFacts) -> Option<&Reason> {
     broker
-        .entrance
+        .new_connection
         .gap()
         .filter(|why| **why == Reason::NotAsked)
 }
@@ -138,12 +140,12 @@ fn attempt_gap(broker: &BrokerFacts) -> Option<&Reason> {
 pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
     let mut brokers = subject.image().brokers().values();
     if brokers.any(|broker| broker.endpoints.len() > 1) {
-        return subject.at_brokers(attempt_gap);
+        return subject.missing_at_brokers(attempt_gap);
     }
 
     // If the brokers have only one listener, any response has come through the one that clients
     // use. So the query of the disks counts as an attempt, even if it was denied.
-    subject.at_brokers(|broker| {
+    subject.missing_at_brokers(|broker| {
         attempt_gap(broker)?;
         broker
             .disks
@@ -157,7 +159,7 @@ pub(in crate::facts) fn missing_certificates(subject: &Subject<'_>) -> Missing {
     let brokers = subject.image().brokers().values();
     let mut endpoints = brokers.flat_map(|broker| &broker.endpoints);
     if endpoints.any(|endpoint| tls_protocols.contains(&endpoint.security_protocol)) {
-        subject.at_brokers(|broker| broker.certificate.gap())
+        subject.missing_at_brokers(|broker| broker.certificate.gap())
     } else {
         Vec::new()
     }

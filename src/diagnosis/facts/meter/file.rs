@@ -136,7 +136,7 @@ impl Gauge for BrokerConfigs {
     fn add_to(&self, facts: &mut BrokerFacts, _: &GaugeContext<'_>) {
         facts.set_settings(self.settings.clone());
         facts.cut_off.clone_from(&self.cut_off);
-        facts.port = self.port;
+        facts.port_symptom = self.port;
     }
 
     fn restart(&mut self, is_same_process: bool, context: &GaugeContext<'_>) {
@@ -180,7 +180,7 @@ impl ReportedFact for BrokerConfigs {
 
         let port = PORT_WORDS
             .iter()
-            .find(|(symptom, _)| Some(*symptom) == facts.port);
+            .find(|(symptom, _)| Some(*symptom) == facts.port_symptom);
         if let Some((_, word)) = port {
             entry.write_part(PORT_PART, None, vec![vec![(*word).to_owned()]]);
         }
@@ -218,17 +218,17 @@ impl ReportedFact for BrokerConfigs {
             let (symptom, _) = PORT_WORDS.iter().find(|(_, word)| words == [*word])?;
             Some(*symptom)
         });
-        facts.port = rows.value().and_then(|rows| rows.first().copied());
+        facts.port_symptom = rows.value().and_then(|rows| rows.first().copied());
     }
 
     fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
         local.settings.take_if_better(&mut reported.settings);
         local.has_authorizer = local.has_authorizer.or(reported.has_authorizer);
         local.cut_off = local.cut_off.take().or_else(|| reported.cut_off.take());
-        local.port = local.port.or(reported.port);
+        local.port_symptom = local.port_symptom.or(reported.port_symptom);
     }
 }
 
 pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
-    subject.at_brokers(|broker| broker.settings.gap())
+    subject.missing_at_brokers(|broker| broker.settings.gap())
 }

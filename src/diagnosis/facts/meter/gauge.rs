@@ -13,7 +13,7 @@ use crate::facts::entry::{EntryReader, EntryWriter};
 
 /// The metadata and the time, which a meter gets in each tick.
 #[derive(Clone, Copy)]
-pub struct Present<'a> {
+pub struct MeterInput<'a> {
     pub image: &'a Image,
     /// The last offset that the image has; `None` without the metadata log.
     pub offset: Option<Offset>,

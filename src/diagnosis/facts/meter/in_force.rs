@@ -19,10 +19,10 @@ use kraftd_core::types::{ErrorCode, Instant, NodeId};
 use super::defaults::{self, TopicDefaults};
 use super::gauge::{Gauge, GaugeContext, ReportedFact, Wait};
 use super::job::{Outcome, Pace, Task};
-use crate::facts::broker::{BrokerFacts, Difference};
+use crate::facts::broker::{BrokerFacts, ConfigDifference};
 use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
-use crate::facts::missing::{Missing, log};
+use crate::facts::missing::{Missing, missing_metadata_log};
 use crate::facts::subject::Subject;
 
 const PART_NAME: &str = "in-force";
@@ -56,17 +56,17 @@ fn source_name(place: Place) -> Option<&'static str> {
     Some(name)
 }
 
-impl Difference {
+impl ConfigDifference {
     fn is_same(&self, other: &Self) -> bool {
         self.key == other.key
-            && self.in_force == other.in_force
-            && self.logged == other.logged
+            && self.effective_value == other.effective_value
+            && self.metadata_value == other.metadata_value
             && self.source == other.source
     }
 
     /// Whether the difference still applies: the subject's log has reached the offset of the
     /// reading, and still has the same value.
-    pub(crate) fn holds(&self, subject: &Subject<'_>, broker: i32) -> bool {
+    pub(crate) fn still_applies(&self, subject: &Subject<'_>, broker: i32) -> bool {
         let image = subject.image();
         let value = match &*self.topic {
             "" => logged_broker_value(image, broker, &self.key),
@@ -81,7 +81,7 @@ impl Difference {
             .source
             .offset
             .is_some_and(|end| end.0 >= self.offset);
-        has_reached && truncated(value) == self.logged
+        has_reached && truncated(value) == self.metadata_value
     }
 }
 
@@ -125,7 +125,7 @@ fn compare(
     described: &Layers,
     offset: i64,
     context: &GaugeContext<'_>,
-) -> Vec<Difference> {
+) -> Vec<ConfigDifference> {
     let kind = if topic.is_empty() { BROKER } else { TOPIC };
 
     let differences = described.iter().filter_map(|(name, layers)| {
@@ -161,11 +161,11 @@ fn compare(
         });
 
         let in_force = effective.map(|layer| layer.value.as_str());
-        values_differ(key, in_force, logged).then(|| Difference {
+        values_differ(key, in_force, logged).then(|| ConfigDifference {
             topic: topic.to_owned(),
             key: name.clone(),
-            in_force: truncated(in_force),
-            logged: truncated(logged),
+            effective_value: truncated(in_force),
+            metadata_value: truncated(logged),
             default: None,
             source: effective
                 .map(|layer| layer.place)
@@ -178,7 +178,7 @@ fn compare(
 
 /// The differences in the configs of one topic, or in the broker's own configs.
 struct Suspect {
-    differences: Vec<Difference>,
+    differences: Vec<ConfigDifference>,
     /// The last offset of the metadata log at the first reading.
     log_offset: i64,
     is_confirmed: bool,
@@ -193,8 +193,8 @@ pub(super) struct EffectiveConfigs {
     /// The dynamic configs at the last tick: the cluster-wide defaults, and the broker's own.
     dynamic: [Option<ConfigMap>; 2],
     topic_defaults: TopicDefaults,
-    /// The [`Difference::default`] of each of the broker's own configs that differs, by config
-    /// name.
+    /// The [`ConfigDifference::default`] of each of the broker's own configs that differs, by
+    /// config name.
     broker_defaults: BTreeMap<String, Option<String>>,
     next_broker_query: Instant,
     next_sweep: Instant,
@@ -264,7 +264,7 @@ impl EffectiveConfigs {
     }
 
     /// The differences in the broker's own configs.
-    fn broker_differences(&self) -> &[Difference] {
+    fn broker_differences(&self) -> &[ConfigDifference] {
         self.suspects
             .get("")
             .map_or(&[], |suspect| &suspect.differences)
@@ -275,7 +275,7 @@ impl EffectiveConfigs {
         differences.any(|difference| !self.broker_defaults.contains_key(&difference.key))
     }
 
-    fn with_default(&self, difference: &Difference) -> Difference {
+    fn with_default(&self, difference: &ConfigDifference) -> ConfigDifference {
         let default = if difference.topic.is_empty() {
             self.broker_defaults
                 .get(&difference.key)
@@ -283,7 +283,7 @@ impl EffectiveConfigs {
         } else {
             self.topic_defaults.get(difference.key.as_str())
         };
-        Difference {
+        ConfigDifference {
             default: default
                 .filter(|value| value.len() <= VALUE_CHARS_MAX)
                 .cloned(),
@@ -296,7 +296,7 @@ impl EffectiveConfigs {
     fn record_reading(
         &mut self,
         name: &str,
-        mut differences: Vec<Difference>,
+        mut differences: Vec<ConfigDifference>,
         offset: i64,
         context: &GaugeContext<'_>,
     ) {
@@ -496,7 +496,8 @@ impl Gauge for EffectiveConfigs {
                 .filter(|suspect| suspect.is_confirmed);
             let differences = confirmed.flat_map(|suspect| &suspect.differences);
             let differences = differences.map(|difference| self.with_default(difference));
-            facts.in_force = Fact::new(differences.take(SUSPECTS_MAX).collect(), self.gap(context));
+            facts.config_differences =
+                Fact::new(differences.take(SUSPECTS_MAX).collect(), self.gap(context));
         }
     }
 
@@ -530,15 +531,15 @@ impl Gauge for EffectiveConfigs {
 
 impl ReportedFact for EffectiveConfigs {
     fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
-        let (value, gap) = entry.value_and_gap(&facts.in_force);
+        let (value, gap) = entry.value_and_gap(&facts.config_differences);
         let rows = value.into_iter().flatten().cloned().map(|difference| {
             let source = difference.source.and_then(source_name).unwrap_or_default();
             let has_default = difference.default.is_some();
             vec![
                 difference.topic,
                 difference.key,
-                difference.in_force,
-                difference.logged,
+                difference.effective_value,
+                difference.metadata_value,
                 difference.default.unwrap_or_default(),
                 difference.offset.to_string(),
                 source.to_owned(),
@@ -549,7 +550,7 @@ impl ReportedFact for EffectiveConfigs {
     }
 
     fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
-        facts.in_force = entry.read_part(PART_NAME, |words| {
+        facts.config_differences = entry.read_part(PART_NAME, |words| {
             let [topic, key, in_force, logged, default, offset] = words.first_chunk()?.clone();
 
             // A row of release 0.6.0 ends here. Its default is ignored, because it can be Kafka's
@@ -558,11 +559,11 @@ impl ReportedFact for EffectiveConfigs {
             let source = SOURCES.iter().find(|(_, name)| Some(*name) == word(6));
             let has_default = word(7) == Some("true");
 
-            Some(Difference {
+            Some(ConfigDifference {
                 topic,
                 key,
-                in_force,
-                logged,
+                effective_value: in_force,
+                metadata_value: logged,
                 default: has_default.then_some(default),
                 source: source.map(|(place, _)| *place),
                 offset: offset.parse().ok()?,
@@ -573,16 +574,18 @@ impl ReportedFact for EffectiveConfigs {
     /// If this process has a complete reading, that one counts, because it is newer. This matters
     /// just after a fix.
     fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
-        if local.in_force.gap().is_some() {
-            local.in_force.take_if_longer(&mut reported.in_force);
+        if local.config_differences.gap().is_some() {
+            local
+                .config_differences
+                .take_if_longer(&mut reported.config_differences);
         }
     }
 }
 
 pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
-    let missing_log = log(subject);
+    let missing_log = missing_metadata_log(subject);
     if !missing_log.is_empty() || subject.image().partition_count() == 0 {
         return missing_log;
     }
-    subject.at_brokers(|broker| broker.in_force.gap())
+    subject.missing_at_brokers(|broker| broker.config_differences.gap())
 }

@@ -12,7 +12,7 @@ use kraftd_core::records::readings::Stall;
 use kraftd_core::types::log_end::QueriedPartition;
 use kraftd_core::types::{BrokerEpoch, ErrorCode, Uuid};
 
-/// The interval between two calls of [`super::Meter::due`].
+/// The interval between two calls of [`super::Meter::start_due_jobs`].
 pub const TICK_MS: u64 = 250;
 /// A follower is late if it lacks a message that its leader already had this long ago.
 pub const LATE_MS: u64 = 40;
@@ -28,7 +28,7 @@ pub struct Plan {
     pub reads_settings: bool,
     pub times_responses: bool,
     /// Whether the user has named the listener that this meter uses, so that clients use it too.
-    pub is_at_entrance: bool,
+    pub uses_client_listener: bool,
     /// Whether the listener uses TLS. Only a new connection shows its present certificate.
     pub has_tls: bool,
     /// The only topic that the user has asked about, if there is one.
@@ -43,7 +43,7 @@ impl Default for Plan {
             reads_log_ends: true,
             reads_settings: true,
             times_responses: true,
-            is_at_entrance: false,
+            uses_client_listener: false,
             has_tls: false,
             topic: None,
         }
@@ -113,10 +113,10 @@ pub struct GroupProbe {
 
 /// The offsets that show open transactions. A partition has one if its last stable offset is below
 /// the high watermark that was read before.
-pub struct Stability {
-    pub watermarks: Ends,
-    pub stable: Ends,
-    pub starts: Ends,
+pub struct TransactionOffsets {
+    pub watermarks: QueriedOffsets,
+    pub stable: QueriedOffsets,
+    pub starts: QueriedOffsets,
 }
 
 /// A partition whose offsets a task reads, at the job's broker and at `peers`.
@@ -141,13 +141,13 @@ impl Probe {
 pub enum Outcome {
     Disks(Result<Vec<Directory>, Reason>),
     Described(Described),
-    Ends(Ends),
+    Ends(QueriedOffsets),
     Connected(Result<Handshake, Reason>),
     ResponseMs(Result<u64, Reason>),
     /// The error code for each probed group. It is `None` if the broker no longer leads the group's
     /// partition.
     Groups(Result<Vec<Option<ErrorCode>>, Reason>),
-    Stability(Box<Stability>),
+    Stability(Box<TransactionOffsets>),
 }
 
 impl Outcome {
@@ -166,7 +166,7 @@ impl Outcome {
 
 /// The offsets that one job has read.
 #[derive(Debug, Default)]
-pub struct Ends {
+pub struct QueriedOffsets {
     /// The offsets by partition and broker. For a follower, the high watermark can stand in for its
     /// log end offset.
     pub offsets: BTreeMap<(PartitionKey, i32), i64>,
@@ -177,8 +177,8 @@ pub struct Ends {
     pub round_trip_ms: Option<u64>,
 }
 
-impl Ends {
-    pub fn of(&self, probe: &Probe, broker: i32) -> Option<i64> {
+impl QueriedOffsets {
+    pub fn offset_at(&self, probe: &Probe, broker: i32) -> Option<i64> {
         self.offsets.get(&(probe.key(), broker)).copied()
     }
 }

@@ -1,8 +1,8 @@
 //! Measures what the metadata does not show: disks, slow brokers, the progress of followers, and
 //! fenced brokers that run. The controller, the observer and the commands use the same meter.
 //!
-//! [`Meter::due`] returns jobs, the shell runs them, and [`Meter::learn`] takes their results. Each
-//! kind of fact has one file, and a row in `gauges!`.
+//! [`Meter::start_due_jobs`] returns jobs, the shell runs them, and [`Meter::handle_outcome`] takes
+//! their results. Each kind of fact has one file, and a row in `gauges!`.
 
 mod catch_up;
 pub(super) mod coordinators;
@@ -31,14 +31,14 @@ pub(crate) use self::catch_up::STUCK_MS;
 pub(crate) use self::coordinators::{GROUP_PREFIX, OFFSETS_TOPIC};
 pub use self::disks::Urgency;
 use self::gauge::{Gauge, GaugeContext, HighestConfigs, ReportedFact};
-pub use self::gauge::{Present, Wait};
+pub use self::gauge::{MeterInput, Wait};
 use self::job::{Job, Outcome, Pace, Plan};
 use self::replication::ReplicationGauge;
 pub(crate) use self::replication::WARM_UP_MS;
 pub use self::responses::add_slow_responses;
 use super::broker::{BrokerFacts, Brokers};
 use super::entry::{EntryReader, EntryWriter};
-use super::settings::TRANSACTION_LIMIT;
+use super::settings::TRANSACTION_MAX_TIMEOUT;
 
 /// The most jobs that run at once, which limits the number of sockets.
 const RUNNING_JOBS_MAX: usize = 48;
@@ -120,11 +120,11 @@ struct SharedState {
 impl SharedState {
     fn context<'a>(
         &'a self,
-        present: Present<'a>,
+        present: MeterInput<'a>,
         broker: i32,
         phase: BrokerPhase,
     ) -> GaugeContext<'a> {
-        let Present {
+        let MeterInput {
             image,
             offset,
             warn_percent,
@@ -199,7 +199,7 @@ impl Meter {
 
     /// Adds and removes brokers as the image does, and restarts the gauges of those that have a new
     /// registration or phase.
-    fn follow_brokers(&mut self, present: Present<'_>) {
+    fn follow_brokers(&mut self, present: MeterInput<'_>) {
         let image = present.image;
         let is_first_image = self.brokers.is_empty();
         if self.brokers.len() > image.brokers().len() {
@@ -235,7 +235,7 @@ impl Meter {
 
     /// Starts the jobs that are due, and returns them for the caller to run. Call this every
     /// [`job::TICK_MS`].
-    pub fn due(&mut self, present: Present<'_>) -> Vec<Job> {
+    pub fn start_due_jobs(&mut self, present: MeterInput<'_>) -> Vec<Job> {
         self.follow_brokers(present);
         if self.shared.denials > 0 && present.now > self.shared.denials_expire_at {
             self.shared.forget_denials();
@@ -266,7 +266,12 @@ impl Meter {
     }
 
     /// Starts the next query of one gauge, unless a limit forbids that or the gauge has none.
-    fn start_gauge_job(&mut self, broker: i32, slot: usize, present: Present<'_>) -> Option<Job> {
+    fn start_gauge_job(
+        &mut self,
+        broker: i32,
+        slot: usize,
+        present: MeterInput<'_>,
+    ) -> Option<Job> {
         if self.running.len() >= RUNNING_JOBS_MAX || present.now < self.next_query_at[slot] {
             return None;
         }
@@ -289,7 +294,7 @@ impl Meter {
     }
 
     /// Starts the queries of log end offsets that find slow and lagging followers.
-    fn start_replication_jobs(&mut self, present: Present<'_>) -> Vec<Job> {
+    fn start_replication_jobs(&mut self, present: MeterInput<'_>) -> Vec<Job> {
         let shared = &mut self.shared;
         if !shared.plan.reads_log_ends || shared.denials >= DENIALS_MAX {
             return Vec::new();
@@ -323,8 +328,8 @@ impl Meter {
         jobs
     }
 
-    /// Takes the outcome of a job that [`Self::due`] has returned.
-    pub fn learn(&mut self, job: Job, outcome: Outcome, present: Present<'_>) {
+    /// Takes the outcome of a job that [`Self::start_due_jobs`] has returned.
+    pub fn handle_outcome(&mut self, job: Job, outcome: Outcome, present: MeterInput<'_>) {
         self.running.remove(&(job.broker, job.epoch, job.slot));
 
         // An outcome from an earlier registration says nothing about the broker's present process.
@@ -366,14 +371,14 @@ impl Meter {
         };
 
         HighestConfigs {
-            transaction_timeout_ms: highest(TRANSACTION_LIMIT),
+            transaction_timeout_ms: highest(TRANSACTION_MAX_TIMEOUT),
             min_isr: highest(MIN_ISR).and_then(|value: u64| value.try_into().ok()),
         }
     }
 
     /// How much longer a command must measure. `is_measured` says that the quorum's leader has
     /// already compared the replicas.
-    pub fn wait(&self, present: Present<'_>, is_measured: bool) -> Wait {
+    pub fn wait(&self, present: MeterInput<'_>, is_measured: bool) -> Wait {
         let gauge_waits = self.brokers.iter().flat_map(|(&broker, metered)| {
             let context = self.shared.context(present, broker, metered.phase);
             metered.gauges.all().map(|gauge| gauge.wait(&context))
@@ -386,7 +391,7 @@ impl Meter {
     }
 
     /// The facts about each broker, from all outcomes so far.
-    pub fn facts(&self, present: Present<'_>) -> Brokers {
+    pub fn facts(&self, present: MeterInput<'_>) -> Brokers {
         let mut replication_results = self.shared.replication.results(present.image, present.now);
         let mut brokers = Brokers::new();
         let mut slowest_ms = BTreeMap::new();

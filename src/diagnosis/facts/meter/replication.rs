@@ -8,14 +8,14 @@ use kraftd_core::records::readings::{Progress, Slowness};
 use kraftd_core::types::{Instant, Uuid};
 
 use super::catch_up::CatchUp;
-use super::gauge::{GaugeContext, Present, ReportedFact, Wait};
+use super::gauge::{GaugeContext, MeterInput, ReportedFact, Wait};
 use super::job::{Job, Outcome, Pace, Task};
 use super::lateness::Lateness;
 use super::visits::{BROKERS_MIN, Visits};
 use crate::facts::broker::{BrokerFacts, Replication};
 use crate::facts::entry::{EntryReader, EntryWriter, add_old_gap};
 use crate::facts::fact::Fact;
-use crate::facts::missing::{Missing, because};
+use crate::facts::missing::{Missing, missing_if};
 use crate::facts::subject::Subject;
 
 /// A JVM is slow after its start, so the delays of a broker do not count for this long.
@@ -63,7 +63,7 @@ impl ReplicationGauge {
 
     pub(super) fn next_tasks(
         &mut self,
-        Present { image, now, .. }: Present<'_>,
+        MeterInput { image, now, .. }: MeterInput<'_>,
         pace: Pace,
         hidden: &BTreeSet<Uuid>,
     ) -> Vec<(i32, Task)> {
@@ -194,7 +194,7 @@ impl ReportedFact for ReplicationGauge {
 
 pub(in crate::facts) fn missing_log_ends(subject: &Subject<'_>) -> Missing {
     if subject.has_followers() {
-        subject.at_brokers(|broker| broker.replication.gap())
+        subject.missing_at_brokers(|broker| broker.replication.gap())
     } else {
         Vec::new()
     }
@@ -207,7 +207,7 @@ pub(in crate::facts) fn can_compare(subject: &Subject<'_>) -> bool {
 
 pub(in crate::facts) fn missing_delays(subject: &Subject<'_>) -> Missing {
     if subject.has_followers() && !can_compare(subject) {
-        because(true, &format!("a comparison needs {BROKERS_MIN} brokers"))
+        missing_if(true, &format!("a comparison needs {BROKERS_MIN} brokers"))
     } else {
         missing_log_ends(subject)
     }

@@ -215,7 +215,7 @@ impl ReportedFact for Responses {
 
 pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
     if subject.has_followers() {
-        subject.at_brokers(|broker| broker.slow_response.gap())
+        subject.missing_at_brokers(|broker| broker.slow_response.gap())
     } else {
         Vec::new()
     }

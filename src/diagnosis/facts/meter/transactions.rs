@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 
 use kraftd_common::reason::{Reason, Right};
-use kraftd_core::controller::configs::min_isr::Defaults;
+use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 use kraftd_core::image::{FoundPartition, PartitionKey, ScanPosition};
 use kraftd_core::records::readings::Stall;
 use kraftd_core::types::{Instant, NodeId};
 
 use super::coordinators::stall_of;
 use super::gauge::{Gauge, GaugeContext, ReportedFact};
-use super::job::{Outcome, Pace, Probe, Stability, TICK_MS, Task};
+use super::job::{Outcome, Pace, Probe, TICK_MS, Task, TransactionOffsets};
 use crate::facts::broker::BrokerFacts;
 use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
@@ -64,8 +64,13 @@ fn transaction_timeout_ms(context: &GaugeContext<'_>) -> Option<u64> {
 }
 
 impl Transactions {
-    fn add_answers(&mut self, probes: &[Probe], offsets: &Stability, context: &GaugeContext<'_>) {
-        let defaults = Defaults::new(context.image, context.highest_configs.min_isr);
+    fn add_answers(
+        &mut self,
+        probes: &[Probe],
+        offsets: &TransactionOffsets,
+        context: &GaugeContext<'_>,
+    ) {
+        let defaults = MinIsrDefaults::new(context.image, context.highest_configs.min_isr);
         let rejects_writes = |FoundPartition { topic, state, .. }: FoundPartition<'_>| {
             state.isr().len() < defaults.with_config(topic.config()).needed(state)
         };
@@ -73,7 +78,7 @@ impl Transactions {
         for probe in probes {
             let [watermark, stable, start] =
                 [&offsets.watermarks, &offsets.stable, &offsets.starts]
-                    .map(|ends| ends.of(probe, context.broker));
+                    .map(|ends| ends.offset_at(probe, context.broker));
             let Some((watermark, stable)) = watermark.zip(stable) else {
                 continue;
             };
@@ -167,12 +172,13 @@ impl Gauge for Transactions {
 
     fn add_to(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
         if !context.is_active() {
-            facts.transactions = Fact::Missing(Reason::NotAsked);
+            facts.hanging_transactions = Fact::Missing(Reason::NotAsked);
             return;
         }
         let Some(timeout_ms) = transaction_timeout_ms(context) else {
             // The timeout comes from the brokers' configs, so a gap in those explains this one.
-            facts.transactions = Fact::Missing(facts.settings.gap().cloned().unwrap_or_default());
+            facts.hanging_transactions =
+                Fact::Missing(facts.settings.gap().cloned().unwrap_or_default());
             return;
         };
 
@@ -193,7 +199,7 @@ impl Gauge for Transactions {
             Some(why) => Some(why.clone()),
             None => (!context.hidden.is_empty()).then_some(Reason::Denied(Right::DescribeTopics)),
         };
-        facts.transactions = Fact::new(stalls.take(STALLS_MAX).collect(), gap);
+        facts.hanging_transactions = Fact::new(stalls.take(STALLS_MAX).collect(), gap);
     }
 
     fn restart(&mut self, _: bool, _: &GaugeContext<'_>) {
@@ -210,20 +216,20 @@ impl Gauge for Transactions {
 
 impl ReportedFact for Transactions {
     fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
-        let (value, gap) = entry.value_and_gap(&facts.transactions);
+        let (value, gap) = entry.value_and_gap(&facts.hanging_transactions);
         entry.coverage.transactions = value.cloned().unwrap_or_default();
         entry.coverage.transactions_gap = entry.write_gap(PART_NAME, gap);
     }
 
     fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
         let gap = entry.read_gap(PART_NAME, &entry.coverage.transactions_gap);
-        facts.transactions = Fact::new(entry.coverage.transactions.clone(), gap);
+        facts.hanging_transactions = Fact::new(entry.coverage.transactions.clone(), gap);
     }
 
     fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
         local
-            .transactions
-            .take_if_longer(&mut reported.transactions);
+            .hanging_transactions
+            .take_if_longer(&mut reported.hanging_transactions);
     }
 }
 
@@ -232,7 +238,7 @@ pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
         return Vec::new();
     }
 
-    let mut missing = subject.at_brokers(|broker| broker.transactions.gap());
+    let mut missing = subject.missing_at_brokers(|broker| broker.hanging_transactions.gap());
     for (reason, _) in &mut missing {
         if *reason == Reason::NotAsked {
             let clause = "only `kraftd observe` or a controller watches for long enough";

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd_core::image::{FoundPartition, Image, PartitionKey, ScanPosition};
 use kraftd_core::types::{NodeId, Uuid};
 
-use super::job::{Ends, Pace, Probe, Task};
+use super::job::{Pace, Probe, QueriedOffsets, Task};
 use super::lateness::{Delay, FollowerResult};
 
 /// The fewest brokers with which followers can be compared: one leader and two followers.
@@ -136,7 +136,7 @@ impl Visits {
         &mut self,
         id: i32,
         probes: &[Probe],
-        ends: &Ends,
+        ends: &QueriedOffsets,
     ) -> BTreeMap<i32, FollowerResult> {
         self.has_access = ends.denied.is_empty() && (self.has_access || !ends.offsets.is_empty());
 
@@ -152,7 +152,7 @@ impl Visits {
         let mut results = BTreeMap::<i32, FollowerResult>::new();
         for probe in probes {
             let key = probe.key();
-            let Some(end) = ends.of(probe, id) else {
+            let Some(end) = ends.offset_at(probe, id) else {
                 continue;
             };
             leader.ends.insert(key, end);
@@ -160,7 +160,7 @@ impl Visits {
             let followers = probe
                 .peers
                 .iter()
-                .filter_map(|peer| Some((*peer, ends.of(probe, *peer)? < end)));
+                .filter_map(|peer| Some((*peer, ends.offset_at(probe, *peer)? < end)));
             let has_delay = followers.clone().any(|(_, is_late)| is_late);
             let has_grown = previous_ends.get(&key).is_some_and(|old| *old < end);
             if !has_delay && !has_grown {

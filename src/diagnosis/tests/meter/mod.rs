@@ -11,7 +11,7 @@ use kraftd_common::reason::{Reason, Right};
 use kraftd_core::types::SplitMix;
 
 use super::*;
-use crate::facts::meter::job::{Ends, Job, Outcome, Pace, Plan, TICK_MS, Task};
+use crate::facts::meter::job::{Job, Outcome, Pace, Plan, QueriedOffsets, TICK_MS, Task};
 use crate::facts::meter::{Meter, Wait};
 
 const GB: i64 = 1_000_000_000;
@@ -107,7 +107,7 @@ impl Watch {
     }
 
     fn answer(&mut self, model: &Model, job: &Job) -> Outcome {
-        let (mut ends, second) = (Ends::default(), self.now.0.cast_signed() / 1_000);
+        let (mut ends, second) = (QueriedOffsets::default(), self.now.0.cast_signed() / 1_000);
         let moment = |broker| Moment { broker, second };
         match &job.task {
             Task::Disks { with_sizes } => {
@@ -160,7 +160,7 @@ impl Watch {
         for second in 1..=seconds {
             for _ in 0..1_000 / TICK_MS {
                 self.now = self.now.plus_ms(TICK_MS);
-                for job in self.meter.due(self.cluster.present(self.now)) {
+                for job in self.meter.start_due_jobs(self.cluster.present(self.now)) {
                     let outcome = self.answer(model, &job);
                     let arrival = match outcome {
                         Outcome::ResponseMs(Ok(ms)) => self.now.plus_ms(ms),
@@ -173,7 +173,7 @@ impl Watch {
                     .extract_if(.., |(arrival, ..)| *arrival <= self.now);
                 for (_, job, outcome) in arrived {
                     self.meter
-                        .learn(job, outcome, self.cluster.present(self.now));
+                        .handle_outcome(job, outcome, self.cluster.present(self.now));
                 }
             }
             self.cluster.wait(1);
@@ -335,7 +335,7 @@ fn filling_disk_has_its_forecast_and_explains_the_crash() {
     watch.expect("broker-down", "Its disk with /data was 99 % full");
     watch.cluster.change_broker(1, -1, 0);
     watch.run(10, &CALM);
-    assert_eq!(watch.cluster.facts.filled_disk(1), None);
+    assert_eq!(watch.cluster.facts.nearly_full_disk(1), None);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Followers that create many replicas. A broker starts to fetch only after it has created all.
 
 use super::*;
-use crate::facts::progress::sentence;
+use crate::facts::progress::describe_progress;
 
 const PARTITIONS: usize = 40;
 
@@ -23,7 +23,7 @@ fn watch_of_large_topic(is_reassignment: bool) -> Watch {
 fn progress(watch: &Watch, is_reassignment: bool) -> Option<String> {
     let cluster = &watch.cluster;
     let progress = cluster.facts.progress(&cluster.image, 3, is_reassignment);
-    progress.map(sentence)
+    progress.map(describe_progress)
 }
 
 #[test]

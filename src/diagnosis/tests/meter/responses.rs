@@ -56,7 +56,7 @@ fn slow_link_and_distant_broker_are_no_finding() {
 #[test]
 fn stall_of_this_process_blames_no_broker() {
     let mut watch = Watch::new("---");
-    let jobs = watch.meter.due(watch.cluster.present(watch.now));
+    let jobs = watch.meter.start_due_jobs(watch.cluster.present(watch.now));
 
     // The process stops for 5 s, just before it reads the response of the last broker.
     for job in jobs {
@@ -66,7 +66,7 @@ fn stall_of_this_process_blames_no_broker() {
             let outcome = Outcome::ResponseMs(Ok(response_ms));
             watch
                 .meter
-                .learn(job, outcome, watch.cluster.present(watch.now));
+                .handle_outcome(job, outcome, watch.cluster.present(watch.now));
         }
     }
 

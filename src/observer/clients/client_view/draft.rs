@@ -35,7 +35,7 @@ impl Draft {
     fn add(&mut self, record: impl Into<Record>) -> anyhow::Result<()> {
         let record = record.into();
         self.replayer
-            .record(&record, Offset::ZERO)
+            .replay_record(&record, Offset::ZERO)
             .map_err(|bad| anyhow!("{}", bad.cause))?;
         if let Some(all) = &mut self.records {
             let version = record.record_type().version_max;

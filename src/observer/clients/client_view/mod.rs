@@ -189,7 +189,7 @@ impl ClientView {
             return Ok(());
         }
         let text = first_error.unwrap_or_default();
-        self.limits.outdate(text.clone());
+        self.limits.mark_outdated(text.clone());
         Err(FailureKind::Unreachable.with(text))
     }
 
@@ -250,7 +250,7 @@ impl ClientView {
     }
 
     fn is_denied(&self) -> bool {
-        self.limits.refusal == Some(ErrorCode::ClusterAuthorizationFailed)
+        self.limits.describe_quorum_error == Some(ErrorCode::ClusterAuthorizationFailed)
     }
 
     /// Collects the evidence that the image has all topics.
@@ -264,7 +264,7 @@ impl ClientView {
             let denial = Fact::Missing(Reason::Denied(Right::DescribeCluster));
             let ids = self.image.brokers().keys();
             self.limits.hidden_topics = ids.map(|id| (id.0, denial.clone())).collect();
-            self.limits.without_list.clear();
+            self.limits.brokers_without_topic_list.clear();
             return Ok(());
         }
 
@@ -282,8 +282,10 @@ impl ClientView {
         let ids = self.image.brokers().keys();
         let limits = &mut self.limits;
         limits.hidden_topics = ids.map(|id| (id.0, self.hidden.count(*id))).collect();
-        limits.without_list = self.hidden.without_list();
-        if limits.knows_acls && limits.may_describe_all.is_none() && !limits.without_list.is_empty()
+        limits.brokers_without_topic_list = self.hidden.without_list();
+        if limits.knows_acls
+            && limits.may_describe_all.is_none()
+            && !limits.brokers_without_topic_list.is_empty()
         {
             let found = rights::allowed(connection, &rights::samples(&self.image)).await;
             let (_, are_all_allowed) = found?;
@@ -324,7 +326,7 @@ impl ClientView {
         limits.is_ahead = quorum_has_it == Some(false);
         limits.is_current =
             committed.is_some_and(|end| offset >= end - 1) && quorum_has_it == Some(true);
-        limits.refusal = report.as_ref().err().copied();
+        limits.describe_quorum_error = report.as_ref().err().copied();
         limits.report = report.ok().map(Arc::new);
         Ok(offset)
     }
@@ -371,7 +373,7 @@ impl ClientView {
             let levels = connection.describe_features().await?.levels;
             self.limits.kraft_version = levels.get(KRAFT_VERSION).copied().unwrap_or_default();
             self.limits.unknown_level = draft.set_features(levels);
-            let moves = match self.limits.refusal {
+            let moves = match self.limits.describe_quorum_error {
                 None => connection.list_reassignments().await?,
                 Some(_) => Ok(Default::default()),
             };

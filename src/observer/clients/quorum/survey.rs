@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use kraftd_common::reason::Reason;
-use kraftd_diagnosis::facts::voter::{Answer, Target, Way};
+use kraftd_diagnosis::facts::voter::{Answer, AnswerRoute, Target};
 use kraftd_shell::config::HostPort;
 use kraftd_shell::server::PeerSettings;
 use tokio::task::JoinSet;
@@ -34,10 +34,10 @@ pub(crate) async fn survey(
             }
             answers.push(Answer {
                 address: address.clone(),
-                way: if bootstrap.contains(&address) {
-                    Way::Given
+                route: if bootstrap.contains(&address) {
+                    AnswerRoute::Given
                 } else {
-                    Way::Advertised
+                    AnswerRoute::Advertised
                 },
                 view: Err(Reason::Unanswered),
                 returned_ms: None,
@@ -51,7 +51,7 @@ pub(crate) async fn survey(
             None => return answers,
         };
         if let Ok(view) = &view {
-            if answers[at].way == Way::Given || clusters.is_empty() {
+            if answers[at].route == AnswerRoute::Given || clusters.is_empty() {
                 clusters.extend(view.cluster_id.clone());
             }
             // An outdated address must not lead to all nodes of another cluster.

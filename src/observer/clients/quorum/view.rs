@@ -97,17 +97,17 @@ async fn read_state(
     mut connection: Connection,
     address: &HostPort,
 ) -> Result<VoterFacts, PeerError> {
-    view.levels = connection.describe_features().await?.levels;
+    view.feature_levels = connection.describe_features().await?.levels;
     if view.level(KRAFT_VERSION) > 0 {
         view.voters.clear();
     }
     let mut response = connection.describe_quorum().await?;
     view.note_denial(response.error.code(), "DESCRIBE");
     match response.local_status.take() {
-        Some(own) => view.add_own(*own),
+        Some(own) => view.add_local_status(*own),
         None => read_leader(&mut view, &mut connection).await?,
     }
-    let lacks_voters = view.own.is_some() && view.voters.is_empty();
+    let lacks_voters = view.local_status.is_some() && view.voters.is_empty();
     if (view.settings.is_none() || lacks_voters) && !view.denied.contains(&"DESCRIBE_CONFIGS") {
         read_settings(&mut view, &mut connection).await?;
     }
@@ -146,7 +146,7 @@ async fn read_settings(
     // The settings have addresses of the first listener, and this may be another one.
     let are_usable = list(LISTENERS).len() == 1;
     if are_usable {
-        view.servers = voters::parse_servers(&list(SERVERS)).unwrap_or_default();
+        view.bootstrap_servers = voters::parse_servers(&list(SERVERS)).unwrap_or_default();
     }
     if view.level(KRAFT_VERSION) == 0 && view.voters.is_empty() {
         let configured = voters::parse(&list(VOTERS)).unwrap_or_default();

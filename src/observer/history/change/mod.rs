@@ -7,7 +7,7 @@ mod definition;
 mod json;
 mod words;
 
-use kraftd_core::controller::configs::own::APART;
+use kraftd_core::controller::configs::own::PLACEHOLDER_BROKER;
 use kraftd_core::image::diff::{self, BrokerField, PartitionField};
 use kraftd_core::image::{
     Acl, Broker, ConfigResource, Controller, PartitionValue, QuotaEntity, ScramKey, ZkMigration,
@@ -172,7 +172,9 @@ impl Change {
     pub fn broker(&self) -> Option<i32> {
         match self {
             Self::Broker(id, _) => Some(id.0),
-            Self::Config(it) if it.resource.kind == configs::BROKER && it.resource != *APART => {
+            Self::Config(it)
+                if it.resource.kind == configs::BROKER && it.resource != *PLACEHOLDER_BROKER =>
+            {
                 it.resource.name.parse().ok()
             }
             _ => None,
@@ -181,7 +183,7 @@ impl Change {
 
     /// Whether the entry belongs to the topic, or is an ACL that matches it.
     pub fn is_about_topic(&self, name: &str) -> bool {
-        let matches = |it: &Acl| it.resource_type == ACL_TOPIC && it.is_about(name);
+        let matches = |it: &Acl| it.resource_type == ACL_TOPIC && it.matches_name(name);
         match self {
             Self::Acl(_, acls) => acls.iter().any(matches),
             _ => self.topic() == Some(name),

@@ -18,7 +18,7 @@ pub(super) fn mark(now: &Acls, steps: &mut [Step<'_>]) {
     }));
     // Only an ACL that outlasts the whole script counts, whichever of its lines the user runs.
     let stays_listed = |acl: &Acl| {
-        let mut others = now.about(acl.resource_type, &acl.resource_name);
+        let mut others = now.matching(acl.resource_type, &acl.resource_name);
         others.any(|other| other.covers(acl) && !removed.contains(other))
     };
     for step in steps {

@@ -17,7 +17,7 @@ use kraftd_core::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
 use kraftd_core::types::features::ELR_VERSION;
 use kraftd_core::types::{NodeId, Uuid, quote};
 use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
-use kraftd_diagnosis::remedies::{Action, Bootstrap, Remedy, is_plain};
+use kraftd_diagnosis::remedies::{Action, Bootstrap, Remedy, is_plain_config_value};
 
 use self::not_undone::NotUndone;
 pub use self::step::Step;
@@ -67,7 +67,7 @@ pub fn steps<'e>(
     let is_deletion = |it: &Change| matches!(it, Change::Topic(_, it) if it.before.is_some());
     events.retain(|it| !passing.has(&it.change) || is_deletion(&it.change));
 
-    let at = Bootstrap::of_script(now);
+    let at = Bootstrap::for_script(now);
     let step = |event: &'e Event| {
         let mut remedies = Vec::new();
         let mut notes = Vec::new();
@@ -238,7 +238,8 @@ impl<'e> State<'_, 'e> {
 
         let configs = self.settable(definition, notes).into_iter();
         // Further commands set the values that `--config` cannot.
-        let (configs, others): (Vec<_>, Vec<_>) = configs.partition(|it| is_plain(&it.1));
+        let (configs, others): (Vec<_>, Vec<_>) =
+            configs.partition(|it| is_plain_config_value(&it.1));
         let mut actions = vec![Ok(Action::CreateTopic {
             name: name.to_owned(),
             partitions: definition.partitions,
@@ -316,7 +317,7 @@ impl<'e> State<'_, 'e> {
         }
 
         let target = if *resource == ConfigResource::all_brokers() {
-            own::place(self.now, key)
+            own::resource_for_default(self.now, key)
         } else {
             resource.clone()
         };

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use kraftd_core::image::{Acl, ConfigResource, QuotaEntity};
 use kraftd_core::types::Uuid;
-use kraftd_diagnosis::remedies::{Action, is_plain};
+use kraftd_diagnosis::remedies::{Action, is_plain_config_value};
 
 use super::step::Step;
 use crate::observer::history::change::Change;
@@ -104,7 +104,9 @@ fn create_with_old_values(steps: &mut Vec<Step<'_>>) {
         };
 
         // `--config` cannot set every value.
-        is_kept[at] = value.as_deref().is_some_and(|it| !is_plain(it));
+        is_kept[at] = value
+            .as_deref()
+            .is_some_and(|it| !is_plain_config_value(it));
         steps[creation]
             .remedies
             .retain_mut(|remedy| match &mut remedy.action {
@@ -113,7 +115,7 @@ fn create_with_old_values(steps: &mut Vec<Step<'_>>) {
                     configs.extend(
                         value
                             .clone()
-                            .filter(|it| is_plain(it))
+                            .filter(|it| is_plain_config_value(it))
                             .map(|it| (key.clone(), it)),
                     );
                     true

@@ -1,8 +1,8 @@
 //! The settings whose old value can cost messages, or that Kafka's tool cannot set now.
 
 use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
-use kraftd_core::controller::configs::own::APART;
-use kraftd_core::controller::partitions::election::UNCLEAN;
+use kraftd_core::controller::configs::own::PLACEHOLDER_BROKER;
+use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::controller::partitions::stop::is_true;
 use kraftd_core::image::{ConfigResource, Image, configs};
 use kraftd_core::keys::{COMPARE_MS, PROTECTIONS, TRUSTED_DISKS};
@@ -32,7 +32,7 @@ pub(super) fn mark(now: &Image, defaults: &ReportedDefaults, step: &mut Step<'_>
         step.notes.push(note);
     }
     if let Action::SetConfig(target, ..) | Action::DeleteConfigs(target, _) = &remedy.action
-        && *target == *APART
+        && *target == *PLACEHOLDER_BROKER
     {
         let note = "Set CONTROLLERS to HOST:PORT of a controller; for TLS or SASL, set \
                     CONTROLLER_CONFIG to a client config file. The active controller must be \
@@ -71,7 +71,7 @@ pub(super) fn mark(now: &Image, defaults: &ReportedDefaults, step: &mut Step<'_>
     }
 
     let effect = defaults.effect_of(now, edit);
-    let risk = if key == UNCLEAN && enables_unclean_elections(now, edit, present) {
+    let risk = if key == UNCLEAN_ELECTION_CONFIG && enables_unclean_elections(now, edit, present) {
         "lose acknowledged messages in an unclean election"
     } else if effect.may_erase() {
         if effect.lacks_report() {
@@ -190,7 +190,7 @@ mod tests {
         let enables = |present, value| {
             let edit = ConfigEdit {
                 resource: &ConfigResource::topic("a"),
-                key: UNCLEAN,
+                key: UNCLEAN_ELECTION_CONFIG,
                 value,
             };
             enables_unclean_elections(&Image::empty(), edit, Some(present))

@@ -65,7 +65,7 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
     // With the protections off, no alert asks for credentials for the brokers.
     let report = cluster
         .quorum
-        .force_at(facts.status.node_id, Protection::OutageReport);
+        .protection_state_at(facts.status.node_id, Protection::OutageReport);
     if report != Some(Force::Unused) {
         out.metric(
             "unmeasured_brokers",

@@ -32,7 +32,7 @@ pub(super) fn write(out: &mut Text, facts: &Facts) {
 }
 
 fn rehearsal(out: &mut Text, status: &Status) {
-    if let Some(it) = status.rehearsed {
+    if let Some(it) = status.rehearsal_counts {
         let records = [
             ("equal", it.equal),
             ("known", it.known),
@@ -56,7 +56,7 @@ fn rehearsal(out: &mut Text, status: &Status) {
 
 fn node(out: &mut Text, facts: &Facts) {
     let status = &facts.status;
-    let mode = if status.only_observes {
+    let mode = if status.is_observer {
         "observer"
     } else {
         "controller"
@@ -93,14 +93,14 @@ fn node(out: &mut Text, facts: &Facts) {
     )
     .set(status.counters.propagation_timeouts);
     comparisons(out, status);
-    let demoted = facts.seen.subject().demoted().ids().count();
+    let demoted = facts.seen.subject().demoted_brokers().ids().count();
     out.metric(
         "demoted_brokers",
         "Brokers that are elected leader only as a last resort",
     )
     .set(demoted);
     sick_brokers(out, facts);
-    let counts = Condition::ALL.map(|it| (it.key(), facts.seen.metadata.counts.of(it)));
+    let counts = Condition::ALL.map(|it| (it.key(), facts.seen.metadata.counts.partitions_in(it)));
     out.metric("partitions", "Partitions that need attention")
         .by("state", counts);
     let certificates = || facts.certificates.iter();
@@ -214,12 +214,12 @@ fn voters(out: &mut Text, status: &Status) {
     out.metric("voter_in_sync", "0 if the voter is unresponsive or lagging")
         .by(
             "voter",
-            known().map(|it| (it.id, u8::from(health::fault(status, it).is_none()))),
+            known().map(|it| (it.id, u8::from(health::replica_fault(status, it).is_none()))),
         );
     out.metric("voter_lag_records", "Records that the voter lacks")
         .by(
             "voter",
-            known().filter_map(|it| Some((it.id, health::member(status, it).lag?))),
+            known().filter_map(|it| Some((it.id, health::member_from_report(status, it).lag?))),
         );
 
     let age = |voter: &Replica| {

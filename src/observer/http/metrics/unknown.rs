@@ -73,7 +73,7 @@ impl Unknown {
             }
         }
 
-        if view.doubt(&facts.seen.metadata.image).is_some() {
+        if view.limitation(&facts.seen.metadata.image).is_some() {
             unknown.bounds.extend(COUNTS);
         } else if view.topics_without_settings > 0 {
             unknown.bounds.push("kraftd_partitions");

@@ -6,7 +6,7 @@ use kraftd_core::controller::security::authorize::{ALLOW, Resource, WILDCARD};
 use kraftd_core::image::Acl;
 use kraftd_core::types::format::{clock, count};
 use kraftd_diagnosis::Severity;
-use kraftd_diagnosis::access::{Answer, Question, describe, parse_operation, parse_principal};
+use kraftd_diagnosis::access::{Answer, Question, describe_acl, parse_operation, parse_principal};
 use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, optional, state, text};
@@ -28,7 +28,7 @@ const NOTES_MAX: usize = 20;
 fn about_topic<'a>(page: &'a Page<'_>, name: &'a str) -> impl Iterator<Item = &'a Acl> {
     page.image
         .acls()
-        .about(Resource::Topic(name).parts().0, name)
+        .matching(Resource::Topic(name).parts().0, name)
 }
 
 /// The list of ACLs. A search also finds the entries that apply to a found topic or principal
@@ -51,7 +51,7 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
         matches(&it.principal)
             || matches(&it.resource_name)
             || (is_principal && it.principal == EVERYONE)
-            || (it.resource_name != WILDCARD && it.is_about(term))
+            || (it.resource_name != WILDCARD && it.matches_name(term))
             || of_topics.contains(it)
     });
 
@@ -77,14 +77,14 @@ fn table<'a>(
         let mut named = page
             .image
             .acls()
-            .named(acl.resource_type, &acl.resource_name);
+            .with_resource_name(acl.resource_type, &acl.resource_name);
         let id = named.find(|(_, it)| ***it == *acl);
         let added = id.and_then(|(id, _)| page.facts.seen.metadata.timeline.acl_added(*id));
         let severity = match acl.permission_type {
             ALLOW => Severity::Healthy,
             _ => Severity::Critical,
         };
-        let entry = state(severity, text(describe(acl)));
+        let entry = state(severity, text(describe_acl(acl)));
         [
             entry,
             optional(added.map(|it| clock(it, page.facts.seen.now))),
@@ -143,7 +143,7 @@ fn answer(page: &Page<'_>, topic: &str) -> Result<Option<Answer>, Error> {
         principal: page.query.read("principal", parse_principal)?,
         operation,
         resource: Resource::Topic(topic),
-        also: Vec::new(),
+        further_permissions: Vec::new(),
         host: page.query.read("host", str::parse)?,
         super_users: None,
         allows_without_acl: None,

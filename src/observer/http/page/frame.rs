@@ -124,7 +124,7 @@ fn header(page: &Page<'_>) -> Markup {
                 span.dim {
                     @if status.source.is_some() { "read from a log directory" }
                     @else if status.brokers.is_some() { "seen through the brokers" }
-                    @else if status.only_observes { "seen by an observer" }
+                    @else if status.is_observer { "seen by an observer" }
                     @else { "seen by controller " (status.node_id.0) ", " (status.role.as_str()) }
                     @if let Some(id) = leader {
                         " · "

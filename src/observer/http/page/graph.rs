@@ -5,7 +5,7 @@
 use std::cmp::Reverse;
 
 use kraftd_core::types::format::{count, duration, list, number};
-use kraftd_diagnosis::facts::series::{DOWN, Peaks, Period, Series};
+use kraftd_diagnosis::facts::series::{BROKERS_DOWN_INDEX, Peaks, Period, Series};
 use kraftd_diagnosis::{Condition, Severity};
 use maud::{Markup, html};
 
@@ -53,7 +53,7 @@ fn lane(page: &Page<'_>, columns: &[Peaks], condition: Condition) -> Markup {
     let (peak, offset) = columns
         .iter()
         .copied()
-        .fold(Peaks::default(), Peaks::with)
+        .fold(Peaks::default(), Peaks::merged_with)
         .0[at];
     let partitions = page.to("partitions").with("state", condition.key());
     html! {
@@ -117,12 +117,17 @@ fn bands(page: &Page<'_>, series: &Series, period: Period) -> Markup {
 
 fn words(peaks: Peaks) -> String {
     let levels = peaks.levels();
-    let partitions = levels[..DOWN]
+    let partitions = levels[..BROKERS_DOWN_INDEX]
         .iter()
         .zip(Condition::ALL)
         .filter(|it| *it.0 > 0);
     let partitions = partitions.map(|(level, it)| format!("{} {}", number(level), it.label()));
-    list(partitions.chain((levels[DOWN] > 0).then(|| count(levels[DOWN], "broker") + " down")))
+    list(
+        partitions.chain(
+            (levels[BROKERS_DOWN_INDEX] > 0)
+                .then(|| count(levels[BROKERS_DOWN_INDEX], "broker") + " down"),
+        ),
+    )
 }
 
 /// A link for each run of equal columns, to its worst state. The keyboard has the slider instead.
@@ -137,7 +142,7 @@ fn links(page: &Page<'_>, columns: &[Peaks]) -> Markup {
     html! {
         svg viewBox={ "0 0 " (COLUMNS) " 1" } preserveAspectRatio="none" {
             @for (x, run) in runs {
-                @if let Some(offset) = run[0].worst() {
+                @if let Some(offset) = run[0].worst_offset() {
                     a href=(view.with("at", offset).link()) tabindex="-1" {
                         desc { (words(run[0])) } rect x=(x) width=(run.len()) height="1" {}
                     }
@@ -155,10 +160,12 @@ pub(super) fn render(
     lines: &Markup,
 ) -> Option<Markup> {
     let columns = series.columns(period, COLUMNS);
-    columns.iter().find_map(|it| it.worst())?;
+    columns.iter().find_map(|it| it.worst_offset())?;
     Some(html! {
         div.lanes {
-            @for condition in &Condition::ALL[..DOWN] { (lane(page, &columns, *condition)) }
+            @for condition in &Condition::ALL[..BROKERS_DOWN_INDEX] {
+                (lane(page, &columns, *condition))
+            }
             (bands(page, series, period))
             div #plot aria-hidden="true" {
                 svg { (lines) }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use kraftd_core::controller::configs::own::APART;
+use kraftd_core::controller::configs::own::PLACEHOLDER_BROKER;
 use kraftd_core::image::configs::{BROKER, TOPIC};
 use kraftd_core::types::features::{KRAFT_VERSION, METADATA_VERSION};
 use kraftd_core::types::format::{clock, number};
@@ -38,7 +38,9 @@ pub(super) fn configs(page: &Page<'_>, size: Size) -> Markup {
         };
         let name = match (kind, name) {
             (TOPIC, _) => page.topic_link(name),
-            (BROKER, _) if name.is_empty() || name == APART.name => text("all brokers"),
+            (BROKER, _) if name.is_empty() || name == PLACEHOLDER_BROKER.name => {
+                text("all brokers")
+            }
             (BROKER, _) => {
                 let is_broker = |id: &i32| page.image.broker(NodeId(*id)).is_some();
                 let id = name.parse().ok().filter(is_broker);

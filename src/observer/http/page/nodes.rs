@@ -117,7 +117,7 @@ fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 9] {
     let is_leader = status.leader == Some(id);
     let broker = page.image.broker(id);
 
-    let role = match health::fault(status, replica) {
+    let role = match health::replica_fault(status, replica) {
         Some(fault) => state(
             status.leader.map_or(Critical, |_| Degraded),
             fault.state.label(),
@@ -135,7 +135,10 @@ fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 9] {
     let (lag_records, fetched) = if is_leader {
         (None, None)
     } else {
-        (health::member(status, replica).lag, replica.last_fetch)
+        (
+            health::member_from_report(status, replica).lag,
+            replica.last_fetch,
+        )
     };
     let lag = lag_records.map(|records| {
         match health::lag_ms(status, replica).filter(|ms| *ms >= 1_000) {
@@ -206,7 +209,7 @@ fn broker_state(page: &Page<'_>, id: NodeId) -> (Severity, &'static str) {
         BrokerPhase::Active if problems().any(|it| it.check == Check::BrokerSilent) => {
             (Degraded, "silent")
         }
-        BrokerPhase::Active if page.facts.seen.subject().demoted().contains(id.0) => {
+        BrokerPhase::Active if page.facts.seen.subject().demoted_brokers().contains(id.0) => {
             (page.fine(), "demoted")
         }
         BrokerPhase::Active => (page.fine(), "active"),
@@ -273,7 +276,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
         div.title { h2 { "Broker " (id) } }
         div.columns {
             div {
-                @if let Some(sentence) = subject.why_invalid() {
+                @if let Some(sentence) = subject.why_scope_invalid() {
                     section { p.empty { (sentence) } }
                 } @else {
                     @let (forecast, (findings, partitions)) = in_parallel(
@@ -381,7 +384,7 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 12] {
         html! {
             (state(severity, label))
             @if let Some((time, event)) = event {
-                @let words = page.facts.seen.subject().words(id.0, event);
+                @let words = page.facts.seen.subject().describe_event(id.0, event);
                 span.dim { ", " (words) " at " (clock(time, page.facts.seen.now)) }
             }
         },

@@ -3,8 +3,8 @@
 use kraftd_core::controller::partitions::replica::ReplicaPhase;
 use kraftd_core::image::{FoundPartition, Partition};
 use kraftd_core::types::ids::{base64url, is_reserved};
-use kraftd_diagnosis::facts::by_shape::ByShape;
-use kraftd_diagnosis::facts::listed::{Listed, is_internal};
+use kraftd_diagnosis::facts::by_shape::ShapeCache;
+use kraftd_diagnosis::facts::listed::{PartitionList, is_internal};
 use kraftd_diagnosis::remedies::explain::onset;
 use kraftd_diagnosis::{Condition, Severity, Since};
 use maud::{Markup, html};
@@ -17,7 +17,7 @@ const MIN_ISR: &str = "These partitions reject acks=all. kafka-topics.sh \
     fewer replicas than min.insync.replicas.";
 
 fn worst(page: &Page<'_>, found: FoundPartition<'_>) -> Option<Condition> {
-    let state = Some(found.state).filter(|state| !state.is_whole())?;
+    let state = Some(found.state).filter(|state| !state.is_fully_in_sync())?;
     let min_isr = page
         .facts
         .seen
@@ -41,7 +41,7 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
     let matches = page.matcher();
     let mut topics = Vec::new();
     let mut total = 0;
-    for (topic, own) in counts.troubled() {
+    for (topic, own) in counts.troubled_topics() {
         if own[condition as usize] > 0 && matches(topic.name()) {
             total += own[condition as usize];
             topics.push((is_internal(topic.name()), topic.name()));
@@ -70,14 +70,14 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
 pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Markup {
     let matches = page.matcher();
     let defaults = &page.facts.seen.metadata.counts.default_min_isr;
-    let mut ranks = ByShape::default();
-    let mut lists = <[Listed; Condition::ALL.len() + 1]>::default();
+    let mut ranks = ShapeCache::default();
+    let mut lists = <[PartitionList; Condition::ALL.len() + 1]>::default();
     let limit = page.rows(Size::Full).end;
 
     for found in page.image.partitions_possibly_on(&[id]) {
         let rank = ranks.get(
             found.state,
-            defaults.with_config(found.topic.config()).own,
+            defaults.with_config(found.topic.config()).topic_override,
             || {
                 let rank = worst(page, found).map_or(Condition::ALL.len(), |worst| worst as usize);
                 found.state.has_replica(id).then_some(rank)

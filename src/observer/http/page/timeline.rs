@@ -162,7 +162,7 @@ fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Ma
                                                " }
         @if wanted.from <= whole.from {
             "Nothing is known before " (clock(whole.from, now)) ". "
-        } @else if series.columns(earlier, 1)[0].worst().is_some() {
+        } @else if series.columns(earlier, 1)[0].worst_offset().is_some() {
             "There were more problems before this period. "
         }
         @if page.facts.status.incomplete.is_some() { "This node has skipped records. " }
@@ -175,7 +175,7 @@ fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Ma
             "Until " (clock(time, now)) ", changes within " (duration(ms.unsigned_abs()))
             " are merged, and shown at their peak. "
         }
-        @if let Some(time) = series.forgotten.filter(|it| *it >= wanted.from) {
+        @if let Some(time) = series.forgotten_until.filter(|it| *it >= wanted.from) {
             "Broker downtime is not shown before " (clock(time, now)) ". "
         }
         @if let Some(it) = page.reader.live.recent().start().filter(|it| {

@@ -42,7 +42,7 @@ pub(super) fn conditions(page: &Page<'_>) -> Markup {
     html! {
         nav.counts aria-label="Partitions that need attention" {
             @for condition in Condition::ALL {
-                @let count = page.facts.seen.metadata.counts.of(condition);
+                @let count = page.facts.seen.metadata.counts.partitions_in(condition);
                 @let is_open = page.query.get("state") == Some(condition.key());
                 a href=(page.to("partitions").with("state", condition.key()).link())
                     aria-current=[is_open.then_some("page")] {
@@ -88,7 +88,8 @@ fn first_matches<'a>(page: &Page<'a>, limit: usize) -> (Vec<&'a str>, usize) {
         _ => (!search.is_empty()).then(|| usize::from(topic.name().starts_with(search))),
     };
     let weight = |condition: Condition| Condition::ALL.len() - condition as usize;
-    let occurs = |condition: &Condition| page.facts.seen.metadata.counts.of(*condition) > 0;
+    let occurs =
+        |condition: &Condition| page.facts.seen.metadata.counts.partitions_in(*condition) > 0;
     let weight_max = Condition::ALL.into_iter().find(occurs).map_or(0, weight);
 
     let mut first = BinaryHeap::new();
@@ -211,7 +212,13 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
 /// The assumed value, and its source, of a config that a broker's `server.properties` can set under
 /// one of `names`.
 fn assumption(page: &Page<'_>, key: &str, default: Markup, names: &[&str]) -> (Markup, Markup) {
-    let stated = page.facts.seen.metadata.counts.default_min_isr.stated();
+    let stated = page
+        .facts
+        .seen
+        .metadata
+        .counts
+        .default_min_isr
+        .static_value();
     let (value, source) = match stated {
         Some(value) if key == MIN_ISR => (text(value), "this node's value"),
         _ => (default, "Kafka's default"),

@@ -4,7 +4,7 @@ use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{EXAMPLES_MAX, clock, count, number};
 use kraftd_diagnosis::diagnose;
 use kraftd_diagnosis::remedies::explain::Explanation;
-use kraftd_diagnosis::remedies::{Bootstrap, Shared};
+use kraftd_diagnosis::remedies::{Bootstrap, SharedRemedy};
 use kraftd_diagnosis::stop::{Nodes, Question, Reply};
 use kraftd_diagnosis::{Check, Effect, Entry, Finding, Scope, Severity, Subject, Verdict};
 use maud::{Markup, html};
@@ -21,7 +21,7 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
     let now = page.facts.seen.now;
     let is_overview = page.view().is_empty();
     let entries = verdict.entries();
-    let first = entries.first().map(Entry::lead);
+    let first = entries.first().map(Entry::lead_finding);
     let cause = first.map_or_else(|| verdict.summary(), |it| &it.text);
 
     html! {
@@ -83,7 +83,7 @@ fn is_prominent(finding: &Finding) -> bool {
 
 /// The age of the time that ends the text.
 fn age(page: &Page<'_>, finding: &Finding) -> Markup {
-    let since = finding.closing_time();
+    let since = finding.time_at_end_of_text();
     html! { @if let Some(it) = since { span.dim { (ago(it, page.facts.seen.now)) } } }
 }
 
@@ -111,7 +111,7 @@ fn effect_line(finding: &Finding, effect: &Effect) -> Markup {
 fn fix(page: &Page<'_>, finding: &Finding) -> Markup {
     html! {
         p.remedy { (prose(&finding.advice)) }
-        @for text in finding.commands(Bootstrap::of(page.image)) { (command(&text)) }
+        @for text in finding.commands(Bootstrap::from_metadata(page.image)) { (command(&text)) }
     }
 }
 
@@ -126,8 +126,8 @@ fn details(page: &Page<'_>, finding: &Finding) -> Markup {
 fn entry_details(page: &Page<'_>, entry: &Entry<'_>) -> Markup {
     html! {
         @for (finding, effect) in entry.effects() { (effect_line(finding, effect)) }
-        @for other in entry.others() { p { (prose(&other.text)) } }
-        @for finding in entry.advisers() { (fix(page, finding)) }
+        @for other in entry.other_findings() { p { (prose(&other.text)) } }
+        @for finding in entry.advising_findings() { (fix(page, finding)) }
         @for warning in entry.warnings() { p.remedy { (prose(warning)) } }
     }
 }
@@ -161,7 +161,7 @@ fn limited(items: impl ExactSizeIterator<Item = Markup>, max: usize) -> Markup {
 fn problems(page: &Page<'_>, entries: &[Entry<'_>]) -> Markup {
     let items = entries.iter().map(|entry| {
         let details = entry_details(page, entry);
-        list_item(page, entry.severity(), entry.lead(), &details)
+        list_item(page, entry.severity(), entry.lead_finding(), &details)
     });
     html! {
         @if !entries.is_empty() {
@@ -187,7 +187,7 @@ fn losses(page: &Page<'_>, verdict: &Verdict) -> Markup {
 
 fn advice(page: &Page<'_>, verdict: &Verdict) -> Markup {
     let is_folded = |finding: &&Finding| {
-        !finding.is_problem() && !is_prominent(finding) && !finding.check.is_loss()
+        !finding.is_problem() && !is_prominent(finding) && !finding.check.reports_message_loss()
     };
     let advice = Vec::from_iter(verdict.findings().iter().filter(is_folded));
     html! {
@@ -227,7 +227,8 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
                     @for remedy in &shared {
                         li {
                             p.remedy { (prose(&remedy.sentence())) }
-                            @if let Some(text) = &remedy.command(Bootstrap::of(page.image)) {
+                            @let bootstrap = Bootstrap::from_metadata(page.image);
+                            @if let Some(text) = &remedy.command(bootstrap) {
                                 (command(text))
                             }
                         }
@@ -251,7 +252,7 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
 pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Markup {
     let question = Question {
         nodes: Nodes::Ids(&[id]),
-        removes: false,
+        is_permanent: false,
         allows_unavoidable: false,
         min_isr: None,
         lists_all: false,
@@ -286,7 +287,7 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Markup {
     }
 }
 
-fn explained(page: &Page<'_>, it: &Explanation, shared: &[Shared<'_>]) -> Markup {
+fn explained(page: &Page<'_>, it: &Explanation, shared: &[SharedRemedy<'_>]) -> Markup {
     html! {
         li {
             p { (state(Severity::of(it.condition), &it.text)) }
@@ -296,7 +297,9 @@ fn explained(page: &Page<'_>, it: &Explanation, shared: &[Shared<'_>]) -> Markup
                     p.remedy { (format!("{number}. {}", remedy.sentence())) }
                     @if shared.iter().any(|it| it.covers(remedy)) {
                         p.dim { "See the command below, which covers several partitions." }
-                    } @else if let Some(text) = &remedy.command(Bootstrap::of(page.image)) {
+                    } @else if let Some(text) =
+                        &remedy.command(Bootstrap::from_metadata(page.image))
+                    {
                         (command(text))
                     }
                 }

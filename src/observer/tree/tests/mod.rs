@@ -163,7 +163,7 @@ fn view(image: &Image) -> View<'_> {
 
 fn json_of(view: View<'_>, selector: &str) -> Value {
     let (_, node) = view.find(selector).unwrap();
-    serde_json::from_slice(&json::of(view, node).line()).unwrap()
+    serde_json::from_slice(&json::of(view, node).into_line()).unwrap()
 }
 
 fn text_of(view: View<'_>, selector: &str) -> String {

@@ -6,14 +6,14 @@ use std::pin::pin;
 use std::task::Poll;
 
 use arc_swap::ArcSwap;
-use kraftd_core::node::{Published, Replica, Status};
+use kraftd_core::node::{PublishedState, Replica, Status};
 use kraftd_core::records::{PartitionRecord, Record, RegisterBrokerRecord, TopicRecord};
 use kraftd_core::types::{NodeId, Uuid};
 
 use super::*;
 
 /// Two fenced brokers without an address, and one partition.
-fn new_metadata() -> Arc<Published> {
+fn new_metadata() -> Arc<PublishedState> {
     let topic_id = Uuid::from_u128(1_000);
     let broker = |broker_id| RegisterBrokerRecord {
         broker_id,
@@ -33,7 +33,7 @@ fn new_metadata() -> Arc<Published> {
         ..PartitionRecord::default()
     };
 
-    let mut published = Published::nothing();
+    let mut published = PublishedState::empty();
     let records: [Record; 4] = [
         broker(1).into(),
         broker(2).into(),
@@ -60,7 +60,7 @@ fn observer() -> (Duty, Arc<Live>) {
     let live = Arc::new(Live::new(published, "unused".into()));
     let leader = NodeId(100);
     live.set_status(Status {
-        only_observes: true,
+        is_observer: true,
         leader: Some(leader),
         voters: vec![Replica {
             id: leader,

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use kraftd_core::controller::Settings;
-use kraftd_core::image::replayer::Incomplete;
+use kraftd_core::image::replayer::SkippedRecords;
 use kraftd_core::image::{Image, ReplayFault};
 use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::records::{Record, RemoveAccessControlEntryRecord, UserScramCredentialRecord};
@@ -61,7 +61,7 @@ fn stops<T>(result: Result<T, impl Display>) -> String {
     format!("{:#}", result.err().expect("the reader stops"))
 }
 
-fn skips(incomplete: Option<Incomplete>) -> String {
+fn skips(incomplete: Option<SkippedRecords>) -> String {
     format!("skips {}", incomplete.unwrap().reasons.concat())
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use kraftd_core::controller::partitions::election::UNCLEAN;
+use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::keys::{self, LISTENER_PREFIX, Reader};
 
 use super::error::{MoveError, RoleConflict};
@@ -45,7 +45,7 @@ pub(super) fn combined(
 
     let mut conflicts = BTreeSet::from(ACCESS);
     // Only a controller reads this one, so the broker's line had no effect so far.
-    conflicts.insert(UNCLEAN);
+    conflicts.insert(UNCLEAN_ELECTION_CONFIG);
     conflicts.retain(|key| broker.effective(key) != voter.effective(key));
     if broker.controller_listeners().first() != voter.controller_listeners().first() {
         conflicts.insert(CONTROLLER_NAMES);

@@ -15,7 +15,7 @@ use kraftd_core::records::rpc::ApiVersionsRequest;
 use kraftd_core::types::ErrorCode;
 use kraftd_core::types::features::{KRAFT_VERSION, supported_features};
 
-use crate::server::core::Published;
+use crate::server::core::PublishedState;
 use crate::wire::api_table::{Api, TABLE};
 use crate::wire::frame::API_VERSIONS_KEY;
 
@@ -49,7 +49,7 @@ pub(crate) fn unsupported() -> ApiVersionsResponse {
 pub(crate) fn respond(
     request: &ApiVersionsRequest,
     version: i16,
-    published: &Published,
+    published: &PublishedState,
     settings: &Settings,
 ) -> ApiVersionsResponse {
     if !is_valid(request, version) {

@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::permissions;
 use crate::server::client::TOOLS_ID;
-use crate::server::core::{Core, Published};
+use crate::server::core::{Core, PublishedState};
 use crate::wire::call::RequestMeta;
 
 /// EndpointType of brokers and of controllers.
@@ -75,7 +75,7 @@ pub(super) async fn await_election(
 pub(crate) fn respond(
     request: &DescribeClusterRequest,
     meta: &RequestMeta<'_>,
-    published: &Published,
+    published: &PublishedState,
 ) -> Result<DescribeClusterResponse, ApiError> {
     let unsupported = |text: &str| Err(ApiError::new(ErrorCode::UnsupportedVersion, text));
     match published.image.features().metadata_version() {
@@ -136,7 +136,7 @@ pub(crate) fn respond(
 }
 
 /// The operations on the cluster that the requester may do, one bit each; none without DESCRIBE.
-fn allowed_operations(meta: &RequestMeta<'_>, published: &Published) -> i32 {
+fn allowed_operations(meta: &RequestMeta<'_>, published: &PublishedState) -> i32 {
     let allows = |operation, audit| {
         permissions::allows((operation, Resource::Cluster), meta, published, audit)
     };
@@ -150,7 +150,7 @@ fn allowed_operations(meta: &RequestMeta<'_>, published: &Published) -> i32 {
 }
 
 /// The registered controllers with an endpoint of this listener, by id.
-fn controllers(published: &Published, listener: &str) -> Vec<DescribeClusterBroker> {
+fn controllers(published: &PublishedState, listener: &str) -> Vec<DescribeClusterBroker> {
     let controllers = published.image.controllers().values();
     let described = controllers.filter_map(|controller| {
         let mut endpoints = controller.endpoints.iter();

@@ -6,8 +6,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use indexmap::IndexMap;
 use kafka_protocol::messages::IncrementalAlterConfigsRequest;
-use kraftd_core::controller::audit::{Origin, Summary, Text, is_logged};
-use kraftd_core::controller::configs::loggers::{self, Altered};
+use kraftd_core::controller::audit::{ChangeSummary, EscapedText, RequestOrigin, is_enabled};
+use kraftd_core::controller::configs::loggers::{self, AlteredLoggers};
 use kraftd_core::keys::loggers::{Change, Loggers};
 use kraftd_core::types::ApiError;
 
@@ -50,15 +50,15 @@ impl LogLevels {
     /// Removes the loggers from a request and changes their levels.
     ///
     /// # Errors
-    /// See [`loggers::take`]; nothing is changed then.
+    /// See [`loggers::take_logger_changes`]; nothing is changed then.
     pub(super) fn take(
         &self,
         meta: &RequestMeta<'_>,
         request: &mut IncrementalAlterConfigsRequest,
         is_allowed: impl Fn() -> bool,
-    ) -> Result<Altered, ApiError> {
+    ) -> Result<AlteredLoggers, ApiError> {
         let node = meta.settings.node_id;
-        let altered = loggers::take(&self.current(), node, request, is_allowed)?;
+        let altered = loggers::take_logger_changes(&self.current(), node, request, is_allowed)?;
 
         // The last change of each logger: a request may name one ten thousand times.
         let changes = altered.changes.iter();
@@ -82,11 +82,11 @@ impl LogLevels {
             levels.change(change);
         }
 
-        let mut summary = Summary::default();
+        let mut summary = ChangeSummary::default();
         let after = levels.levels();
         for logger in changes.keys().map(|logger| logger.replace("::", ".")) {
             if let (Some(old), Some(new)) = (before.get(&logger), after.get(&logger)) {
-                let logger = Text(&logger);
+                let logger = EscapedText(&logger);
                 let old = old.name();
                 let new = new.name();
                 summary.add(format_args!("logger {logger}: level {old} -> {new}"));
@@ -94,8 +94,8 @@ impl LogLevels {
         }
 
         // The change may turn the audit log off or on.
-        let was_logged = is_logged();
-        let origin = Origin::new(&meta.context, meta.context.request);
+        let was_logged = is_enabled();
+        let origin = RequestOrigin::new(&meta.context, meta.context.request);
         origin.log(&summary, None);
         (self.apply)(&levels);
         if !was_logged {

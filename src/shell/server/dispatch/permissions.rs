@@ -8,7 +8,7 @@ use kraftd_core::controller::security::authorize::{
 };
 use kraftd_core::types::{ApiError, ErrorCode};
 
-use crate::server::core::Published;
+use crate::server::core::PublishedState;
 use crate::wire::api_table::{Api, Permission};
 use crate::wire::call::RequestMeta;
 
@@ -20,7 +20,7 @@ use crate::wire::call::RequestMeta;
 pub(crate) fn check(
     api: &Api,
     meta: &RequestMeta<'_>,
-    published: impl FnOnce() -> Arc<Published>,
+    published: impl FnOnce() -> Arc<PublishedState>,
 ) -> Result<(), ApiError> {
     let Some(rules) = meta.settings.authorizer.as_ref() else {
         return Ok(());
@@ -55,10 +55,10 @@ const fn forms_quorum(key: i16) -> bool {
 fn is_allowed_in_quorum(
     meta: &RequestMeta<'_>,
     rules: &AuthorizerRules,
-    published: &Published,
+    published: &PublishedState,
 ) -> bool {
     let cluster_action = (Operation::ClusterAction, Resource::Cluster);
-    let acls = published.quorum_access().acls();
+    let acls = published.quorum_auth_image().acls();
     let requester = meta.requester();
     // A denial is not final, so it is not in the audit log.
     let audit = Audit::Allowed;
@@ -86,7 +86,7 @@ fn is_allowed_in_quorum(
 pub(crate) fn check_cluster(
     operation: Operation,
     meta: &RequestMeta<'_>,
-    published: &Published,
+    published: &PublishedState,
 ) -> Result<(), ApiError> {
     if allows((operation, Resource::Cluster), meta, published, Audit::Both) {
         return Ok(());
@@ -109,7 +109,7 @@ pub(crate) fn check_cluster(
 pub(crate) fn allows(
     operation: (Operation, Resource<'_>),
     meta: &RequestMeta<'_>,
-    published: &Published,
+    published: &PublishedState,
     audit: Audit,
 ) -> bool {
     let rules = meta.settings.authorizer.as_ref();
@@ -145,7 +145,7 @@ mod tests {
         image
     }
 
-    fn checked(key: i16, user: &str, published: &Published) -> Result<(), ErrorCode> {
+    fn checked(key: i16, user: &str, published: &PublishedState) -> Result<(), ErrorCode> {
         let api = api_table::find(key).unwrap();
         let settings = Settings {
             authorizer: Some(AuthorizerRules {
@@ -181,10 +181,10 @@ mod tests {
 
     #[test]
     fn super_user_allowed_and_others_retry_until_entries_are_current() {
-        let mut published = Published::nothing();
+        let mut published = PublishedState::empty();
         published.image = allowing("late");
         published.end = Offset(9);
-        published.own_log = Some(allowing("ctl"));
+        published.local_log_image = Some(allowing("ctl"));
         let retry = Err(ErrorCode::UnknownServerError);
         for key in QUORUM {
             assert_eq!(checked(key, "admin", &published), Ok(()));
@@ -201,7 +201,7 @@ mod tests {
 
     #[test]
     fn committed_entries_alone_decide_once_they_are_current() {
-        let mut published = Published::nothing();
+        let mut published = PublishedState::empty();
         published.image = allowing("late");
         published.is_current = true;
         for key in QUORUM {

@@ -114,14 +114,14 @@ fn warnings(image: &Image, settings: &Settings, values: &Values) -> BTreeSet<Str
 
     let unusable = unusable(image, settings).map(|config| {
         let used = config
-            .counts
+            .effective_value
             .map(|used| format!("; {} is used", quote(&used)));
         format!(
             "{}={} of {} has no effect: {}{}; set another value, or delete this dynamic config \
              with kafka-configs",
             quote(&config.key),
             quote(&config.value),
-            scope(config.of_all),
+            scope(config.is_cluster_default),
             quote(&config.why),
             used.unwrap_or_default(),
         )

@@ -45,7 +45,7 @@ pub fn pack(
 ) -> anyhow::Result<()> {
     let error_context = || format!("cannot write {}", path.display());
     let write_archive = || -> io::Result<NamedTempFile<File>> {
-        let create = |name: &Path| File::open_as(name, Mode::New(0o600));
+        let create = |name: &Path| File::open_as(name, Mode::CreateNew(0o600));
         let file = tempfile::Builder::new()
             .prefix(".kraftd-")
             .make_in(path.parent().unwrap_or(path), create)?;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{self, File, Mode, atomic};
-use crate::storage::listing::names;
+use crate::storage::listing::sorted_names;
 
 /// The user and the group that run a node.
 #[derive(Clone, Copy, Debug)]
@@ -28,7 +28,7 @@ impl Owner {
 
     /// Makes `owner` the owner of `path`. Only root can do that, so for any other user this does
     /// nothing.
-    pub(super) fn give(owner: Option<Self>, path: &Path) -> Result<()> {
+    pub(super) fn chown_if_root(owner: Option<Self>, path: &Path) -> Result<()> {
         if rustix::process::geteuid().is_root()
             && let Some(Self { user, group }) = owner
         {
@@ -39,13 +39,13 @@ impl Owner {
 }
 
 /// Creates `dir` and the missing directories above it, which only their owner can enter.
-pub fn create_private(dir: &Path, owner: Option<Owner>) -> Result<()> {
+pub fn create_private_dirs(dir: &Path, owner: Option<Owner>) -> Result<()> {
     let mut path = PathBuf::new();
     for name in dir.components() {
         path.push(name);
         if !fs::exists(&path) {
             fs::create_private_dir(&path).context("create", &path)?;
-            Owner::give(owner, &path)?;
+            Owner::chown_if_root(owner, &path)?;
         }
     }
 
@@ -55,7 +55,7 @@ pub fn create_private(dir: &Path, owner: Option<Owner>) -> Result<()> {
 
 /// Creates a file with durable content, which only this user can read until `grant` changes that.
 pub fn write_private(path: &Path, bytes: &[u8], grant: impl FnOnce() -> Result<()>) -> Result<()> {
-    let mut file = File::open_as(path, Mode::New(0o600)).context("write", path)?;
+    let mut file = File::open_as(path, Mode::CreateNew(0o600)).context("write", path)?;
     file.write_all(bytes).context("write", path)?;
     grant()?;
     file.sync_all().context("write", path)
@@ -63,15 +63,15 @@ pub fn write_private(path: &Path, bytes: &[u8], grant: impl FnOnce() -> Result<(
 
 /// Copies the files of the partition's directory `from` durably into the new directory `to`.
 pub fn copy_log(from: &Path, to: &Path, owner: Option<Owner>) -> Result<()> {
-    create_private(to, owner)?;
-    for name in names(from)? {
+    create_private_dirs(to, owner)?;
+    for name in sorted_names(from)? {
         let source = from.join(&name);
         let copy = to.join(&name);
         if fs::is_file(&source) {
             fs::copy(&source, &copy).context("write", &copy)?;
             // The copy has the mode of its source, which may be read-only.
             fs::set_mode(&copy, 0o644).context("write", &copy)?;
-            Owner::give(owner, &copy)?;
+            Owner::chown_if_root(owner, &copy)?;
             let file = File::open(&copy).context("write", &copy)?;
             file.sync_all().context("write", &copy)?;
         }
@@ -80,7 +80,7 @@ pub fn copy_log(from: &Path, to: &Path, owner: Option<Owner>) -> Result<()> {
 }
 
 /// The first unused path in `dir` whose name is `prefix` followed by a number.
-pub(super) fn free_name(dir: &Path, prefix: &str) -> PathBuf {
+pub(super) fn unused_path(dir: &Path, prefix: &str) -> PathBuf {
     let mut paths = (1..u32::MAX).map(|number| dir.join(format!("{prefix}{number}")));
     let free = paths.find(|path| !fs::exists(path) && fs::read_link(path).is_none());
     free.unwrap_or_default()

@@ -7,17 +7,17 @@ use kraftd_core::raft::{ControlRecord, QuorumState, VoterNode};
 use kraftd_core::records::VersionedRecord;
 use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid};
 
-use super::files::create_private;
+use super::files::create_private_dirs;
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use crate::storage::formats::origin_file::Run;
+use crate::storage::formats::origin_file::LogOrigin;
 use crate::storage::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
 use crate::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
 use crate::storage::fs::{self, File, atomic};
 use crate::storage::listing::PARTITION_DIR;
 use crate::storage::log::segment;
 use crate::storage::named::NamedPath;
-use crate::storage::reader::scan::wire_records;
+use crate::storage::reader::scan::decode_control_records;
 use crate::storage::reader::{Item, Source, Target};
 use crate::storage::snapshot::{self, SnapshotWriter};
 
@@ -64,7 +64,7 @@ impl Quorum {
                 && batch.is_control()
                 && offsets.contains(&batch.base_offset())
             {
-                for (_, record) in wire_records(&file.path, &batch)? {
+                for (_, record) in decode_control_records(&file.path, &batch)? {
                     if let Some(record) = control::from_wire(record) {
                         quorum.apply(record);
                     }
@@ -80,7 +80,7 @@ impl Quorum {
     }
 
     /// A voter of which only the id is known.
-    pub const fn voter(id: NodeId) -> VoterNode {
+    pub const fn voter_without_address(id: NodeId) -> VoterNode {
         VoterNode {
             key: ReplicaKey {
                 id,
@@ -92,7 +92,11 @@ impl Quorum {
     }
 
     fn set_static_voters(&mut self, ids: &[NodeId]) {
-        self.voters = ids.iter().copied().map(Self::voter).collect();
+        self.voters = ids
+            .iter()
+            .copied()
+            .map(Self::voter_without_address)
+            .collect();
     }
 
     fn apply(&mut self, record: ControlRecord) {
@@ -111,33 +115,33 @@ impl Quorum {
 pub type Sink<'a> = &'a mut dyn FnMut(VersionedRecord);
 
 /// The content of a new log directory.
-pub struct Content<'a> {
+pub struct NewLogDirectory<'a> {
     /// The id of the directory's only snapshot.
     pub id: OffsetAndEpoch,
     /// The timestamp of the newest record that the snapshot covers.
     pub time: Timestamp,
     pub quorum: &'a Quorum,
     /// The content of `kraftd-origin`. `None` for a backup, which begins no new log.
-    pub run: Option<Run>,
+    pub origin: Option<LogOrigin>,
     /// Passes each metadata record of the snapshot to the given callback.
     pub records: &'a dyn Fn(Sink<'_>),
 }
 
-impl Content<'_> {
+impl NewLogDirectory<'_> {
     /// Creates the log directory `root` and writes it durably. Only this user can enter the
     /// directories that this creates.
     pub fn write(&self, root: &Path, identity: &MetaProperties) -> Result<()> {
         let dir = root.join(PARTITION_DIR);
-        create_private(root, None)?;
+        create_private_dirs(root, None)?;
         fs::create_private_dir(&dir).context("create", &dir)?;
-        self.fill(root, identity)
+        self.write_files(root, identity)
     }
 
     /// Writes the files into the log directory `root`, whose partition's directory must exist and
     /// be empty.
-    pub fn fill(&self, root: &Path, identity: &MetaProperties) -> Result<()> {
+    pub fn write_files(&self, root: &Path, identity: &MetaProperties) -> Result<()> {
         let dir = root.join(PARTITION_DIR);
-        if let Some(origin) = self.run {
+        if let Some(origin) = self.origin {
             origin.write(&dir)?;
         }
         self.write_snapshot(&dir)?;

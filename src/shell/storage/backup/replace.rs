@@ -9,15 +9,15 @@ use std::path::{Path, PathBuf};
 
 use rustix::io::Errno;
 
-use super::files::{Owner, copy_log, create_private, free_name};
+use super::files::{Owner, copy_log, create_private_dirs, unused_path};
 use super::mounts::check_replaceable;
-use super::staged::{self, NewFile, Staged};
+use super::staged::{self, NewConfigFile, StagedConfig};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
 use crate::storage::fs::lock::DirLock;
 use crate::storage::fs::{self, atomic};
-use crate::storage::listing::{PARTITION_DIR, REPLACED, names};
+use crate::storage::listing::{PARTITION_DIR, REPLACED_DIR_PREFIX, sorted_names};
 
 /// The name prefix of a log that is not in place: the new one before the swap, and the old one
 /// after it. A number from 1 on follows.
@@ -39,11 +39,11 @@ pub struct Replacement<'a> {
     /// The node's new `meta.properties`.
     pub identity: Option<&'a MetaProperties>,
     /// The node's new `server.properties`.
-    pub file: Option<NewFile>,
+    pub file: Option<NewConfigFile>,
 }
 
 /// The paths at which the replaced log and the replaced `server.properties` are kept.
-pub struct Kept {
+pub struct ReplacedPaths {
     /// The kept logs. If there are several, all but the node's old log are left from an interrupted
     /// run.
     pub logs: Vec<PathBuf>,
@@ -54,19 +54,19 @@ pub struct Kept {
 impl Replacement<'_> {
     /// Replaces the node's files durably. The log comes before `server.properties`, because the old
     /// config is harmless with the new log.
-    pub fn write(&self) -> Result<Kept> {
+    pub fn write(&self) -> Result<ReplacedPaths> {
         self.check_mounts()?;
-        create_private(self.root, self.owner)?;
+        create_private_dirs(self.root, self.owner)?;
         let _lock = DirLock::acquire(self.root)?;
 
         staged::remove_temporaries(self.config);
-        let stage = |file| Staged::write(self.config, file, self.owner);
+        let stage = |file| StagedConfig::write(self.config, file, self.owner);
         let staged = self.file.as_ref().map(stage).transpose()?;
 
         let logs = self.write_directory()?;
-        let file = staged.map(Staged::finish).transpose()?.flatten();
+        let file = staged.map(StagedConfig::finish).transpose()?.flatten();
         atomic::sync_path(self.config.parent().unwrap_or(self.config))?;
-        Ok(Kept { logs, file })
+        Ok(ReplacedPaths { logs, file })
     }
 
     /// Refuses to begin if a path to replace is a mount point. Its rename would fail halfway, and
@@ -96,7 +96,7 @@ impl Replacement<'_> {
         if let Some(identity) = self.identity {
             let path = root.join(META_PROPERTIES_FILE);
             identity.write(&path)?;
-            Owner::give(self.owner, &path)?;
+            Owner::chown_if_root(self.owner, &path)?;
         }
 
         let kept = keep_parked_logs(root)?;
@@ -121,7 +121,7 @@ fn replace_log(root: &Path, from: &Path, owner: Option<Owner>) -> Result<()> {
         Err(_) if !fs::exists(&live) => fs::rename(&new, &live),
         // Some file systems, such as NFS, cannot swap atomically, so it takes two renames.
         Err(Some(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP)) => {
-            fs::rename(&live, &free_name(root, PARKED_LOG_PREFIX))
+            fs::rename(&live, &unused_path(root, PARKED_LOG_PREFIX))
                 .and_then(|()| fs::rename(&new, &live))
         }
         _ => exchanged,
@@ -136,12 +136,12 @@ fn prepare_dir_for_copy(root: &Path, from: &Path, owner: Option<Owner>) -> Resul
         .into_iter()
         .find(|dir| is_copy(dir, from))
     else {
-        return Ok(free_name(root, PARKED_LOG_PREFIX));
+        return Ok(unused_path(root, PARKED_LOG_PREFIX));
     };
-    for name in names(&dir)? {
+    for name in sorted_names(&dir)? {
         atomic::remove(&dir.join(name))?;
     }
-    Owner::give(owner, &dir).map(|()| dir)
+    Owner::chown_if_root(owner, &dir).map(|()| dir)
 }
 
 /// Whether `dir` is a complete or partial copy of `from`, so that deleting it loses nothing. A
@@ -158,12 +158,13 @@ fn is_copy(dir: &Path, from: &Path) -> bool {
     };
 
     // If `dir` is a symbolic link, its files could be those of `from` itself.
-    fs::read_link(dir).is_none() && names(dir).is_ok_and(|files| files.iter().all(is_partial_copy))
+    fs::read_link(dir).is_none()
+        && sorted_names(dir).is_ok_and(|files| files.iter().all(is_partial_copy))
 }
 
 /// The logs in `root` that are not in place, named `__cluster_metadata-N` with N from 1 on.
 fn parked_logs(root: &Path) -> Result<Vec<PathBuf>> {
-    let parked = names(root)?.into_iter().filter(|name| {
+    let parked = sorted_names(root)?.into_iter().filter(|name| {
         let number = name.strip_prefix(PARKED_LOG_PREFIX).map(str::parse::<u32>);
         matches!(number, Some(Ok(1..)))
     });
@@ -176,7 +177,7 @@ fn keep_parked_logs(root: &Path) -> Result<Vec<PathBuf>> {
     let live = root.join(PARTITION_DIR);
     let mut kept = Vec::new();
     for old in parked_logs(root)? {
-        let target = free_name(&live, REPLACED);
+        let target = unused_path(&live, REPLACED_DIR_PREFIX);
         fs::rename(&old, &target).context("rename", &old)?;
         kept.push(target);
     }
@@ -202,10 +203,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let [root, log, outer] = ["data/.", "a/../log", "etc"].map(|name| dir.path().join(name));
         let (inner, config) = (outer.join("kafka"), outer.join("kafka/server.properties"));
-        create_private(&log, None).unwrap();
-        create_private(&inner, None).unwrap();
+        create_private_dirs(&log, None).unwrap();
+        create_private_dirs(&inner, None).unwrap();
         fs::write(&config, b"old").unwrap();
-        let new = NewFile {
+        let new = NewConfigFile {
             bytes: b"new".to_vec(),
             has_new_secret: false,
         };
@@ -223,7 +224,7 @@ mod tests {
             std::thread::scope(|scope| {
                 scope.spawn(|| {
                     drop_privileges();
-                    assert!(names(&inner).is_err());
+                    assert!(sorted_names(&inner).is_err());
                     replacement.write().unwrap();
                 });
             });

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{XattrFlags, getxattr, removexattr, setxattr};
 
-use super::files::{Owner, create_private, free_name, write_private};
+use super::files::{Owner, create_private_dirs, unused_path, write_private};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{self, atomic};
-use crate::storage::listing::REPLACED;
+use crate::storage::listing::REPLACED_DIR_PREFIX;
 
 /// The extension of the new file until it is renamed into place.
 const NEW_EXTENSION: &str = "kraftd-new";
@@ -23,7 +23,7 @@ const ACCESS_ATTRIBUTES: [&str; 2] = ["system.nfs4_acl", "security.selinux"];
 const ATTRIBUTE_BYTES_MAX: usize = 65_536;
 
 /// The content of a node's new `server.properties`.
-pub struct NewFile {
+pub struct NewConfigFile {
     pub bytes: Vec<u8>,
     /// Whether the new file has a secret that the current one lacks.
     pub has_new_secret: bool,
@@ -31,17 +31,21 @@ pub struct NewFile {
 
 /// A new `server.properties` that is written under a temporary name, beside the file that it will
 /// replace. Dropping this deletes it.
-pub(super) struct Staged<'a> {
+pub(super) struct StagedConfig<'a> {
     temporary: PathBuf,
     target: &'a Path,
 }
 
-impl<'a> Staged<'a> {
+impl<'a> StagedConfig<'a> {
     /// Writes the new file under its temporary name. It gets the owner, mode and ACL of the current
     /// file. If there is none, or if every user could then read a new secret, only the node's
     /// `owner` can read it.
-    pub(super) fn write(target: &'a Path, file: &NewFile, owner: Option<Owner>) -> Result<Self> {
-        create_private(target.parent().unwrap_or(target), owner)?;
+    pub(super) fn write(
+        target: &'a Path,
+        file: &NewConfigFile,
+        owner: Option<Owner>,
+    ) -> Result<Self> {
+        create_private_dirs(target.parent().unwrap_or(target), owner)?;
         let temporary = target.with_added_extension(NEW_EXTENSION);
         let staged = Self { temporary, target };
 
@@ -50,7 +54,7 @@ impl<'a> Staged<'a> {
             Some(old) if !(file.has_new_secret && is_public(&old)) => {
                 copy_access(target, &old, &staged.temporary)
             }
-            _ => Owner::give(owner, &staged.temporary),
+            _ => Owner::chown_if_root(owner, &staged.temporary),
         };
         write_private(&staged.temporary, &file.bytes, grant)?;
         Ok(staged)
@@ -60,7 +64,7 @@ impl<'a> Staged<'a> {
     /// the copy. The caller must fsync the directory.
     pub(super) fn finish(self) -> Result<Option<PathBuf>> {
         let target = self.target;
-        let kept = fs::exists(target).then(|| unused_name_beside(target, REPLACED));
+        let kept = fs::exists(target).then(|| unused_name_beside(target, REPLACED_DIR_PREFIX));
         if let Some(copy) = &kept {
             let part = target.with_added_extension(OLD_EXTENSION);
             let old = fs::ownership(target);
@@ -75,7 +79,7 @@ impl<'a> Staged<'a> {
     }
 }
 
-impl Drop for Staged<'_> {
+impl Drop for StagedConfig<'_> {
     fn drop(&mut self) {
         remove_temporaries(self.target);
     }
@@ -129,7 +133,7 @@ fn read_attribute(path: &Path, name: &str) -> Option<Vec<u8>> {
 /// An unused name in the directory of `file`, such as `server.properties.replaced-1`.
 fn unused_name_beside(file: &Path, suffix: &str) -> PathBuf {
     let name = file.file_name().unwrap_or_default().to_string_lossy();
-    free_name(file.parent().unwrap_or(file), &format!("{name}.{suffix}"))
+    unused_path(file.parent().unwrap_or(file), &format!("{name}.{suffix}"))
 }
 
 #[cfg(test)]
@@ -169,11 +173,14 @@ mod tests {
                 Err(rustix::io::Errno::NOTSUP) => return,
                 result => result.unwrap(),
             }
-            let new = NewFile {
+            let new = NewConfigFile {
                 bytes: b"new".to_vec(),
                 has_new_secret: false,
             };
-            let kept = Staged::write(&place, &new, None).unwrap().finish().unwrap();
+            let kept = StagedConfig::write(&place, &new, None)
+                .unwrap()
+                .finish()
+                .unwrap();
             for file in [place, kept.unwrap()] {
                 assert_eq!(read_attribute(&file, POSIX_ACL), has_own.then(acl));
             }

@@ -55,7 +55,7 @@ impl Extent {
 
     /// Whether the log has the last record that the snapshot `id` covers, or that record lies
     /// before the log start.
-    pub fn has(&self, id: OffsetAndEpoch) -> bool {
+    pub fn contains_end_of(&self, id: OffsetAndEpoch) -> bool {
         id.offset < self.start
             || (id.offset <= self.end && self.epoch_at(id.offset.prev()) == Some(id.epoch))
     }

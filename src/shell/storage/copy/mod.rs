@@ -27,7 +27,7 @@ use super::{listing, snapshot};
 /// opened, so that a start reads the files only once. The default is the state of an empty log.
 pub trait Content: Default {
     /// Builds the state from the snapshot `id` in `dir`.
-    fn of_snapshot(dir: NamedPath<'_>, id: OffsetAndEpoch) -> anyhow::Result<Self>;
+    fn from_snapshot(dir: NamedPath<'_>, id: OffsetAndEpoch) -> anyhow::Result<Self>;
     /// Applies the next batch after the snapshot.
     fn add(&mut self, batch: &Batch);
 }
@@ -65,7 +65,7 @@ impl LogCopy {
         // Start from the newest snapshot, or from the empty state if the log begins at offset 0. If
         // neither is possible, everything is copied again.
         let loaded = match snapshots.last() {
-            Some(id) => C::of_snapshot(dir.into(), *id)
+            Some(id) => C::from_snapshot(dir.into(), *id)
                 .ok()
                 .map(|content| (content, id.offset)),
             None => (first == Offset::ZERO).then(|| (C::default(), first)),
@@ -122,7 +122,7 @@ impl LogCopy {
         let kept = BTreeSet::from_iter(logs.chain(snapshots));
 
         // Delete the newest files first, so that a crash leaves no gap in the log.
-        let paths = listing::names(dir)?
+        let paths = listing::sorted_names(dir)?
             .into_iter()
             .rev()
             .map(|name| dir.join(name));
@@ -177,7 +177,8 @@ impl LogCopy {
     /// records. Returns whether it was added.
     pub fn add_snapshot(&mut self, source: &Path, id: OffsetAndEpoch) -> Result<bool> {
         let is_new = id.offset > self.extent.start() && self.extent.snapshots().last() < Some(&id);
-        let is_added = is_new && self.extent.has(id) && self.copy_snapshot(source, id)?;
+        let is_added =
+            is_new && self.extent.contains_end_of(id) && self.copy_snapshot(source, id)?;
         if is_added {
             self.extent.add_snapshot(id);
         }
@@ -196,7 +197,7 @@ impl LogCopy {
             path: &self.dir,
             name: source,
         };
-        let content = match C::of_snapshot(copy, id) {
+        let content = match C::from_snapshot(copy, id) {
             Ok(content) => content,
             Err(error) => {
                 let _ = fs::remove_file(&snapshot::path(&self.dir, id));
@@ -264,7 +265,7 @@ impl Comparison {
 
     /// Compares the source's next `batch` with the copy. Returns the offset from which they differ,
     /// if they do.
-    pub fn conflict(&mut self, copy: &LogCopy, batch: &Batch) -> Result<Option<Offset>> {
+    pub fn first_difference(&mut self, copy: &LogCopy, batch: &Batch) -> Result<Option<Offset>> {
         let base = batch.base_offset();
         if batch.end_offset() <= copy.extent.start() {
             return Ok(None);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 
 use crate::storage::fault::{Result, StorageFault};
-use crate::storage::fs::{self, File, Mode, Name, atomic};
+use crate::storage::fs::{self, File, Mode, RemovablePath, atomic};
 use crate::storage::log::segment::log_path;
 use crate::storage::snapshot;
 
@@ -38,7 +38,7 @@ impl CopiedSegment {
 
     /// Opens a segment for appends after its first `bytes`, and truncates the rest.
     pub(super) fn open(dir: &Path, base: Offset, bytes: u64) -> Result<Self> {
-        let file = File::open_as(&log_path(dir, base), Mode::Keep);
+        let file = File::open_as(&log_path(dir, base), Mode::ReadWriteOrCreate);
         let file = file.and_then(|file| file.set_len(bytes).map(|()| file));
         Ok(Self {
             file: file.map_err(cannot("write to", dir))?,
@@ -74,7 +74,7 @@ impl CopiedSegment {
 #[derive(Debug)]
 pub struct CopiedSnapshot {
     path: PathBuf,
-    temporary: Name,
+    temporary: RemovablePath,
     file: File,
 }
 

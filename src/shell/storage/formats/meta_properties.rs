@@ -48,7 +48,7 @@ impl MetaProperties {
     ///
     /// # Errors
     /// Those of [`Self::read`], and `Identity` if `dir` is a file.
-    pub(crate) fn of_directory(dir: &Path, config_name: &str) -> Result<Option<Self>> {
+    pub(crate) fn read_from_log_dir(dir: &Path, config_name: &str) -> Result<Option<Self>> {
         if fs::exists(dir) && !fs::is_dir(dir) {
             let message = format!("{config_name} points to {}, which is a file", dir.display());
             let fault = StorageFault::new(FaultKind::Identity, dir, message);

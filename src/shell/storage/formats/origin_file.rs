@@ -18,7 +18,7 @@ const BYTES_MAX: u64 = 1024;
 
 /// The run of `kraftd move` or `kraftd recover` that created a metadata log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Run {
+pub struct LogOrigin {
     /// The snapshot with which the new log begins.
     pub start: OffsetAndEpoch,
     /// The position of the last record in the old log from which the metadata was taken.
@@ -28,7 +28,7 @@ pub struct Run {
     pub is_behind: bool,
 }
 
-impl Run {
+impl LogOrigin {
     /// Reads the file in the partition's directory `dir`; `None` if it does not exist.
     ///
     /// # Errors
@@ -89,16 +89,19 @@ mod tests {
     #[test]
     fn recorded_sample_is_read_and_each_damage_refused() {
         let sample = Path::new("../../fixtures/kraftd/origin-v1");
-        let run = Run::read(sample).unwrap().unwrap();
+        let run = LogOrigin::read(sample).unwrap().unwrap();
         assert!(run.start.epoch > Epoch::JUMP && run.source.epoch < Epoch::JUMP);
         let (dir, bytes) = (tempfile::tempdir().unwrap(), run.encode().into_bytes());
-        assert_eq!(Run::read(dir.path()).unwrap(), None);
+        assert_eq!(LogOrigin::read(dir.path()).unwrap(), None);
         for at in 0..bytes.len() {
             let mut flipped = bytes.clone();
             flipped[at] ^= 1;
             for damaged in [&flipped, &bytes[..at]] {
                 std::fs::write(dir.path().join(ORIGIN_FILE), damaged).unwrap();
-                assert_eq!(Run::read(dir.path()).unwrap_err().kind, FaultKind::Damaged);
+                assert_eq!(
+                    LogOrigin::read(dir.path()).unwrap_err().kind,
+                    FaultKind::Damaged
+                );
             }
         }
     }

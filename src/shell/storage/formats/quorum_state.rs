@@ -18,7 +18,7 @@ use crate::storage::fs::atomic;
 pub const QUORUM_STATE_FILE: &str = "quorum-state";
 
 /// The advice in findings about a lost vote.
-pub(in crate::storage) const LOST_VOTE: &str =
+pub(in crate::storage) const LOST_VOTE_ADVICE: &str =
     "kraftd can still start, and votes again as soon as that is safe.";
 
 /// The highest known `data_version`.
@@ -146,7 +146,7 @@ pub(crate) fn encode(state: &QuorumState) -> String {
 
 /// Whether `text` is exactly what the Java controller or kraftd would write for the values in it.
 /// `clusterId` may have any value, because Kafka filled it in before 3.9.
-pub(crate) fn is_as_written(text: &[u8]) -> bool {
+pub(crate) fn is_canonical(text: &[u8]) -> bool {
     let value = serde_json::from_slice::<Value>(text).ok();
     let value = value.filter(|value| value.to_string().as_bytes() == text);
     let Some(Value::Object(mut fields)) = value else {
@@ -165,7 +165,7 @@ pub(crate) fn is_as_written(text: &[u8]) -> bool {
 }
 
 /// The `clusterId` in a file of version 0, unless it is empty. The Java controller ignores it.
-pub(crate) fn named_cluster(text: &[u8]) -> Option<String> {
+pub(crate) fn stored_cluster_id(text: &[u8]) -> Option<String> {
     let fields: Map<String, Value> = serde_json::from_slice(text).ok()?;
     let id = fields.get("clusterId")?.as_str()?;
     (!id.is_empty()).then(|| id.to_owned())
@@ -185,7 +185,7 @@ fn i32_field(path: &Path, fields: &Map<String, Value>, name: &str) -> Result<i32
 
 fn damaged(path: &Path, problem: &str) -> StorageFault {
     let message = format!("{} cannot be read: {problem}", path.display());
-    StorageFault::new(FaultKind::Damaged, path, message).with_help(LOST_VOTE)
+    StorageFault::new(FaultKind::Damaged, path, message).with_help(LOST_VOTE_ADVICE)
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use rustix::fs::{FlockOperation, SeekFrom, fcntl_lock, fstatvfs, seek};
 use rustix::io::Errno;
 
-use super::mounted::{Handle, Metadata, Mode, Space, current};
+use super::mounted::{Handle, Metadata, Mode, Space, mounted_file_system};
 
 /// An open file with the operations of `std::fs::File`, which also works on a simulated file
 /// system.
@@ -32,16 +32,16 @@ impl File {
     }
 
     pub(crate) fn open_as(path: &Path, mode: Mode) -> io::Result<Self> {
-        if let Some(fs) = current() {
+        if let Some(fs) = mounted_file_system() {
             return Ok(Self::Mounted(fs.open(path, mode)?, 0));
         }
         let mut options = std::fs::File::options();
         match mode {
             Mode::Read => options.read(true),
             Mode::Write => options.write(true),
-            Mode::Keep => options.read(true).write(true).create(true).truncate(false),
+            Mode::ReadWriteOrCreate => options.read(true).write(true).create(true).truncate(false),
             Mode::Truncate(bits) => options.write(true).create(true).truncate(true).mode(bits),
-            Mode::New(bits) => options.write(true).create_new(true).mode(bits),
+            Mode::CreateNew(bits) => options.write(true).create_new(true).mode(bits),
         };
         options.open(path).map(Self::Real)
     }
@@ -165,12 +165,12 @@ impl File {
 
     /// Pairs `path`, which must be this file's, with its file system, so that the file can be
     /// deleted later.
-    pub(crate) fn name(&self, path: PathBuf) -> Name {
+    pub(crate) fn name(&self, path: PathBuf) -> RemovablePath {
         let owner = match self {
             Self::Real(_) => None,
             Self::Mounted(file, _) => Some(Arc::clone(file)),
         };
-        Name { path, owner }
+        RemovablePath { path, owner }
     }
 }
 
@@ -207,13 +207,13 @@ impl io::Write for File {
 /// The path of a file, with the file system that it is on. A `Drop` needs that to delete the file,
 /// because the thread may have mounted another file system by then.
 #[derive(Debug)]
-pub(crate) struct Name {
+pub(crate) struct RemovablePath {
     pub(crate) path: PathBuf,
     /// The open file if it is on a simulated file system, or `None` on the real one.
     owner: Option<Arc<dyn Handle>>,
 }
 
-impl Name {
+impl RemovablePath {
     pub(crate) fn remove(&self) -> io::Result<()> {
         match &self.owner {
             None => std::fs::remove_file(&self.path),

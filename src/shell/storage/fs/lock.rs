@@ -14,7 +14,7 @@ use rustix::fs::Access;
 use rustix::io::Errno;
 use rustix::process::{Flock, FlockType, fcntl_getlk};
 
-use super::file::{File, Name};
+use super::file::{File, RemovablePath};
 use super::mounted::{Kind, Mode, is_mounted};
 use super::{atomic, paths};
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
@@ -28,7 +28,7 @@ static LOCKED_DIRS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 /// clean stop.
 #[derive(Debug)]
 pub struct DirLock {
-    name: Name,
+    name: RemovablePath,
     /// The directory's entry in [`LOCKED_DIRS`], with links resolved. `None` on a simulated file
     /// system, which needs no such entry.
     canonical_dir: Option<PathBuf>,
@@ -113,7 +113,7 @@ fn forget_locked_dir(canonical_dir: Option<&Path>) {
 /// two steps.
 fn lock_file(dir: &Path, path: &Path) -> Result<File> {
     loop {
-        let file = File::open_as(path, Mode::Keep).context("create", path)?;
+        let file = File::open_as(path, Mode::ReadWriteOrCreate).context("create", path)?;
         if file.metadata().context("read", path)?.kind != Kind::File {
             let message = format!("{} is not a file", path.display());
             let fault = StorageFault::new(FaultKind::Damaged, path, message);

@@ -7,8 +7,10 @@ pub mod lock;
 mod mounted;
 mod paths;
 
-pub(crate) use self::file::{File, Name};
-pub use self::mounted::{FileSystem, Handle, Kind, Metadata, Mode, Mounted, Site, Space, mount};
+pub(crate) use self::file::{File, RemovablePath};
+pub use self::mounted::{
+    FileSystem, Handle, Kind, Metadata, Mode, Mounted, Space, SyncCallSite, mount,
+};
 pub(crate) use self::mounted::{is_mounted, mounted_id};
 pub(crate) use self::paths::{
     check_writable, copy, create_dir, create_private_dir, exchange, exists, hard_link, is_dir,

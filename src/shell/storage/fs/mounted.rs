@@ -40,7 +40,7 @@ pub trait Handle: Debug + Send + Sync {
     fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()>;
     fn set_len(&self, bytes: u64) -> io::Result<()>;
     /// Makes the content of a file, or the names in a directory, durable.
-    fn sync(&self, site: Site) -> io::Result<()>;
+    fn sync(&self, site: SyncCallSite) -> io::Result<()>;
     /// Drops the file's clean pages from the simulated page cache.
     fn evict(&self);
     fn space(&self) -> Option<Space>;
@@ -52,7 +52,7 @@ pub trait Handle: Debug + Send + Sync {
 }
 
 /// The source line that requests an fsync.
-pub type Site = &'static Location<'static>;
+pub type SyncCallSite = &'static Location<'static>;
 
 /// How a file is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,11 +61,11 @@ pub enum Mode {
     /// Write to an existing file.
     Write,
     /// Read and write; create the file if it is missing.
-    Keep,
+    ReadWriteOrCreate,
     /// Write; empty the file, or create it with these permissions.
     Truncate(u32),
     /// Write to a file that must not exist yet, with these permissions.
-    New(u32),
+    CreateNew(u32),
 }
 
 /// The type of a file system entry.
@@ -147,7 +147,7 @@ impl Drop for Mounted {
     }
 }
 
-pub(super) fn current() -> Option<Arc<dyn FileSystem>> {
+pub(super) fn mounted_file_system() -> Option<Arc<dyn FileSystem>> {
     MOUNTED.with_borrow(Clone::clone)
 }
 
@@ -158,5 +158,5 @@ pub(crate) fn is_mounted() -> bool {
 /// A repeatable directory id from the simulated file system ([`FileSystem::new_id`]). `None` on the
 /// real one.
 pub(crate) fn mounted_id() -> Option<Uuid> {
-    current().map(|fs| fs.new_id())
+    mounted_file_system().map(|fs| fs.new_id())
 }

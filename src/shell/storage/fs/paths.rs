@@ -11,10 +11,10 @@ use rustix::fs::{Access, CWD, RenameFlags, access, renameat_with};
 use tempfile::TempPath;
 
 use super::file::File;
-use super::mounted::{Kind, Metadata, current};
+use super::mounted::{Kind, Metadata, mounted_file_system};
 
 pub(crate) fn metadata(path: &Path) -> io::Result<Metadata> {
-    match current() {
+    match mounted_file_system() {
         None => std::fs::metadata(path).map(Metadata::from),
         Some(fs) => fs.metadata(path),
     }
@@ -22,7 +22,7 @@ pub(crate) fn metadata(path: &Path) -> io::Result<Metadata> {
 
 /// The file's modification time. `None` if it is unknown, as always on a simulated file system.
 pub(crate) fn modified(path: &Path) -> Option<Timestamp> {
-    if current().is_some() {
+    if mounted_file_system().is_some() {
         return None;
     }
     let time = std::fs::metadata(path).ok()?.modified().ok()?;
@@ -44,7 +44,7 @@ pub fn is_file(path: &Path) -> bool {
 
 /// The target of the symbolic link at `path`. `None` if it is no link.
 pub(crate) fn read_link(path: &Path) -> Option<PathBuf> {
-    match current() {
+    match mounted_file_system() {
         None => std::fs::read_link(path).ok(),
         Some(_) => None,
     }
@@ -52,7 +52,7 @@ pub(crate) fn read_link(path: &Path) -> Option<PathBuf> {
 
 /// The names in `dir`, in any order. Names that are not UTF-8 are left out.
 pub(crate) fn read_dir(dir: &Path) -> io::Result<Vec<String>> {
-    if let Some(fs) = current() {
+    if let Some(fs) = mounted_file_system() {
         return fs.read_dir(dir);
     }
     let mut names = Vec::new();
@@ -65,14 +65,14 @@ pub(crate) fn read_dir(dir: &Path) -> io::Result<Vec<String>> {
 /// Checks that this user may list `dir` and create files in it.
 pub(crate) fn check_writable(dir: &Path) -> io::Result<()> {
     let needed_access = Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK;
-    match current() {
+    match mounted_file_system() {
         None => Ok(access(dir, needed_access)?),
         Some(fs) => fs.metadata(dir).map(drop),
     }
 }
 
 pub(crate) fn create_dir(dir: &Path) -> io::Result<()> {
-    match current() {
+    match mounted_file_system() {
         None => std::fs::create_dir(dir),
         Some(fs) => fs.create_dir(dir),
     }
@@ -80,7 +80,7 @@ pub(crate) fn create_dir(dir: &Path) -> io::Result<()> {
 
 /// Creates a directory that only this user can enter.
 pub(crate) fn create_private_dir(dir: &Path) -> io::Result<()> {
-    match current() {
+    match mounted_file_system() {
         None => DirBuilder::new().mode(0o700).create(dir),
         Some(fs) => fs.create_dir(dir),
     }
@@ -89,21 +89,21 @@ pub(crate) fn create_private_dir(dir: &Path) -> io::Result<()> {
 /// The metadata with the owner and the permissions of `path`. `None` if it is unknown, as always on
 /// a simulated file system.
 pub(crate) fn ownership(path: &Path) -> Option<std::fs::Metadata> {
-    if current().is_some() {
+    if mounted_file_system().is_some() {
         return None;
     }
     path.metadata().ok()
 }
 
 pub(crate) fn set_mode(path: &Path, bits: u32) -> io::Result<()> {
-    match current() {
+    match mounted_file_system() {
         None => std::fs::set_permissions(path, Permissions::from_mode(bits)),
         Some(_) => Ok(()),
     }
 }
 
 pub fn create_dir_all(dir: &Path) -> io::Result<()> {
-    let Some(fs) = current() else {
+    let Some(fs) = mounted_file_system() else {
         return std::fs::create_dir_all(dir);
     };
     if is_dir(dir) {
@@ -114,7 +114,7 @@ pub fn create_dir_all(dir: &Path) -> io::Result<()> {
 }
 
 pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    match current() {
+    match mounted_file_system() {
         None => std::fs::rename(from, to),
         Some(fs) => fs.rename(from, to),
     }
@@ -122,7 +122,7 @@ pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
 
 /// Renames a temporary file to `to`. Fails if `to` exists.
 pub(crate) fn persist(from: TempPath, to: &Path) -> io::Result<()> {
-    match current() {
+    match mounted_file_system() {
         None => Ok(from.persist_noclobber(to)?),
         Some(_) if exists(to) => Err(ErrorKind::AlreadyExists.into()),
         Some(fs) => fs.rename(&from.keep()?, to),
@@ -131,35 +131,35 @@ pub(crate) fn persist(from: TempPath, to: &Path) -> io::Result<()> {
 
 /// Atomically swaps the two paths.
 pub(crate) fn exchange(one: &Path, other: &Path) -> io::Result<()> {
-    match current() {
+    match mounted_file_system() {
         None => Ok(renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?),
         Some(fs) => fs.exchange(one, other),
     }
 }
 
 pub(crate) fn remove_dir_all(dir: &Path) -> io::Result<()> {
-    match current() {
+    match mounted_file_system() {
         None => std::fs::remove_dir_all(dir),
         Some(_) => Err(ErrorKind::Unsupported.into()),
     }
 }
 
 pub(crate) fn hard_link(from: &Path, to: &Path) -> io::Result<()> {
-    match current() {
+    match mounted_file_system() {
         None => std::fs::hard_link(from, to),
         Some(fs) => fs.hard_link(from, to),
     }
 }
 
 pub(crate) fn remove_file(path: &Path) -> io::Result<()> {
-    match current() {
+    match mounted_file_system() {
         None => std::fs::remove_file(path),
         Some(fs) => fs.remove_file(path),
     }
 }
 
 pub(crate) fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    match current() {
+    match mounted_file_system() {
         None => std::fs::copy(from, to).map(drop),
         Some(_) => write(to, &read(from)?),
     }

@@ -14,11 +14,11 @@ use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
 use super::index::Index;
 use super::segment::Segment;
-use super::{IndexFiles, Log, atomic, cut, epoch_checkpoint};
+use super::{IndexFiles, Log, atomic, epoch_checkpoint, truncate_and_sync};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
 use crate::storage::fs;
-use crate::storage::listing::{checkpoint_id, checkpoint_name, names, numbered};
+use crate::storage::listing::{checkpoint_id, checkpoint_name, offset_in_name, sorted_names};
 
 /// Files that were renamed to `*.deleted`, and that the caller must delete later.
 #[derive(Debug, Default)]
@@ -39,7 +39,7 @@ impl Log {
             epoch_checkpoint::write(&self.dir.join(EPOCH_CHECKPOINT_FILE), &self.epochs)?;
         }
 
-        let (old_segments, start) = self.reader.change(|segments| {
+        let (old_segments, start) = self.reader.change_segments(|segments| {
             // The last segment that starts at or below the offset contains it, so it stays.
             let started_before = segments.partition_point(|segment| segment.base <= to.offset);
             let old_segments: Vec<_> = segments.drain(..started_before.saturating_sub(1)).collect();
@@ -58,10 +58,10 @@ impl Log {
     /// part of the old log, perhaps followed by the new, empty segment.
     pub(crate) fn restart(&mut self, at: OffsetAndEpoch) -> Result<Retired> {
         let mut retired = Retired::default();
-        self.forget_after(at.offset)?;
+        self.remove_traces_after(at.offset)?;
 
         // Segments that start after the snapshot go first, so that the new segment is the last one.
-        let later_segments = self.reader.change(|segments| {
+        let later_segments = self.reader.change_segments(|segments| {
             let kept = segments.partition_point(|segment| segment.base <= at.offset);
             Ok(segments.split_off(kept))
         })?;
@@ -72,7 +72,7 @@ impl Log {
         self.index = Index::new(at.offset);
         let segment = Arc::new(Segment::open(&self.dir, at.offset, 0, &[])?);
         atomic::sync_dir(&self.dir)?;
-        let old_segments = self.reader.change(|segments| {
+        let old_segments = self.reader.change_segments(|segments| {
             let new = vec![Arc::clone(&segment)];
             Ok(std::mem::replace(segments, new))
         })?;
@@ -80,7 +80,7 @@ impl Log {
         // The last old segment can have the same name as the new one. A start recognizes a gap as
         // an interrupted restart only if the segment after it is empty, so empty it before any gap
         // exists.
-        cut(&segment.file, 0).context("truncate", &segment.path)?;
+        truncate_and_sync(&segment.file, 0).context("truncate", &segment.path)?;
         for old_segment in old_segments
             .iter()
             .rev()
@@ -129,9 +129,9 @@ impl Log {
         is_obsolete: impl Fn(Offset) -> bool,
         retired: &mut Retired,
     ) -> Result<()> {
-        for name in names(&self.dir)? {
+        for name in sorted_names(&self.dir)? {
             let path = self.dir.join(&name);
-            if numbered(&name, "snapshot").is_some_and(&is_obsolete) {
+            if offset_in_name(&name, "snapshot").is_some_and(&is_obsolete) {
                 retire(&path, &mut retired.segment_files)?;
             } else if checkpoint_id(&name).is_some_and(|id| id < oldest_kept) {
                 retire(&path, &mut retired.snapshot_files)?;
@@ -220,12 +220,12 @@ mod tests {
     }
 
     fn names(dir: &Path) -> Vec<String> {
-        crate::storage::listing::names(&small(dir).dir).unwrap()
+        sorted_names(&small(dir).dir).unwrap()
     }
 
     fn segments(dir: &Path) -> Vec<i64> {
         let names = names(dir);
-        let numbered = names.iter().filter_map(|it| numbered(it, "log"));
+        let numbered = names.iter().filter_map(|it| offset_in_name(it, "log"));
         numbered.map(|base| base.0).collect()
     }
 
@@ -470,7 +470,7 @@ mod tests {
             // A crash leaves the new segment and the first of the old ones.
             let bases = retired.segment_files.iter().filter_map(|path| {
                 let name = path.file_name()?.to_str()?.strip_suffix(".deleted")?;
-                numbered(name, "log")
+                offset_in_name(name, "log")
             });
             let mut bases: Vec<Offset> = bases.collect();
             if at.offset == Offset(44) {

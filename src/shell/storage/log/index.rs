@@ -23,7 +23,7 @@ const INTERVAL_BYTES: u64 = 4096;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
     /// The last offset of the batch, minus the segment's base offset.
-    pub(crate) relative: u32,
+    pub(crate) relative_offset: u32,
     pub(crate) position: u32,
 }
 
@@ -62,7 +62,7 @@ impl Index {
     }
 
     /// Whether `offset` is too far from the base offset to fit into an index entry.
-    pub(crate) const fn is_beyond(&self, offset: Offset) -> bool {
+    pub(crate) const fn is_offset_out_of_range(&self, offset: Offset) -> bool {
         offset.0.saturating_sub(self.base.0) > i32::MAX as i64
     }
 
@@ -84,7 +84,10 @@ impl Index {
         if self.bytes_since_entry > INTERVAL_BYTES
             && let (Some(relative), Some(position)) = (relative, position)
         {
-            let entry = Entry { relative, position };
+            let entry = Entry {
+                relative_offset: relative,
+                position,
+            };
             self.entries.push(entry);
             self.push_time_entry();
             self.bytes_since_entry = 0;
@@ -99,7 +102,12 @@ impl Index {
     fn encode(&self, skipped: EntryCounts) -> (Vec<u8>, Vec<u8>) {
         let offsets = self.entries.iter().skip(skipped.offsets);
         let offset_bytes = offsets
-            .flat_map(|entry| [entry.relative.to_be_bytes(), entry.position.to_be_bytes()])
+            .flat_map(|entry| {
+                [
+                    entry.relative_offset.to_be_bytes(),
+                    entry.position.to_be_bytes(),
+                ]
+            })
             .flatten()
             .collect();
 
@@ -232,7 +240,7 @@ mod tests {
         assert_eq!(
             index.entries()[0],
             Entry {
-                relative: 8,
+                relative_offset: 8,
                 position: u32::try_from(8 * size).unwrap()
             }
         );
@@ -275,7 +283,7 @@ mod tests {
     #[test]
     fn offsets_beyond_entry_range_are_detected() {
         let index = Index::new(Offset(10));
-        assert!(!index.is_beyond(Offset(10 + i64::from(i32::MAX))));
-        assert!(index.is_beyond(Offset(11 + i64::from(i32::MAX))));
+        assert!(!index.is_offset_out_of_range(Offset(10 + i64::from(i32::MAX))));
+        assert!(index.is_offset_out_of_range(Offset(11 + i64::from(i32::MAX))));
     }
 }

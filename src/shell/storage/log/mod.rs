@@ -20,16 +20,16 @@ use kraftd_core::records::batch::{Batch, BatchHeader};
 use kraftd_core::types::{Epoch, Offset};
 
 use self::index::{Index, IndexFiles};
-use self::segment::{LogReader, Segment, cut, log_path};
+use self::segment::{LogReader, Segment, log_path, truncate_and_sync};
 use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use super::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use super::fs::{self, atomic};
-use super::listing::{names, numbered};
-use super::reader::scan::{BatchScan, Next};
+use super::listing::{offset_in_name, sorted_names};
+use super::reader::scan::{BatchScan, ScanResult};
 
 /// The size and age at which the log rolls to a new segment.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Limits {
+pub(crate) struct SegmentLimits {
     /// A batch that would take the segment beyond this size starts a new segment.
     pub(crate) segment_bytes: u64,
     /// A batch that is this many milliseconds newer than the segment's first batch starts a new
@@ -50,7 +50,7 @@ pub(crate) struct ScannedSegment {
 #[derive(Debug)]
 pub(crate) struct Log {
     dir: PathBuf,
-    limits: Limits,
+    limits: SegmentLimits,
     reader: LogReader,
     /// The last segment, to which batches are appended.
     active: Arc<Segment>,
@@ -71,7 +71,7 @@ impl Log {
     /// are none. Rewrites index files that do not match their segment.
     pub(crate) fn open(
         dir: &Path,
-        limits: Limits,
+        limits: SegmentLimits,
         mut scanned: Vec<ScannedSegment>,
         start: Offset,
         epochs: Vec<(Epoch, Offset)>,
@@ -135,7 +135,7 @@ impl Log {
     /// Appends complete batches, and rolls the segment where needed. They are durable only after
     /// [`Self::sync`].
     pub(crate) fn append(&mut self, mut batches: Bytes) -> Result<()> {
-        self.check_still_ours()?;
+        self.check_not_tampered_with()?;
 
         // Batches for the same segment are written with one call. `unwritten` is the byte range of
         // those that are checked but not written yet.
@@ -169,7 +169,7 @@ impl Log {
 
     /// Checks that nobody has removed, replaced or written the active segment. Call this before any
     /// change in the directory; [`Self::append`] does so itself.
-    pub(crate) fn check_still_ours(&self) -> Result<()> {
+    pub(crate) fn check_not_tampered_with(&self) -> Result<()> {
         check_segment_untouched(&self.active, self.active.bytes())
     }
 
@@ -206,7 +206,7 @@ impl Log {
             .map_or(0, |first| header.max_timestamp.0.saturating_sub(first));
         bytes + header.size() as u64 > self.limits.segment_bytes
             || age_ms > self.limits.segment_ms
-            || self.index.is_beyond(header.last_offset())
+            || self.index.is_offset_out_of_range(header.last_offset())
     }
 
     /// Writes checked batches to the active segment, shows them to readers and indexes them.
@@ -258,7 +258,7 @@ impl Log {
         let base = self.end;
         self.index = Index::new(base);
         let segment = Arc::new(Segment::open(&self.dir, base, 0, &[])?);
-        cut(&segment.file, 0).context("truncate", &segment.path)?;
+        truncate_and_sync(&segment.file, 0).context("truncate", &segment.path)?;
         self.index_files = Some(IndexFiles::create(&segment.path, &self.index)?);
         atomic::sync_dir(&self.dir)?;
 
@@ -290,12 +290,12 @@ impl Log {
             return Ok(0);
         }
 
-        self.forget_after(end)?;
+        self.remove_traces_after(end)?;
 
         // Reads wait while the list of segments is locked, so none sees a half-truncated log.
         let reader = self.reader.clone();
         let mut removed_bytes = 0;
-        reader.change(|segments| {
+        reader.change_segments(|segments| {
             let start = segments.first().map_or(end, |segment| segment.base);
             if end < start {
                 return Err(self.inconsistent_write(&format!(
@@ -327,9 +327,9 @@ impl Log {
     /// Removes all traces of offsets after `end` from the producer snapshots and
     /// `leader-epoch-checkpoint`. This must precede a truncation: otherwise, after a crash in
     /// between, the shorter log would look as if it had lost records.
-    fn forget_after(&mut self, end: Offset) -> Result<()> {
-        for name in names(&self.dir)? {
-            if numbered(&name, "snapshot").is_some_and(|offset| offset > end) {
+    fn remove_traces_after(&mut self, end: Offset) -> Result<()> {
+        for name in sorted_names(&self.dir)? {
+            if offset_in_name(&name, "snapshot").is_some_and(|offset| offset > end) {
                 atomic::remove(&self.dir.join(name))?;
             }
         }
@@ -348,7 +348,7 @@ impl Log {
         let mut scan = BatchScan::new(&segment.file, 0, segment.bytes());
         while scanned_end < end {
             let next = scan.next().context("read", &segment.path)?;
-            let Next::Batch(position, batch) = next else {
+            let ScanResult::Batch(position, batch) = next else {
                 return Err(self.inconsistent_write("a batch to be kept cannot be read"));
             };
             if batch.end_offset() > end {
@@ -362,7 +362,7 @@ impl Log {
         }
 
         segment.reset(kept_bytes, index.entries());
-        cut(&segment.file, kept_bytes).context("truncate", &segment.path)?;
+        truncate_and_sync(&segment.file, kept_bytes).context("truncate", &segment.path)?;
         self.index_files = Some(IndexFiles::create(&segment.path, &index)?);
         self.index = index;
         Ok(())
@@ -392,7 +392,7 @@ pub(crate) fn remove_segment(log: &Path) -> Result<()> {
 
 /// The bytes of a producer snapshot without producers, as the Java controller writes it at the end
 /// of each closed segment: version 1, the CRC-32C of the count, and the count 0.
-pub(crate) const NO_PRODUCERS: [u8; 10] = [0, 1, 0x48, 0x67, 0x4b, 0xc7, 0, 0, 0, 0];
+pub(crate) const EMPTY_PRODUCER_SNAPSHOT: [u8; 10] = [0, 1, 0x48, 0x67, 0x4b, 0xc7, 0, 0, 0, 0];
 
 /// Checks that the segment's path still leads to the open file, and that no other process wrote to
 /// it. In a removed or replaced directory, acknowledged records would be lost. A second writer,
@@ -425,5 +425,5 @@ fn check_segment_untouched(segment: &Segment, expected_bytes: u64) -> Result<()>
 /// fsynced up to that offset.
 pub(crate) fn write_producer_snapshot(dir: &Path, end: Offset) -> Result<()> {
     let path = log_path(dir, end).with_extension("snapshot");
-    fs::write(&path, &NO_PRODUCERS).context("write", &path)
+    fs::write(&path, &EMPTY_PRODUCER_SNAPSHOT).context("write", &path)
 }

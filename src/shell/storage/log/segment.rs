@@ -44,7 +44,7 @@ impl Segment {
     /// Opens or creates the file of the segment that starts at `base`.
     pub(crate) fn open(dir: &Path, base: Offset, bytes: u64, entries: &[Entry]) -> Result<Self> {
         let path = log_path(dir, base);
-        let file = File::open_as(&path, Mode::Keep).context("open", &path)?;
+        let file = File::open_as(&path, Mode::ReadWriteOrCreate).context("open", &path)?;
         Ok(Self {
             base,
             path,
@@ -86,8 +86,8 @@ impl Segment {
         // batch headers from there.
         let mut position = {
             let entries = self.entries.read().unwrap_or_else(PoisonError::into_inner);
-            let entries_before =
-                entries.partition_point(|entry| i64::from(entry.relative) <= relative_offset);
+            let entries_before = entries
+                .partition_point(|entry| i64::from(entry.relative_offset) <= relative_offset);
             entries_before
                 .checked_sub(1)
                 .map_or(0, |last| u64::from(entries[last].position))
@@ -199,7 +199,7 @@ impl LogReader {
     }
 
     /// Changes the list of segments under its lock, so that no read runs at the same time.
-    pub(crate) fn change<T>(
+    pub(crate) fn change_segments<T>(
         &self,
         change: impl FnOnce(&mut Vec<Arc<Segment>>) -> Result<T>,
     ) -> Result<T> {
@@ -212,7 +212,7 @@ impl LogReader {
 }
 
 /// Truncates a file to `bytes` and fsyncs it.
-pub(crate) fn cut(file: &File, bytes: u64) -> io::Result<()> {
+pub(crate) fn truncate_and_sync(file: &File, bytes: u64) -> io::Result<()> {
     file.set_len(bytes)?;
     file.sync_all()
 }

@@ -6,7 +6,7 @@ use kraftd_core::records::batch::Batch;
 use kraftd_core::types::Offset;
 
 use super::file::MetadataFile;
-use super::scan::{BatchScan, Next};
+use super::scan::{BatchScan, ScanResult};
 use super::seek;
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::listing;
@@ -74,7 +74,9 @@ impl Cursor {
                 Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => break,
                 next => next.context("read", path)?,
             };
-            let Next::Batch(_, batch) = next else { break };
+            let ScanResult::Batch(_, batch) = next else {
+                break;
+            };
             if batch.base_offset() > from || batch.end_offset() > until {
                 break;
             }

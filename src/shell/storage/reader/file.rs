@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 
-use super::scan::{BatchScan, Next};
+use super::scan::{BatchScan, ScanResult};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{File, atomic};
 
@@ -71,7 +71,7 @@ impl MetadataFile {
         let bytes = file.metadata().context("read", path)?.bytes;
 
         let first_batch = || match BatchScan::new(&file, 0, bytes).next() {
-            Ok(Next::Batch(_, batch)) => OffsetAndEpoch {
+            Ok(ScanResult::Batch(_, batch)) => OffsetAndEpoch {
                 offset: batch.base_offset(),
                 epoch: batch.epoch(),
             },

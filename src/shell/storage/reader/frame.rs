@@ -10,7 +10,7 @@ pub(crate) const OFFSET_MAX: Offset = Offset(i64::MAX >> 1);
 
 /// Why a batch cannot be at its place in a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum FrameError {
+pub(crate) enum StructureError {
     #[error("a batch follows the footer")]
     BatchAfterFooter,
     #[error(
@@ -28,13 +28,13 @@ pub(crate) enum FrameError {
 
 /// Checks the structure of a checkpoint (header, footer and epoch), one batch after the other.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Frame {
+pub(crate) struct CheckpointStructure {
     id: OffsetAndEpoch,
     has_header: bool,
     has_footer: bool,
 }
 
-impl Frame {
+impl CheckpointStructure {
     pub(crate) const fn new(id: OffsetAndEpoch) -> Self {
         Self {
             id,
@@ -49,24 +49,24 @@ impl Frame {
     }
 
     /// Checks that `batch` may be the next batch of the checkpoint.
-    pub(crate) fn check(&mut self, batch: &Batch) -> Result<(), FrameError> {
+    pub(crate) fn check(&mut self, batch: &Batch) -> Result<(), StructureError> {
         if self.id.offset > OFFSET_MAX {
-            return Err(FrameError::OffsetTooLarge(self.id.offset));
+            return Err(StructureError::OffsetTooLarge(self.id.offset));
         }
         if batch.epoch() != self.id.epoch {
-            return Err(FrameError::EpochMismatch {
+            return Err(StructureError::EpochMismatch {
                 of_batch: batch.epoch(),
                 of_name: self.id.epoch,
             });
         }
         if self.has_footer {
-            return Err(FrameError::BatchAfterFooter);
+            return Err(StructureError::BatchAfterFooter);
         }
 
         let is_first = !std::mem::replace(&mut self.has_header, true);
         if !batch.is_control() {
             return if is_first {
-                Err(FrameError::MissingHeader)
+                Err(StructureError::MissingHeader)
             } else {
                 Ok(())
             };
@@ -80,10 +80,10 @@ impl Frame {
             let is_header = matches!(control, Some(ControlRecord::SnapshotHeader(_)));
             let must_be_header = is_first && index == 0;
             if must_be_header && !is_header {
-                return Err(FrameError::MissingHeader);
+                return Err(StructureError::MissingHeader);
             }
             if is_header && !must_be_header {
-                return Err(FrameError::SecondHeader);
+                return Err(StructureError::SecondHeader);
             }
             self.has_footer = matches!(control, Some(ControlRecord::SnapshotFooter(_)));
         }
@@ -101,12 +101,12 @@ mod tests {
 
     /// One string for each batch, one letter for each record: header, footer, other control record,
     /// data.
-    fn check(batches: &[&str]) -> Result<bool, FrameError> {
+    fn check(batches: &[&str]) -> Result<bool, StructureError> {
         let id = OffsetAndEpoch {
             offset: Offset(5),
             epoch: Epoch(1),
         };
-        let mut frame = Frame::new(id);
+        let mut frame = CheckpointStructure::new(id);
         for letters in batches {
             let (offset, time) = (Offset(0), Timestamp(1));
             let mut builder = match *letters {

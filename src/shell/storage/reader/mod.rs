@@ -27,7 +27,7 @@ mod tests;
 pub use self::ahead::read_ahead;
 pub use self::cursor::Cursor;
 pub use self::file::{MetadataFile, Role};
-pub use self::replay::{Reach, Replay, Step, Target};
+pub use self::replay::{LogReach, Replay, ReplayedRecord, Target};
 pub use self::source::{Source, SourceKind};
 pub use self::tail::Tail;
 pub use self::walk::{Damage, DamageKind, Item, LogWalk, Walk};

@@ -9,7 +9,7 @@ use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 
 use super::file::{MetadataFile, Role};
 use super::source::{Source, SourceKind};
-use super::survey::{Survey, survey};
+use super::survey::{LogSurvey, survey};
 use super::walk::{Damage, Item, LogWalk, Walk};
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::snapshot;
@@ -28,7 +28,7 @@ pub enum Target {
 /// The records that a replay must take from the log, as far as the log has them. A checkpoint would
 /// give the same state, but not the history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reach {
+pub enum LogReach {
     /// All records from this offset or time on.
     Since(Target),
     /// The records of the log's last `ms` milliseconds. To get them, the replay starts at most
@@ -36,19 +36,19 @@ pub enum Reach {
     Last { ms: i64, extra_records: i64 },
 }
 
-impl From<Target> for Reach {
+impl From<Target> for LogReach {
     fn from(since: Target) -> Self {
         Self::Since(since)
     }
 }
 
-impl Reach {
+impl LogReach {
     /// Chooses the newest starting point that precedes the records in reach, or else the oldest
     /// one. The target can be reached from each of `usable`.
     fn choose<'a>(
         self,
         mut usable: Vec<StartingPoint<'a>>,
-        log: &Survey,
+        log: &LogSurvey,
     ) -> Option<StartingPoint<'a>> {
         let since = match self {
             Self::Since(since) => since,
@@ -73,14 +73,14 @@ impl Source {
     }
 
     /// Like [`Self::replay`], but the records within `reach` come from the log.
-    pub fn replay_since(&self, reach: impl Into<Reach>, target: Target) -> Result<Replay<'_>> {
+    pub fn replay_since(&self, reach: impl Into<LogReach>, target: Target) -> Result<Replay<'_>> {
         Replay::new(self, reach.into(), target)
     }
 }
 
 /// One metadata record of a replay, with its offset and time.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Step {
+pub struct ReplayedRecord {
     /// The offset at which to replay the record. For a record of a checkpoint, it is the last
     /// offset that the checkpoint covers.
     pub offset: Offset,
@@ -99,8 +99,8 @@ struct StartingPoint<'a> {
     first: Offset,
     /// The highest offset whose state can be rebuilt from here.
     last: Offset,
-    /// The index in `Survey::runs` of the valid batches that continue the checkpoint, if the log
-    /// has any.
+    /// The index in `LogSurvey::valid_ranges` of the valid batches that continue the checkpoint, if
+    /// the log has any.
     run: Option<usize>,
 }
 
@@ -120,17 +120,17 @@ impl StartingPoint<'_> {
     }
 
     /// The timestamp of the last valid batch after the checkpoint, or else that of the checkpoint.
-    fn end_time(&self, log: &Survey) -> Timestamp {
-        let log_time = self.run.map(|index| log.runs[index].last_timestamp);
+    fn end_time(&self, log: &LogSurvey) -> Timestamp {
+        let log_time = self.run.map(|index| log.valid_ranges[index].last_timestamp);
         let checkpoint_time = self.checkpoint.map(|(_, _, last_timestamp)| last_timestamp);
         log_time.or(checkpoint_time).unwrap_or_default()
     }
 
     /// The first offset that comes from the log, and the timestamp at that point.
-    fn start(&self, log: &Survey) -> Option<(Offset, Timestamp)> {
+    fn start(&self, log: &LogSurvey) -> Option<(Offset, Timestamp)> {
         match self.checkpoint {
             Some((_, id, last_timestamp)) => Some((id.offset, last_timestamp)),
-            None => Some((Offset::ZERO, log.runs[self.run?].first_timestamp)),
+            None => Some((Offset::ZERO, log.valid_ranges[self.run?].first_timestamp)),
         }
     }
 }
@@ -139,15 +139,19 @@ impl StartingPoint<'_> {
 /// `skipped`.
 fn starting_points<'a>(
     source: &'a Source,
-    log: &Survey,
+    log: &LogSurvey,
     skipped: &mut Vec<StorageFault>,
 ) -> Vec<StartingPoint<'a>> {
     let mut starting_points = Vec::new();
-    if let Some(index) = log.runs.iter().position(|run| run.first == Offset::ZERO) {
+    if let Some(index) = log
+        .valid_ranges
+        .iter()
+        .position(|run| run.first == Offset::ZERO)
+    {
         starting_points.push(StartingPoint {
             checkpoint: None,
             first: Offset::ZERO,
-            last: log.runs[index].end.prev(),
+            last: log.valid_ranges[index].end.prev(),
             run: Some(index),
         });
     }
@@ -171,13 +175,15 @@ fn starting_points<'a>(
         };
 
         let run = log
-            .runs
+            .valid_ranges
             .iter()
             .position(|run| run.first <= id.offset && id.offset <= run.end && !run.is_behind(id));
         starting_points.push(StartingPoint {
             checkpoint: Some((file, id, last_timestamp)),
             first: id.offset.prev(),
-            last: run.map_or(id.offset, |index| log.runs[index].end).prev(),
+            last: run
+                .map_or(id.offset, |index| log.valid_ranges[index].end)
+                .prev(),
             run,
         });
     }
@@ -186,8 +192,8 @@ fn starting_points<'a>(
 
 /// The last offset that a node would have after starting on these files. A start drops a log that
 /// is behind a checkpoint.
-fn newest_offset(starting_points: &[StartingPoint<'_>], log: &Survey) -> Option<Offset> {
-    let restart = log.runs.last().and_then(|run| {
+fn newest_offset(starting_points: &[StartingPoint<'_>], log: &LogSurvey) -> Option<Offset> {
+    let restart = log.valid_ranges.last().and_then(|run| {
         let snapshot_ids = starting_points.iter().filter_map(StartingPoint::id);
         snapshot_ids.filter(|id| run.is_behind(*id)).max()
     });
@@ -201,14 +207,14 @@ fn newest_offset(starting_points: &[StartingPoint<'_>], log: &Survey) -> Option<
 /// checkpoint.
 fn offset_at_time(
     starting_points: &[StartingPoint<'_>],
-    log: &Survey,
+    log: &LogSurvey,
     time: Timestamp,
 ) -> Option<Offset> {
     let ends = starting_points.iter().filter_map(|point| {
         let (_, id, last_timestamp) = point.checkpoint?;
         (last_timestamp <= time).then(|| id.offset.prev())
     });
-    ends.chain(log.at_time).max()
+    ends.chain(log.offset_at_time).max()
 }
 
 /// An iterator over the metadata records up to a target, in order. It ends after an error.
@@ -235,7 +241,7 @@ pub struct Replay<'a> {
 }
 
 impl<'a> Replay<'a> {
-    fn new(source: &'a Source, reach: Reach, target: Target) -> Result<Self> {
+    fn new(source: &'a Source, reach: LogReach, target: Target) -> Result<Self> {
         let time = match target {
             Target::Time(time) => Some(time),
             _ => None,
@@ -257,7 +263,8 @@ impl<'a> Replay<'a> {
         let oldest = usable.clone().min_by_key(|point| point.id());
         let point = reach.choose(usable.copied().collect(), &log);
 
-        let is_empty = starting_points.is_empty() && log.runs.is_empty() && skipped.is_empty();
+        let is_empty =
+            starting_points.is_empty() && log.valid_ranges.is_empty() && skipped.is_empty();
         match (point, target_offset) {
             (Some(point), Some(target_offset)) => Ok(Self {
                 oldest: oldest.and_then(|oldest| oldest.start(&log)),
@@ -279,7 +286,7 @@ impl<'a> Replay<'a> {
 
     fn start(
         source: &'a Source,
-        log: &Survey,
+        log: &LogSurvey,
         point: Option<StartingPoint<'a>>,
         last: Offset,
         skipped: Vec<StorageFault>,
@@ -287,7 +294,7 @@ impl<'a> Replay<'a> {
         // Damage matters only if it directly follows the last replayed record.
         let run = point
             .and_then(|point| point.run)
-            .map(|index| &log.runs[index]);
+            .map(|index| &log.valid_ranges[index]);
         let damage = match run {
             Some(run) if run.end.prev() == last => run.damage.clone(),
             Some(_) => None,
@@ -390,7 +397,7 @@ impl<'a> Replay<'a> {
                     return Ok(Some((path, position, batch)));
                 }
                 Some(Item::Damage(damage)) => {
-                    let message = format!("{}; it changed while it was read.", damage.sentence);
+                    let message = format!("{}; it changed while it was read.", damage.description);
                     return Err(StorageFault::new(FaultKind::Damaged, &path, message));
                 }
                 None => self.snapshot = None,
@@ -424,7 +431,7 @@ impl<'a> Replay<'a> {
 
     /// Appends records until `steps` has this length, or no record is left. That copies each record
     /// less often than the iterator does.
-    pub fn fill(&mut self, steps: &mut Vec<Step>, length: usize) -> Result<()> {
+    pub fn fill(&mut self, steps: &mut Vec<ReplayedRecord>, length: usize) -> Result<()> {
         while steps.len() < length {
             let Some((path, position, records)) = &mut self.records else {
                 let Some((path, position, batch)) = self.next_batch()? else {
@@ -461,7 +468,7 @@ impl<'a> Replay<'a> {
 
             let time = self.newest.map(|(_, time)| time).unwrap_or_default();
             match VersionedRecord::decode(raw.value.as_deref().unwrap_or_default()) {
-                Ok(record) => steps.push(Step {
+                Ok(record) => steps.push(ReplayedRecord {
                     offset,
                     time,
                     record,
@@ -476,7 +483,7 @@ impl<'a> Replay<'a> {
 }
 
 impl Iterator for Replay<'_> {
-    type Item = Result<Step>;
+    type Item = Result<ReplayedRecord>;
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.has_failed {
@@ -494,7 +501,7 @@ fn not_covered(
     source: &Source,
     target: Target,
     starting_points: &[StartingPoint<'_>],
-    log: &Survey,
+    log: &LogSurvey,
     skipped: &[StorageFault],
 ) -> StorageFault {
     /// The first and the last offset of a range, and the timestamps of its first and last batch.
@@ -505,7 +512,7 @@ fn not_covered(
     let mut sorted: Vec<&StartingPoint<'_>> = starting_points.iter().collect();
     sorted.sort_by_key(|point| (point.first, point.last));
     for point in sorted {
-        let run = point.run.map(|index| &log.runs[index]);
+        let run = point.run.map(|index| &log.valid_ranges[index]);
         let times = run.map(|run| (run.first_timestamp, run.last_timestamp));
         match covered.last_mut() {
             Some((_, last, known_times)) if point.first <= *last => {
@@ -531,9 +538,12 @@ fn not_covered(
     // Invalid checkpoints and damage explain why the files cover no more.
     let mut parts = vec![coverage];
     parts.extend(skipped.iter().map(|fault| fault.what.clone()));
-    let damages = log.runs.iter().filter_map(|run| run.damage.as_deref());
+    let damages = log
+        .valid_ranges
+        .iter()
+        .filter_map(|run| run.damage.as_deref());
     let damages = damages.chain(log.damage.as_deref()).take(3);
-    parts.extend(damages.map(|damage| damage.sentence.clone()));
+    parts.extend(damages.map(|damage| damage.description.clone()));
 
     let path = &source.path;
     let message = format!(

@@ -39,7 +39,7 @@ const UNSYNCED_BYTES_MAX: u64 = 2 * BATCH_BYTES_MAX as u64;
 
 /// What a [`BatchScan`] finds at its position.
 #[derive(Debug)]
-pub(crate) enum Next {
+pub(crate) enum ScanResult {
     /// A batch with a valid checksum, and its position.
     Batch(u64, Batch),
     /// The end of the file, directly after the last batch.
@@ -74,21 +74,21 @@ impl<'a> BatchScan<'a> {
     }
 
     /// Advances by one batch. After `End` or `Invalid` the position does not change.
-    pub(crate) fn next(&mut self) -> io::Result<Next> {
+    pub(crate) fn next(&mut self) -> io::Result<ScanResult> {
         loop {
             let bytes_left = self.end - self.position;
             if bytes_left == 0 {
-                return Ok(Next::End);
+                return Ok(ScanResult::End);
             }
 
             let needed = match peek(&self.window) {
                 Peek::Batch(_) => return Ok(self.take_batch()),
-                Peek::Garbage(fault) => return Ok(Next::Invalid(self.position, fault)),
+                Peek::Garbage(fault) => return Ok(ScanResult::Invalid(self.position, fault)),
                 Peek::Partial { bytes_needed } => bytes_needed as u64,
             };
 
             if needed > bytes_left {
-                return Ok(Next::Invalid(self.position, BatchFault::Truncated));
+                return Ok(ScanResult::Invalid(self.position, BatchFault::Truncated));
             }
             let bytes = needed.max(WINDOW_BYTES).min(bytes_left);
             self.extend_window(usize::try_from(bytes).map_err(io::Error::other)?)?;
@@ -115,7 +115,7 @@ impl<'a> BatchScan<'a> {
     }
 
     /// Verifies the complete batch at the start of the window, and advances past it if it is valid.
-    fn take_batch(&mut self) -> Next {
+    fn take_batch(&mut self) -> ScanResult {
         let mut rest = self.window.clone();
         let verified = match Batch::take_from(&mut rest) {
             Ok(Some(batch)) => batch.verify_crc().map(|()| batch),
@@ -128,9 +128,9 @@ impl<'a> BatchScan<'a> {
             Ok(batch) => {
                 self.position += batch.size() as u64;
                 self.window = rest;
-                Next::Batch(position, batch)
+                ScanResult::Batch(position, batch)
             }
-            Err(fault) => Next::Invalid(position, fault),
+            Err(fault) => ScanResult::Invalid(position, fault),
         }
     }
 }
@@ -203,7 +203,7 @@ fn skip_hole(file: &File, position: u64) -> u64 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LaterBatch {
     /// The index of the batch's file among the files that were searched.
-    pub(crate) file: usize,
+    pub(crate) file_index: usize,
     pub(crate) position: u64,
     pub(crate) offset: Offset,
     /// Whether the invalid bytes before the batch are a torn tail nonetheless: they are at the end
@@ -227,10 +227,10 @@ pub(crate) fn find_later_batch(
         else {
             continue;
         };
-        let is_torn =
-            has_commit_mark && is_unwritten(file, *bytes, position..batch_position, expected)?;
+        let is_torn = has_commit_mark
+            && has_unwritten_sector(file, *bytes, position..batch_position, expected)?;
         return Ok(Some(LaterBatch {
-            file: file_index,
+            file_index: file_index,
             position: batch_position,
             offset: header.base_offset,
             is_torn,
@@ -242,7 +242,7 @@ pub(crate) fn find_later_batch(
 /// Whether a sector that overlaps `range` is all zeros, as if a crash had left it unwritten. `file`
 /// is the last segment and has `size` bytes. The batch with the offset `expected` belongs at the
 /// start of `range`.
-pub(crate) fn is_unwritten(
+pub(crate) fn has_unwritten_sector(
     file: &File,
     size: u64,
     range: Range<u64>,
@@ -270,7 +270,7 @@ pub(crate) fn is_unwritten(
 
 /// Decodes the records of a control batch that this release knows, with their offsets. An error
 /// names `path` as the batch's file.
-pub(crate) fn wire_records(
+pub(crate) fn decode_control_records(
     path: &Path,
     batch: &Batch,
 ) -> Result<Vec<(Offset, wire::ControlRecord)>> {
@@ -306,19 +306,22 @@ mod tests {
             }
             builder.build()
         };
-        assert_eq!(wire_records(path, &batch(1000)).unwrap().len(), 1000);
-        let fault = wire_records(path, &batch(1001)).unwrap_err();
+        assert_eq!(
+            decode_control_records(path, &batch(1000)).unwrap().len(),
+            1000
+        );
+        let fault = decode_control_records(path, &batch(1001)).unwrap_err();
         assert_eq!(fault.kind, FaultKind::Unsupported);
         assert!(fault.to_string().contains("at offset 5"), "{fault}");
     }
 
-    fn walk(bytes: &[u8]) -> (usize, Next) {
+    fn walk(bytes: &[u8]) -> (usize, ScanResult) {
         let (_dir, file) = write_file(bytes);
         let mut scan = BatchScan::new(&file, 0, bytes.len() as u64);
         let mut count = 0;
         loop {
             match scan.next().unwrap() {
-                Next::Batch(..) => count += 1,
+                ScanResult::Batch(..) => count += 1,
                 other => return (count, other),
             }
         }
@@ -333,7 +336,7 @@ mod tests {
         }
         let (count, next) = walk(&bytes);
         assert_eq!(count, sizes.len());
-        assert!(matches!(next, Next::End));
+        assert!(matches!(next, ScanResult::End));
     }
 
     #[test]
@@ -344,12 +347,12 @@ mod tests {
         for cut in first.size() + 1..bytes.len() {
             let (count, next) = walk(&bytes[..cut]);
             assert_eq!(count, 1);
-            assert!(matches!(next, Next::Invalid(at, _) if at == first.size() as u64));
+            assert!(matches!(next, ScanResult::Invalid(at, _) if at == first.size() as u64));
         }
         bytes[first.size() + 70] ^= 1;
         assert!(matches!(
             walk(&bytes).1,
-            Next::Invalid(_, BatchFault::BadCrc { .. })
+            ScanResult::Invalid(_, BatchFault::BadCrc { .. })
         ));
     }
 
@@ -357,7 +360,7 @@ mod tests {
     #[test]
     fn batch_after_hole_of_any_size_is_found() {
         let dir = tempfile::tempdir().unwrap();
-        let file = File::open_as(&dir.path().join("file"), Mode::Keep).unwrap();
+        let file = File::open_as(&dir.path().join("file"), Mode::ReadWriteOrCreate).unwrap();
         let is_hole = |bytes| file.set_len(bytes).is_ok() && file.next_data(0).is_none();
         // A file system without holes or such sizes reads every zero.
         let end = if is_hole(1 << 40) { 1 << 40 } else { 8 << 20 };

@@ -7,7 +7,7 @@ use std::path::Path;
 use kraftd_core::types::Offset;
 
 use super::file::MetadataFile;
-use super::scan::{BatchScan, Next};
+use super::scan::{BatchScan, ScanResult};
 use crate::storage::fs::{File, atomic};
 use crate::storage::log::index::Entry;
 use crate::storage::log::segment::log_path;
@@ -49,7 +49,7 @@ pub(super) fn batch_before(
 
     // The index may be wrong, so check that a suitable batch is there.
     let mut scan = BatchScan::new(&segment.file, position, segment.bytes);
-    let Ok(Next::Batch(_, batch)) = scan.next() else {
+    let Ok(ScanResult::Batch(_, batch)) = scan.next() else {
         return None;
     };
     let is_before = (base..=offset).contains(&batch.base_offset());
@@ -68,7 +68,7 @@ fn last_entry_until(index: &File, relative_offset: i64) -> Option<Entry> {
         let middle = candidates.start.midpoint(candidates.end);
         let entry = read_entry(index, middle)?;
         let is_padding = entry.position == 0;
-        if is_padding || i64::from(entry.relative) > relative_offset {
+        if is_padding || i64::from(entry.relative_offset) > relative_offset {
             candidates.end = middle;
         } else {
             best = Some(entry);
@@ -84,7 +84,7 @@ fn read_entry(index: &File, number: u64) -> Option<Entry> {
 
     let packed = u64::from_be_bytes(bytes);
     Some(Entry {
-        relative: (packed >> 32) as u32,
+        relative_offset: (packed >> 32) as u32,
         position: packed as u32,
     })
 }

@@ -11,7 +11,7 @@ use crate::storage::formats::partition_metadata::{self, PARTITION_METADATA_FILE}
 use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
 use crate::storage::fs::{self, Kind};
 use crate::storage::listing::{
-    self, Listing, PARTITION_DIR, checkpoint_id, checkpoint_name, numbered,
+    self, Listing, PARTITION_DIR, checkpoint_id, checkpoint_name, offset_in_name,
 };
 use crate::storage::log::segment::log_path;
 use crate::storage::misplaced;
@@ -79,7 +79,7 @@ impl Source {
 
         let mut source = Self::empty(path, SourceKind::Segment, path);
         if name.ends_with(".log") {
-            let file = MetadataFile::segment(path, numbered(name, "log"))?;
+            let file = MetadataFile::segment(path, offset_in_name(name, "log"))?;
             source.segments.extend(file);
         } else if name.ends_with(".checkpoint") {
             source.kind = SourceKind::Checkpoint;
@@ -211,7 +211,7 @@ impl Source {
 
     /// Returns an error if `partition.metadata` has the id of another topic than the metadata
     /// topic.
-    pub fn of_another_topic(&self) -> Option<StorageFault> {
+    pub fn wrong_topic_error(&self) -> Option<StorageFault> {
         let file = self.dir.join(PARTITION_METADATA_FILE);
         let fault = partition_metadata::check(&file).err()?;
         (fault.kind == FaultKind::Identity).then_some(fault)

@@ -14,7 +14,7 @@ use crate::storage::recovery::takeover::is_ahead;
 
 /// A range of consecutive valid batches, without damage or a gap.
 #[derive(Clone, Debug)]
-pub(super) struct Run {
+pub(super) struct ValidRange {
     /// The base offset of the first batch.
     pub(super) first: Offset,
     /// The offset after the last batch.
@@ -29,7 +29,7 @@ pub(super) struct Run {
     pub(super) damage: Option<Box<Damage>>,
 }
 
-impl Run {
+impl ValidRange {
     /// Whether a start would drop the log and restart it at the checkpoint.
     pub(super) fn is_behind(&self, checkpoint: OffsetAndEpoch) -> bool {
         is_ahead(checkpoint, Some(self.epoch), self.end)
@@ -41,17 +41,17 @@ const RUNS_MAX: usize = 1000;
 
 /// What one pass over the log has found.
 #[derive(Debug, Default)]
-pub(super) struct Survey {
-    pub(super) runs: Vec<Run>,
+pub(super) struct LogSurvey {
+    pub(super) valid_ranges: Vec<ValidRange>,
     /// The last offset of the last batch whose timestamp is at or before the requested time.
-    pub(super) at_time: Option<Offset>,
+    pub(super) offset_at_time: Option<Offset>,
     /// Where the batch that follows each snapshot is, by the snapshot's end offset.
     pub(super) after_snapshots: BTreeMap<Offset, BatchPlace>,
     /// The damage before the first valid batch, if any.
     pub(super) damage: Option<Box<Damage>>,
 }
 
-impl Survey {
+impl LogSurvey {
     /// Remembers the position of a batch if it directly follows a snapshot, so that a replay can
     /// begin there.
     fn record_batch_after_snapshot(
@@ -93,8 +93,8 @@ fn first_needed_batch(source: &Source) -> Option<BatchPlace> {
 }
 
 /// Reads the log once. If `time` is given, also finds the last offset at that time.
-pub(super) fn survey(source: &Source, time: Option<Timestamp>) -> Result<Survey> {
-    let mut survey = Survey::default();
+pub(super) fn survey(source: &Source, time: Option<Timestamp>) -> Result<LogSurvey> {
+    let mut survey = LogSurvey::default();
     let mut is_in_run = false;
     for item in LogWalk::starting_at(&source.segments, first_needed_batch(source)) {
         let (segment, item) = item?;
@@ -104,7 +104,7 @@ pub(super) fn survey(source: &Source, time: Option<Timestamp>) -> Result<Survey>
                 batch
             }
             Item::Damage(damage) => {
-                match survey.runs.last_mut() {
+                match survey.valid_ranges.last_mut() {
                     Some(run) if is_in_run => run.damage = Some(damage),
                     Some(_) => {}
                     None => survey.damage = Some(damage),
@@ -115,14 +115,14 @@ pub(super) fn survey(source: &Source, time: Option<Timestamp>) -> Result<Survey>
         };
 
         let timestamp = batch.max_timestamp();
-        if is_in_run && let Some(run) = survey.runs.last_mut() {
+        if is_in_run && let Some(run) = survey.valid_ranges.last_mut() {
             run.end = batch.end_offset();
             run.epoch = batch.epoch();
             run.last_timestamp = timestamp;
-        } else if survey.runs.len() == RUNS_MAX {
+        } else if survey.valid_ranges.len() == RUNS_MAX {
             return Ok(survey);
         } else {
-            survey.runs.push(Run {
+            survey.valid_ranges.push(ValidRange {
                 first: batch.base_offset(),
                 end: batch.end_offset(),
                 epoch: batch.epoch(),
@@ -134,7 +134,7 @@ pub(super) fn survey(source: &Source, time: Option<Timestamp>) -> Result<Survey>
         is_in_run = true;
 
         if time.is_some_and(|time| timestamp <= time) {
-            survey.at_time = Some(batch.last_offset());
+            survey.offset_at_time = Some(batch.last_offset());
         }
     }
     Ok(survey)

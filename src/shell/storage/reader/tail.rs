@@ -6,7 +6,7 @@ use kraftd_core::records::batch::Batch;
 use kraftd_core::types::Offset;
 
 use super::file::MetadataFile;
-use super::scan::{BatchScan, Next};
+use super::scan::{BatchScan, ScanResult};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::log::segment::log_path;
 
@@ -70,7 +70,7 @@ impl Tail {
         let start = self.last.as_ref().map_or(0, |(position, _)| *position);
         let mut scan = BatchScan::new(&segment.file, start, segment.bytes.max(start));
         let mut next_batch = || match scan.next() {
-            Ok(Next::Batch(position, batch)) => Ok(Some((position, batch))),
+            Ok(ScanResult::Batch(position, batch)) => Ok(Some((position, batch))),
             Err(error) if error.kind() != std::io::ErrorKind::UnexpectedEof => {
                 Err(error).context("read", &path)
             }

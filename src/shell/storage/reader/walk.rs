@@ -13,9 +13,10 @@ use kraftd_core::records::batch::{Batch, BatchFault, BatchHeader, HEADER_BYTES};
 use kraftd_core::types::{Epoch, Offset};
 
 use super::file::{MetadataFile, Role};
-use super::frame::Frame;
+use super::frame::CheckpointStructure;
 use super::scan::{
-    BatchScan, LaterBatch, Next, SEARCH_BYTES_MAX, find_later_batch, is_unwritten, read_at,
+    BatchScan, LaterBatch, SEARCH_BYTES_MAX, ScanResult, find_later_batch, has_unwritten_sector,
+    read_at,
 };
 use super::seek::BatchPlace;
 use crate::storage::fault::{IoContext as _, Result};
@@ -65,7 +66,7 @@ pub struct Damage {
     /// be a batch whose checksum was not verified.
     pub next_batch: Option<(PathBuf, u64, Offset)>,
     /// The description of the damage, in one sentence without a full stop.
-    pub sentence: String,
+    pub description: String,
 }
 
 /// A walk gives up on a file after it has reported damage this many times.
@@ -90,7 +91,7 @@ pub struct Walk<'a> {
     is_checkpoint: bool,
     /// Checks the structure of a checkpoint. `None` for a segment, and once the structure was
     /// reported as invalid.
-    frame: Option<Frame>,
+    frame: Option<CheckpointStructure>,
     /// The items that were found but not returned yet.
     pending: VecDeque<Item>,
     search_budget: u64,
@@ -106,7 +107,7 @@ impl<'a> Walk<'a> {
         let file = &files[0];
         let (next_offset, frame) = match file.role {
             Role::Segment { base } => (base, None),
-            Role::Checkpoint { id } => (Offset::ZERO, Some(Frame::new(id))),
+            Role::Checkpoint { id } => (Offset::ZERO, Some(CheckpointStructure::new(id))),
         };
         Self {
             files,
@@ -145,18 +146,18 @@ impl<'a> Walk<'a> {
         };
 
         match next {
-            Next::End => {
+            ScanResult::End => {
                 self.is_done = true;
                 if self.frame.is_some_and(|frame| !frame.is_complete()) {
                     self.report_invalid_structure(self.end, None, "the footer is missing");
                 }
             }
-            Next::Batch(position, batch)
+            ScanResult::Batch(position, batch)
                 if batch.base_offset() != self.next_offset && self.is_offset_torn(position)? =>
             {
                 self.report_invalid(position, BatchFault::Truncated)?;
             }
-            Next::Batch(position, batch) => {
+            ScanResult::Batch(position, batch) => {
                 self.check_offset_and_epoch(position, batch.header());
                 if let Some(frame) = &mut self.frame
                     && let Err(error) = frame.check(&batch)
@@ -172,7 +173,7 @@ impl<'a> Walk<'a> {
                 self.epoch = Some(batch.epoch());
                 self.pending.push_back(Item::Batch { position, batch });
             }
-            Next::Invalid(position, fault) => self.report_invalid(position, fault)?,
+            ScanResult::Invalid(position, fault) => self.report_invalid(position, fault)?,
         }
         Ok(())
     }
@@ -185,7 +186,7 @@ impl<'a> Walk<'a> {
         if self.is_checkpoint || self.files.len() > 1 {
             return Ok(false);
         }
-        is_unwritten(
+        has_unwritten_sector(
             &self.file().file,
             self.end,
             position..position + 1,
@@ -274,7 +275,7 @@ impl<'a> Walk<'a> {
             header: header.and_then(|bytes| BatchHeader::parse(&bytes).ok()),
             next_batch: later.map(|batch| {
                 (
-                    self.files[batch.file].path.clone(),
+                    self.files[batch.file_index].path.clone(),
                     batch.position,
                     batch.offset,
                 )
@@ -284,7 +285,7 @@ impl<'a> Walk<'a> {
 
         // Once the search budget is used up, the batch that was found is not verified.
         match later {
-            Some(later) if later.file == 0 && self.search_budget > 0 => {
+            Some(later) if later.file_index == 0 && self.search_budget > 0 => {
                 self.scan = BatchScan::new(&self.file().file, later.position, self.end);
                 self.next_offset = later.offset;
             }
@@ -309,7 +310,7 @@ impl<'a> Walk<'a> {
 
         match (kind, later) {
             (DamageKind::Rot, Some(batch)) => {
-                let file = match batch.file {
+                let file = match batch.file_index {
                     0 => String::new(),
                     other => format!(" of {}", self.files[other].path.display()),
                 };
@@ -352,7 +353,7 @@ impl<'a> Walk<'a> {
             fault: None,
             header,
             bytes_left: self.end.saturating_sub(position),
-            sentence,
+            description: sentence,
         }
     }
 

@@ -6,23 +6,23 @@ use kraftd_core::disk::{Recovered, StoredSnapshot};
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 use tracing::{info, warn};
 
-use super::Plan;
-use super::log::{Cut, FoundLog};
+use super::RecoveryPlan;
+use super::log::{ScannedLog, TornTail};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use crate::storage::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
 use crate::storage::fs::atomic;
-use crate::storage::log::segment::{Segment, cut, log_path};
-use crate::storage::log::{Limits, Log, remove_segment, write_producer_snapshot};
+use crate::storage::log::segment::{Segment, log_path, truncate_and_sync};
+use crate::storage::log::{Log, SegmentLimits, remove_segment, write_producer_snapshot};
 use crate::storage::snapshot::{self, SnapshotFile};
 
-impl Plan {
+impl RecoveryPlan {
     /// Makes the planned changes to the directory, opens the log, and returns the state that the
     /// core starts with.
     ///
     /// # Errors
     /// When the file system fails; the next start repeats the recovery.
-    pub(crate) fn apply(self, limits: Limits) -> Result<(Log, Recovered)> {
+    pub(crate) fn apply(self, limits: SegmentLimits) -> Result<(Log, Recovered)> {
         let dir = &self.source.dir;
         self.make_durable()?;
 
@@ -35,8 +35,8 @@ impl Plan {
         }
 
         let mut scanned = self.log;
-        let torn_bytes = scanned.cut.as_ref().map_or(0, |cut| cut.torn_bytes);
-        if let Some(tail) = &scanned.cut {
+        let torn_bytes = scanned.torn_tail.as_ref().map_or(0, |cut| cut.torn_bytes);
+        if let Some(tail) = &scanned.torn_tail {
             truncate_torn_tail(dir, tail)?;
         }
         let epochs = checkpoint_epochs(&scanned, &self.snapshots);
@@ -46,9 +46,13 @@ impl Plan {
 
         // All of the log is durable now, so no later start may take damage in it for a torn tail.
         // The name of a producer snapshot marks the end, unless another file already does.
-        let commit = self.mark.map(|mark| mark.commit);
+        let commit = self.commit_mark.map(|mark| mark.commit);
         let known_durable = commit.unwrap_or_default().offset.max(scanned.start);
-        let is_marked = self.source.listing.closed_at.contains(&scanned.end);
+        let is_marked = self
+            .source
+            .listing
+            .producer_snapshot_offsets
+            .contains(&scanned.end);
         if scanned.end > known_durable && !is_marked && self.restart_at.is_none() {
             write_producer_snapshot(dir, scanned.end)?;
         }
@@ -89,7 +93,7 @@ impl Plan {
             .last()
             .filter(|snapshot| snapshot.id != OffsetAndEpoch::BOOTSTRAP);
         let snapshot_timestamp = newest_snapshot.and_then(|snapshot| snapshot.last_timestamp);
-        let log_timestamp = scanned.newest.map(|(_, timestamp)| timestamp);
+        let log_timestamp = scanned.last_data_batch.map(|(_, timestamp)| timestamp);
         let last_timestamp = log_timestamp.max(snapshot_timestamp);
 
         let recovered = Recovered {
@@ -103,7 +107,7 @@ impl Plan {
             snapshots: self.snapshots,
             commit: commit.filter(|commit| commit.offset > Offset::ZERO),
             control: snapshot_control.chain(log_control).collect(),
-            epoch_start_times: scanned.births,
+            epoch_start_times: scanned.epoch_start_times,
             former_voters: self.former_voters,
             written: last_timestamp.unwrap_or_default(),
             is_unused: self
@@ -117,14 +121,14 @@ impl Plan {
 
 /// Deletes the segments after the torn write, from the last to the first so that a crash leaves no
 /// gap, and then truncates the segment with that write.
-fn truncate_torn_tail(dir: &Path, tail: &Cut) -> Result<()> {
-    warn!("Removing {} bytes: {}", tail.torn_bytes, tail.sentence);
-    for base in tail.dropped.iter().rev() {
+fn truncate_torn_tail(dir: &Path, tail: &TornTail) -> Result<()> {
+    warn!("Removing {} bytes: {}", tail.torn_bytes, tail.description);
+    for base in tail.dropped_segments.iter().rev() {
         remove_segment(&log_path(dir, *base))?;
         atomic::sync_dir(dir)?;
     }
     let segment = Segment::open(dir, tail.base, tail.bytes, &[])?;
-    cut(&segment.file, tail.bytes).context("truncate", &segment.path)
+    truncate_and_sync(&segment.file, tail.bytes).context("truncate", &segment.path)
 }
 
 /// Completes or repeats the restart of the log at a fetched snapshot.
@@ -149,7 +153,7 @@ fn stored_snapshot(dir: &Path, id: OffsetAndEpoch) -> Result<StoredSnapshot> {
 
 /// The entries for `leader-epoch-checkpoint`: the epochs of the log, or, if the log is empty, the
 /// epoch of the snapshot at its start.
-fn checkpoint_epochs(log: &FoundLog, snapshots: &[OffsetAndEpoch]) -> Vec<(Epoch, Offset)> {
+fn checkpoint_epochs(log: &ScannedLog, snapshots: &[OffsetAndEpoch]) -> Vec<(Epoch, Offset)> {
     if !log.epochs.is_empty() {
         return log.epochs.clone();
     }

@@ -14,7 +14,7 @@ use kraftd_core::types::Offset;
 
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{self, File, atomic};
-use crate::storage::listing::{SET_ASIDE, names, numbered};
+use crate::storage::listing::{DAMAGED_DIR_PREFIX, offset_in_name, sorted_names};
 use crate::storage::log::segment::log_path;
 
 /// The part of `OFFSET.repaired-N.deleted` before the number of the repair.
@@ -23,18 +23,18 @@ const REPAIRED_PREFIX: &str = "repaired-";
 const DELETED_SUFFIX: &str = ".deleted";
 
 pub(super) fn path(dir: &Path, number: u32) -> PathBuf {
-    dir.join(format!("{SET_ASIDE}{number}"))
+    dir.join(format!("{DAMAGED_DIR_PREFIX}{number}"))
 }
 
 /// The lowest N for which `damaged-N` does not exist yet.
-pub(super) fn free_number(dir: &Path) -> u32 {
+pub(super) fn first_unused_number(dir: &Path) -> u32 {
     let free = (1..u32::MAX).find(|number| !fs::exists(&path(dir, *number)));
     free.unwrap_or_default()
 }
 
 /// Creates the subdirectory `aside`, which the Java controller ignores, and durably hard-links the
 /// files into it. A file that cannot be linked is copied.
-pub(super) fn keep_in(aside: &Path, files: &[PathBuf]) -> Result<()> {
+pub(super) fn link_or_copy_into(aside: &Path, files: &[PathBuf]) -> Result<()> {
     fs::create_dir(aside).context("create directory", aside)?;
     for file in files {
         let target = aside.join(file.file_name().unwrap_or_default());
@@ -53,15 +53,15 @@ pub(super) fn replace_with(dir: &Path, number: u32, batches: &Path, base: Offset
     let pending_segment =
         log_path(dir, base).with_extension(format!("{REPAIRED_PREFIX}{number}{DELETED_SUFFIX}"));
     fs::rename(batches, &pending_segment).context("rename", batches)?;
-    finish(dir)
+    finish_replacement(dir)
 }
 
 /// Finishes a [`replace_with`] that has begun: deletes the originals of the files in `damaged-N`,
 /// and renames the kept batches to a segment.
-pub(super) fn finish(dir: &Path) -> Result<()> {
+pub(super) fn finish_replacement(dir: &Path) -> Result<()> {
     let list = |dir: &Path| {
         if fs::is_dir(dir) {
-            names(dir)
+            sorted_names(dir)
         } else {
             Ok(Vec::new())
         }
@@ -90,7 +90,7 @@ fn parse_pending_name(name: &str) -> Option<(Offset, u32)> {
     let number = extension
         .strip_prefix(REPAIRED_PREFIX)?
         .strip_suffix(DELETED_SUFFIX)?;
-    Some((numbered(name, extension)?, number.parse().ok()?))
+    Some((offset_in_name(name, extension)?, number.parse().ok()?))
 }
 
 #[cfg(test)]
@@ -113,7 +113,7 @@ mod tests {
         assert_eq!(fs::read(&leftovers[0]).unwrap(), b"kept");
 
         std::fs::remove_dir(obstacle).unwrap();
-        finish(dir).unwrap();
+        finish_replacement(dir).unwrap();
         assert_eq!(fs::read(&log_path(dir, Offset(7))).unwrap(), b"kept");
     }
 }

@@ -7,16 +7,16 @@ use kraftd_core::raft::{Loss, QuorumState};
 use kraftd_core::types::conflict::{Choice, HistoryConflict};
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 
-use super::{Plan, aside};
+use super::{RecoveryPlan, aside};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::vote_file::VoteFile;
 use crate::storage::fs::File;
 use crate::storage::log::segment::log_path;
 
-impl Plan {
+impl RecoveryPlan {
     /// Applies the choice, if this node is waiting for it. Returns whether the directory has
     /// changed.
-    pub(super) fn choose(&self, choice: Choice) -> Result<bool> {
+    pub(super) fn apply_history_choice(&self, choice: Choice) -> Result<bool> {
         let old_state = &self.vote.state;
         let open_conflict = old_state
             .conflict
@@ -75,9 +75,9 @@ impl Plan {
         let empty_segment = log_path(dir, Offset::ZERO).with_extension("repair.deleted");
         File::create(&empty_segment).context("create", &empty_segment)?;
 
-        let number = aside::free_number(dir);
+        let number = aside::first_unused_number(dir);
         let aside_dir = aside::path(dir, number);
-        aside::keep_in(&aside_dir, &self.damaged_files(OffsetAndEpoch::BOOTSTRAP))?;
+        aside::link_or_copy_into(&aside_dir, &self.damaged_files(OffsetAndEpoch::BOOTSTRAP))?;
         aside::replace_with(dir, number, &empty_segment, Offset::ZERO)?;
         tracing::warn!(
             "Moved the log of this node to {}; delete it when you no longer need it",

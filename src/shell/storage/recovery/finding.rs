@@ -8,19 +8,19 @@ use kraftd_core::types::Offset;
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 
 /// The advice for damage that a start must not repair.
-pub const RESTORE: &str = "Restore the directory from a valid copy. Or, if the other voters are a \
-    majority without this node, move the directory away and let this node fetch everything from \
-    them.";
+pub const RESTORE_ADVICE: &str = "Restore the directory from a valid copy. Or, if the other voters \
+    are a majority without this node, move the directory away and let this node fetch everything \
+    from them.";
 
 /// The advice for damage that a start repairs by fetching the records from other voters.
-const FETCH_AGAIN: &str = "If there are other voters, kraftd fetches the records from them at the \
-    next start. Otherwise restore the directory from a valid copy, or start with --accept-lost-log \
-    to continue with the metadata before the damage.";
+const FETCH_AGAIN_ADVICE: &str = "If there are other voters, kraftd fetches the records from them \
+    at the next start. Otherwise restore the directory from a valid copy, or start with \
+    --accept-lost-log to continue with the metadata before the damage.";
 
 /// The advice for invalid content with a valid checksum, which only a bug of its writer explains.
-pub(crate) const AS_WRITTEN: &str = "The checksum is valid, so the process that wrote the data has \
-    a bug: keep a copy of the directory. Then restore the directory from a backup, or let the node \
-    fetch everything from the other voters.";
+pub(crate) const WRITER_BUG_ADVICE: &str = "The checksum is valid, so the process that wrote the \
+    data has a bug: keep a copy of the directory. Then restore the directory from a backup, or let \
+    the node fetch everything from the other voters.";
 
 /// The severity of a finding, from the least to the most serious.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,7 +68,7 @@ pub struct Finding {
     /// refuses to start.
     pub is_repairable: bool,
     /// Whether `advice` offers `--accept-lost-log` as a fix.
-    pub offers_loss: bool,
+    pub offers_accept_lost_log: bool,
 }
 
 impl Finding {
@@ -90,12 +90,12 @@ impl Finding {
             is_advice_in_what: false,
             refusal: None,
             is_repairable: false,
-            offers_loss: false,
+            offers_accept_lost_log: false,
         }
     }
 
     pub fn note(check: &'static str, path: &Path, what: impl Into<String>) -> Self {
-        Self::new(Severity::Note, check, path, what).advise("No action is needed.")
+        Self::new(Severity::Note, check, path, what).with_advice("No action is needed.")
     }
 
     /// A finding about damaged or missing records, which the leader can replace.
@@ -107,8 +107,10 @@ impl Finding {
     pub(crate) fn repairable(self) -> Self {
         Self {
             is_repairable: true,
-            offers_loss: true,
-            ..self.advise(FETCH_AGAIN).refuse(FaultKind::Damaged)
+            offers_accept_lost_log: true,
+            ..self
+                .with_advice(FETCH_AGAIN_ADVICE)
+                .with_refusal(FaultKind::Damaged)
         }
     }
 
@@ -116,10 +118,10 @@ impl Finding {
     pub(crate) fn from_fault(check: &'static str, fault: StorageFault) -> Self {
         let advice = fault.help.as_deref();
         let finding = Self::new(Severity::Wrong, check, &fault.path, fault.to_string())
-            .advise(advice.unwrap_or("Restore the file from a copy, if there is one."));
+            .with_advice(advice.unwrap_or("Restore the file from a copy, if there is one."));
         Self {
             is_advice_in_what: advice.is_some(),
-            ..finding.refuse(fault.kind)
+            ..finding.with_refusal(fault.kind)
         }
     }
 
@@ -129,21 +131,21 @@ impl Finding {
         self
     }
 
-    pub fn advise(mut self, advice: impl Into<String>) -> Self {
+    pub fn with_advice(mut self, advice: impl Into<String>) -> Self {
         self.advice = advice.into();
         self.is_advice_in_what = false;
-        self.offers_loss = false;
+        self.offers_accept_lost_log = false;
         self
     }
 
     /// Makes a start refuse the directory because of this finding, with an error of this kind.
-    pub(crate) const fn refuse(mut self, kind: FaultKind) -> Self {
+    pub(crate) const fn with_refusal(mut self, kind: FaultKind) -> Self {
         self.refusal = Some(kind);
         self
     }
 
     /// The whole message: what was found, followed by the advice.
-    pub fn sentence(&self) -> String {
+    pub fn message(&self) -> String {
         if self.is_advice_in_what || self.advice.is_empty() {
             return self.what.clone();
         }
@@ -153,7 +155,7 @@ impl Finding {
 
 /// Returns the content of a file that was read. If the content is invalid, adds a finding and
 /// returns `None`. An IO error stays an error.
-pub(crate) fn valid<T>(
+pub(crate) fn content_or_finding<T>(
     findings: &mut Vec<Finding>,
     check: &'static str,
     read: Result<T>,

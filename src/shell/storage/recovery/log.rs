@@ -9,29 +9,29 @@ use kraftd_core::records::batch::Batch;
 use kraftd_core::records::control::ControlRecord as Wire;
 use kraftd_core::types::{Epoch, Offset, Timestamp};
 
-use super::finding::{AS_WRITTEN, Finding, Severity, valid};
+use super::finding::{Finding, Severity, WRITER_BUG_ADVICE, content_or_finding};
 use crate::storage::fault::{FaultKind, Result};
 use crate::storage::log::ScannedSegment;
 use crate::storage::log::index::Index;
-use crate::storage::reader::scan::wire_records;
+use crate::storage::reader::scan::decode_control_records;
 use crate::storage::reader::{Damage, DamageKind, Item, MetadataFile, Source};
 
 /// The name of the check that reports a torn or missing end of the log.
-pub(crate) const TAIL: &str = "log-tail";
+pub(crate) const TAIL_CHECK: &str = "log-tail";
 
 /// A torn tail: an incomplete last write, which a start truncates.
 #[derive(Clone, Debug)]
-pub(crate) struct Cut {
+pub(crate) struct TornTail {
     /// The base offset of the segment that is truncated.
     pub(crate) base: Offset,
     /// The size of that segment after the truncation.
     pub(crate) bytes: u64,
     /// The base offsets of the later segments, which are deleted. They contain no complete batch.
-    pub(crate) dropped: Vec<Offset>,
+    pub(crate) dropped_segments: Vec<Offset>,
     /// The total number of bytes that are removed, from all segments.
     pub(crate) torn_bytes: u64,
     /// The description of the incomplete write, for the warning that the start logs.
-    pub(crate) sentence: String,
+    pub(crate) description: String,
 }
 
 /// Timestamps of the batches with metadata records directly before and after an offset.
@@ -43,7 +43,7 @@ pub(crate) struct AdjacentTimestamps {
 
 /// What a scan of all segments found in the log.
 #[derive(Debug, Default)]
-pub(crate) struct FoundLog {
+pub(crate) struct ScannedLog {
     pub(crate) segments: Vec<ScannedSegment>,
     pub(crate) start: Offset,
     /// The log end offset: the offset after the last complete batch.
@@ -54,33 +54,33 @@ pub(crate) struct FoundLog {
     /// Each leader epoch in the log, with its start offset.
     pub(crate) epochs: Vec<(Epoch, Offset)>,
     /// The timestamp of each LeaderChange record in the log, with the epoch that it starts.
-    pub(super) births: Vec<(Epoch, Timestamp)>,
+    pub(super) epoch_start_times: Vec<(Epoch, Timestamp)>,
     /// The control records that Raft needs, with their offsets.
     pub(crate) control: Vec<(Offset, ControlRecord)>,
     /// The epoch and timestamp of the last batch with metadata records.
-    pub(crate) newest: Option<(Epoch, Timestamp)>,
+    pub(crate) last_data_batch: Option<(Epoch, Timestamp)>,
     /// The timestamps around the end offset of each snapshot that ends directly after a batch with
     /// metadata records. They show whether a snapshot file was renamed.
-    pub(crate) around: BTreeMap<Offset, AdjacentTimestamps>,
-    /// A clause that describes the incomplete end of the log. Unlike `cut`, it is also set while
-    /// another process is writing there.
+    pub(crate) timestamps_at_snapshots: BTreeMap<Offset, AdjacentTimestamps>,
+    /// A clause that describes the incomplete end of the log. Unlike `torn_tail`, it is also set
+    /// while another process is writing there.
     pub(super) tail_damage: Option<String>,
-    pub(crate) cut: Option<Cut>,
+    pub(crate) torn_tail: Option<TornTail>,
     /// The control records of the complete batches in a torn tail.
-    pub(super) control_after_cut: Vec<ControlRecord>,
+    pub(super) control_in_torn_tail: Vec<ControlRecord>,
     /// The finding for a gap before an empty last segment that starts at a snapshot. An interrupted
     /// restart of the log leaves such a gap, so it is reported only if no restart is planned.
-    pub(crate) restart: Option<Finding>,
+    pub(crate) restart_gap: Option<Finding>,
     pub(crate) findings: Vec<Finding>,
     pub(crate) is_damaged: bool,
     /// The number of consecutive valid batches since the last damage.
-    pub(super) valid_in_row: u64,
+    pub(super) consecutive_valid_batches: u64,
     /// The epoch of the last scanned batch. `None` at the start of the log and directly after
     /// damage.
     pub(super) preceding_epoch: Option<Epoch>,
 }
 
-impl FoundLog {
+impl ScannedLog {
     /// Reads all segments. `in_use` says that a process may be writing at the end.
     pub(super) fn read(source: &Source, in_use: bool) -> Result<Self> {
         let segments = source.segments.iter().map(|file| ScannedSegment {
@@ -127,7 +127,7 @@ impl FoundLog {
                 && batch.is_control()
             {
                 let records = control::fetched(&batch).unwrap_or_default().into_iter();
-                log.control_after_cut
+                log.control_in_torn_tail
                     .extend(records.map(|(_, record)| record));
             }
         }
@@ -165,8 +165,9 @@ impl FoundLog {
         let mut findings = Vec::new();
         let mut control = Vec::new();
         if batch.is_control() {
-            let records = wire_records(path, batch);
-            control = valid(&mut findings, "control-record", records)?.unwrap_or_default();
+            let records = decode_control_records(path, batch);
+            control =
+                content_or_finding(&mut findings, "control-record", records)?.unwrap_or_default();
         } else {
             self.record_timestamps(source, batch);
         }
@@ -185,23 +186,25 @@ impl FoundLog {
                  controller writes.",
                 path.display()
             );
-            let finding = Finding::new(Severity::Wrong, "batch", path, what).advise(AS_WRITTEN);
-            findings.push(finding.refuse(FaultKind::Unsupported));
+            let finding =
+                Finding::new(Severity::Wrong, "batch", path, what).with_advice(WRITER_BUG_ADVICE);
+            findings.push(finding.with_refusal(FaultKind::Unsupported));
         }
 
         for (offset, record) in control {
             if matches!(record, Wire::SnapshotHeader(_) | Wire::SnapshotFooter(_)) {
-                findings.push(misplaced(file, position, offset, &record));
+                findings.push(misplaced_record_finding(file, position, offset, &record));
             }
             if matches!(record, Wire::LeaderChange(_)) {
-                self.births.push((batch.epoch(), batch.max_timestamp()));
+                self.epoch_start_times
+                    .push((batch.epoch(), batch.max_timestamp()));
             }
             let record = control::from_wire(record);
             self.control.extend(record.map(|record| (offset, record)));
         }
 
-        self.valid_in_row = if findings.is_empty() {
-            self.valid_in_row + 1
+        self.consecutive_valid_batches = if findings.is_empty() {
+            self.consecutive_valid_batches + 1
         } else {
             0
         };
@@ -226,8 +229,8 @@ impl FoundLog {
     /// snapshot that ends directly before or after the batch.
     fn record_timestamps(&mut self, source: &Source, batch: &Batch) {
         let time = batch.max_timestamp();
-        self.newest = Some((batch.epoch(), time));
-        if let Some(around) = self.around.get_mut(&batch.base_offset()) {
+        self.last_data_batch = Some((batch.epoch(), time));
+        if let Some(around) = self.timestamps_at_snapshots.get_mut(&batch.base_offset()) {
             around.after = Some(time);
         }
 
@@ -238,7 +241,7 @@ impl FoundLog {
                 before: time,
                 after: None,
             };
-            self.around.insert(end, timestamps);
+            self.timestamps_at_snapshots.insert(end, timestamps);
         }
     }
 
@@ -272,11 +275,11 @@ impl FoundLog {
     /// Adds the finding for damage that is not a torn tail.
     fn add_damage(&mut self, source: &Source, segment_index: usize, damage: &Damage) {
         let file = &source.segments[segment_index];
-        let what = format!("{}.", damage.sentence);
+        let what = format!("{}.", damage.description);
         let finding = Finding::damage("batch", &damage.path, what);
         let finding = finding.at(damage.position, damage.offset);
         self.preceding_epoch = None;
-        self.valid_in_row = 0;
+        self.consecutive_valid_batches = 0;
 
         // `Log::restart` creates the new, empty segment at the snapshot before it removes the old
         // ones. A crash in between leaves a gap that is no damage.
@@ -287,7 +290,7 @@ impl FoundLog {
             && snapshots.any(|snapshot| snapshot.offset() == file.offset())
         {
             self.segments.pop();
-            self.restart = Some(finding);
+            self.restart_gap = Some(finding);
         } else {
             self.findings.push(finding);
         }
@@ -296,19 +299,19 @@ impl FoundLog {
     /// Adds the finding for a torn tail, and plans its truncation unless another process is writing
     /// there.
     fn add_tail(&mut self, source: &Source, segment_index: usize, damage: &Damage, in_use: bool) {
-        let what = format!("{}.", damage.sentence);
+        let what = format!("{}.", damage.description);
         let finding = if in_use {
-            Finding::new(Severity::Note, TAIL, &damage.path, what)
-                .advise("The process that uses the directory is writing there.")
+            Finding::new(Severity::Note, TAIL_CHECK, &damage.path, what)
+                .with_advice("The process that uses the directory is writing there.")
         } else {
-            Finding::new(Severity::Torn, TAIL, &damage.path, what).advise(
+            Finding::new(Severity::Torn, TAIL_CHECK, &damage.path, what).with_advice(
                 "A crash leaves incomplete writes, which were never acknowledged; the next start \
  removes them.",
             )
         };
         let finding = finding.at(damage.position, damage.offset);
         self.findings.push(finding);
-        self.tail_damage = Some(damage.sentence.clone());
+        self.tail_damage = Some(damage.description.clone());
         self.segments.truncate(segment_index + 1);
         if in_use {
             return;
@@ -316,19 +319,19 @@ impl FoundLog {
 
         let later_segments = &source.segments[segment_index + 1..];
         let later_bytes: u64 = later_segments.iter().map(|file| file.bytes).sum();
-        self.cut = Some(Cut {
+        self.torn_tail = Some(TornTail {
             base: source.segments[segment_index].offset(),
             bytes: damage.position,
-            dropped: later_segments.iter().map(MetadataFile::offset).collect(),
+            dropped_segments: later_segments.iter().map(MetadataFile::offset).collect(),
             torn_bytes: damage.bytes_left + later_bytes,
-            sentence: damage.sentence.clone(),
+            description: damage.description.clone(),
         });
     }
 }
 
 /// The finding for a control record in the wrong kind of file, such as a SnapshotHeader in a log
 /// segment.
-pub(crate) fn misplaced(
+pub(crate) fn misplaced_record_finding(
     file: &MetadataFile,
     position: u64,
     offset: Offset,
@@ -342,5 +345,5 @@ pub(crate) fn misplaced(
     );
     Finding::new(Severity::Wrong, "control-record", &file.path, what)
         .at(position, offset)
-        .advise(AS_WRITTEN)
+        .with_advice(WRITER_BUG_ADVICE)
 }

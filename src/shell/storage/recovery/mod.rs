@@ -1,10 +1,11 @@
 //! Recovery of the metadata partition's directory when the node starts.
 //!
-//! `examine` reads everything and changes nothing. It returns a `Plan` with all findings. A start
-//! refuses the directory if a finding says so (`Plan::accept`). Otherwise it carries out the plan
-//! (`Plan::apply`): it deletes leftover files, truncates a torn tail (a last write that a crash
-//! interrupted), or restarts the log at a snapshot. Damaged files whose records other voters can
-//! replace are first moved to a subdirectory (`repair`). `fsck` prints the findings.
+//! `examine` reads everything and changes nothing. It returns a `RecoveryPlan` with all findings. A
+//! start refuses the directory if a finding says so (`RecoveryPlan::accept`). Otherwise it carries
+//! out the plan (`RecoveryPlan::apply`): it deletes leftover files, truncates a torn tail (a last
+//! write that a crash interrupted), or restarts the log at a snapshot. Damaged files whose records
+//! other voters can replace are first moved to a subdirectory (`repair`). `fsck` prints the
+//! findings.
 //!
 //! The modules `log` and `snapshots` check the content of those files. These rules also apply:
 //! - Records that are known to have been durable must be there: below the commit offset in
@@ -48,16 +49,16 @@ use kraftd_core::types::conflict::Choice;
 use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch};
 use tracing::warn;
 
-use self::finding::{Finding, Severity, valid};
-use self::log::{FoundLog, TAIL};
-use self::snapshots::{Snapshots, check_bootstrap};
+use self::finding::{Finding, Severity, content_or_finding};
+use self::log::{ScannedLog, TAIL_CHECK};
+use self::snapshots::{SnapshotSelection, check_bootstrap};
 use self::takeover::is_ahead;
-use self::vote::FoundVote;
+use self::vote::StoredVote;
 use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use super::formats::commit_file::{self, COMMIT_FILE, CommitMark};
 use super::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use super::formats::meta_properties::META_PROPERTIES_FILE;
-use super::formats::origin_file::Run;
+use super::formats::origin_file::LogOrigin;
 use super::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
 use super::formats::quorum_state::QUORUM_STATE_FILE;
 use super::formats::vote_file::VOTE_FILE;
@@ -102,19 +103,19 @@ pub struct RepairOptions {
 impl OpenOptions {
     /// Plans the recovery of a start, after a repair if one is needed. `is_metadata_missing` says
     /// that the node was formatted, but has neither a log nor a checkpoint.
-    pub(crate) fn plan(&self, is_metadata_missing: bool) -> Result<Plan> {
-        let context = Context {
+    pub(crate) fn plan(&self, is_metadata_missing: bool) -> Result<RecoveryPlan> {
+        let context = ExamineOptions {
             node_id: self.node_id,
             cluster_id: Some(&self.cluster_id),
             repair: self.repair,
-            ..Context::default()
+            ..ExamineOptions::default()
         };
 
         // A crash may have interrupted the repair of an earlier start.
-        aside::finish(&self.dir)?;
+        aside::finish_replacement(&self.dir)?;
         let mut plan = examine(&self.dir, context)?;
         if let Some(choice) = self.repair.keep_history
-            && plan.choose(choice)?
+            && plan.apply_history_choice(choice)?
         {
             plan = examine(&self.dir, context)?;
         }
@@ -141,7 +142,7 @@ impl OpenOptions {
 
     /// Whether this start may drop damaged records: other controllers can replace them, or the
     /// operator accepts the loss.
-    fn may_repair(&self, plan: &Plan) -> Result<bool> {
+    fn may_repair(&self, plan: &RecoveryPlan) -> Result<bool> {
         if plan.has_peers(self.repair) {
             return Ok(true);
         }
@@ -165,12 +166,12 @@ impl OpenOptions {
 
 /// The inputs of [`examine`] that do not come from the files of the directory.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Context<'a> {
+pub(crate) struct ExamineOptions<'a> {
     pub(crate) node_id: Option<NodeId>,
     pub(crate) cluster_id: Option<&'a str>,
     /// Whether another process may be writing to the directory. False at a start, which holds the
     /// lock.
-    pub(crate) in_use: bool,
+    pub(crate) is_in_use: bool,
     /// Whether to read all snapshots, instead of stopping at the newest valid one.
     pub(crate) read_all: bool,
     pub(crate) repair: RepairOptions,
@@ -178,22 +179,22 @@ pub(crate) struct Context<'a> {
 
 /// What [`examine`] found in the directory, and what a start has to change there.
 #[derive(Debug)]
-pub(crate) struct Plan {
+pub(crate) struct RecoveryPlan {
     pub(crate) source: Source,
-    pub(crate) log: FoundLog,
+    pub(crate) log: ScannedLog,
     pub(crate) findings: Vec<Finding>,
     /// The content of `kraftd-commit`, if the file exists and is valid.
-    pub(crate) mark: Option<CommitMark>,
+    pub(crate) commit_mark: Option<CommitMark>,
     /// The content of `leader-epoch-checkpoint`.
     pub(crate) epochs: Option<Vec<(Epoch, Offset)>>,
-    pub(crate) vote: FoundVote,
+    pub(crate) vote: StoredVote,
     /// The snapshot that is ahead of the log, if any. The start empties the log and continues it
     /// from there.
     pub(crate) restart_at: Option<OffsetAndEpoch>,
     /// Files that the start deletes, such as temporary files and obsolete snapshots.
     pub(crate) leftovers: Vec<PathBuf>,
     /// Snapshots that are damaged or belong to another log.
-    pub(crate) rejected: Vec<OffsetAndEpoch>,
+    pub(crate) rejected_snapshots: Vec<OffsetAndEpoch>,
     /// The snapshots that the start keeps, in ascending order, without the bootstrap snapshot.
     snapshots: Vec<OffsetAndEpoch>,
     /// Whether the start keeps a bootstrap snapshot, the checkpoint with offset 0 and epoch 0.
@@ -206,50 +207,50 @@ pub(crate) struct Plan {
     /// lost.
     former_voters: Vec<VoterNode>,
     /// The content of `kraftd-origin`. The file is read only while the log has no records.
-    origin: Option<Run>,
+    origin: Option<LogOrigin>,
 }
 
 /// Reads the directory and plans its recovery.
-pub(crate) fn examine(dir: &Path, context: Context<'_>) -> Result<Plan> {
+pub(crate) fn examine(dir: &Path, context: ExamineOptions<'_>) -> Result<RecoveryPlan> {
     // Another process may be writing. These two files lag behind the log, so they are read first:
     // otherwise they could name records that the log did not have when it was read.
     let mark = commit_file::read(&dir.join(COMMIT_FILE));
     let epochs = epoch_checkpoint::read(&dir.join(EPOCH_CHECKPOINT_FILE));
     let source = Source::open_partition(dir)?;
-    let mut log = FoundLog::read(&source, context.in_use)?;
+    let mut log = ScannedLog::read(&source, context.is_in_use)?;
 
     let mut findings = Vec::new();
     let has_partition_metadata = check_files(&source, &mut findings)?;
 
     // The repair also replaces these two files, so it removes damage in them.
     let first_new_finding = findings.len();
-    let mark = valid(&mut findings, "commit-mark", mark)?.flatten();
-    let epochs = valid(&mut findings, "epochs", epochs)?.flatten();
+    let mark = content_or_finding(&mut findings, "commit-mark", mark)?.flatten();
+    let epochs = content_or_finding(&mut findings, "epochs", epochs)?.flatten();
     for finding in &mut findings[first_new_finding..] {
         finding.is_repairable =
             finding.refusal == Some(FaultKind::Damaged) && fs::is_file(&finding.path);
     }
 
     let mut vote_findings = Vec::new();
-    let mut plan = Plan {
-        mark,
+    let mut plan = RecoveryPlan {
+        commit_mark: mark,
         epochs,
         // A node stores a new epoch before it has records of that epoch, so the vote is read after
         // the log.
-        vote: FoundVote::read(&source, &log, &mut vote_findings)?,
+        vote: StoredVote::read(&source, &log, &mut vote_findings)?,
         has_partition_metadata,
         node_id: context.node_id,
         former_voters: Vec::new(),
         origin: None,
         restart_at: None,
         leftovers: source.listing.leftovers.clone(),
-        rejected: Vec::new(),
+        rejected_snapshots: Vec::new(),
         snapshots: Vec::new(),
         has_bootstrap: false,
         snapshot_control: None,
         source,
         findings,
-        log: FoundLog::default(),
+        log: ScannedLog::default(),
     };
 
     plan.check_cluster(context.cluster_id);
@@ -264,10 +265,12 @@ pub(crate) fn examine(dir: &Path, context: Context<'_>) -> Result<Plan> {
 
     if LossSeverity::from(plan.vote.state.loss) == LossSeverity::Lost {
         let read = voters_file::read(&plan.path(VOTERS_FILE));
-        plan.former_voters = valid(&mut vote_findings, "file", read)?.unwrap_or_default();
+        plan.former_voters =
+            content_or_finding(&mut vote_findings, "file", read)?.unwrap_or_default();
     }
     if plan.log.batches == 0 {
-        plan.origin = valid(&mut vote_findings, "file", Run::read(dir))?.flatten();
+        plan.origin =
+            content_or_finding(&mut vote_findings, "file", LogOrigin::read(dir))?.flatten();
     }
 
     // Of equally serious refusals, a start reports the first. So those about the end of the log are
@@ -287,14 +290,14 @@ pub(crate) fn examine(dir: &Path, context: Context<'_>) -> Result<Plan> {
 /// Adds a finding for each file of the log that is not a regular file, and checks
 /// `partition.metadata`. Returns whether that file exists and is valid.
 fn check_files(source: &Source, findings: &mut Vec<Finding>) -> Result<bool> {
-    for path in &source.listing.beside_logs {
-        valid(findings, "file", atomic::is_file(path))?;
+    for path in &source.listing.companion_files {
+        content_or_finding(findings, "file", atomic::is_file(path))?;
     }
     let unusable = source.unusable.iter().cloned();
     findings.extend(unusable.map(|fault| Finding::from_fault("file", fault)));
 
     let path = source.dir.join(PARTITION_METADATA_FILE);
-    let exists = valid(
+    let exists = content_or_finding(
         findings,
         "partition-metadata",
         partition_metadata::check(&path),
@@ -306,7 +309,7 @@ fn check_files(source: &Source, findings: &mut Vec<Finding>) -> Result<bool> {
     Ok(exists == Some(true))
 }
 
-impl Plan {
+impl RecoveryPlan {
     /// Returns the plan if a start may carry it out, and logs the findings that do not prevent it.
     ///
     /// # Errors
@@ -316,20 +319,20 @@ impl Plan {
         let refusals =
             (self.findings.iter()).filter_map(|finding| Some((finding, finding.refusal?)));
         if let Some((finding, kind)) = refusals.min_by_key(|(finding, _)| finding.is_repairable) {
-            let message = if finding.offers_loss {
+            let message = if finding.offers_accept_lost_log {
                 self.refusal_with_option(finding, options)
             } else {
-                finding.sentence()
+                finding.message()
             };
             return Err(StorageFault {
-                offers_loss: finding.offers_loss,
+                offers_accept_lost_log: finding.offers_accept_lost_log,
                 ..StorageFault::new(kind, &finding.path, message)
             });
         }
 
         for finding in &self.findings {
             if finding.severity > Severity::Torn {
-                warn!("{}", finding.sentence());
+                warn!("{}", finding.message());
             }
         }
         Ok(self)
@@ -337,7 +340,7 @@ impl Plan {
 
     /// The newest voter set in the log, or else in the newest snapshot (KIP-853).
     pub(crate) fn voters(&self) -> Option<&[VoterNode]> {
-        last_voter_set(self.later_control()).or_else(|| {
+        last_voter_set(self.control_after_snapshot()).or_else(|| {
             self.snapshot_control
                 .as_ref()
                 .and_then(|(_, records)| last_voter_set(records.iter()))
@@ -345,7 +348,7 @@ impl Plan {
     }
 
     /// The control records of the log after the newest snapshot.
-    fn later_control(&self) -> impl DoubleEndedIterator<Item = &ControlRecord> {
+    fn control_after_snapshot(&self) -> impl DoubleEndedIterator<Item = &ControlRecord> {
         let snapshot_last_offset = self.snapshot_control.as_ref().map(|(offset, _)| *offset);
         let later = self.log.control.iter();
         let later = later.filter(move |(offset, _)| Some(*offset) > snapshot_last_offset);
@@ -393,7 +396,7 @@ impl Plan {
     /// Warns if `meta.properties` has another cluster id than `kraftd-commit`. Like the Java
     /// controller, a start accepts that: it is how operators give a copy of a cluster its own id.
     fn check_cluster(&mut self, cluster_id: Option<&str>) {
-        if let (Some(mark), Some(id)) = (&self.mark, cluster_id)
+        if let (Some(mark), Some(id)) = (&self.commit_mark, cluster_id)
             && mark.cluster_id != id
         {
             let path = self.source.dir.with_file_name(META_PROPERTIES_FILE);
@@ -406,14 +409,14 @@ impl Plan {
             let advice = "If this is a mistake, restore the cluster.id: otherwise the next start \
                 assigns the metadata to the new cluster.id.";
             let finding = Finding::new(Severity::Wrong, "meta-properties", &path, what);
-            self.findings.push(finding.advise(advice));
+            self.findings.push(finding.with_advice(advice));
         }
     }
 
     /// Refuses a directory without a log segment if its other files show that it once had a log.
     fn check_presence(&mut self) {
         let dir = &self.source.dir;
-        let commit = self.mark.as_ref().map(|mark| mark.commit.offset);
+        let commit = self.commit_mark.as_ref().map(|mark| mark.commit.offset);
         if self.source.listing.logs.is_empty() && (self.vote.has_run || commit > Some(Offset::ZERO))
         {
             let what = format!(
@@ -422,16 +425,16 @@ impl Plan {
                 dir.display()
             );
             let finding = Finding::damage("log", dir, what);
-            self.findings.push(finding.refuse(FaultKind::Missing));
+            self.findings.push(finding.with_refusal(FaultKind::Missing));
         }
     }
 
     /// Decides which snapshots are usable, and returns the newest of them.
     fn check_snapshots(&mut self, read_all: bool) -> Result<Option<(OffsetAndEpoch, Summary)>> {
-        let selected = Snapshots::select(&self.source, &self.log, read_all)?;
+        let selected = SnapshotSelection::select(&self.source, &self.log, read_all)?;
         self.findings.extend(selected.findings);
         self.snapshots = selected.ids;
-        self.rejected = selected.rejected;
+        self.rejected_snapshots = selected.rejected;
         Ok(self.snapshots.last().copied().zip(selected.newest))
     }
 
@@ -441,16 +444,20 @@ impl Plan {
         let log = &self.log;
         // A node fsyncs its log before it fetches a snapshot. So a torn tail before the end of the
         // snapshot is damage, which `check_end` reports.
-        if log.cut.is_some() && log.end < id.offset {
+        if log.torn_tail.is_some() && log.end < id.offset {
             return;
         }
 
-        let evidence = takeover::Evidence {
-            end: log.end,
-            epoch: log.last_epoch(),
-            newest: log.newest,
+        let evidence = takeover::RestartEvidence {
+            log_end: log.end,
+            last_epoch: log.last_epoch(),
+            last_data_batch: log.last_data_batch,
             node_id,
-            quorum_state: self.vote.file.as_ref().map(|_| &self.vote.state),
+            quorum_state: self
+                .vote
+                .quorum_state_file
+                .as_ref()
+                .map(|_| &self.vote.state),
             voters: last_voter_set(log.control.iter().map(|(_, record)| record))
                 .or_else(|| last_voter_set(summary.control.iter())),
         };
@@ -467,7 +474,7 @@ impl Plan {
             let advice = "If the file was renamed or copied, move it away; otherwise the log lost \
                           records: restore the directory from a valid copy.";
             let finding = Finding::new(Severity::Wrong, "checkpoint-and-log", &path, what);
-            let finding = finding.repairable().advise(advice);
+            let finding = finding.repairable().with_advice(advice);
             self.findings.push(finding);
         } else if is_ahead(id, log.last_epoch(), log.end) {
             self.restart_at = Some(id);
@@ -499,7 +506,7 @@ impl Plan {
     fn check_end(&mut self, newest: Option<OffsetAndEpoch>, options: RepairOptions) {
         // Without a restart of the log, a gap before the last segment has no excuse.
         if self.restart_at.is_none() {
-            self.findings.extend(self.log.restart.take());
+            self.findings.extend(self.log.restart_gap.take());
         }
 
         let Some(last) = self.log.segments.last() else {
@@ -510,15 +517,16 @@ impl Plan {
 
         // If the Java controller wrote the log, nothing shows how much was committed. So the
         // unreadable end may have held the records that added other voters.
-        let is_commit_unknown = self.log.cut.is_some() && !self.source.listing.has_current_commit;
-        let hidden_voters = (is_commit_unknown && self.hides_peers(options))
+        let is_commit_unknown =
+            self.log.torn_tail.is_some() && !self.source.listing.has_current_commit;
+        let hidden_voters = (is_commit_unknown && self.log_omits_known_peers(options))
             .then(|| "the lost records may have added other controllers as voters".to_owned());
 
         if let Some(evidence) = self.evidence_of_lost_records(end, newest).or(hidden_voters) {
             // What looked like a torn tail is damage, so its finding becomes a refusal.
             let mut findings = self.findings.iter_mut();
             if let Some(what) = &self.log.tail_damage
-                && let Some(tail) = findings.rfind(|finding| finding.check == TAIL)
+                && let Some(tail) = findings.rfind(|finding| finding.check == TAIL_CHECK)
             {
                 tail.severity = Severity::Rot;
                 tail.what = format!("{what}, but {evidence}: this is damage, not a torn tail.");
@@ -527,9 +535,9 @@ impl Plan {
             }
 
             let what = format!("{} ends at offset {end}, but {evidence}.", path.display());
-            let finding = Finding::damage(TAIL, &path, what);
+            let finding = Finding::damage(TAIL_CHECK, &path, what);
             self.findings.push(finding.at(last.bytes, end));
-        } else if let (Some(mark), None) = (&self.mark, self.restart_at)
+        } else if let (Some(mark), None) = (&self.commit_mark, self.restart_at)
             && let Some(epoch) = self.log.epoch_before(mark.commit.offset)
             && epoch != mark.commit.epoch
         {
@@ -552,7 +560,7 @@ impl Plan {
         newest: Option<OffsetAndEpoch>,
     ) -> Option<String> {
         let log = &self.log;
-        if let Some(id) = newest.filter(|id| log.cut.is_some() && id.offset > log.end) {
+        if let Some(id) = newest.filter(|id| log.torn_tail.is_some() && id.offset > log.end) {
             return Some(format!(
                 "{} shows that everything below offset {} was committed",
                 checkpoint_name(id),
@@ -560,12 +568,12 @@ impl Plan {
             ));
         }
 
-        let commit = self.mark.as_ref().map(|mark| mark.commit.offset);
+        let commit = self.commit_mark.as_ref().map(|mark| mark.commit.offset);
         if let Some(commit) = commit.filter(|commit| *commit > end) {
             return Some(format!("everything below offset {commit} was committed"));
         }
 
-        let closed = self.source.listing.closed_at.last();
+        let closed = self.source.listing.producer_snapshot_offsets.last();
         // A log that a snapshot replaces can be longer than the snapshot, so compare with both
         // ends.
         if let Some(closed) = closed.filter(|closed| **closed > end.max(log.end)) {

@@ -5,9 +5,9 @@
 use kraftd_core::raft::{ControlRecord, VoterNode};
 use kraftd_core::types::{NodeId, ReplicaKey, Uuid};
 
-use super::{Plan, RepairOptions, last_voter_set};
+use super::{RecoveryPlan, RepairOptions, last_voter_set};
 
-impl Plan {
+impl RecoveryPlan {
     /// The voters of a dynamic quorum, from all readable files and records, including those after
     /// damage. Empty unless they include another node.
     pub(super) fn known_voters(&self) -> Vec<VoterNode> {
@@ -16,7 +16,7 @@ impl Plan {
         };
         let has_other_node =
             |nodes: &[VoterNode]| nodes.iter().any(|voter| voter.key.id != local_id);
-        let newest = last_voter_set(self.log.control_after_cut.iter()).or_else(|| self.voters());
+        let newest = last_voter_set(self.log.control_in_torn_tail.iter()).or_else(|| self.voters());
         let mut known = newest.unwrap_or_default().to_vec();
 
         // An earlier repair saved the voters before it moved away the log that named them.
@@ -43,7 +43,7 @@ impl Plan {
     /// The node ids in the election state, and in the LeaderChange records after the newest voter
     /// set.
     fn ids_from_elections(&self) -> impl Iterator<Item = NodeId> {
-        let states = self.vote.file.iter().chain([&self.vote.state]);
+        let states = self.vote.quorum_state_file.iter().chain([&self.vote.state]);
         let elected = states.flat_map(|state| {
             state
                 .leader
@@ -51,7 +51,9 @@ impl Plan {
                 .chain(state.voted.map(|key| key.id))
         });
 
-        let records = self.later_control().chain(&self.log.control_after_cut);
+        let records = self
+            .control_after_snapshot()
+            .chain(&self.log.control_in_torn_tail);
         let later = records.rev();
         let later = later.take_while(|record| !matches!(record, ControlRecord::Voters(_)));
         elected.chain(later.flat_map(|record| match record {
@@ -78,7 +80,7 @@ impl Plan {
     }
 
     /// Whether the log makes this node the only voter, although it knows of other controllers.
-    pub(super) fn hides_peers(&self, options: RepairOptions) -> bool {
+    pub(super) fn log_omits_known_peers(&self, options: RepairOptions) -> bool {
         self.is_only_voter_of_log() && self.has_peers(options)
     }
 }

@@ -11,8 +11,8 @@ use kraftd_core::raft::Loss;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
-use super::log::TAIL;
-use super::{Plan, aside};
+use super::log::TAIL_CHECK;
+use super::{RecoveryPlan, aside};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::commit_file::COMMIT_FILE;
 use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
@@ -27,7 +27,7 @@ use crate::storage::snapshot;
 /// into 31 bits.
 const KEPT_BYTES_MAX: usize = 1 << 30;
 
-impl Plan {
+impl RecoveryPlan {
     /// Records the loss, moves the damaged files to `damaged-N`, and keeps the valid start of the
     /// log. The plan is outdated afterwards, so the caller must examine the directory again.
     pub(super) fn repair(&self) -> Result<()> {
@@ -42,10 +42,10 @@ impl Plan {
         let end = self.copy_valid_batches(kept_snapshot, &temporary)?;
 
         let files = self.damaged_files(kept_snapshot);
-        let number = aside::free_number(dir);
+        let number = aside::first_unused_number(dir);
         let aside_dir = aside::path(dir, number);
         if !files.is_empty() {
-            aside::keep_in(&aside_dir, &files)?;
+            aside::link_or_copy_into(&aside_dir, &files)?;
             tracing::warn!(
                 "Moved the damaged log to {}; delete it when you no longer need it. The metadata \
                  below offset {end} is intact",
@@ -67,7 +67,10 @@ impl Plan {
     /// The highest epoch and end offset that the log can have had before it was damaged.
     fn log_end_before_damage(&self) -> (Epoch, Offset) {
         let log = &self.log;
-        let has_intact_tail = self.findings.iter().all(|finding| finding.check != TAIL)
+        let has_intact_tail = self
+            .findings
+            .iter()
+            .all(|finding| finding.check != TAIL_CHECK)
             && self.restart_at.is_none()
             && self
                 .source
@@ -76,7 +79,7 @@ impl Plan {
                 .all(|file| file.offset() <= log.end);
 
         // No checksum covers the offset and epoch of a batch, but a second batch confirms them.
-        let is_end_confirmed = has_intact_tail && log.valid_in_row >= 2;
+        let is_end_confirmed = has_intact_tail && log.consecutive_valid_batches >= 2;
         if let Some(epoch) = log.last_epoch()
             && is_end_confirmed
         {
@@ -165,7 +168,7 @@ impl Plan {
         let files = snapshots.chain(source.segments.iter().rev());
         let files = files.map(|file| file.path.clone());
         files
-            .chain(source.listing.beside_logs.iter().cloned())
+            .chain(source.listing.companion_files.iter().cloned())
             .chain([COMMIT_FILE, EPOCH_CHECKPOINT_FILE].map(|name| self.path(name)))
             .filter(|path| fs::exists(path))
             .collect()

@@ -2,8 +2,8 @@
 
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 
-use super::finding::{Finding, RESTORE, Severity};
-use super::log::{AdjacentTimestamps, FoundLog};
+use super::finding::{Finding, RESTORE_ADVICE, Severity};
+use super::log::{AdjacentTimestamps, ScannedLog};
 use super::takeover::is_ahead;
 use crate::storage::fault::{FaultKind, Result};
 use crate::storage::reader::{MetadataFile, Source};
@@ -20,7 +20,7 @@ const CONTRADICTION_CHECK: &str = "checkpoint-and-log";
 
 /// The snapshots of a directory, divided into usable and rejected ones.
 #[derive(Debug, Default)]
-pub(super) struct Snapshots {
+pub(super) struct SnapshotSelection {
     /// The usable snapshots in ascending order, without the bootstrap snapshot. Unless `read_all`
     /// is set, only the content of the newest was checked.
     pub(super) ids: Vec<OffsetAndEpoch>,
@@ -31,10 +31,10 @@ pub(super) struct Snapshots {
     pub(super) findings: Vec<Finding>,
 }
 
-impl Snapshots {
+impl SnapshotSelection {
     /// Checks the snapshots from the newest down to the first valid one, or all of them if
     /// `read_all` is set.
-    pub(super) fn select(source: &Source, log: &FoundLog, read_all: bool) -> Result<Self> {
+    pub(super) fn select(source: &Source, log: &ScannedLog, read_all: bool) -> Result<Self> {
         let mut selected = Self::default();
         let mut rejected = Vec::new();
         for file in source.checkpoints.iter().rev() {
@@ -76,7 +76,9 @@ impl Snapshots {
                 log.start
             );
             let finding = Finding::damage("log-start", dir, what);
-            selected.findings.push(finding.refuse(FaultKind::Missing));
+            selected
+                .findings
+                .push(finding.with_refusal(FaultKind::Missing));
         }
 
         // A rejected snapshot does not prevent the start if the log has the same records.
@@ -88,10 +90,12 @@ impl Snapshots {
             check the disk, then delete the file.";
         for (id, finding) in rejected {
             let finding = if is_covered_by_log(id) {
-                finding.advise(ignored_advice)
+                finding.with_advice(ignored_advice)
             } else if finding.check == "control-record" {
                 // A newer release wrote the snapshot, so it is not damage that a repair may drop.
-                finding.advise(RESTORE).refuse(FaultKind::Damaged)
+                finding
+                    .with_advice(RESTORE_ADVICE)
+                    .with_refusal(FaultKind::Damaged)
             } else {
                 finding.repairable()
             };
@@ -103,7 +107,7 @@ impl Snapshots {
 
 /// Reports a snapshot whose epoch differs from that of the log's record before its end offset. Such
 /// a snapshot belongs to another log, unless it is ahead and the log restarts at it.
-fn check_epoch(file: &MetadataFile, id: OffsetAndEpoch, log: &FoundLog) -> Option<Finding> {
+fn check_epoch(file: &MetadataFile, id: OffsetAndEpoch, log: &ScannedLog) -> Option<Finding> {
     let epoch = log.epoch_before(id.offset)?;
     (epoch != id.epoch && !is_ahead(id, log.last_epoch(), log.end)).then(|| {
         let what = format!(
@@ -121,7 +125,7 @@ fn check_epoch(file: &MetadataFile, id: OffsetAndEpoch, log: &FoundLog) -> Optio
 fn check_content(
     file: &MetadataFile,
     id: OffsetAndEpoch,
-    log: &FoundLog,
+    log: &ScannedLog,
 ) -> Result<std::result::Result<Summary, Finding>> {
     let summary = match summarize(file)? {
         Ok(summary) => summary,
@@ -129,7 +133,7 @@ fn check_content(
     };
 
     // A snapshot ahead of the log was fetched from a leader, so it need not match the local log.
-    if let Some(timestamps) = log.around.get(&id.offset)
+    if let Some(timestamps) = log.timestamps_at_snapshots.get(&id.offset)
         && !is_ahead(id, log.last_epoch(), log.end)
         && let Some(finding) = check_name(file, id, &summary, *timestamps)
     {
@@ -143,7 +147,7 @@ fn check_content(
 fn summarize(file: &MetadataFile) -> Result<std::result::Result<Summary, Finding>> {
     match snapshot::summarize(file) {
         Ok(read) => Ok(read.map_err(|damage| {
-            let what = format!("{}.", damage.sentence);
+            let what = format!("{}.", damage.description);
             Finding::new(Severity::Rot, "checkpoint", &file.path, what)
                 .at(damage.position, damage.offset)
         })),
@@ -190,10 +194,10 @@ pub(super) fn check_name(
 /// log, so the file is no longer needed once the log has metadata records.
 pub(crate) fn check_bootstrap(
     file: &MetadataFile,
-    log: &FoundLog,
+    log: &ScannedLog,
 ) -> Result<std::result::Result<Summary, Finding>> {
     let path = &file.path;
-    let is_copied_to_log = log.newest.is_some() && !log.is_damaged;
+    let is_copied_to_log = log.last_data_batch.is_some() && !log.is_damaged;
 
     if file.bytes == 0 {
         let what = format!(
@@ -214,7 +218,7 @@ pub(crate) fn check_bootstrap(
             )
         };
         return Ok(Err(
-            Finding::new(severity, "checkpoint", path, what).advise(advice)
+            Finding::new(severity, "checkpoint", path, what).with_advice(advice)
         ));
     }
 
@@ -226,6 +230,6 @@ pub(crate) fn check_bootstrap(
     let summary = summarize(file)?;
     Ok(summary.map_err(|finding| Finding {
         is_repairable: log.batches > 0 && finding.severity == Severity::Rot,
-        ..finding.advise(advice).refuse(FaultKind::Damaged)
+        ..finding.with_advice(advice).with_refusal(FaultKind::Damaged)
     }))
 }

@@ -21,20 +21,20 @@ pub(crate) fn is_ahead(id: OffsetAndEpoch, last_epoch: Option<Epoch>, log_end: O
 
 /// The facts about the log and the node that can rule out that a leader sent a snapshot.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Evidence<'a> {
+pub(crate) struct RestartEvidence<'a> {
     /// The log end offset, which is exclusive.
-    pub(crate) end: Offset,
+    pub(crate) log_end: Offset,
     /// The epoch of the last batch in the log.
-    pub(crate) epoch: Option<Epoch>,
+    pub(crate) last_epoch: Option<Epoch>,
     /// The epoch and timestamp of the last batch with metadata records.
-    pub(crate) newest: Option<(Epoch, Timestamp)>,
+    pub(crate) last_data_batch: Option<(Epoch, Timestamp)>,
     pub(crate) node_id: Option<NodeId>,
     pub(crate) quorum_state: Option<&'a QuorumState>,
     /// The newest voter set in the log, or else the one in the snapshot.
     pub(crate) voters: Option<&'a [VoterNode]>,
 }
 
-impl Evidence<'_> {
+impl RestartEvidence<'_> {
     fn is_only_voter(&self) -> bool {
         let Some(local_id) = self.node_id else {
             return false;
@@ -57,10 +57,10 @@ impl Evidence<'_> {
         id: OffsetAndEpoch,
         snapshot_timestamp: Timestamp,
     ) -> Option<String> {
-        if !is_ahead(id, self.epoch, self.end) {
+        if !is_ahead(id, self.last_epoch, self.log_end) {
             // The snapshot reaches beyond the end of a log that already has a newer epoch.
-            if let Some(epoch) = self.epoch
-                && id.offset > self.end
+            if let Some(epoch) = self.last_epoch
+                && id.offset > self.log_end
             {
                 return Some(format!("the log already has epoch {epoch} there"));
             }
@@ -77,7 +77,9 @@ impl Evidence<'_> {
 
         // The snapshot continues the log's last epoch, so its records cannot be older than the
         // log's.
-        let (_, log_timestamp) = self.newest.filter(|(epoch, _)| *epoch == id.epoch)?;
+        let (_, log_timestamp) = self
+            .last_data_batch
+            .filter(|(epoch, _)| *epoch == id.epoch)?;
         (snapshot_timestamp < log_timestamp).then(|| {
             format!(
                 "its newest record has the timestamp {} ms, but the log has records of that epoch \
@@ -122,10 +124,10 @@ mod tests {
                 loss,
                 ..QuorumState::default()
             };
-            let evidence = Evidence {
-                end: Offset::ZERO,
-                epoch: None,
-                newest: None,
+            let evidence = RestartEvidence {
+                log_end: Offset::ZERO,
+                last_epoch: None,
+                last_data_batch: None,
                 node_id: Some(id),
                 quorum_state: Some(&state),
                 voters: Some(&voters),

@@ -6,10 +6,10 @@ use std::path::Path;
 use kraftd_core::raft::{Loss, QuorumState};
 use kraftd_core::types::Epoch;
 
-use super::finding::{Finding, Severity, valid};
-use super::log::FoundLog;
+use super::finding::{Finding, Severity, content_or_finding};
+use super::log::ScannedLog;
 use crate::storage::fault::{FaultKind, Result};
-use crate::storage::formats::quorum_state::{self, LOST_VOTE, QUORUM_STATE_FILE};
+use crate::storage::formats::quorum_state::{self, LOST_VOTE_ADVICE, QUORUM_STATE_FILE};
 use crate::storage::formats::vote_file::{self, VOTE_FILE, VoteCopy};
 use crate::storage::fs;
 use crate::storage::reader::Source;
@@ -19,21 +19,21 @@ const CHECK: &str = "quorum-state";
 
 /// The election state (epoch, leader and vote) that a start found in the directory.
 #[derive(Debug)]
-pub(crate) struct FoundVote {
+pub(crate) struct StoredVote {
     /// The content of `quorum-state`.
-    pub(crate) file: Option<QuorumState>,
+    pub(crate) quorum_state_file: Option<QuorumState>,
     /// The state that the node starts with, merged from `quorum-state` and `kraftd-vote`.
     pub(super) state: QuorumState,
     /// Whether a controller has run on the directory before, as one of the two files shows.
     pub(super) has_run: bool,
 }
 
-impl FoundVote {
+impl StoredVote {
     /// Reads both files and adds the findings about them. If they do not prove the last vote, the
     /// state records it as lost.
     pub(super) fn read(
         source: &Source,
-        log: &FoundLog,
+        log: &ScannedLog,
         findings: &mut Vec<Finding>,
     ) -> Result<Self> {
         let path = source.dir.join(QUORUM_STATE_FILE);
@@ -48,10 +48,10 @@ impl FoundVote {
                 findings.push(finding);
                 None
             }
-            read => valid(findings, CHECK, read)?.flatten(),
+            read => content_or_finding(findings, CHECK, read)?.flatten(),
         };
 
-        let copy = valid(findings, "file", vote_file::read(&source.dir))?.flatten();
+        let copy = content_or_finding(findings, "file", vote_file::read(&source.dir))?.flatten();
         let has_run = exists || copy.is_some();
         let copy = copy.unwrap_or_default();
         findings.extend(describe_copy(&source.dir.join(VOTE_FILE), &copy));
@@ -78,7 +78,7 @@ impl FoundVote {
         }
 
         Ok(Self {
-            file,
+            quorum_state_file: file,
             state,
             has_run,
         })
@@ -112,7 +112,9 @@ fn describe_copy(path: &Path, copy: &VoteCopy) -> Option<Finding> {
     let path_text = path.display();
     if copy.is_damaged {
         let what = format!("{path_text} is damaged: neither of its two slots is valid.");
-        return Some(Finding::new(Severity::Wrong, "vote-copy", path, what).advise(LOST_VOTE));
+        return Some(
+            Finding::new(Severity::Wrong, "vote-copy", path, what).with_advice(LOST_VOTE_ADVICE),
+        );
     }
 
     if let Some(conflict) = copy
@@ -123,7 +125,7 @@ fn describe_copy(path: &Path, copy: &VoteCopy) -> Option<Finding> {
         let what = format!("{conflict}, as {path_text} records.");
         let advice = "Do not start the Java controller on the directory. `kraftd quorum` shows \
                       what to do.";
-        return Some(Finding::new(Severity::Wrong, "vote-copy", path, what).advise(advice));
+        return Some(Finding::new(Severity::Wrong, "vote-copy", path, what).with_advice(advice));
     }
 
     // A copied directory is not a finding: operators often run `fsck` on copies.
@@ -132,7 +134,7 @@ fn describe_copy(path: &Path, copy: &VoteCopy) -> Option<Finding> {
     let what = format!("{path_text} says that this node has not finished its recovery: {loss}.");
     let advice = "Do not start the Java controller on the directory before kraftd has finished the \
         recovery.";
-    Some(Finding::note("vote-copy", path, what).advise(advice))
+    Some(Finding::note("vote-copy", path, what).with_advice(advice))
 }
 
 /// The finding for a missing `quorum-state`. It is only a note if `kraftd-vote` is current.
@@ -143,11 +145,11 @@ fn describe_missing(path: &Path, copy: &VoteCopy) -> Finding {
         return Finding::note(CHECK, path, what);
     }
     let what = format!("{path_text} is missing, so the last vote of this node is unknown.");
-    Finding::new(Severity::Wrong, CHECK, path, what).advise(LOST_VOTE)
+    Finding::new(Severity::Wrong, CHECK, path, what).with_advice(LOST_VOTE_ADVICE)
 }
 
 /// Reports an election state whose epoch is older than the log's. Such a state lacks the last vote.
-fn check_epoch(path: &Path, state_epoch: Epoch, log: &FoundLog) -> Option<Finding> {
+fn check_epoch(path: &Path, state_epoch: Epoch, log: &ScannedLog) -> Option<Finding> {
     let &(epoch, start) = log
         .epochs
         .last()
@@ -161,9 +163,11 @@ fn check_epoch(path: &Path, state_epoch: Epoch, log: &FoundLog) -> Option<Findin
 
     // No checksum covers the epoch of a batch, but a second batch confirms it. Without one, the log
     // itself may be damaged.
-    let is_epoch_confirmed = log.newest.is_some_and(|(newest, _)| newest == epoch);
+    let is_epoch_confirmed = log
+        .last_data_batch
+        .is_some_and(|(newest, _)| newest == epoch);
     if is_epoch_confirmed {
-        Some(finding.advise(LOST_VOTE))
+        Some(finding.with_advice(LOST_VOTE_ADVICE))
     } else {
         Some(finding.repairable())
     }

@@ -6,7 +6,7 @@
 use kraftd_core::types::format::count;
 
 use super::finding::{Finding, Severity};
-use super::{Plan, RepairOptions};
+use super::{RecoveryPlan, RepairOptions};
 
 /// The most findings that a message names. A bad disk can damage thousands of batches, and a
 /// refusal is a single log line.
@@ -15,7 +15,7 @@ const NAMED_FINDINGS_MAX: usize = 20;
 const LOSS_WARNING: &str = "the damaged records and all later ones are lost, unless an intact \
     snapshot contains them";
 
-impl Plan {
+impl RecoveryPlan {
     /// The message with which a start refuses the directory, if the advice of the finding `first`
     /// offers `--accept-lost-log`.
     pub(super) fn refusal_with_option(&self, first: &Finding, options: RepairOptions) -> String {

@@ -17,7 +17,7 @@ use tracing::warn;
 use super::SnapshotFile;
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::listing::PARTITION_DIR;
-use crate::storage::reader::scan::wire_records;
+use crate::storage::reader::scan::decode_control_records;
 use crate::storage::snapshot;
 
 /// The file in which releases up to 4.3 store the bootstrap records.
@@ -121,7 +121,7 @@ fn read(path: &Path, file: &SnapshotFile) -> Result<(Vec<VersionedRecord>, Vec<C
     for batch in file.batches() {
         let batch = batch?;
         if batch.is_control() {
-            let decoded = wire_records(path, &batch)?;
+            let decoded = decode_control_records(path, &batch)?;
             let decoded = decoded.into_iter().map(|(_, record)| record);
             control.extend(decoded.filter_map(control::from_wire));
             continue;

@@ -32,7 +32,7 @@ use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use super::fs::{File, atomic};
 use super::listing::{checkpoint_id, checkpoint_name};
 use super::reader::file::{MetadataFile, Role};
-use super::reader::scan::wire_records;
+use super::reader::scan::decode_control_records;
 use super::reader::walk::{Damage, Item, Walk};
 
 /// The path of the snapshot `id` in the partition's directory `dir`.
@@ -67,13 +67,13 @@ impl SnapshotFile {
 
     /// Sets the path that errors show for the file.
     #[must_use]
-    pub fn named(mut self, name: PathBuf) -> Self {
+    pub fn with_display_path(mut self, name: PathBuf) -> Self {
         self.0.path = name;
         self
     }
 
     /// Sets the id that the file must have, whatever its name.
-    pub(crate) const fn expect(mut self, id: OffsetAndEpoch) -> Self {
+    pub(crate) const fn with_expected_id(mut self, id: OffsetAndEpoch) -> Self {
         self.0.role = Role::Checkpoint { id };
         self
     }
@@ -86,7 +86,7 @@ impl SnapshotFile {
     /// `None` if the header cannot be read.
     pub fn last_timestamp(&self) -> Option<Timestamp> {
         let batch = self.batches().next()?.ok()?;
-        let records = wire_records(&self.0.path, &batch).ok()?;
+        let records = decode_control_records(&self.0.path, &batch).ok()?;
         match records.first()? {
             (_, wire::ControlRecord::SnapshotHeader(header)) => {
                 Some(Timestamp(header.last_contained_log_timestamp))
@@ -146,7 +146,7 @@ impl SnapshotFile {
 }
 
 fn damaged(damage: &Damage) -> StorageFault {
-    StorageFault::from_clause(FaultKind::Damaged, &damage.path, &damage.sentence)
+    StorageFault::from_clause(FaultKind::Damaged, &damage.path, &damage.description)
 }
 
 /// Checks a whole checkpoint like [`SnapshotFile::verify`], for a file that is already open.
@@ -166,7 +166,7 @@ pub(crate) fn summarize(file: &MetadataFile) -> Result<std::result::Result<Summa
             continue;
         }
 
-        for (_, record) in wire_records(&file.path, &batch)? {
+        for (_, record) in decode_control_records(&file.path, &batch)? {
             if let wire::ControlRecord::SnapshotHeader(header) = &record {
                 summary.last_timestamp = Timestamp(header.last_contained_log_timestamp);
             }
@@ -181,7 +181,7 @@ const BATCH_RECORDS_MAX: u32 = 1024;
 
 /// The result of writing a snapshot.
 #[derive(Debug)]
-pub(crate) enum Outcome {
+pub(crate) enum WriteOutcome {
     /// The snapshot is durable under its final name, and has this size in bytes.
     Written(u64),
     /// The write was cancelled and left no file.
@@ -194,14 +194,14 @@ pub(crate) enum Outcome {
 ///
 /// # Errors
 /// When the directory cannot be fsynced. The file may then not survive a power cut.
-pub(crate) fn write(dir: &Path, order: &SnapshotOrder, pace: Pace) -> Result<Outcome> {
+pub(crate) fn write(dir: &Path, order: &SnapshotOrder, pace: Pace) -> Result<WriteOutcome> {
     if pace.is_cancelled() {
-        return Ok(Outcome::Cancelled);
+        return Ok(WriteOutcome::Cancelled);
     }
     match write_unsynced(dir, order, pace) {
-        Ok(Some(bytes)) => atomic::sync_dir(dir).map(|()| Outcome::Written(bytes)),
-        Ok(None) => Ok(Outcome::Cancelled),
-        Err(fault) => Ok(Outcome::Failed(fault)),
+        Ok(Some(bytes)) => atomic::sync_dir(dir).map(|()| WriteOutcome::Written(bytes)),
+        Ok(None) => Ok(WriteOutcome::Cancelled),
+        Err(fault) => Ok(WriteOutcome::Failed(fault)),
     }
 }
 
@@ -323,7 +323,7 @@ impl SnapshotWriter {
             self.out.get_ref(),
             self.temporary.path(),
             bytes_left,
-            space::MINIMUM,
+            space::LOCAL_SNAPSHOT_RESERVE_BYTES,
         )
     }
 

@@ -15,7 +15,7 @@ use crate::storage::listing::checkpoint_name;
 
 /// A snapshot that is being fetched, with the temporary file that has its first `bytes`.
 #[derive(Debug)]
-pub(crate) struct Receiving {
+pub(crate) struct IncomingSnapshot {
     id: OffsetAndEpoch,
     temporary: TemporaryFile,
     file: File,
@@ -24,29 +24,33 @@ pub(crate) struct Receiving {
 
 /// The result of writing one part of a fetched snapshot.
 #[derive(Debug)]
-pub(crate) enum Received {
+pub(crate) enum PartOutcome {
     /// The part was written, and more parts must follow.
-    Incomplete(Receiving),
+    Incomplete(IncomingSnapshot),
     /// The part was written and completes the snapshot.
-    Complete(Receiving),
+    Complete(IncomingSnapshot),
     /// The part does not continue the previous one, or the disk is full.
     Rejected(ReceiveError),
 }
 
-impl Receiving {
+impl IncomingSnapshot {
     /// Writes a part of the snapshot. Position 0 starts a new file, and every other part must
     /// continue `current`.
     ///
     /// # Errors
     /// When the file cannot be written for another reason than a full disk.
-    pub(crate) fn take(dir: &Path, current: Option<Self>, part: &SnapshotPart) -> Result<Received> {
+    pub(crate) fn write_part(
+        dir: &Path,
+        current: Option<Self>,
+        part: &SnapshotPart,
+    ) -> Result<PartOutcome> {
         let written = Self::write(dir, current, part);
-        written.or_else(|fault| to_receive_error(fault).map(Received::Rejected))
+        written.or_else(|fault| to_receive_error(fault).map(PartOutcome::Rejected))
     }
 
-    fn write(dir: &Path, current: Option<Self>, part: &SnapshotPart) -> Result<Received> {
+    fn write(dir: &Path, current: Option<Self>, part: &SnapshotPart) -> Result<PartOutcome> {
         let OffsetAndEpoch { offset, epoch } = part.id;
-        let invalid = |message| Ok(Received::Rejected(ReceiveError::Invalid(message)));
+        let invalid = |message| Ok(PartOutcome::Rejected(ReceiveError::Invalid(message)));
 
         let mut receiving = match current {
             previous if part.position == 0 => {
@@ -72,8 +76,8 @@ impl Receiving {
         receiving.bytes += part.bytes.len() as u64;
 
         match receiving.bytes.cmp(&part.size) {
-            Ordering::Less => Ok(Received::Incomplete(receiving)),
-            Ordering::Equal => Ok(Received::Complete(receiving)),
+            Ordering::Less => Ok(PartOutcome::Incomplete(receiving)),
+            Ordering::Equal => Ok(PartOutcome::Complete(receiving)),
             Ordering::Greater => invalid(format!(
                 "the snapshot {offset}-{epoch} was announced with {} bytes, but {} were received",
                 part.size, receiving.bytes
@@ -91,7 +95,12 @@ impl Receiving {
         // writing one with the same id.
         let name = checkpoint_name(part.id).replace(".checkpoint", "-fetched.checkpoint.part");
         let (temporary, file) = TemporaryFile::create(dir.join(name))?;
-        space::check(&file, temporary.path(), part.size, space::RESERVE)?;
+        space::check(
+            &file,
+            temporary.path(),
+            part.size,
+            space::FETCHED_SNAPSHOT_RESERVE_BYTES,
+        )?;
         Ok(Self {
             id: part.id,
             temporary,
@@ -118,7 +127,7 @@ impl Receiving {
     /// Like [`Self::finish`], but does not fsync the directory. An error leaves no file.
     fn finish_unsynced(self, dir: &Path) -> Result<StoredSnapshot> {
         let summary = SnapshotFile::open(self.temporary.path())?
-            .expect(self.id)
+            .with_expected_id(self.id)
             .verify()?;
         self.temporary.finish(&self.file, &path(dir, self.id))?;
         Ok(StoredSnapshot {

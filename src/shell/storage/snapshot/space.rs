@@ -1,9 +1,9 @@
 //! Free disk space that snapshots must leave for the log.
 //!
 //! A snapshot can be written later, but the log cannot wait. A fetched snapshot can have any size
-//! and frees no space at once, so it must leave the whole [`RESERVE`]. A local snapshot lets old
-//! segments be deleted, so it only has to leave [`MINIMUM`]. Otherwise the log would fill the disk
-//! and stop the process.
+//! and frees no space at once, so it must leave the whole [`FETCHED_SNAPSHOT_RESERVE_BYTES`]. A
+//! local snapshot lets old segments be deleted, so it only has to leave
+//! [`LOCAL_SNAPSHOT_RESERVE_BYTES`]. Otherwise the log would fill the disk and stop the process.
 
 use std::path::Path;
 
@@ -12,11 +12,11 @@ use crate::storage::fs::{File, Space};
 
 /// The free space that a fetched snapshot must leave, so that the log can grow until an operator
 /// frees more.
-pub(crate) const RESERVE: u64 = 16 << 20;
+pub(crate) const FETCHED_SNAPSHOT_RESERVE_BYTES: u64 = 16 << 20;
 
 /// The free space that a local snapshot must leave, enough for the log while the snapshot is
 /// written.
-pub(crate) const MINIMUM: u64 = 1 << 20;
+pub(crate) const LOCAL_SNAPSHOT_RESERVE_BYTES: u64 = 1 << 20;
 
 /// Checks that `reserve` bytes, or a sixteenth of a small disk, stay free if `file` grows by
 /// `bytes`. Passes if the file system does not report its free space.
@@ -50,10 +50,10 @@ mod tests {
         let path = Path::new("/d/x.part");
         // Blocks, bytes free, and what of them is reserved: a sixteenth of a small disk.
         for (blocks, free, reserve, reserved) in [
-            (1 << 30, 5120, RESERVE, 16 << 20),
-            (1 << 30, 5120, MINIMUM, 1 << 20),
-            (1 << 12, 1024, RESERVE, 1 << 20),
-            (1 << 10, 1024, MINIMUM, 256 << 10),
+            (1 << 30, 5120, FETCHED_SNAPSHOT_RESERVE_BYTES, 16 << 20),
+            (1 << 30, 5120, LOCAL_SNAPSHOT_RESERVE_BYTES, 1 << 20),
+            (1 << 12, 1024, FETCHED_SNAPSHOT_RESERVE_BYTES, 1 << 20),
+            (1 << 10, 1024, LOCAL_SNAPSHOT_RESERVE_BYTES, 256 << 10),
         ] {
             let disk = Space {
                 total: blocks * 4096,

@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::fs::{self, File, Mode, Name, atomic};
+use crate::storage::fs::{self, File, Mode, RemovablePath, atomic};
 
 /// The path of an unfinished snapshot. Dropping this deletes the file, unless it was finished.
 #[derive(Debug)]
 pub(super) struct TemporaryFile {
-    name: Name,
+    name: RemovablePath,
     is_finished: bool,
 }
 
@@ -16,7 +16,7 @@ impl TemporaryFile {
     /// Creates an empty file, in place of any that a crash left.
     pub(super) fn create(path: PathBuf) -> Result<(Self, File)> {
         atomic::remove(&path)?;
-        let file = File::open_as(&path, Mode::New(0o666)).context("create", &path)?;
+        let file = File::open_as(&path, Mode::CreateNew(0o666)).context("create", &path)?;
         let temporary = Self {
             name: file.name(path),
             is_finished: false,

@@ -9,8 +9,8 @@ use kraftd_core::types::{Offset, OffsetAndEpoch, Token};
 use crate::storage::fault::Result;
 use crate::storage::log::segment::LogReader;
 use crate::storage::snapshot::pace::Pace;
-use crate::storage::snapshot::receive::Receiving;
-use crate::storage::snapshot::{self, Outcome, SnapshotFile};
+use crate::storage::snapshot::receive::IncomingSnapshot;
+use crate::storage::snapshot::{self, SnapshotFile, WriteOutcome};
 
 /// A read or a snapshot task that the store hands to its driver, to be run on another thread or
 /// later.
@@ -52,7 +52,7 @@ pub(super) enum Work {
         /// The free space on the disk before the snapshot is written.
         free_bytes: Option<u64>,
     },
-    CheckSnapshot(PathBuf, OffsetAndEpoch, Receiving),
+    CheckSnapshot(PathBuf, OffsetAndEpoch, IncomingSnapshot),
 }
 
 /// Turns read commands into jobs. Any thread can use it, so reads need not queue behind writes.
@@ -105,7 +105,7 @@ impl Job {
     }
 
     /// The id of the snapshot that the job writes. `None` for other kinds of job.
-    pub(in crate::storage) const fn writes(&self) -> Option<OffsetAndEpoch> {
+    pub(in crate::storage) const fn snapshot_id(&self) -> Option<OffsetAndEpoch> {
         match &self.0 {
             Work::WriteSnapshot { order, .. } => Some(order.id),
             _ => None,
@@ -149,7 +149,7 @@ impl Job {
                 pace,
                 free_bytes,
             } => match snapshot::write(&dir, &order, pace)? {
-                Outcome::Written(bytes) => Completion::SnapshotWritten {
+                WriteOutcome::Written(bytes) => Completion::SnapshotWritten {
                     stored: StoredSnapshot {
                         id: order.id,
                         bytes,
@@ -157,10 +157,10 @@ impl Job {
                     },
                     free_bytes,
                 },
-                Outcome::Cancelled => return Ok(None),
+                WriteOutcome::Cancelled => return Ok(None),
                 // This does not stop the process: the log still has all records, and a disk that is
                 // too full for a snapshot can have space for the log.
-                Outcome::Failed(fault) => Completion::SnapshotNotWritten {
+                WriteOutcome::Failed(fault) => Completion::SnapshotNotWritten {
                     id: order.id,
                     reason: fault.to_string(),
                 },

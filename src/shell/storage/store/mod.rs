@@ -30,10 +30,10 @@ use super::formats::voters_file::VOTERS_FILE;
 use super::fs::lock::DirLock;
 use super::fs::{self, atomic};
 use super::log::clean::Retired;
-use super::log::{Limits, Log};
-use super::recovery::{OpenOptions, Plan};
+use super::log::{Log, SegmentLimits};
+use super::recovery::{OpenOptions, RecoveryPlan};
 use super::snapshot::pace::{CancelOnDrop, pace};
-use super::snapshot::receive::{Received, Receiving};
+use super::snapshot::receive::{IncomingSnapshot, PartOutcome};
 
 /// Queued appends share one fsync until they reach this size.
 const GROUP_BYTES_MAX: usize = 8 << 20;
@@ -78,7 +78,7 @@ pub struct Store {
     deferred_writes_due: Option<Instant>,
     retired: RetiredFiles,
     /// The snapshot that this node is fetching from the leader.
-    fetched_snapshot: Option<Receiving>,
+    fetched_snapshot: Option<IncomingSnapshot>,
     /// The handle of the last snapshot that this node began to write. Dropping it cancels the
     /// write.
     snapshot_write: Option<CancelOnDrop>,
@@ -90,16 +90,16 @@ impl Store {
     /// is dropped.
     pub(crate) fn open(
         options: &OpenOptions,
-        plan: Plan,
+        plan: RecoveryPlan,
         locks: Vec<DirLock>,
     ) -> Result<(Self, Recovered)> {
-        let limits = Limits {
+        let limits = SegmentLimits {
             segment_bytes: options.segment_bytes,
             segment_ms: options.segment_ms,
         };
         let mark = CommitMark {
             cluster_id: options.cluster_id.clone(),
-            ..plan.mark.clone().unwrap_or_default()
+            ..plan.commit_mark.clone().unwrap_or_default()
         };
 
         let (log, recovered) = plan.apply(limits)?;
@@ -161,7 +161,7 @@ impl Store {
                 | Command::Read { .. }
                 | Command::ReadSnapshot { .. }
         ) {
-            self.log.check_still_ours()?;
+            self.log.check_not_tampered_with()?;
         }
 
         match command {
@@ -211,7 +211,7 @@ impl Store {
         let due = self
             .deferred_writes_due
             .into_iter()
-            .chain(self.retired.next());
+            .chain(self.retired.next_due());
         due.min()
     }
 
@@ -240,7 +240,7 @@ impl Store {
     fn flush_deferred_writes(&mut self) -> Result<()> {
         self.commit_file.sync()?;
 
-        self.log.check_still_ours()?;
+        self.log.check_not_tampered_with()?;
         if std::mem::take(&mut self.has_new_epoch) {
             epoch_checkpoint::write(&self.dir.join(EPOCH_CHECKPOINT_FILE), self.log.epochs())?;
         }
@@ -413,17 +413,17 @@ impl Store {
         on_job: &mut dyn FnMut(Job),
     ) -> Result<()> {
         let id = part.id;
-        match Receiving::take(&self.dir, self.fetched_snapshot.take(), part)? {
-            Received::Incomplete(receiving) => {
+        match IncomingSnapshot::write_part(&self.dir, self.fetched_snapshot.take(), part)? {
+            PartOutcome::Incomplete(receiving) => {
                 let end = receiving.bytes();
                 self.fetched_snapshot = Some(receiving);
                 on_completion(Completion::SnapshotPartWritten { id, end });
             }
-            Received::Rejected(reason) => {
+            PartOutcome::Rejected(reason) => {
                 let outcome = Err(reason);
                 on_completion(Completion::SnapshotReceived { id, outcome });
             }
-            Received::Complete(received) => {
+            PartOutcome::Complete(received) => {
                 on_job(Job(Work::CheckSnapshot(self.dir.clone(), id, received)));
             }
         }

@@ -19,7 +19,7 @@ impl RetiredFiles {
     }
 
     /// The time of the next deletion.
-    pub(super) fn next(&self) -> Option<Instant> {
+    pub(super) fn next_due(&self) -> Option<Instant> {
         self.0.iter().map(|(due, _)| *due).min()
     }
 

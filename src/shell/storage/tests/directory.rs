@@ -63,7 +63,7 @@ fn refused(options: &DirectoryOptions, kind: FaultKind, words: &[&str]) {
     assert_eq!(after, before, "something was written");
 }
 
-fn close(opened: Opened) {
+fn close(opened: OpenedDirectories) {
     opened.disk.submit(Command::Close);
     opened.disk.join();
 }

@@ -17,7 +17,7 @@ use tempfile::TempDir;
 use super::fault::Result;
 use super::formats::quorum_state;
 use super::fs::File;
-use super::log::{Limits, Log};
+use super::log::{Log, SegmentLimits};
 use super::recovery::OpenOptions;
 
 /// Creates something at a path that is not a regular file.
@@ -93,7 +93,7 @@ pub(super) fn options(dir: &Path) -> OpenOptions {
 
 /// Recovers the directory and opens its log.
 pub(super) fn open(options: &OpenOptions) -> Result<(Log, Recovered)> {
-    let limits = Limits {
+    let limits = SegmentLimits {
         segment_bytes: options.segment_bytes,
         segment_ms: options.segment_ms,
     };

@@ -233,7 +233,7 @@ impl Writer {
         // This waits for the previous snapshot's thread, which the store has cancelled.
         self.snapshot_thread = None;
 
-        let id = job.writes().unwrap_or_default();
+        let id = job.snapshot_id().unwrap_or_default();
         match self.spawn_job("kraftd-snapshot", job) {
             Ok(thread) => self.snapshot_thread = Some(thread),
             Err(fault) => self.completions.send(Completion::SnapshotNotWritten {

@@ -15,19 +15,19 @@ use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use crate::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
 use crate::storage::fs::{atomic, lock};
-use crate::storage::listing::{Location, numbered};
-use crate::storage::log::NO_PRODUCERS;
+use crate::storage::listing::{Location, offset_in_name};
+use crate::storage::log::EMPTY_PRODUCER_SNAPSHOT;
 use crate::storage::misplaced;
 use crate::storage::reader::MetadataFile;
 use crate::storage::reader::scan::read_at;
-use crate::storage::recovery::Plan;
-use crate::storage::recovery::log::FoundLog;
+use crate::storage::recovery::RecoveryPlan;
+use crate::storage::recovery::log::ScannedLog;
 
 /// Runs all checks of this module. `meta` is `None` if `meta.properties` was not read or is
 /// invalid, and `Some(None)` if it is missing.
 pub(super) fn check(
     report: &mut Report,
-    plan: &Plan,
+    plan: &RecoveryPlan,
     location: &Location,
     meta: Option<Option<MetaProperties>>,
 ) -> Result<()> {
@@ -51,13 +51,13 @@ pub(super) fn check(
 
 struct FileChecker<'a> {
     report: &'a mut Report,
-    plan: &'a Plan,
+    plan: &'a RecoveryPlan,
 }
 
 impl FileChecker<'_> {
     fn add_error(&mut self, check: &'static str, path: &Path, what: String, advice: &str) {
         let finding = Finding::new(Severity::Wrong, check, path, what);
-        self.report.add(finding.advise(advice));
+        self.report.add(finding.with_advice(advice));
     }
 
     fn add_note(&mut self, check: &'static str, path: &Path, what: String) {
@@ -67,7 +67,7 @@ impl FileChecker<'_> {
     /// Notes a `kraftd-commit` with only one valid slot, unless a process may be writing the other.
     fn check_commit_mark(&mut self) -> Result<()> {
         let path = self.plan.source.dir.join(COMMIT_FILE);
-        if let Some(mark) = &self.plan.mark
+        if let Some(mark) = &self.plan.commit_mark
             && !self.report.in_use
             && commit_file::read_slots(&path)?.map(|slots| slots.len()) == Some(1)
         {
@@ -96,7 +96,7 @@ impl FileChecker<'_> {
 
         let Some(listed) = &plan.epochs else {
             // An entry that is not a regular file already has a finding.
-            if self.report.is_wrong(&path) {
+            if self.report.has_problem_with(&path) {
                 return Ok(());
             }
             if atomic::read_small(&path, 1)?.is_some() {
@@ -128,7 +128,7 @@ impl FileChecker<'_> {
             .report
             .checkpoints
             .iter()
-            .filter(|checkpoint| checkpoint.sound);
+            .filter(|checkpoint| checkpoint.is_intact);
         let starts_at_checkpoint = first_listed > log.start
             && checkpoints.any(|checkpoint| {
                 checkpoint.id.offset == first_listed
@@ -283,7 +283,7 @@ impl FileChecker<'_> {
 
     fn check_quorum_state(&mut self, meta: Option<&MetaProperties>) -> Result<()> {
         const DELETE_ADVICE: &str = "Delete the file: kraftd then recovers the vote.";
-        let Some(state) = &self.plan.vote.file else {
+        let Some(state) = &self.plan.vote.quorum_state_file else {
             return Ok(());
         };
         let path = self.plan.source.dir.join(QUORUM_STATE_FILE);
@@ -294,7 +294,7 @@ impl FileChecker<'_> {
         // running process may have replaced the file since it was parsed, but only with a text in
         // the usual form.
         let text = atomic::read_small(&path, 1 << 20)?.unwrap_or_default();
-        if !quorum_state::is_as_written(&text) {
+        if !quorum_state::is_canonical(&text) {
             problems.push(
                 "can be read, but neither Kafka nor kraftd writes it like this: a byte may have \
                  changed"
@@ -303,7 +303,8 @@ impl FileChecker<'_> {
         }
 
         let cluster = meta.and_then(|meta| meta.cluster_id.as_deref());
-        if let (Some(stored_id), Some(cluster_id)) = (quorum_state::named_cluster(&text), cluster)
+        if let (Some(stored_id), Some(cluster_id)) =
+            (quorum_state::stored_cluster_id(&text), cluster)
             && stored_id != cluster_id
         {
             problems.push(format!(
@@ -409,10 +410,13 @@ impl FileChecker<'_> {
     /// repairs, and unknown files.
     fn check_other_files(&mut self) {
         let listing = &self.plan.source.listing;
-        for path in &listing.beside_logs {
+        for path in &listing.companion_files {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            if numbered(&name, "snapshot").is_some()
-                && !matches!(atomic::read_small(path, 64), Ok(Some(bytes)) if bytes == NO_PRODUCERS)
+            if offset_in_name(&name, "snapshot").is_some()
+                && !matches!(
+                    atomic::read_small(path, 64),
+                    Ok(Some(bytes)) if bytes == EMPTY_PRODUCER_SNAPSHOT
+                )
             {
                 let path_text = path.display();
                 let what =
@@ -429,14 +433,14 @@ impl FileChecker<'_> {
             self.add_note("leftover", path, what);
         }
 
-        for path in &listing.set_aside {
+        for path in &listing.damaged_dirs {
             let path_text = path.display();
             let what =
                 format!("{path_text} has the files that a repair replaced; kraftd ignores it.");
             self.add_note("set-aside", path, what);
         }
 
-        for path in &listing.strays {
+        for path in &listing.unknown_files {
             let path_text = path.display();
             let what = format!("{path_text} is not a Kafka or kraftd file, and is ignored.");
             self.add_note("stray", path, what);
@@ -465,7 +469,7 @@ impl FileChecker<'_> {
 /// of the log.
 fn compare_epochs(
     listed: &[(Epoch, Offset)],
-    log: &FoundLog,
+    log: &ScannedLog,
     log_start: Offset,
 ) -> (Option<(Epoch, Offset)>, bool) {
     let is_comparable =
@@ -480,7 +484,7 @@ fn compare_epochs(
     // The Java controller lists an epoch before it writes that epoch's first batch, so an entry at
     // the log end, or in a torn tail, is no contradiction.
     let wrong_entry = in_file[equal_entries..].iter().find(|(_, start)| {
-        let is_unwritten = *start == log.end || (log.cut.is_some() && *start > log.end);
+        let is_unwritten = *start == log.end || (log.torn_tail.is_some() && *start > log.end);
         !is_unwritten
     });
 

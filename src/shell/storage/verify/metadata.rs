@@ -26,7 +26,7 @@ impl Metadata {
         let mut add = |record: VersionedRecord| {
             records.push((format!("{record:?}"), record.record.name()));
         };
-        let _ = self.0.image().settled().emit(&mut add);
+        let _ = self.0.image().without_open_transaction().emit(&mut add);
         records.sort_unstable();
         records
     }
@@ -49,7 +49,7 @@ fn describe_missing(
 
 impl State for Metadata {
     fn replay(&mut self, record: &Record, offset: Offset) -> Result<(), Failure> {
-        self.0.record(record, offset).map_err(|error| {
+        self.0.replay_record(record, offset).map_err(|error| {
             let kind = if error.is_unknown_level() {
                 FailureKind::TooNew
             } else {
@@ -60,7 +60,11 @@ impl State for Metadata {
     }
 
     fn check(&self) -> anyhow::Result<()> {
-        self.0.image().settled().check().map_err(anyhow::Error::msg)
+        self.0
+            .image()
+            .without_open_transaction()
+            .check()
+            .map_err(anyhow::Error::msg)
     }
 
     fn open_transaction(&self) -> Option<Offset> {

@@ -21,11 +21,11 @@ use super::fs::lock;
 use super::listing::Location;
 use super::named::NamedPath;
 use super::reader::{MetadataFile, Source};
-use super::recovery::finding::valid;
+use super::recovery::finding::content_or_finding;
 pub use super::recovery::finding::{Finding, FindingKind, Severity};
 use super::recovery::recorded_loss::RecordedLoss;
 use super::recovery::snapshots::check_bootstrap;
-use super::recovery::{self, Context, Plan, presence};
+use super::recovery::{self, ExamineOptions, RecoveryPlan, presence};
 use super::snapshot::bootstrap::BOOTSTRAP_FILE;
 
 /// Verifies the log directory, or the directory `__cluster_metadata-0`, at `files`. `progress`
@@ -57,12 +57,12 @@ pub fn verify<'a, S: State>(
     let mut findings = Vec::new();
     match &location.root {
         Some(root) => {
-            let locked = valid(&mut findings, "lock", lock::is_held(root))?;
+            let locked = content_or_finding(&mut findings, "lock", lock::is_held(root))?;
             in_use = locked.unwrap_or_default();
             let read = MetaProperties::read(&root.join(META_PROPERTIES_FILE));
-            meta = valid(&mut findings, "meta-properties", read)?;
+            meta = content_or_finding(&mut findings, "meta-properties", read)?;
             let opened = MetadataFile::checkpoint(&root.join(BOOTSTRAP_FILE), None);
-            bootstrap = valid(&mut findings, "file", opened)?.flatten();
+            bootstrap = content_or_finding(&mut findings, "file", opened)?.flatten();
         }
         // This fails unless the path is a partition's directory.
         None => drop(Source::open(files)?),
@@ -70,12 +70,12 @@ pub fn verify<'a, S: State>(
 
     // Find what a start would find, but read all snapshots.
     let identity = meta.as_ref().and_then(Option::as_ref);
-    let context = Context {
+    let context = ExamineOptions {
         node_id: identity.and_then(|meta| meta.node_id),
         cluster_id: identity.and_then(|meta| meta.cluster_id.as_deref()),
-        in_use,
+        is_in_use: in_use,
         read_all: true,
-        ..Context::default()
+        ..ExamineOptions::default()
     };
     let mut plan = recovery::examine(&location.partition, context)?;
     findings.append(&mut plan.findings);
@@ -107,7 +107,7 @@ pub fn verify<'a, S: State>(
 
 /// Reports a loss that `kraftd-vote` records. For a start that is only a note, because it recovers
 /// from the loss. `fsck` judges the files as they are, so this finding replaces the note.
-fn add_recorded_loss(findings: &mut Vec<Finding>, plan: &Plan) {
+fn add_recorded_loss(findings: &mut Vec<Finding>, plan: &RecoveryPlan) {
     const CHECK: &str = "vote-copy";
     let dir = &plan.source.dir;
     // An invalid `kraftd-vote` already has a finding.
@@ -122,13 +122,13 @@ fn add_recorded_loss(findings: &mut Vec<Finding>, plan: &Plan) {
         Severity::Note
     };
     let finding = Finding::new(severity, CHECK, &dir.join(VOTE_FILE), loss.what + ".");
-    findings.push(finding.advise(
+    findings.push(finding.with_advice(
         "Let kraftd finish the recovery with the other voters. Until then, do not start the Java \
          controller on the directory, and prefer another node as the source of `kraftd recover`.",
     ));
 }
 
-fn describe_log(plan: &Plan) -> CheckedLog {
+fn describe_log(plan: &RecoveryPlan) -> CheckedLog {
     let log = &plan.log;
     let segments = &plan.source.segments;
     CheckedLog {

@@ -38,7 +38,7 @@ pub struct CheckedCheckpoint {
     /// The number of metadata records in the checkpoint, up to the first damage.
     pub records: u64,
     /// Whether the checkpoint is complete, belongs to this log, and has a valid state.
-    pub sound: bool,
+    pub is_intact: bool,
     /// Whether replaying the log up to the checkpoint's end gives the same state.
     pub equals_log: bool,
 }
@@ -70,7 +70,7 @@ pub struct Report {
     /// Findings and notes in the order of the checks.
     pub findings: Vec<Finding>,
     /// The number of further findings that were dropped because `findings` was full.
-    pub left_out: u64,
+    pub omitted_findings: u64,
     pub(super) worst: Option<Severity>,
 }
 
@@ -78,7 +78,7 @@ impl Report {
     /// Whether there are serious findings, and all of them are about records or feature levels of a
     /// later release.
     #[must_use]
-    pub fn is_only_newer(&self) -> bool {
+    pub fn only_needs_newer_release(&self) -> bool {
         let mut serious = self
             .findings
             .iter()
@@ -92,16 +92,16 @@ impl Report {
         if self.findings.len() < FINDINGS_MAX {
             self.findings.push(finding);
         } else {
-            self.left_out += 1;
+            self.omitted_findings += 1;
         }
     }
 
-    pub(super) fn total(&self) -> u64 {
-        self.findings.len() as u64 + self.left_out
+    pub(super) fn finding_count(&self) -> u64 {
+        self.findings.len() as u64 + self.omitted_findings
     }
 
     /// Whether a finding that is more than a note concerns the file at `path`.
-    pub(super) fn is_wrong(&self, path: &Path) -> bool {
+    pub(super) fn has_problem_with(&self, path: &Path) -> bool {
         let mut findings = self.findings.iter();
         findings.any(|finding| finding.path == path && finding.severity > Severity::Note)
     }

@@ -14,11 +14,11 @@ use kraftd_core::types::{Offset, OffsetAndEpoch};
 
 use super::{CheckedCheckpoint, Report, State};
 use crate::storage::fault::Result;
-use crate::storage::reader::scan::wire_records;
+use crate::storage::reader::scan::decode_control_records;
 use crate::storage::reader::{Item, MetadataFile};
-use crate::storage::recovery::Plan;
-use crate::storage::recovery::finding::{AS_WRITTEN, Finding, FindingKind, Severity};
-use crate::storage::recovery::log::misplaced;
+use crate::storage::recovery::RecoveryPlan;
+use crate::storage::recovery::finding::{Finding, FindingKind, Severity, WRITER_BUG_ADVICE};
+use crate::storage::recovery::log::misplaced_record_finding;
 
 /// The advice for a record of a later release.
 const NEWER_RELEASE_ADVICE: &str = "A later release may have written the record, so this may not \
@@ -51,7 +51,7 @@ impl RecordError {
 
 /// A replay of the log in progress, with the report to which it adds findings.
 struct StateCheck<'a, S> {
-    plan: &'a Plan,
+    plan: &'a RecoveryPlan,
     report: &'a mut Report,
     progress: &'a mut dyn FnMut(u64, u64),
     total_bytes: u64,
@@ -66,7 +66,7 @@ struct StateCheck<'a, S> {
 /// Replays all checkpoints and the log, and adds the checkpoints and the findings to `report`.
 pub(super) fn check<S: State>(
     report: &mut Report,
-    plan: &Plan,
+    plan: &RecoveryPlan,
     bootstrap: Option<&MetadataFile>,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<()> {
@@ -189,7 +189,7 @@ impl<S: State> StateCheck<'_, S> {
 
     fn add_contradiction(&mut self, path: &Path, what: String) {
         let finding = Finding::new(Severity::Wrong, "checkpoint-and-log", path, what);
-        self.report.add(finding.advise(
+        self.report.add(finding.with_advice(
             "The checkpoint and the log come from different metadata logs, or a bug wrote one of \
              them. Keep a copy of both. If the other voters are consistent, let this node fetch \
              everything from them.",
@@ -202,11 +202,11 @@ impl<S: State> StateCheck<'_, S> {
 
         // If the recovery has rejected the checkpoint, its records are only counted.
         let is_rejected = match id.offset {
-            Offset::ZERO => self.report.is_wrong(&file.path),
-            _ => self.plan.rejected.contains(&id),
+            Offset::ZERO => self.report.has_problem_with(&file.path),
+            _ => self.plan.rejected_snapshots.contains(&id),
         };
 
-        let findings_before = self.report.total();
+        let findings_before = self.report.finding_count();
         let mut state = (!is_rejected).then(S::default);
         let mut records = 0;
         for item in self.plan.source.walk(file) {
@@ -223,9 +223,10 @@ impl<S: State> StateCheck<'_, S> {
                 self.replay_batch(&file.path, position, &batch, Some(id), &mut state);
                 continue;
             }
-            for (offset, record) in wire_records(&file.path, &batch)? {
+            for (offset, record) in decode_control_records(&file.path, &batch)? {
                 if matches!(record, ControlRecord::LeaderChange(_)) {
-                    self.report.add(misplaced(file, position, offset, &record));
+                    self.report
+                        .add(misplaced_record_finding(file, position, offset, &record));
                 }
             }
         }
@@ -238,16 +239,16 @@ impl<S: State> StateCheck<'_, S> {
             let finding = Finding::new(Severity::Wrong, "state", &file.path, what);
             let advice = "Its checksums are valid: keep a copy and report the bug, then delete the \
                 file.";
-            self.report.add(finding.advise(advice));
+            self.report.add(finding.with_advice(advice));
         }
 
-        let sound = !is_rejected && self.report.total() == findings_before;
+        let sound = !is_rejected && self.report.finding_count() == findings_before;
         self.report.checkpoints.push(CheckedCheckpoint {
             path: file.path.clone(),
             id,
             bytes: file.bytes,
             records,
-            sound,
+            is_intact: sound,
             equals_log: false,
         });
         self.report_progress(file.bytes);
@@ -287,10 +288,11 @@ impl<S: State> StateCheck<'_, S> {
             let mut finding = Finding::new(Severity::Wrong, "record", path, what);
             finding.kind = error.kind();
             let advice = match finding.kind {
-                FindingKind::Files => AS_WRITTEN,
+                FindingKind::Files => WRITER_BUG_ADVICE,
                 FindingKind::NewerRelease => NEWER_RELEASE_ADVICE,
             };
-            self.report.add(finding.at(position, offset).advise(advice));
+            self.report
+                .add(finding.at(position, offset).with_advice(advice));
             *state = None;
         }
     }
@@ -308,11 +310,9 @@ impl<S: State> StateCheck<'_, S> {
                 self.plan.log.end
             );
             let finding = Finding::new(Severity::Wrong, "state", path, what);
-            self.report.add(
-                finding.advise(
-                    "Its checksums are valid, so this is a bug: keep a copy and report it.",
-                ),
-            );
+            self.report.add(finding.with_advice(
+                "Its checksums are valid, so this is a bug: keep a copy and report it.",
+            ));
         }
 
         if let Some(begin) = state.open_transaction() {

@@ -4,7 +4,7 @@ use kafka_protocol::messages::broker_registration_request::Listener;
 
 use super::*;
 use crate::controller::brokers::signs;
-use crate::controller::partitions::election::UNCLEAN;
+use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::periodic;
 use crate::controller::safeguards::CrashSignal;
 use crate::controller::tests::broker_states::{self, BrokerState, SUBJECT};
@@ -115,7 +115,7 @@ fn each_missing_condition_keeps_the_session() {
         |it| it.now_ms += 2_000,
         |world| {
             world.config(BROKER, "", CRASH_DETECTION, "true");
-            world.config(2, "t", UNCLEAN, "true");
+            world.config(2, "t", UNCLEAN_ELECTION_CONFIG, "true");
         },
         |it| it.config(BROKER, "", CRASH_DETECTION, "false"),
     ];
@@ -145,7 +145,7 @@ fn replica_of_an_unclean_topic_keeps_the_session_by_default() {
         let mut world = watched(Accepts);
         let unclean = partition(replicas, &replicas[..1], replicas[0]);
         world.topic("u", Uuid::from_u128(0x71), vec![unclean]);
-        world.config(2, "u", UNCLEAN, "true");
+        world.config(2, "u", UNCLEAN_ELECTION_CONFIG, "true");
         lines
             .iter()
             .for_each(|(key, value)| world.config(BROKER, "", key, value));
@@ -213,7 +213,7 @@ fn led_partitions_come_first_in_a_large_fencing() {
     let mut world = World::with_brokers(&[2, 3]);
     let all = (0..12).map(|at| partition(&[2, 3], &[2, 3], if at % 4 == 3 { 2 } else { 3 }));
     world.topic("t", TOPIC, all.collect());
-    world.settings.slice = 4;
+    world.settings.changes_per_step = 4;
     world.beat(2, |it| it.want_fence = true).unwrap();
     assert_eq!((world.led_by(2), world.memberships(2)), (0, 9));
 }
@@ -254,7 +254,9 @@ fn each_objection_counts_until_the_last_probe_is_answered() {
                     broker_epoch: world.epoch(2),
                     ..BrokerHeartbeatRequest::default()
                 });
-                world.rule(|view, soft| crate::controller::note_undecided(view, soft, &request));
+                world.rule(|view, soft| {
+                    crate::controller::on_rejected_for_overload(view, soft, &request)
+                });
             },
             false,
         ),
@@ -268,7 +270,7 @@ fn each_objection_counts_until_the_last_probe_is_answered() {
         ),
         (
             "unclean elections",
-            |world| world.config(2, "t", UNCLEAN, "true"),
+            |world| world.config(2, "t", UNCLEAN_ELECTION_CONFIG, "true"),
             false,
         ),
         (

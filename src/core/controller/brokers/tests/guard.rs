@@ -52,7 +52,7 @@ fn only_one_of_two_brokers_goes_even_before_it_has_left_the_isrs() {
     // Brokers 3 and 4 lead nothing.
     for [first, second] in [[2, 3], [3, 2], [3, 4]] {
         let mut world = guarded(vec![on(&[2, 3, 5]), on(&[2, 3, 5]), on(&[2, 3, 4])]);
-        world.settings.slice = 1;
+        world.settings.changes_per_step = 1;
         assert!(world.may_go(first) && !world.may_go(second));
         assert!(world.memberships(first) > 0);
         world.reset_soft();
@@ -231,7 +231,7 @@ fn granted_shutdown_is_not_held_when_the_controller_has_forgotten_it() {
     }];
     for forget in events {
         let mut world = guarded(vec![on(&[2, 3, 4]); 3]);
-        world.settings.slice = 1;
+        world.settings.changes_per_step = 1;
         assert!(world.may_go(2));
 
         forget(&mut world);

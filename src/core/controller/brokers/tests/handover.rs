@@ -3,7 +3,7 @@
 use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 
 use super::*;
-use crate::controller::partitions::leaders::{self, Cause, SLICE};
+use crate::controller::partitions::leaders::{self, BrokerChange, CHANGES_PER_STEP};
 use crate::controller::safeguards::DecisionDraft;
 use crate::controller::tests::state;
 use crate::controller::works;
@@ -13,7 +13,7 @@ use crate::types::Ticket;
 /// Partitions that broker 1 leads and broker 2 follows: two and a half slices.
 fn large() -> World {
     let mut world = World::with_brokers(&[1, 2, 3]);
-    world.topics(&on(&[1, 2]), SLICE / 2);
+    world.topics(&on(&[1, 2]), CHANGES_PER_STEP / 2);
     world.beats(&[1, 2, 3]);
     world
 }
@@ -79,7 +79,10 @@ fn large_broker_is_fenced_in_slices() {
             (true, false, false)
         );
     }
-    assert_eq!(lengths, [SLICE, SLICE, SLICE / 2 + 1]);
+    assert_eq!(
+        lengths,
+        [CHANGES_PER_STEP, CHANGES_PER_STEP, CHANGES_PER_STEP / 2 + 1]
+    );
     assert_eq!(world.led_by(2), world.image.partition_count());
     assert!(world.steps().is_empty());
 }
@@ -94,7 +97,7 @@ fn unwritten_fencing_is_repeated_after_a_session() {
         .find(|records| !records.is_empty())
         .expect("fencing is due");
     assert_eq!(summary(&lost[0]), "change v0 of 1, fenced");
-    world.rule(periodic::left_undone);
+    world.rule(periodic::on_write_failed);
     world.expire_1();
     assert!(!world.is_fenced(1));
     assert_eq!(world.steps(), [1]);
@@ -119,7 +122,7 @@ fn unwritten_shutdown_step_is_repeated() {
         steps += 1;
         assert!(steps < 100, "no last step");
     }
-    world.rule(periodic::left_undone);
+    world.rule(periodic::on_write_failed);
     for _ in 0..15 {
         leaving(&mut world);
         world.steps();
@@ -133,7 +136,12 @@ fn slices_have_the_result_of_one_step() {
     let records = at_once.rule(|view, _| {
         let mut records = DecisionDraft::default();
         let members = view.image.partitions();
-        leaders::update(view, Cause::Leaves(NodeId(1)), members, &mut records);
+        leaders::update(
+            view,
+            BrokerChange::LeavesIsrs(NodeId(1)),
+            members,
+            &mut records,
+        );
         records.to_vec()
     });
     assert_eq!(records.len(), at_once.image.partition_count());
@@ -150,36 +158,39 @@ fn slices_have_the_result_of_one_step() {
 fn heartbeat_cancels_fencing() {
     let mut world = large();
     world.expire_1();
-    assert_eq!(world.next_step().len(), SLICE);
+    assert_eq!(world.next_step().len(), CHANGES_PER_STEP);
     assert_eq!(
         status(&world.beat(1, |_| {}).unwrap()),
         (true, false, false)
     );
     assert!(world.steps().is_empty());
-    assert_eq!(world.led_by(1), world.image.partition_count() - SLICE);
+    assert_eq!(
+        world.led_by(1),
+        world.image.partition_count() - CHANGES_PER_STEP
+    );
     // The new session expires like any other.
     world.expire_1();
-    assert_eq!(world.steps(), [SLICE, SLICE / 2 + 1]);
+    assert_eq!(world.steps(), [CHANGES_PER_STEP, CHANGES_PER_STEP / 2 + 1]);
 }
 
 #[test]
 fn rejected_heartbeat_cancels_fencing() {
     let mut world = large();
     world.expire_1();
-    assert_eq!(world.next_step().len(), SLICE);
+    assert_eq!(world.next_step().len(), CHANGES_PER_STEP);
     let request = Request::BrokerHeartbeat(BrokerHeartbeatRequest {
         broker_id: 1,
         broker_epoch: world.epoch(1),
         ..BrokerHeartbeatRequest::default()
     });
-    world.rule(|view, soft| crate::controller::note_undecided(view, soft, &request));
+    world.rule(|view, soft| crate::controller::on_rejected_for_overload(view, soft, &request));
     assert!(world.steps().is_empty());
 }
 
 /// Partitions that have only broker 1, whose session has expired.
 fn large_without_followers() -> World {
     let mut world = World::with_brokers(&[1, 2, 3]);
-    world.topics(&on(&[1]), SLICE / 2);
+    world.topics(&on(&[1]), CHANGES_PER_STEP / 2);
     world.beats(&[1, 2, 3]);
     world.expire_1();
     world
@@ -189,7 +200,7 @@ fn large_without_followers() -> World {
 fn cancelled_fencing_leaves_no_partition_without_leader() {
     let mut world = large_without_followers();
     world.next_step();
-    assert_eq!(world.led_by(-1), SLICE);
+    assert_eq!(world.led_by(-1), CHANGES_PER_STEP);
     world.beats(&[1]);
     world.steps();
     assert_eq!(world.led_by(1), world.image.partition_count());
@@ -199,8 +210,11 @@ fn cancelled_fencing_leaves_no_partition_without_leader() {
 fn failed_registration_leaves_no_partition_without_leader() {
     let mut world = large_without_followers();
     let first = world.register(1, 0xb, -2).unwrap();
-    world.soft.works.add(Ticket(1), first.unfinished.unwrap());
-    assert_eq!(world.led_by(-1), SLICE);
+    world
+        .soft
+        .unfinished_requests
+        .add(Ticket(1), first.unfinished.unwrap());
+    assert_eq!(world.led_by(-1), CHANGES_PER_STEP);
     world.beats(&[1]);
     let (_, answer) = world.step_of_work().unwrap();
     let error = answer.unwrap().unwrap_err();
@@ -228,7 +242,7 @@ fn last_slice_fences_replicas_that_rejoined_an_isr() {
     world.expire_1();
     let change = world.next_step().remove(0);
     come_back(&mut world, change);
-    assert_eq!(world.steps(), [SLICE, SLICE / 2 + 2]);
+    assert_eq!(world.steps(), [CHANGES_PER_STEP, CHANGES_PER_STEP / 2 + 2]);
     assert_eq!(world.memberships(1), 0);
 }
 
@@ -236,11 +250,11 @@ fn last_slice_fences_replicas_that_rejoined_an_isr() {
 fn new_incarnation_cancels_fencing() {
     let mut world = large();
     world.expire_1();
-    assert_eq!(world.next_step().len(), SLICE);
+    assert_eq!(world.next_step().len(), CHANGES_PER_STEP);
     let request = Request::BrokerRegistration(world.registration(1, 0xb, -2));
     let (steps, answer) = world.steps_of(4, request);
     answer.unwrap();
-    assert_eq!(steps, [SLICE, SLICE / 2 + 1]);
+    assert_eq!(steps, [CHANGES_PER_STEP, CHANGES_PER_STEP / 2 + 1]);
     assert_eq!(world.memberships(1), 0);
     assert!(world.steps().is_empty());
     assert_eq!(
@@ -275,9 +289,9 @@ fn large_shutdown_waits_for_the_last_slice() {
         summary(&decision.records[0]),
         "change v1 of 1, shutting down"
     );
-    assert_eq!(decision.records.len(), SLICE);
+    assert_eq!(decision.records.len(), CHANGES_PER_STEP);
     world.beats(&[2, 3]);
-    assert_eq!(world.step().len(), SLICE);
+    assert_eq!(world.step().len(), CHANGES_PER_STEP);
     assert_eq!(status(&world.beat(1, leave).unwrap()), (true, false, false));
     assert_eq!(world.led_by(1), 0);
     // The heartbeat wrote the last slice, which the other brokers have not applied yet.
@@ -296,7 +310,7 @@ fn shutdown_continues_after_an_expired_session() {
     world.beats(&[2, 3]);
     // The first step checks the sessions.
     assert!(world.step().is_empty());
-    assert_eq!(world.next_step().len(), SLICE);
+    assert_eq!(world.next_step().len(), CHANGES_PER_STEP);
     // The shutdown continues after the fenced partitions.
     world.beat(1, leave).unwrap();
     assert_eq!((world.memberships(1), world.is_fenced(1)), (0, false));
@@ -310,8 +324,8 @@ fn requested_fencing_is_reported_after_last_slice() {
     let fence = |it: &mut BrokerHeartbeatRequest| it.want_fence = true;
     let decision = world.beat(1, fence).unwrap();
     assert_eq!(status(&decision), (true, false, false));
-    assert_eq!(decision.records.len(), SLICE);
-    assert_eq!(world.steps(), [SLICE, SLICE / 2 + 1]);
+    assert_eq!(decision.records.len(), CHANGES_PER_STEP);
+    assert_eq!(world.steps(), [CHANGES_PER_STEP, CHANGES_PER_STEP / 2 + 1]);
     assert_eq!(status(&world.beat(1, fence).unwrap()), (true, true, false));
 }
 
@@ -333,9 +347,9 @@ fn unfenced_broker_is_elected_in_slices() {
     let mut world = leaderless();
     let decision = world.beat(1, |_| {}).unwrap();
     assert_eq!(summary(&decision.records[0]), "change v0 of 1, unfenced");
-    assert_eq!(decision.records.len(), SLICE);
+    assert_eq!(decision.records.len(), CHANGES_PER_STEP);
     assert_eq!(status(&decision), (true, false, false));
-    assert_eq!(world.steps(), [SLICE, SLICE / 2 + 1]);
+    assert_eq!(world.steps(), [CHANGES_PER_STEP, CHANGES_PER_STEP / 2 + 1]);
     assert_eq!(world.led_by(1), world.image.partition_count());
 }
 
@@ -360,7 +374,7 @@ fn topic_without_electable_replicas_is_passed() {
         isr: vec![1],
         ..left_by_2.clone()
     };
-    let partitions = vec![left_by_2; 4 * SLICE + 1];
+    let partitions = vec![left_by_2; 4 * CHANGES_PER_STEP + 1];
     world.topic("offline", Uuid::from_u128(0x70), partitions);
     world.topic("next", Uuid::from_u128(0x71), vec![left_by_1]);
     world.change(1, |it| it.fenced = 1);
@@ -370,7 +384,7 @@ fn topic_without_electable_replicas_is_passed() {
     world.beat(1, |_| {}).unwrap();
     assert_eq!(world.steps(), [1]);
     assert_eq!(world.led_by(1), 1);
-    assert!(!world.soft.handovers.pending());
+    assert!(!world.soft.handovers.has_tasks());
 }
 
 #[test]
@@ -406,11 +420,14 @@ fn failed_directory_is_removed_in_slices() {
     let mut world = with_two_directories();
     let offline = |it: &mut BrokerHeartbeatRequest| it.offline_log_dirs = vec![dir(1)];
     let decision = world.beat(1, offline).unwrap();
-    assert_eq!(decision.records.len(), SLICE);
+    assert_eq!(decision.records.len(), CHANGES_PER_STEP);
     assert_eq!(status(&decision), (true, false, false));
     let directories = |world: &World| world.image.broker(NodeId(1)).unwrap().directories.len();
-    assert_eq!((world.next_step().len(), directories(&world)), (SLICE, 2));
-    assert_eq!(world.steps(), [SLICE / 2, 1]);
+    assert_eq!(
+        (world.next_step().len(), directories(&world)),
+        (CHANGES_PER_STEP, 2)
+    );
+    assert_eq!(world.steps(), [CHANGES_PER_STEP / 2, 1]);
     assert_eq!((world.memberships(1), directories(&world)), (0, 1));
     assert!(world.beat(1, offline).unwrap().records.is_empty());
 }
@@ -421,7 +438,7 @@ fn last_slice_removes_replicas_that_rejoined_an_isr() {
     let offline = |it: &mut BrokerHeartbeatRequest| it.offline_log_dirs = vec![dir(1)];
     let change = world.beat(1, offline).unwrap().records.remove(0);
     come_back(&mut world, change);
-    assert_eq!(world.steps(), [SLICE, SLICE / 2, 2]);
+    assert_eq!(world.steps(), [CHANGES_PER_STEP, CHANGES_PER_STEP / 2, 2]);
     assert_eq!(world.memberships(1), 0);
 }
 
@@ -451,14 +468,21 @@ fn last_in_sync_replicas_are_skipped_without_elr() {
         let mut world = World::at_level(20);
         world.broker(1, &[dir(1)]);
         world.broker(2, &[dir(2)]);
-        world.topic("t", Uuid::from_u128(0x70), vec![partition; SLICE + 1]);
+        world.topic(
+            "t",
+            Uuid::from_u128(0x70),
+            vec![partition; CHANGES_PER_STEP + 1],
+        );
         world.beats(&[1, 2]);
         let fence = |it: &mut BrokerHeartbeatRequest| it.want_fence = true;
-        assert_eq!(world.beat(1, fence).unwrap().records.len(), SLICE);
+        assert_eq!(
+            world.beat(1, fence).unwrap().records.len(),
+            CHANGES_PER_STEP
+        );
         assert_eq!(world.steps(), [2]);
         assert!(world.is_fenced(1));
-        assert_eq!(world.memberships(1), SLICE + 1);
-        assert_eq!(world.led_by(-1), SLICE + 1);
+        assert_eq!(world.memberships(1), CHANGES_PER_STEP + 1);
+        assert_eq!(world.led_by(-1), CHANGES_PER_STEP + 1);
     }
 }
 
@@ -514,7 +538,7 @@ fn unwritten_decision_restores_the_soft_state() {
         let text = format!("{request:?}");
         let before = world
             .soft
-            .before(&request)
+            .rollback_for_request(&request)
             .expect("a request about a broker");
         world.decide(version, request).unwrap();
         assert_ne!(soft_state(&world), was, "{text}");
@@ -530,7 +554,7 @@ fn unwritten_last_step_restores_the_soft_state() {
     let unregister = UnregisterBrokerRequest::default().with_broker_id(BrokerId(2));
     let first = world.take(0, Request::UnregisterBroker(unregister));
     let left = first.unwrap().unfinished.expect("several steps");
-    world.soft.works.add(Ticket(1), left);
+    world.soft.unfinished_requests.add(Ticket(1), left);
     loop {
         let was = soft_state(&world);
         let step = world.rule(works::step).expect("a last step");
@@ -539,7 +563,7 @@ fn unwritten_last_step_restores_the_soft_state() {
             continue;
         }
         assert_ne!(soft_state(&world), was);
-        world.soft.restore(step.before.unwrap());
+        world.soft.restore(step.rollback.unwrap());
         return assert_eq!(soft_state(&world), was);
     }
 }

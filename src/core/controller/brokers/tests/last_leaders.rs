@@ -6,7 +6,7 @@ use crate::types::{Instant, Offset};
 #[test]
 fn next_step_waits_briefly_for_that_commit_unless_another_broker_leaves() {
     let mut world = World::with_brokers(&[1, 2, 3]);
-    world.settings.slice = 3;
+    world.settings.changes_per_step = 3;
     let partitions = vec![on(&[2, 1]), on(&[1, 2]), on(&[2, 1]), on(&[1, 2])];
     world.topic("t", Uuid::from_u128(0x70), partitions);
     let decision = world.beat(1, |it| it.want_fence = true).unwrap();

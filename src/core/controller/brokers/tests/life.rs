@@ -241,7 +241,7 @@ fn rejected_heartbeat_renews_the_session() {
         broker_epoch: world.epoch(1),
         ..BrokerHeartbeatRequest::default()
     });
-    world.rule(|view, soft| crate::controller::note_undecided(view, soft, &request));
+    world.rule(|view, soft| crate::controller::on_rejected_for_overload(view, soft, &request));
     assert!(world.pass_until(16_000).is_empty());
     assert_eq!(world.pass_until(19_000), ["change v0 of 1, fenced"]);
 }

@@ -472,7 +472,7 @@ fn topic_defaults_equal_those_of_java() {
                         None
                     });
                 let entry = effective.iter().find(|entry| entry.definition.name == key);
-                let used = entry.unwrap().used().unwrap().unwrap();
+                let used = entry.unwrap().parsed_value().unwrap().unwrap();
                 // With eligible leader replicas the value of all brokers takes precedence.
                 if key != "min.insync.replicas" {
                     assert_eq!(used.to_string(), answer, "{block}");

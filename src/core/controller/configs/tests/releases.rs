@@ -142,7 +142,7 @@ fn own_keys_are_hidden_from_brokers_of_3_9_and_still_count() {
         }
         world.context.forwarded = false;
         clear(world, "");
-        assert_eq!(own::stored(&world.image, key), None);
+        assert_eq!(own::stored_default(&world.image, key), None);
     }
 }
 
@@ -152,7 +152,7 @@ fn own_key_has_its_newest_value_across_java_leaders_and_upgrades() {
     let run = |world: &mut World, operation, value| {
         let request = change(BROKER, "", &[(DEMOTED, operation, value)]);
         world.take(1, request).unwrap();
-        own::stored(&world.image, DEMOTED).map(str::to_owned)
+        own::stored_default(&world.image, DEMOTED).map(str::to_owned)
     };
     run(world, SET, Some("2"));
     assert_eq!(run(world, APPEND, Some("3")).unwrap(), "2,3");
@@ -162,7 +162,7 @@ fn own_key_has_its_newest_value_across_java_leaders_and_upgrades() {
     world.config(BROKER, "", DEMOTED, "6");
     assert_eq!(run(world, DELETE, None), None);
     run(world, SET, Some("7"));
-    assert!(world.image.config(&own::APART).is_none());
+    assert!(world.image.config(&own::PLACEHOLDER_BROKER).is_none());
 }
 
 #[test]

@@ -5,7 +5,7 @@ use kafka_protocol::messages::{
     assign_replicas_to_dirs_request as requested,
 };
 
-use crate::controller::partitions::election::UNCLEAN;
+use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::tests::broker_states::{self, BrokerState, SUBJECT};
 use crate::controller::tests::{World, dir, partition, reply};
 use crate::controller::{Request, periodic};
@@ -76,7 +76,7 @@ impl World {
         let broker = self.image.broker(NodeId(1)).unwrap();
         let (sessions, now) = (&mut self.soft.brokers, Instant::default());
         sessions.renew(broker.id, broker.epoch, now.plus_ms(self.now_ms));
-        sessions.report(broker.id, broker.fenced, 0);
+        sessions.record_reported_state(broker.id, broker.fenced, 0);
         self.work_without_heartbeats();
     }
 
@@ -94,7 +94,7 @@ impl World {
 /// fourth partition.
 fn replaced(has_directory_ids: bool) -> World {
     let mut world = World::at_level(21);
-    world.settings.slice = 2;
+    world.settings.changes_per_step = 2;
     world.broker(1, &[dir(1)]);
     world.broker(2, &[dir(2)]);
     let mut all = vec![partition(&[1, 2], &[1], -1); 3];
@@ -122,7 +122,7 @@ fn each_end_of_a_hold_elects_without_another_report() {
     let ends: [fn(&mut World); 4] = [
         |it| it.config(BROKER, "", TRUSTED_DISKS, "1"),
         |it| it.config(BROKER, "", TRUSTED_DISKS, "*"),
-        |it| it.config(2, "t", UNCLEAN, "true"),
+        |it| it.config(2, "t", UNCLEAN_ELECTION_CONFIG, "true"),
         |it| it.start_on(2, dir(12)),
     ];
     for end in ends {

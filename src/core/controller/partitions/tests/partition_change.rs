@@ -2,7 +2,7 @@
 
 use crate::controller::partitions::election::Election;
 use crate::controller::partitions::partition_change::*;
-use crate::controller::partitions::rules::Rules;
+use crate::controller::partitions::rules::ElectionRules;
 use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::tests::{World, dir, partition, summary};
 use crate::records::{PartitionRecord, VersionedRecord};
@@ -104,19 +104,19 @@ impl Case {
 
     fn record(
         &self,
-        edit: impl for<'a> FnOnce(Change<'a>) -> Change<'a>,
+        edit: impl for<'a> FnOnce(PartitionChangeBuilder<'a>) -> PartitionChangeBuilder<'a>,
     ) -> Option<VersionedRecord> {
         let image = &self.world.image;
         let found = image.partitions().next().unwrap();
         let may_lead = |broker: i32| self.online.contains(&broker);
         let settings = crate::controller::Settings::read([].into());
-        let change = Change::new(
-            Rules::new(SafeguardPolicy::resolve(image, &settings)),
+        let change = PartitionChangeBuilder::new(
+            ElectionRules::new(SafeguardPolicy::resolve(image, &settings)),
             found,
             self.min_isr,
         )
         .may_lead(&may_lead);
-        let record = edit(change).ungated_record();
+        let record = edit(change).record_without_comparison();
         if let Some(record) = &record {
             record.encode().expect("the version has all fields");
         }
@@ -124,7 +124,10 @@ impl Case {
     }
 
     /// The summary of the record, empty without one.
-    fn change(&self, edit: impl for<'a> FnOnce(Change<'a>) -> Change<'a>) -> String {
+    fn change(
+        &self,
+        edit: impl for<'a> FnOnce(PartitionChangeBuilder<'a>) -> PartitionChangeBuilder<'a>,
+    ) -> String {
         let record = self.record(edit);
         let summary = record.as_ref().map(summary).unwrap_or_default();
         summary.trim_start_matches("p0, ").to_owned()

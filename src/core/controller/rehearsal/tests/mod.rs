@@ -68,9 +68,9 @@ fn failover_from_a_sick_broker_is_not_compared() {
         offset: Offset(99),
         versioned: change(0, |it| it.leader = 2),
     }];
-    assert!(Cause::of(&world.image, &log).is_ok());
+    assert!(DecisionCause::of(&world.image, &log).is_ok());
     world.config(crate::keys::BROKER, "", crate::keys::SICK_BROKERS, "1");
-    assert!(Cause::of(&world.image, &log).is_err());
+    assert!(DecisionCause::of(&world.image, &log).is_err());
 }
 
 #[test]

@@ -28,7 +28,7 @@ use std::collections::BTreeSet;
 
 use super::comparator::LogComparator;
 use super::waiting_election::PendingClaim;
-use crate::controller::partitions::election::UNCLEAN;
+use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::partitions::leaders::CHECKS_MAX;
 use crate::controller::safeguards::{DecisionDraft, Safeguards};
 use crate::controller::{RECORDS_PER_OPERATION_MAX, View, levels};
@@ -150,7 +150,7 @@ impl Safeguards {
             .partitions_without_leader_from(|replica| replica == id, from);
 
         for (checked, (position, partition)) in leaderless.enumerate() {
-            if draft.len() >= view.settings.slice || checked >= CHECKS_MAX {
+            if draft.len() >= view.settings.changes_per_step || checked >= CHECKS_MAX {
                 return Some(position);
             }
             if let Some(choice) = self.comparisons.deferred_choice(&comparator, partition)
@@ -177,7 +177,7 @@ fn leaderless_partitions_affected_by<'a>(
             Record::ClearElr(clear) => {
                 topics.insert(clear.topic_name.as_str());
             }
-            Record::Config(config) if config.name == UNCLEAN => {
+            Record::Config(config) if config.name == UNCLEAN_ELECTION_CONFIG => {
                 if config.resource_type == configs::TOPIC {
                     topics.insert(config.resource_name.as_str());
                 } else {

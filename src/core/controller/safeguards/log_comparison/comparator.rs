@@ -6,10 +6,10 @@ use super::gate::BrokerHistory;
 use super::verdict::{CandidateReplica, ComparisonVerdict, ElectionCandidates};
 use super::waiting_election::WaitingElection;
 use crate::controller::View;
-use crate::controller::partitions::election::{Claim, Election};
+use crate::controller::partitions::election::{Election, ElectionBasis};
 use crate::controller::partitions::leaders::ElectionConfigs;
-use crate::controller::partitions::partition_change::Change;
-use crate::controller::partitions::rules::Rules;
+use crate::controller::partitions::partition_change::PartitionChangeBuilder;
+use crate::controller::partitions::rules::ElectionRules;
 use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::safeguards::broker_access::BrokerLogQueries;
 use crate::controller::safeguards::replaced_disks::PendingDirectoryAssignments;
@@ -38,7 +38,7 @@ pub(in crate::controller) struct LogComparator<'a> {
     /// Whether the operator has set `kraftd.election.compare.ms`. Elections then wait that long for
     /// every replica, even for one that is down.
     waits_for_all_replicas: bool,
-    rules: Rules<'a>,
+    rules: ElectionRules<'a>,
     election_configs: ElectionConfigs<'a>,
     directory_assignments: &'a PendingDirectoryAssignments,
 }
@@ -53,7 +53,7 @@ impl<'a> LogComparator<'a> {
             view,
             base_wait_ms: policy.compare_ms(),
             waits_for_all_replicas: policy.has_explicit_compare_ms(),
-            rules: Rules::new(policy),
+            rules: ElectionRules::new(policy),
             election_configs: ElectionConfigs::new(view),
             directory_assignments,
         }
@@ -93,7 +93,7 @@ impl<'a> LogComparator<'a> {
         let partition = found.state;
         let now = self.view.now.instant;
 
-        let is_forbidden_unclean = election.choice.claim == Claim::First
+        let is_forbidden_unclean = election.choice.basis == ElectionBasis::FirstAvailable
             && !election.is_requested
             && !self.election_configs.allows_unclean(found.topic);
         if is_forbidden_unclean || partition.leader_epoch() != election.leader_epoch {
@@ -190,7 +190,7 @@ impl<'a> LogComparator<'a> {
         if election.is_on_hold() {
             candidates.verdict_with_replaced_disk()
         } else {
-            candidates.verdict(election.choice.claim)
+            candidates.verdict(election.choice.basis)
         }
     }
 
@@ -204,27 +204,32 @@ impl<'a> LogComparator<'a> {
     ) -> Option<VersionedRecord> {
         let is_leader = |id| id == leader;
         let min_isr = self.election_configs.of_topic(found.topic).min_isr;
-        let change = Change::new(self.rules, found, min_isr)
+        let change = PartitionChangeBuilder::new(self.rules, found, min_isr)
             .may_lead(&is_leader)
             .election(Election::Unclean);
 
         match self.refused_new_directory(found, leader) {
-            Some(directory) => change.directory(leader, directory).ungated_record(),
-            None => change.ungated_record(),
+            Some(directory) => change
+                .directory(leader, directory)
+                .record_without_comparison(),
+            None => change.record_without_comparison(),
         }
     }
 
     /// The reason for which Kafka could elect broker `id`, if that broker ran and no other did.
-    pub(super) fn claim_of(&self, found: FoundPartition<'a>, id: i32) -> Option<Claim> {
+    pub(super) fn claim_of(&self, found: FoundPartition<'a>, id: i32) -> Option<ElectionBasis> {
         let is_only_candidate = |broker| broker == id;
         let election = self.restarted_election(found).may_lead(&is_only_candidate);
-        election.choice().map(|choice| choice.claim)
+        election.leader_choice().map(|choice| choice.basis)
     }
 
     /// The change that runs the partition's election from the start. Kafka may choose another
     /// replica now, and that election may wait for a comparison in turn.
-    pub(super) fn restarted_election(&self, found: FoundPartition<'a>) -> Change<'a> {
+    pub(super) fn restarted_election(
+        &self,
+        found: FoundPartition<'a>,
+    ) -> PartitionChangeBuilder<'a> {
         let config = self.election_configs.of_topic(found.topic);
-        Change::new(self.rules, found, config.min_isr).election(config.election)
+        PartitionChangeBuilder::new(self.rules, found, config.min_isr).election(config.election)
     }
 }

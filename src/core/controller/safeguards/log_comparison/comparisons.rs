@@ -8,7 +8,7 @@ use super::ending::{ComparisonCounts, ComparisonEnding};
 use super::gate::{BrokerHistory, ComparisonGate, DeferredElection, PossiblyUncleanShutdown};
 use super::verdict::ComparisonVerdict;
 use super::waiting_election::{PendingClaim, WaitingElection};
-use crate::controller::partitions::election::{Choice, Claim};
+use crate::controller::partitions::election::{ElectionBasis, LeaderChoice};
 use crate::controller::safeguards::broker_access::{BrokerLogQueries, LogAnswerState};
 use crate::controller::safeguards::{DecisionDraft, ElectionOutcome, SafeguardPolicy};
 use crate::controller::{Settings, View};
@@ -391,7 +391,7 @@ impl LogComparisons {
             self.next_sweep_at = Instant::NEVER;
         }
 
-        for _ in 0..view.settings.slice {
+        for _ in 0..view.settings.changes_per_step {
             let Some(key) = self.check_queue.pop_front() else {
                 break;
             };
@@ -486,7 +486,7 @@ impl LogComparisons {
             }
             Some((verdict, candidates)) => {
                 let ending =
-                    ComparisonEnding::new(found, election.choice.claim, candidates, &verdict);
+                    ComparisonEnding::new(found, election.choice.basis, candidates, &verdict);
                 ending.elect(comparator, &mut self.access, &mut self.counts, draft);
             }
         }
@@ -499,7 +499,7 @@ impl LogComparisons {
         &self,
         comparator: &LogComparator<'_>,
         found: FoundPartition<'_>,
-    ) -> Option<Choice> {
+    ) -> Option<LeaderChoice> {
         let view = comparator.view;
         let partition = found.state;
 
@@ -514,10 +514,12 @@ impl LogComparisons {
 
         // A new active controller may not have reached this partition yet. That says nothing of an
         // unclean election, for which the Java controller too can wait until its periodic round.
-        let choice = comparator.restarted_election(found).choice();
+        let choice = comparator.restarted_election(found).leader_choice();
         let gate = self.gate(view);
         match ElectionOutcome::from_choice(choice, gate.as_ref(), found, partition.replicas()) {
-            ElectionOutcome::AfterComparison(choice) if choice.claim != Claim::First => {
+            ElectionOutcome::AfterComparison(choice)
+                if choice.basis != ElectionBasis::FirstAvailable =>
+            {
                 Some(choice)
             }
             _ => None,
@@ -547,9 +549,9 @@ impl LogComparisons {
         };
 
         candidates.stop_waiting();
-        let verdict = candidates.verdict(claim.choice.claim);
+        let verdict = candidates.verdict(claim.choice.basis);
         if verdict != ComparisonVerdict::StartOver {
-            let ending = ComparisonEnding::new(found, claim.choice.claim, candidates, &verdict);
+            let ending = ComparisonEnding::new(found, claim.choice.basis, candidates, &verdict);
             ending.elect(comparator, &mut self.access, &mut self.counts, draft);
         }
     }

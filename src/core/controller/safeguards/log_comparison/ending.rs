@@ -3,7 +3,7 @@
 
 use super::comparator::LogComparator;
 use super::verdict::{CandidateReplica, ComparisonVerdict, ElectionCandidates};
-use crate::controller::partitions::election::Claim;
+use crate::controller::partitions::election::ElectionBasis;
 use crate::controller::safeguards::DecisionDraft;
 use crate::controller::safeguards::broker_access::BrokerLogQueries;
 use crate::image::FoundPartition;
@@ -27,7 +27,7 @@ pub struct ComparisonCounts {
 /// A log comparison that has found the leader of its partition.
 pub(super) struct ComparisonEnding<'a> {
     found: FoundPartition<'a>,
-    claim: Claim,
+    claim: ElectionBasis,
     candidates: ElectionCandidates<'a>,
     leader: i32,
     /// `None` if the leader is the replica that Kafka would elect.
@@ -38,7 +38,7 @@ impl<'a> ComparisonEnding<'a> {
     /// `verdict` must elect one of the `candidates`.
     pub(super) fn new(
         found: FoundPartition<'a>,
-        claim: Claim,
+        claim: ElectionBasis,
         candidates: ElectionCandidates<'a>,
         verdict: &ComparisonVerdict,
     ) -> Self {
@@ -112,7 +112,7 @@ fn warn_of_holes(found: FoundPartition<'_>, candidates: &ElectionCandidates<'_>)
 fn report_comparison(
     found: FoundPartition<'_>,
     candidates: &ElectionCandidates<'_>,
-    claim: Claim,
+    claim: ElectionBasis,
     leader: i32,
     proof: Option<Proof>,
 ) -> VersionedRecord {
@@ -169,7 +169,7 @@ fn classify_replica(
     replica: &CandidateReplica<'_>,
     leader: &CandidateReplica<'_>,
     choice: &CandidateReplica<'_>,
-    claim: Claim,
+    claim: ElectionBasis,
 ) -> Standing {
     let Some(log) = replica.log else {
         return if !replica.can_lead {
@@ -197,7 +197,7 @@ fn classify_replica(
         };
     };
 
-    let is_unclean = claim == Claim::First;
+    let is_unclean = claim == ElectionBasis::FirstAvailable;
     let has_more = log.end > leader_log.end || log.seems_newer_than(leader_log);
     let proof = prove(log, choice_log, is_unclean);
     // In an unclean election, even a shorter log can have the newer messages.
@@ -219,7 +219,7 @@ fn classify_replica(
 fn report_overruled_election(
     found: FoundPartition<'_>,
     candidates: &ElectionCandidates<'_>,
-    claim: Claim,
+    claim: ElectionBasis,
     leader: i32,
     proof: Proof,
 ) -> Rescue {
@@ -241,7 +241,7 @@ fn report_overruled_election(
         topic_id: found.topic.id(),
         partition: index.0,
         proof,
-        is_unclean: claim != Claim::Member,
+        is_unclean: claim != ElectionBasis::InIsrOrElr,
         leader: evidence_of(leader),
         choice: evidence_of(choice),
     }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use crate::controller::Settings;
 use crate::controller::configs::topic::effective_value;
-use crate::controller::partitions::election::{Choice, Claim, UNCLEAN};
+use crate::controller::partitions::election::{
+    ElectionBasis, LeaderChoice, UNCLEAN_ELECTION_CONFIG,
+};
 use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::safeguards::broker_access::query_listener;
 use crate::image::{Broker, FoundPartition, Image, PartitionKey};
@@ -41,8 +43,8 @@ impl BrokerHistory {
 
     /// Whether the broker of `choice` may have had an unclean shutdown. With ELR, only such a
     /// shutdown leaves a replica with nothing but the claim of the last leader.
-    pub(super) fn may_have_crashed(&self, choice: Choice) -> bool {
-        choice.claim == Claim::LastLeader
+    pub(super) fn may_have_crashed(&self, choice: LeaderChoice) -> bool {
+        choice.basis == ElectionBasis::LastLeader
             || self.suspect_shutdowns.contains_key(&NodeId(choice.broker))
     }
 }
@@ -56,13 +58,13 @@ pub(in crate::controller) struct DeferredElection {
     /// applied.
     pub leader_epoch: i32,
     /// The replica that Kafka would elect.
-    pub choice: Choice,
+    pub choice: LeaderChoice,
     /// If a client has requested the election, the time by which that client needs the result.
     pub requested_by: Option<Instant>,
 }
 
 impl DeferredElection {
-    pub(in crate::controller) fn new(found: FoundPartition<'_>, choice: Choice) -> Self {
+    pub(in crate::controller) fn new(found: FoundPartition<'_>, choice: LeaderChoice) -> Self {
         // Deferring the election removes the current leader, if any, which increases the leader
         // epoch.
         let loses_leader = found.state.leader() >= 0;
@@ -91,14 +93,14 @@ impl ComparisonGate<'_> {
         &self,
         found: FoundPartition<'_>,
         replicas: &[i32],
-        choice: Choice,
+        choice: LeaderChoice,
     ) -> bool {
         let partition = found.state;
         let chosen = choice.broker;
 
         // A replica outside of the ISR and the ELR can lack any committed message. An ISR or ELR
         // member that takes over directly from a leader has them all.
-        if choice.claim != Claim::Member {
+        if choice.basis != ElectionBasis::InIsrOrElr {
             return true;
         }
         if partition.leader() >= 0 {
@@ -117,8 +119,13 @@ impl ComparisonGate<'_> {
             .iter()
             .any(|id| *id != chosen && self.image.may_lead(partition, *id));
         can_other_replica_lead
-            && effective_value(self.image, self.settings, found.topic.name(), UNCLEAN)
-                .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+            && effective_value(
+                self.image,
+                self.settings,
+                found.topic.name(),
+                UNCLEAN_ELECTION_CONFIG,
+            )
+            .is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
 
     /// Whether log comparison is enabled, and at least two replicas of the partition can be

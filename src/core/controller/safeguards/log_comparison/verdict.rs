@@ -1,6 +1,6 @@
 //! Derives the result of one log comparison from what the replicas have answered so far.
 
-use crate::controller::partitions::election::Claim;
+use crate::controller::partitions::election::ElectionBasis;
 use crate::types::holes::{compare_sizes, has_hole};
 use crate::types::log_end::{LogEnd, Question};
 use crate::types::proof::{Open, Proof, prove};
@@ -127,7 +127,7 @@ impl<'a> ElectionCandidates<'a> {
     /// The result of a log comparison that no replaced disk blocks: the replica that Kafka would
     /// elect leads, unless another has a provably better log. `claim` is the reason for which Kafka
     /// would elect that replica.
-    pub(super) fn verdict(&self, claim: Claim) -> ComparisonVerdict {
+    pub(super) fn verdict(&self, claim: ElectionBasis) -> ComparisonVerdict {
         let mut best: Option<ReplicaWithBetterLog<'_>> = None;
         let mut missing = None;
 
@@ -165,7 +165,7 @@ impl<'a> ElectionCandidates<'a> {
 
     /// Compares the log of `rival` with that of the replica that Kafka would elect, or finds what
     /// the two must still answer.
-    fn assess(&self, rival: CandidateReplica<'a>, claim: Claim) -> RivalAssessment<'a> {
+    fn assess(&self, rival: CandidateReplica<'a>, claim: ElectionBasis) -> RivalAssessment<'a> {
         let choice = self.choice;
         let waiting_for = |needed| RivalAssessment {
             better: None,
@@ -181,7 +181,11 @@ impl<'a> ElectionCandidates<'a> {
                 [rival, choice].map(|replica| replica.log.is_none().then_some((replica, None)));
             return waiting_for(first_answers);
         };
-        let proof = match prove(rival_log, choice_log, claim == Claim::First) {
+        let proof = match prove(
+            rival_log,
+            choice_log,
+            claim == ElectionBasis::FirstAvailable,
+        ) {
             Ok(Some(proof)) => proof,
             Ok(None) => return waiting_for([None, None]),
             Err(open) => return waiting_for(answers_to(open)),

@@ -1,6 +1,6 @@
 //! The state of one election that waits for its replicas to report on their logs.
 
-use crate::controller::partitions::election::Choice;
+use crate::controller::partitions::election::LeaderChoice;
 use crate::image::{Broker, FoundPartition};
 use crate::types::log_end::LogEnd;
 use crate::types::{BrokerEpoch, Instant, NodeId};
@@ -19,7 +19,7 @@ pub(super) struct WaitingElection {
     /// The partition's leader epoch while it is leaderless. Any other epoch voids the comparison.
     pub leader_epoch: i32,
     /// The replica that Kafka would elect.
-    pub choice: Choice,
+    pub choice: LeaderChoice,
     /// When the log comparison timeout expires; `Instant::NEVER` while a replaced disk blocks the
     /// election.
     pub deadline: Instant,
@@ -64,5 +64,5 @@ impl WaitingElection {
 #[derive(Clone, Copy)]
 pub(in crate::controller) struct PendingClaim<'a> {
     pub partition: FoundPartition<'a>,
-    pub choice: Choice,
+    pub choice: LeaderChoice,
 }

@@ -45,7 +45,7 @@ impl Evacuation {
         records: &mut Vec<VersionedRecord>,
     ) -> EvacuationStatus {
         let image = planner.view.image;
-        let records_max = planner.view.settings.slice;
+        let records_max = planner.view.settings.changes_per_step;
         let id = broker.id;
         let is_hung = verdict == Some(Illness::Hung);
 

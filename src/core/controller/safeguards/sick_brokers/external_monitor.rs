@@ -108,7 +108,7 @@ impl ExternalBrokerMonitor {
 
         if self.next_scan_at <= now {
             self.next_scan_at = now.plus_ms(Self::SESSION_MS);
-            for found in image.partitions_not_whole() {
+            for found in image.partitions_not_fully_in_sync() {
                 let partition = found.state;
                 let lags = |id: &i32| !partition.isr().contains(id) && is_active(NodeId(*id));
                 if partition.leader() >= 0 && partition.replicas().iter().any(lags) {

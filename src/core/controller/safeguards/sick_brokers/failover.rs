@@ -148,7 +148,7 @@ impl SickBrokerSafeguard {
         let previous = self.monitor.applied_offset(id);
         let has_advanced = previous.is_some_and(|previous| previous.offset != offset);
         self.monitor
-            .on_applied_offset(broker, offset, view.last_of(&[]).0, now);
+            .on_applied_offset(broker, offset, view.last_offset_of(&[]).0, now);
 
         let is_stuck = self
             .monitor
@@ -305,7 +305,7 @@ impl SickBrokerSafeguard {
         if !self.quarantines.keys().eq(&listed) {
             let ids = Vec::from_iter(self.quarantines.keys().map(NodeId::to_string));
             let value = (!ids.is_empty()).then(|| ids.join(","));
-            records.extend(own::store(view.image, SICK_BROKERS, value));
+            records.extend(own::records_for_default(view.image, SICK_BROKERS, value));
         }
 
         let is_sampling =
@@ -536,7 +536,7 @@ impl SickBrokerSafeguard {
             .filter_map(|stalled| view.image.find(stalled.key))
             .filter(|found| planner.has_spare_follower(*found))
             .filter_map(|found| Some((found.key(), planner.plan_isr_shrink(found, id)?)))
-            .take(view.settings.slice)
+            .take(view.settings.changes_per_step)
             .unzip();
         if !keys.is_empty() {
             tracing::warn!(

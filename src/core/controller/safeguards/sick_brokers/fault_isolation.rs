@@ -330,7 +330,7 @@ pub(super) fn plan_follower_disk_tests(planner: &FailoverPlanner<'_>) -> Vec<Ver
                 needs_test |= tested_pairs.insert((progress.leader, follower.id));
             }
         }
-        if !needs_test || records.len() >= view.settings.slice {
+        if !needs_test || records.len() >= view.settings.changes_per_step {
             continue;
         }
         let Some(found) = view.image.find(*key) else {

@@ -3,10 +3,10 @@
 
 use super::monitor::BrokerMonitor;
 use crate::controller::View;
-use crate::controller::configs::min_isr::Defaults;
+use crate::controller::configs::min_isr::MinIsrDefaults;
 use crate::controller::partitions::leaders::{CHECKS_MAX, ElectionConfigs};
-use crate::controller::partitions::partition_change::Change;
-use crate::controller::partitions::rules::Rules;
+use crate::controller::partitions::partition_change::PartitionChangeBuilder;
+use crate::controller::partitions::rules::ElectionRules;
 use crate::controller::safeguards::SafeguardPolicy;
 use crate::image::{FoundPartition, ScanPosition};
 use crate::records::VersionedRecord;
@@ -18,9 +18,9 @@ use crate::types::{Illness, NodeId};
 pub(super) struct FailoverPlanner<'a> {
     pub view: &'a View<'a>,
     pub monitor: &'a BrokerMonitor,
-    pub rules: Rules<'a>,
+    pub rules: ElectionRules<'a>,
     election_configs: ElectionConfigs<'a>,
-    min_isr_defaults: Defaults,
+    min_isr_defaults: MinIsrDefaults,
 }
 
 impl<'a> FailoverPlanner<'a> {
@@ -28,9 +28,9 @@ impl<'a> FailoverPlanner<'a> {
         Self {
             view,
             monitor,
-            rules: Rules::new(SafeguardPolicy::of(view)),
+            rules: ElectionRules::new(SafeguardPolicy::of(view)),
             election_configs: ElectionConfigs::new(view),
-            min_isr_defaults: Defaults::new(view.image, view.settings.min_isr()),
+            min_isr_defaults: MinIsrDefaults::new(view.image, view.settings.min_isr()),
         }
     }
 
@@ -90,10 +90,10 @@ impl<'a> FailoverPlanner<'a> {
     ) -> Option<VersionedRecord> {
         let may_lead = |id| id == leader && self.rules.image.may_lead(found.state, id);
         let min_isr = self.election_configs.of_topic(found.topic).min_isr;
-        Change::new(self.rules, found, min_isr)
+        PartitionChangeBuilder::new(self.rules, found, min_isr)
             .may_lead(&may_lead)
             .isr(isr)
-            .clean_record()
+            .record_if_clean_election()
     }
 
     /// The record that removes `follower` from the ISR. `None` if it is not a follower in the ISR,
@@ -158,7 +158,7 @@ impl<'a> FailoverPlanner<'a> {
         } else {
             partition.isr()
         };
-        let successor = self.rules.first_of(partition.replicas(), |id| {
+        let successor = self.rules.best_ranked(partition.replicas(), |id| {
             candidates.contains(&id)
                 && self.is_healthy(id)
                 && self.rules.image.may_lead(partition, id)

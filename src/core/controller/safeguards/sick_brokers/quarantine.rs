@@ -49,7 +49,7 @@ impl Quarantine {
     pub(super) fn new(view: &View<'_>, failures: u32) -> Self {
         Self {
             verdict: None,
-            required_offset: view.last_of(&[]).0,
+            required_offset: view.last_offset_of(&[]).0,
             failures,
             next_probation_at: view
                 .now

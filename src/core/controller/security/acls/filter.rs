@@ -22,13 +22,13 @@ macro_rules! filter_from_request {
         impl<'a> From<&'a $request> for Filter<'a> {
             fn from(filter: &'a $request) -> Self {
                 Self {
-                    resource_type: known(filter.resource_type_filter, RESOURCE_TYPE_MAX),
+                    resource_type: code_or_unknown(filter.resource_type_filter, RESOURCE_TYPE_MAX),
                     resource_name: filter.resource_name_filter.as_deref(),
-                    pattern_type: known(filter.pattern_type_filter, PATTERN_TYPE_MAX),
+                    pattern_type: code_or_unknown(filter.pattern_type_filter, PATTERN_TYPE_MAX),
                     principal: filter.principal_filter.as_deref(),
                     host: filter.host_filter.as_deref(),
-                    operation: known(filter.operation, OPERATION_MAX),
-                    permission_type: known(filter.permission_type, PERMISSION_TYPE_MAX),
+                    operation: code_or_unknown(filter.operation, OPERATION_MAX),
+                    permission_type: code_or_unknown(filter.permission_type, PERMISSION_TYPE_MAX),
                 }
             }
         }
@@ -40,7 +40,7 @@ filter_from_request!(DeleteAclsFilter);
 
 impl<'a> Filter<'a> {
     /// Kafka's error message if the filter has an enum value that Kafka does not know.
-    pub(super) fn unknown(&self) -> Option<&'static str> {
+    pub(super) fn why_invalid(&self) -> Option<&'static str> {
         if [self.resource_type, self.pattern_type].contains(&UNKNOWN) {
             return Some("Unknown patternFilter.");
         }
@@ -77,7 +77,7 @@ impl<'a> Filter<'a> {
 
         match self.resource_name {
             None => true,
-            Some(name) if self.pattern_type == MATCH => acl.is_about(name),
+            Some(name) if self.pattern_type == MATCH => acl.matches_name(name),
             Some(name) => name == acl.resource_name,
         }
     }
@@ -102,7 +102,7 @@ pub(super) const OPERATION_MAX: i8 = 15;
 pub(super) const PERMISSION_TYPE_MAX: i8 = 3;
 
 /// The code of an enum as Kafka reads it: a code outside of its range becomes [`UNKNOWN`].
-pub(super) const fn known(number: i8, max: i8) -> i8 {
+pub(super) const fn code_or_unknown(number: i8, max: i8) -> i8 {
     if number < ANY || number > max {
         UNKNOWN
     } else {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::RECORDS_PER_OPERATION_MAX;
 use super::filter::Filter;
-use crate::controller::too_large;
+use crate::controller::too_large_error;
 use crate::image::{Acl, Acls};
 use crate::types::{ApiError, Uuid};
 
@@ -24,7 +24,7 @@ pub(super) fn matching<'a>(acls: &'a Acls, filter: &Filter<'a>) -> Vec<Entry<'a>
     let count_max = RECORDS_PER_OPERATION_MAX + 1;
     match filter.resource() {
         Some((kind, name)) => {
-            let of_resource = acls.named(kind, name).filter(is_match);
+            let of_resource = acls.with_resource_name(kind, name).filter(is_match);
             let mut matches: Vec<_> = of_resource.take(count_max).collect();
             matches.sort_unstable_by_key(|(id, _)| **id);
             matches
@@ -40,7 +40,9 @@ pub(super) fn matching<'a>(acls: &'a Acls, filter: &Filter<'a>) -> Vec<Entry<'a>
 
 /// The matching ACLs, sorted by resource type and name.
 pub(super) fn in_order<'a>(acls: &'a Acls, filter: &Filter<'a>) -> impl Iterator<Item = &'a Acl> {
-    let named = filter.resource().map(|(kind, name)| acls.named(kind, name));
+    let named = filter
+        .resource()
+        .map(|(kind, name)| acls.with_resource_name(kind, name));
     let all = named.is_none().then(|| acls.in_order());
     let named = named.into_iter().flatten().map(|(_, acl)| &**acl);
     let candidates = named.chain(all.into_iter().flatten());
@@ -59,10 +61,17 @@ pub(super) fn check_cost<'f>(
     for filter in filters {
         let checks = match filter.resource() {
             // The lookup of the resource counts as one check, even if it finds no ACL.
-            Some((kind, name)) => 1 + acls.named(kind, name).take(checks_left).count(),
+            Some((kind, name)) => {
+                1 + acls
+                    .with_resource_name(kind, name)
+                    .take(checks_left)
+                    .count()
+            }
             None => acls.by_id().len(),
         };
-        checks_left = checks_left.checked_sub(checks).ok_or_else(too_large)?;
+        checks_left = checks_left
+            .checked_sub(checks)
+            .ok_or_else(too_large_error)?;
     }
     Ok(())
 }

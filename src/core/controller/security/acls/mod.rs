@@ -19,16 +19,16 @@ use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeA
 
 use self::filter::{
     ANY, MATCH, OPERATION_MAX, PATTERN_TYPE_MAX, PERMISSION_TYPE_MAX, RESOURCE_TYPE_MAX, UNKNOWN,
-    known,
+    code_or_unknown,
 };
-use super::authorize::cidr::Block;
+use super::authorize::cidr::CidrBlock;
 use super::authorize::{
-    CLUSTER, operation_name, pattern_name, permission_name, resource_name as type_name,
+    CLUSTER, operation_name, pattern_name, permission_name, resource_type_name,
 };
 use crate::controller::response_size::{self, ResponseSize};
 use crate::controller::{
     Decision, RECORDS_PER_OPERATION_MAX, Reply, Settings, SoftState, View, check_item_limit,
-    error_fields, levels, text, too_large,
+    error_fields, levels, text, too_large_error,
 };
 use crate::image::{Acl, Image};
 use crate::records::{Record, RemoveAccessControlEntryRecord, VersionedRecord};
@@ -98,7 +98,7 @@ pub(in crate::controller) fn create(
         // No ACL is created. One with an invalid resource name keeps that error, because Kafka
         // checks the names first.
         let failures = checked.iter().map(|acl| match acl {
-            Ok(_) => Err(too_large()),
+            Ok(_) => Err(too_large_error()),
             Err(error) => Err(error.clone()),
         });
         outcomes = failures.collect();
@@ -148,20 +148,24 @@ fn check_name(acl: &AclCreation) -> Result<Acl, ApiError> {
     }
 
     Ok(Acl {
-        resource_type: known(acl.resource_type, RESOURCE_TYPE_MAX),
+        resource_type: code_or_unknown(acl.resource_type, RESOURCE_TYPE_MAX),
         resource_name: name.to_owned(),
-        pattern_type: known(acl.resource_pattern_type, PATTERN_TYPE_MAX),
+        pattern_type: code_or_unknown(acl.resource_pattern_type, PATTERN_TYPE_MAX),
         principal: acl.principal.to_string(),
         host: acl.host.to_string(),
-        operation: known(acl.operation, OPERATION_MAX),
-        permission_type: known(acl.permission_type, PERMISSION_TYPE_MAX),
+        operation: code_or_unknown(acl.operation, OPERATION_MAX),
+        permission_type: code_or_unknown(acl.permission_type, PERMISSION_TYPE_MAX),
     })
 }
 
 /// Checks the ACL's fields in the order of the Java controller.
 fn check_acl(acl: &Acl, supports_cidr: bool) -> Result<(), ApiError> {
     for (field, number, name) in [
-        ("resourceType", acl.resource_type, type_name as fn(i8) -> _),
+        (
+            "resourceType",
+            acl.resource_type,
+            resource_type_name as fn(i8) -> _,
+        ),
         ("patternType", acl.pattern_type, pattern_name),
         ("operation", acl.operation, operation_name),
         ("permissionType", acl.permission_type, permission_name),
@@ -194,7 +198,7 @@ fn check_host(host: &str, supports_cidr: bool) -> Result<(), ApiError> {
             CIDR_UNSUPPORTED,
         ));
     }
-    match Block::parse(host) {
+    match CidrBlock::parse(host) {
         Ok(_) => Ok(()),
         Err(why) => Err(invalid(format!("Invalid CIDR notation '{host}': {why}"))),
     }
@@ -224,7 +228,7 @@ pub(in crate::controller) fn delete(
     for filter in &request.filters {
         let filter = Filter::from(filter);
         let result = DeleteAclsFilterResult::default().with_error_message(None);
-        if let Some(message) = filter.unknown() {
+        if let Some(message) = filter.why_invalid() {
             let result = result.with_error_code(ErrorCode::InvalidRequest.code());
             results.push(result.with_error_message(Some(message.into())));
             continue;
@@ -240,7 +244,7 @@ pub(in crate::controller) fn delete(
             deleted.insert(*id);
             match_count += 1;
             if match_count > MATCHES_PER_RESPONSE_MAX {
-                return Err(too_large());
+                return Err(too_large_error());
             }
             size.add(acl.resource_name.len() + acl.principal.len() + acl.host.len())?;
             matching.push(matching_acl(acl));
@@ -295,7 +299,10 @@ pub fn describe(
             .with_host(text(&acl.host))
             .with_operation(acl.operation)
             .with_permission_type(acl.permission_type);
-        size.add(response_size::bytes([acl.principal.as_str(), &acl.host]))?;
+        size.add(response_size::item_size([
+            acl.principal.as_str(),
+            &acl.host,
+        ]))?;
 
         // The ACLs are sorted by resource, so only the last resource can be that of this ACL.
         let is_same_resource = |last: &&mut DescribeAclsResource| {
@@ -308,7 +315,7 @@ pub fn describe(
             continue;
         }
 
-        size.add(response_size::bytes([acl.resource_name.as_str()]))?;
+        size.add(response_size::item_size([acl.resource_name.as_str()]))?;
         resources.push(
             DescribeAclsResource::default()
                 .with_resource_type(acl.resource_type)

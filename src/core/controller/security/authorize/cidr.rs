@@ -4,7 +4,7 @@ use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// A CIDR block of IP addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Block {
+pub(crate) enum CidrBlock {
     /// An IPv4 network address and its mask.
     V4(u32, u32),
     /// An IPv6 network address and its mask.
@@ -28,7 +28,7 @@ pub(crate) enum CidrError<'a> {
     Ipv4Mapped(&'a str),
 }
 
-impl Block {
+impl CidrBlock {
     /// Parses a host pattern with a slash.
     pub(crate) fn parse(text: &str) -> Result<Self, CidrError<'_>> {
         if text.contains(':') {

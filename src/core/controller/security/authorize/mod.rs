@@ -12,10 +12,10 @@ use core::net::IpAddr;
 use crate::controller::{Context, View};
 use crate::image::{Acl, Acls};
 use crate::types::{ApiError, ErrorCode, OneLine, Principal};
-use cidr::Block;
+use cidr::CidrBlock;
 
 pub use crate::controller::settings::AuthorizerRules;
-pub use names::{operation_name, pattern_name, permission_name, resource_name};
+pub use names::{operation_name, pattern_name, permission_name, resource_type_name};
 
 /// The logger of authorization decisions, which has Kafka's name.
 const AUDIT: &str = "kafka.authorizer.logger";
@@ -166,10 +166,10 @@ pub fn allows(
     let (kind, name) = resource.parts();
     let host = Host::new(address);
     let principal_text = principal.to_string();
-    let resource_acls = acls.about_for(kind, name, Some([&principal_text, "User:*"]));
+    let resource_acls = acls.matching_for_principals(kind, name, Some([&principal_text, "User:*"]));
 
     let reason = decide(rules, resource_acls, principal, operation, |acl| {
-        host.is_in(acl)
+        host.is_matched_by(acl)
     });
     log_decision(requester, address, operation, resource, reason, audit);
     reason.allows()
@@ -231,7 +231,10 @@ pub fn decide<'a>(
     let mut has_acls = false;
     for acl in resource_acls {
         has_acls = true;
-        if !(is_for(acl, principal) && matches_host(acl) && is_to(acl, operation)) {
+        if !(matches_principal(acl, principal)
+            && matches_host(acl)
+            && matches_operation(acl, operation))
+        {
             continue;
         }
         // One DENY overrides all ACLs that allow the operation.
@@ -248,7 +251,7 @@ pub fn decide<'a>(
 }
 
 /// Whether the ACL applies to this principal, by name or as `User:*`.
-pub fn is_for(acl: &Acl, principal: &Principal) -> bool {
+pub fn matches_principal(acl: &Acl, principal: &Principal) -> bool {
     // Only the first colon ends the principal type: the name may contain more.
     acl.principal.split_once(':').is_some_and(|(kind, name)| {
         (kind == principal.kind && name == principal.name) || (kind == "User" && name == WILDCARD)
@@ -272,18 +275,18 @@ impl Host {
     }
 
     /// Whether the ACL's host is this address, the wildcard, or a CIDR block with this address.
-    pub fn is_in(&self, acl: &Acl) -> bool {
+    pub fn is_matched_by(&self, acl: &Acl) -> bool {
         let pattern = acl.host.as_str();
         pattern == WILDCARD
             || pattern == self.text
             || (pattern.contains('/')
-                && Block::parse(pattern).is_ok_and(|block| block.contains(self.address)))
+                && CidrBlock::parse(pattern).is_ok_and(|block| block.contains(self.address)))
     }
 }
 
 /// Whether the ACL applies to this operation. Only an ALLOW also covers the operations that it
 /// implies.
-pub fn is_to(acl: &Acl, operation: Operation) -> bool {
+pub fn matches_operation(acl: &Acl, operation: Operation) -> bool {
     acl.operation == ALL
         || acl.operation == operation.code()
         || (acl.permission_type == ALLOW && operation.is_implied_by(acl.operation))
@@ -339,9 +342,9 @@ fn log_line(
     let rule = rule_text(reason);
 
     let text = format!(
-        "Principal = {principal} is {verdict} operation = {operation} from host = {host} on resource = \
-         {kind}:LITERAL:{name} for request = {request} with resourceRefCount = 1 based on rule \
-         {rule}"
+        "Principal = {principal} is {verdict} operation = {operation} from host = {host} on \
+         resource = {kind}:LITERAL:{name} for request = {request} with resourceRefCount = 1 based \
+         on rule {rule}"
     );
     OneLine(&text).to_string()
 }
@@ -354,7 +357,7 @@ fn rule_text(reason: Reason<'_>) -> String {
         Reason::Entry(acl) => format!(
             "MatchingAcl(acl=StandardAcl[resourceType={}, resourceName={}, patternType={}, \
              principal={}, host={}, operation={}, permissionType={}])",
-            resource_name(acl.resource_type),
+            resource_type_name(acl.resource_type),
             acl.resource_name,
             pattern_name(acl.pattern_type),
             acl.principal,
@@ -391,7 +394,7 @@ impl View<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::cidr::Block;
+    use super::cidr::CidrBlock;
     use super::*;
     use crate::types::Uuid;
 
@@ -483,13 +486,13 @@ mod tests {
                     count[usize::from(ours)] += 1;
                 }
                 ["block", block, wrong] => {
-                    let error = Block::parse(block).err();
+                    let error = CidrBlock::parse(block).err();
                     let ours = error.map(|error| error.to_string()).unwrap_or_default();
                     assert_eq!(ours, wrong, "{block}");
                 }
                 ["within", block, address, within] => {
                     let address: IpAddr = address.parse().unwrap();
-                    let parsed = Block::parse(block);
+                    let parsed = CidrBlock::parse(block);
                     let ours = parsed.is_ok_and(|block| block.contains(address.to_canonical()));
                     assert_eq!(ours.to_string(), within, "{log_line}");
                 }

@@ -9,7 +9,7 @@ fn name_at(names: &[&'static str], number: i8) -> &'static str {
 const UNKNOWN: &str = "UNKNOWN";
 
 /// The name of a resource type.
-pub fn resource_name(number: i8) -> &'static str {
+pub fn resource_type_name(number: i8) -> &'static str {
     const NAMES: [&str; 8] = [
         UNKNOWN,
         "ANY",

@@ -72,8 +72,8 @@ pub fn describe(
             let renewers = token
                 .renewers
                 .iter()
-                .map(|name| response_size::bytes([name.as_str()]));
-            size.add(response_size::bytes(names) + renewers.sum::<usize>())?;
+                .map(|name| response_size::item_size([name.as_str()]));
+            size.add(response_size::item_size(names) + renewers.sum::<usize>())?;
             let hmac = hmacs::hmac(secret, id).to_vec();
             Ok(describe_token(version, id, token, hmac))
         });

@@ -152,7 +152,7 @@ pub(in crate::controller) fn create(
 ) -> Result<Decision, ApiError> {
     let requester = &context.principal;
     let owner = owner_of(context, request)?;
-    let reply_only = |reply| Ok(Decision::only(Reply::CreateDelegationToken(reply)));
+    let reply_only = |reply| Ok(Decision::reply_only(Reply::CreateDelegationToken(reply)));
     let rejected = |code| reply_only(create_response(version, &owner, requester, code));
 
     // A token for another principal needs the permission CREATE_TOKENS on that user.
@@ -267,13 +267,13 @@ pub(in crate::controller) fn renew(
 
     let (id, token) = match find_token(view, soft, context, &request.hmac) {
         Ok(id_and_token) => id_and_token,
-        Err((code, expires_at)) => return Decision::only(reply(code, expires_at)),
+        Err((code, expires_at)) => return Decision::reply_only(reply(code, expires_at)),
     };
     if is_expired(token, view.now.wall) {
-        return Decision::only(reply(ErrorCode::DelegationTokenExpired, 0));
+        return Decision::reply_only(reply(ErrorCode::DelegationTokenExpired, 0));
     }
     if !may_renew(token, &context.principal) {
-        return Decision::only(reply(ErrorCode::DelegationTokenOwnerMismatch, 0));
+        return Decision::reply_only(reply(ErrorCode::DelegationTokenOwnerMismatch, 0));
     }
 
     let period = capped_period_ms(view.settings.tokens.expiry_time_ms, request.renew_period_ms);
@@ -299,10 +299,10 @@ pub(in crate::controller) fn expire(
 
     let (id, token) = match find_token(view, soft, context, &request.hmac) {
         Ok(id_and_token) => id_and_token,
-        Err((code, expires_at)) => return Decision::only(reply(code, expires_at)),
+        Err((code, expires_at)) => return Decision::reply_only(reply(code, expires_at)),
     };
     if !may_renew(token, &context.principal) {
-        return Decision::only(reply(ErrorCode::DelegationTokenOwnerMismatch, 0));
+        return Decision::reply_only(reply(ErrorCode::DelegationTokenOwnerMismatch, 0));
     }
 
     // A negative period deletes the token at once, even if it has already expired.
@@ -311,7 +311,7 @@ pub(in crate::controller) fn expire(
         return Decision::atomic(vec![removal_record(&id)], reply(ErrorCode::None, now.0));
     }
     if is_expired(token, now) {
-        return Decision::only(reply(ErrorCode::DelegationTokenExpired, 0));
+        return Decision::reply_only(reply(ErrorCode::DelegationTokenExpired, 0));
     }
     let requested = now.0.saturating_add(request.expiry_time_period_ms);
     let expires_at = token.max_at.0.min(requested);
@@ -325,7 +325,7 @@ pub(in crate::controller) fn remove_expired(
     view: &View<'_>,
     soft: &mut SoftState,
 ) -> Vec<VersionedRecord> {
-    let after = soft.tokens.after.take();
+    let after = soft.tokens.resume_after.take();
     let start = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
     let mut records = Vec::new();
     let unchecked = view.image.tokens().range(start);
@@ -337,12 +337,12 @@ pub(in crate::controller) fn remove_expired(
         }
         if records.len() == REMOVALS_MAX || count == CHECKS_MAX {
             // The check stays due and continues after this token.
-            soft.tokens.after = Some(id.clone());
+            soft.tokens.resume_after = Some(id.clone());
             return records;
         }
     }
 
     let interval = view.settings.tokens.check_interval_ms;
-    soft.tokens.due = view.now.instant.plus_ms(interval);
+    soft.tokens.next_check = view.now.instant.plus_ms(interval);
     records
 }

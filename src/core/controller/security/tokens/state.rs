@@ -7,17 +7,17 @@ use crate::types::Instant;
 /// The active controller's soft state for delegation tokens.
 pub struct Tokens {
     /// When the next check for expired tokens is due.
-    pub(in crate::controller) due: Instant,
+    pub(in crate::controller) next_check: Instant,
     /// The token id after which an unfinished check for expired tokens continues.
-    pub(super) after: Option<String>,
+    pub(super) resume_after: Option<String>,
     pub(super) hmacs: Hmacs,
 }
 
 impl Tokens {
     pub(in crate::controller) fn new(settings: &Settings, now: Instant) -> Self {
         Self {
-            due: now.plus_ms(settings.tokens.check_interval_ms),
-            after: None,
+            next_check: now.plus_ms(settings.tokens.check_interval_ms),
+            resume_after: None,
             hmacs: Hmacs::default(),
         }
     }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::controller::RECORDS_PER_OPERATION_MAX;
-use crate::controller::audit::Summary;
+use crate::controller::audit::ChangeSummary;
 use crate::controller::tests::partition;
 use crate::keys::{BROKER, PROTECTED_TOPICS, TOPIC};
 
@@ -53,11 +53,11 @@ fn settings_follow_all_removals_and_clear_no_elr() {
     ];
     assert_eq!(lines(&decision), expected);
     assert_eq!(
-        Summary::of(&decision.records, &before).to_string(),
+        ChangeSummary::of(&decision.records, &before).to_string(),
         "deleted topic t0 (1 partition, 1 replica); deleted topic t2 (1 partition, 1 replica)"
     );
     assert!(
-        Summary::of(&decision.records[3..], &world.image).is_empty(),
+        ChangeSummary::of(&decision.records[3..], &world.image).is_empty(),
         "a further batch"
     );
 }

@@ -16,9 +16,9 @@ impl Core for Electing {
         Err(Busy(request))
     }
 
-    fn published(&self) -> Arc<Published> {
+    fn published(&self) -> Arc<PublishedState> {
         let leader = (self.seconds.load(Relaxed) >= self.elected).then_some(NodeId(7));
-        Arc::new(Published {
+        Arc::new(PublishedState {
             leader,
             ..published(recorded_image())
         })

@@ -22,7 +22,7 @@ use kraftd_core::records::metadata::{
 use kraftd_core::types::{Epoch, NodeId, Offset, SecurityProtocol};
 use tokio::sync::oneshot;
 
-use super::super::core::{Answer, Busy, Published};
+use super::super::core::{Answer, Busy, PublishedState};
 use super::*;
 use crate::wire::check::tests::Writer;
 use crate::wire::frame::LENGTH_BYTES;
@@ -32,7 +32,7 @@ const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
 /// Keeps the requests, and is busy for `refusals` times.
 pub(in crate::server) struct FakeCore {
-    published: Published,
+    published: PublishedState,
     pub(in crate::server) requests: Mutex<Vec<(Request, oneshot::Sender<Answer>)>>,
     pub(in crate::server) refusals: Mutex<usize>,
 }
@@ -49,13 +49,13 @@ impl Core for FakeCore {
         Ok(receive)
     }
 
-    fn published(&self) -> Arc<Published> {
+    fn published(&self) -> Arc<PublishedState> {
         Arc::new(self.published.clone())
     }
 }
 
-pub(in crate::server) fn published(image: Image) -> Published {
-    Published {
+pub(in crate::server) fn published(image: Image) -> PublishedState {
+    PublishedState {
         image,
         end: Offset(12),
         features_end: Offset(12),
@@ -64,9 +64,9 @@ pub(in crate::server) fn published(image: Image) -> Published {
         leader_endpoint: None,
         epoch: Epoch(1),
         kraft_version: 1,
-        active: true,
+        is_active: true,
         is_current: true,
-        ..Published::nothing()
+        ..PublishedState::empty()
     }
 }
 

@@ -64,7 +64,7 @@ fn cluster_is_not_described_without_registered_controllers() {
     for (published, code) in [
         (published(Image::empty()), unsupported),
         (published(old), unsupported),
-        (Published::nothing(), ErrorCode::LeaderNotAvailable),
+        (PublishedState::empty(), ErrorCode::LeaderNotAvailable),
     ] {
         let mut at = harness(Image::empty());
         at.dispatch.core = Arc::new(FakeCore {

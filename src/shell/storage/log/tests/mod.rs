@@ -51,7 +51,7 @@ fn log_bytes(dir: &Path) -> u64 {
 }
 
 fn segments(dir: &Path) -> Vec<String> {
-    let mut found = names(&dir.join("__cluster_metadata-0")).unwrap();
+    let mut found = sorted_names(&dir.join("__cluster_metadata-0")).unwrap();
     found.retain(|name| name.ends_with(".log"));
     found
 }
@@ -65,7 +65,7 @@ fn full_segment_is_followed_by_another() {
     let closed = dir
         .path()
         .join("__cluster_metadata-0/00000000000000000011.snapshot");
-    assert_eq!(std::fs::read(closed).unwrap(), NO_PRODUCERS);
+    assert_eq!(std::fs::read(closed).unwrap(), EMPTY_PRODUCER_SNAPSHOT);
 }
 
 #[test]

@@ -408,7 +408,7 @@ fn java_directories_are_replayed_completely() {
             let replay = source.replay(Target::Newest).unwrap();
             assert!(replay.damage().is_none() && replay.skipped().is_empty());
             let last = replay.last_offset();
-            let steps: Vec<Step> = replay.map(Result::unwrap).collect();
+            let steps: Vec<ReplayedRecord> = replay.map(Result::unwrap).collect();
             assert!(!steps.is_empty(), "{version} {name}");
             assert!(steps.iter().all(|step| step.offset <= last));
         }

@@ -102,9 +102,9 @@ fn snapshots_of_all_releases_are_accepted() {
     let mut compared = 0;
     for dir in metadata_directories(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fixtures")) {
         let source = Source::open_partition(&dir).unwrap();
-        let log = FoundLog::read(&source, false).unwrap();
+        let log = ScannedLog::read(&source, false).unwrap();
         for file in &source.checkpoints {
-            if let Some(around) = log.around.get(&file.offset()) {
+            if let Some(around) = log.timestamps_at_snapshots.get(&file.offset()) {
                 let summary = snapshot::verify(file).unwrap();
                 let finding = snapshots::check_name(file, file.id().unwrap(), &summary, *around);
                 assert_eq!(finding, None);

@@ -14,7 +14,7 @@ fn missing_directory_is_created_with_empty_log() {
         Some(kraftd_core::raft::Loss::Empty)
     );
     assert_eq!(recovered.commit, None);
-    let names = listing::names(&options(dir.path()).dir).unwrap();
+    let names = listing::sorted_names(&options(dir.path()).dir).unwrap();
     assert_eq!(
         names,
         [
@@ -161,7 +161,7 @@ fn sector_of_zeros_is_damage_if_java_wrote_the_log() {
     // Java leaves the commit offset of an earlier kraftd as it is.
     committed(&options, 5, 1);
     VoteFile::create(&options.dir, &kraftd_core::raft::QuorumState::default()).unwrap();
-    assert!(options.plan(false).unwrap().log.cut.is_some());
+    assert!(options.plan(false).unwrap().log.torn_tail.is_some());
     fs::remove_file(options.dir.join(GUARD_FILE)).unwrap();
     refused(&options, FaultKind::Damaged, &["complete batches follow"]);
 }
@@ -277,7 +277,7 @@ fn leftovers_are_deleted_and_strays_are_kept() {
         fs::write(options.dir.join(name), b"x").unwrap();
     }
     open(&options).unwrap();
-    let names = listing::names(&options.dir).unwrap();
+    let names = listing::sorted_names(&options.dir).unwrap();
     for name in gone {
         assert!(!names.contains(&name.to_owned()), "{name}");
     }

@@ -88,7 +88,7 @@ fn refused(options: &OpenOptions, kind: FaultKind, words: &[&str]) {
     }
     assert!(!fault.to_string().contains('\n'), "{fault}");
     let names_option = fault.to_string().contains("start with --accept-lost-log");
-    assert_eq!(fault.offers_loss, names_option, "{fault}");
+    assert_eq!(fault.offers_accept_lost_log, names_option, "{fault}");
     assert_eq!(contents(&options.dir), before, "something was written");
 }
 

@@ -134,7 +134,7 @@ fn refusal_and_repair_name_all_damage_that_the_option_waives() {
 
     refused(&options, FaultKind::Damaged, &words);
 
-    let plan = examine(&options.dir, Context::default()).unwrap();
+    let plan = examine(&options.dir, ExamineOptions::default()).unwrap();
     let warnings = plan.warnings_before_repair(options.repair).join("\n");
     for word in words {
         assert!(warnings.contains(word), "{word:?} is not in: {warnings}");

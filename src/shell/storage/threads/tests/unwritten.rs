@@ -10,7 +10,7 @@ use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 use super::*;
 use crate::storage::fault::FaultKind;
 use crate::storage::snapshot::pace::pace;
-use crate::storage::snapshot::{Outcome, path};
+use crate::storage::snapshot::{WriteOutcome, path};
 
 const ID: OffsetAndEpoch = OffsetAndEpoch {
     offset: Offset(1),
@@ -77,7 +77,7 @@ fn snapshot_must_leave_space_for_log() {
     let mut order = order(Nothing);
     order.bytes_expected = 1 << 60;
     match snapshot::write(dir.path(), &order, pace).unwrap() {
-        Outcome::Failed(fault) => assert_eq!(fault.kind, FaultKind::NoSpace, "{fault}"),
+        WriteOutcome::Failed(fault) => assert_eq!(fault.kind, FaultKind::NoSpace, "{fault}"),
         other => panic!("{other:?}"),
     }
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);

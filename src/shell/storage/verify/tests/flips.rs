@@ -262,7 +262,7 @@ fn unnoticed(root: &Path, path: &Path) -> Vec<(usize, Vec<u8>)> {
         fs::write(path, &bytes).unwrap();
         let report = report(root);
         let mut all = report.findings.iter();
-        assert!(all.all(|finding| !finding.sentence().contains('\n')));
+        assert!(all.all(|finding| !finding.message().contains('\n')));
         match report.verdict() {
             Severity::Note => found.push((at, bytes)),
             _ => assert!(

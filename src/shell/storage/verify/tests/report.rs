@@ -54,7 +54,7 @@ fn java_directories_have_no_findings_and_stay_unchanged() {
         let first = report.checkpoints.iter().find(of_begin).map(|it| it.id);
         for checkpoint in &report.checkpoints {
             let path = checkpoint.path.display();
-            assert!(checkpoint.sound, "{path}");
+            assert!(checkpoint.is_intact, "{path}");
             let is_first = checkpoint.id.offset == Offset::ZERO || Some(checkpoint.id) == first;
             assert!(
                 checkpoint.equals_log || is_first,

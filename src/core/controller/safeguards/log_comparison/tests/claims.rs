@@ -15,7 +15,7 @@ use kafka_protocol::messages::{
 use super::late_hosts::{TOPIC, WITH_ELR, WITHOUT_ELR, last_leader_back};
 use super::{answering, offline_with_key};
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
-use crate::controller::partitions::election::UNCLEAN;
+use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::tests::{World, dir, partition};
 use crate::controller::{RECORDS_PER_OPERATION_MAX, Request, text};
 use crate::keys::{self, BROKER};
@@ -126,7 +126,7 @@ fn change_that_keeps_the_claim_keeps_the_wait() {
     for (level, request) in [
         (WITHOUT_ELR, set_on_topic(MIN_ISR, "2")),
         (WITH_ELR, Request::IncrementalAlterConfigs(validation)),
-        (WITH_ELR, set_on_topic(UNCLEAN, "false")),
+        (WITH_ELR, set_on_topic(UNCLEAN_ELECTION_CONFIG, "false")),
         (WITH_ELR, set_on_topic("retention.ms", "1")),
         (WITH_ELR, set_elr(1)),
         (WITH_ELR, reassign(Some(&[3, 2]))),
@@ -145,7 +145,7 @@ fn change_that_keeps_the_claim_keeps_the_wait() {
 /// Broker 1 is the first running replica, and the elections wait for broker 3, which is in sync.
 fn waiting_for_unclean_election() -> World {
     let mut world = offline_with_key();
-    world.config(keys::TOPIC, "t", UNCLEAN, "true");
+    world.config(keys::TOPIC, "t", UNCLEAN_ELECTION_CONFIG, "true");
     world.soft.handovers.elect_later();
     (0..20).for_each(|_| drop(world.advance(answering)));
     assert_eq!(world.led_by(-1), 5);
@@ -155,13 +155,17 @@ fn waiting_for_unclean_election() -> World {
 #[test]
 fn forbidding_unclean_elections_ends_only_a_wait_that_has_begun() {
     let mut world = waiting_for_unclean_election();
-    world.take(1, set_on_topic(UNCLEAN, "false")).unwrap();
+    world
+        .take(1, set_on_topic(UNCLEAN_ELECTION_CONFIG, "false"))
+        .unwrap();
     assert_eq!(world.led_by(2), 5);
 
     // Java would not have elected before its periodic round either.
     let mut world = offline_with_key();
-    world.config(keys::TOPIC, "t", UNCLEAN, "true");
-    world.take(1, set_on_topic(UNCLEAN, "false")).unwrap();
+    world.config(keys::TOPIC, "t", UNCLEAN_ELECTION_CONFIG, "true");
+    world
+        .take(1, set_on_topic(UNCLEAN_ELECTION_CONFIG, "false"))
+        .unwrap();
     assert_eq!(world.led_by(-1), 5);
 }
 
@@ -178,7 +182,7 @@ fn reassignment_that_would_remove_the_choice_starts_from_the_elected_leader() {
 #[test]
 fn cancellation_does_not_give_the_isr_to_another_replica() {
     let mut world = World::with_brokers(&[1, 2, 3]);
-    world.settings.compare_ms = 5_000;
+    world.settings.log_comparison_ms = 5_000;
     world.change(3, |change| change.fenced = 1);
     let moving = PartitionRecord {
         adding_replicas: vec![2],
@@ -186,7 +190,7 @@ fn cancellation_does_not_give_the_isr_to_another_replica() {
         ..partition(&[3, 1, 2], &[], -1)
     };
     world.topic("t", TOPIC, vec![moving; 5]);
-    world.config(keys::TOPIC, "t", UNCLEAN, "true");
+    world.config(keys::TOPIC, "t", UNCLEAN_ELECTION_CONFIG, "true");
     world.reset_soft();
 
     world.take(1, reassign(None)).unwrap();
@@ -198,7 +202,7 @@ fn cancellation_does_not_give_the_isr_to_another_replica() {
 fn unregistration_of_the_choice_elects_first_and_that_of_a_late_host_frees_the_election() {
     for level in [WITH_ELR, WITHOUT_ELR] {
         let mut world = waiting(level, &[1, 2]);
-        world.settings.slice = 2;
+        world.settings.changes_per_step = 2;
         world.unregister(1);
         assert_eq!(world.led_by(2), 5);
 

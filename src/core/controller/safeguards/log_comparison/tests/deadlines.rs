@@ -2,7 +2,7 @@
 
 use super::{Brokers, answering, offline};
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
-use crate::controller::partitions::election::UNCLEAN;
+use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::tests::{World, partition};
 use crate::controller::{Request, periodic};
 use crate::keys::{BROKER, COMPARE_MS};
@@ -60,12 +60,12 @@ fn wait_ends_as_the_table_says() {
         (&[3][..], answering as Brokers, MIN_ISR, "2", 300),
         (&[3], answering, MIN_ISR, "1", 300),
         (&[3], FAILING, MIN_ISR, "1", 60),
-        (&[3], answering, UNCLEAN, "true", 5),
+        (&[3], answering, UNCLEAN_ELECTION_CONFIG, "true", 5),
         (&[3], answering, COMPARE_MS, "7000", 7),
         (&[3, 2], answering, MIN_ISR, "3", 60),
         (&[3, 2, 1], answering, MIN_ISR, "1", 0),
         (&[3, 2, 1], FAILING, MIN_ISR, "1", 60),
-        (&[3, 2, 1], FAILING, UNCLEAN, "true", 5),
+        (&[3, 2, 1], FAILING, UNCLEAN_ELECTION_CONFIG, "true", 5),
         (&[3, 2, 1], FAILING, COMPARE_MS, "7000", 7),
     ] {
         let mut world = after_power_cut();
@@ -136,7 +136,7 @@ fn key_that_is_set_during_a_long_wait_counts_from_then() {
 fn rival_that_stops_after_its_answer_leaves_a_doubt() {
     let mut world = after_power_cut();
     // Otherwise the election would wait for the rivals to return.
-    world.config(BROKER, "", UNCLEAN, "true");
+    world.config(BROKER, "", UNCLEAN_ELECTION_CONFIG, "true");
     world.ready(&[1, 2, 3]);
     world.elected_by(2, |query| {
         answering(query).filter(|answer| answer.query.broker != NodeId(3))

@@ -5,7 +5,7 @@ use kafka_protocol::messages::broker_registration_request::Listener;
 use super::deadlines::FAILING;
 use super::{Brokers, DENYING, answering, rejecting};
 use crate::controller::Request;
-use crate::controller::partitions::election::UNCLEAN;
+use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::tests::{World, dir, partition};
 use crate::keys::BROKER;
 use crate::types::Uuid;
@@ -20,7 +20,7 @@ impl World {
     pub(super) fn before_power_cut(level: i16) -> Self {
         let mut world = Self::at_level(level);
         (1..=3).for_each(|id| world.broker(id, &[dir(id)]));
-        world.settings.compare_ms = 5_000;
+        world.settings.log_comparison_ms = 5_000;
         world.settings.session_timeout_ms = 9_000;
         world.topic("t", TOPIC, vec![partition(&[1, 2, 3], &[1, 2, 3], 1); 5]);
         world.reset_soft();
@@ -144,7 +144,7 @@ fn no_host_is_awaited_after_a_clean_stop_with_unclean_elections_or_without_acces
         assert_eq!(world.run_until_led(400, &[1], answering), 100);
 
         let mut world = last_leader_back(level);
-        world.config(BROKER, "", UNCLEAN, "true");
+        world.config(BROKER, "", UNCLEAN_ELECTION_CONFIG, "true");
         assert_eq!(world.run_until_led(400, &[1], answering), 100);
 
         for refusing in [rejecting, DENYING] {

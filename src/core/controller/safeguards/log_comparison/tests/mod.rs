@@ -9,7 +9,7 @@ use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::{ElectLeadersRequest, TopicName, UnregisterBrokerRequest};
 
 use crate::controller::brokers::unregister;
-use crate::controller::partitions::election::UNCLEAN;
+use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::tests::{World, dir, partition, reply};
 use crate::controller::{Request, periodic};
 use crate::keys::{BROKER, BROKER_CLIENT_LISTENER, COMPARE_MS};
@@ -80,8 +80,8 @@ fn offline() -> World {
     (1..=3).for_each(|id| world.broker(id, &[dir(id)]));
     let settings = &mut world.settings;
     (
-        settings.compare_ms,
-        settings.slice,
+        settings.log_comparison_ms,
+        settings.changes_per_step,
         settings.session_timeout_ms,
     ) = (5_000, 2, 1_000_000);
     world.reset_soft();
@@ -116,7 +116,10 @@ impl World {
             self.rule(|view, soft| soft.safeguards.comparisons.on_answer(view, &answer));
         }
         while periodic::next_due(&self.soft).0 <= self.now_ms {
-            let (before, is_requested) = (self.led_by(-1), self.soft.works.has_elections());
+            let (before, is_requested) = (
+                self.led_by(-1),
+                self.soft.unfinished_requests.has_waiting_elections(),
+            );
             self.rule(periodic::run)
                 .iter()
                 .for_each(|it| self.replay(it));
@@ -151,7 +154,7 @@ impl World {
             .unwrap()
             .unfinished
         {
-            self.soft.works.add(Ticket(1), work);
+            self.soft.unfinished_requests.add(Ticket(1), work);
         }
     }
 
@@ -195,11 +198,11 @@ fn repeated_request_for_all_partitions_can_wait_too() {
     let request = ElectLeadersRequest::default().with_election_type(1);
     let request = Request::ElectLeaders(request.with_topic_partitions(None));
     for _ in 0..16 {
-        assert!(world.soft.works.has_slot(&request));
+        assert!(world.soft.unfinished_requests.has_room_for(&request));
         world.request_elections(true, 60_000);
         assert_eq!(world.advance(answering), None);
     }
-    assert!(!world.soft.works.has_slot(&request));
+    assert!(!world.soft.unfinished_requests.has_room_for(&request));
 }
 
 #[test]
@@ -234,7 +237,7 @@ fn request_does_not_wait_for_the_comparison_of_a_later_one() {
 #[test]
 fn replica_with_a_proof_follows_a_stopped_choice() {
     let mut world = offline_with_key();
-    world.config(BROKER, "", UNCLEAN, "true");
+    world.config(BROKER, "", UNCLEAN_ELECTION_CONFIG, "true");
     world.soft.handovers.elect_later();
     (0..20).for_each(|_| drop(world.advance(answering)));
     world.change(1, |it| it.fenced = 1);
@@ -268,7 +271,7 @@ fn brokers_that_have_answered_get_a_second_wait_for_the_proof() {
         (silent, answering, 1, 5),
     ] {
         let mut world = offline();
-        world.config(BROKER, "", UNCLEAN, "true");
+        world.config(BROKER, "", UNCLEAN_ELECTION_CONFIG, "true");
         world.soft.handovers.elect_later();
         while world.led_by(-1) > 0 {
             world.advance(if world.now_ms < 7_000 { early } else { late });
@@ -357,9 +360,9 @@ fn heartbeats_test_the_login_until_it_works() {
 
 #[test]
 fn changed_configuration_applies_to_a_running_wait() {
-    for (key, value, leader) in [(COMPARE_MS, "0", 2), (UNCLEAN, "false", -1)] {
+    for (key, value, leader) in [(COMPARE_MS, "0", 2), (UNCLEAN_ELECTION_CONFIG, "false", -1)] {
         let mut world = offline_with_key();
-        world.config(BROKER, "", UNCLEAN, "true");
+        world.config(BROKER, "", UNCLEAN_ELECTION_CONFIG, "true");
         world.soft.handovers.elect_later();
         (0..20).for_each(|_| drop(world.advance(answering)));
         assert_eq!(world.note_kinds(), [NoteKind::Comparing, NoteKind::Awaited]);
@@ -377,7 +380,7 @@ fn removal_of_a_broker_begins_no_wait_while_it_counts() {
         Uuid::from_u128(0x71),
         vec![partition(&[1, 2], &[1], 1); 5],
     );
-    world.config(BROKER, "", UNCLEAN, "true");
+    world.config(BROKER, "", UNCLEAN_ELECTION_CONFIG, "true");
     let request = UnregisterBrokerRequest::default().with_broker_id(1.into());
     world.rule(|view, soft| {
         assert!(unregister::broker(view, soft, &request).is_ok());

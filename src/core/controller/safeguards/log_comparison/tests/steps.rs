@@ -4,7 +4,7 @@ use kafka_protocol::messages::broker_registration_request::Listener;
 
 use super::{Brokers, answering, offline, offline_with_key};
 use crate::controller::Request;
-use crate::controller::partitions::election::{Claim, UNCLEAN};
+use crate::controller::partitions::election::{ElectionBasis, UNCLEAN_ELECTION_CONFIG};
 use crate::controller::safeguards::log_comparison::verdict::{
     CandidateReplica, ComparisonVerdict, ElectionCandidates,
 };
@@ -103,7 +103,7 @@ fn rival_is_awaited_while_it_runs_and_elected_only_if_it_may_lead() {
         };
         let leaders = [without_rival, answering].map(|brokers| {
             let mut world = broker_states::cluster_with(state);
-            world.settings.compare_ms = 5_000;
+            world.settings.log_comparison_ms = 5_000;
             world.topic("t", TOPIC, vec![partition(&[2, SUBJECT], &[], -1); 5]);
             world.request_elections(false, 60_000);
 
@@ -140,7 +140,7 @@ fn event_during_the_wait_voids_the_answers_that_it_outdates() {
     ];
     for (name, event, leader, end_s) in rows {
         let mut world = offline_with_key();
-        world.config(BROKER, "", UNCLEAN, "true");
+        world.config(BROKER, "", UNCLEAN_ELECTION_CONFIG, "true");
         world.soft.handovers.elect_later();
         assert_eq!(world.elected_by(2, answering), 2);
 
@@ -247,7 +247,9 @@ fn rival_wins_only_with_a_proof_and_after_all_useful_answers() {
         (&[Proven(10), Proven(20), Awaited], WaitFor(vec![3])),
         (&[Proven(10), Proven(20), Overdue], Elect(2)),
     ] {
-        let found = verdict(replicas, |candidates| candidates.verdict(Claim::Member));
+        let found = verdict(replicas, |candidates| {
+            candidates.verdict(ElectionBasis::InIsrOrElr)
+        });
         assert_eq!(found, expected, "{replicas:?}");
     }
 }

@@ -449,7 +449,7 @@ fn hung_broker_is_fenced_only_if_its_verdict_outlasts_the_evacuation() {
             let led = partition(&[1, 2, 3], &[1, 2, 3], 1);
             let followed = partition(&[3, 1, 4], &[3, 1, 4], 3);
             let mut cluster = hung(vec![led.clone(), led, followed.clone(), followed], &[5, 5]);
-            cluster.world.settings.slice = 1;
+            cluster.world.settings.changes_per_step = 1;
             cluster.pass_to(5_000);
             let mut quarantine = cluster.world.rule(|view, _| {
                 let mut quarantine = Quarantine::new(view, 0);

@@ -65,8 +65,8 @@ impl Cluster {
         [(true, 33), (true, 21), (false, 33), (false, 21)].map(|(has_login, level)| {
             let mut world = World::at_level(level);
             (1..=3).for_each(|id| world.broker(id, &[dir(id)]));
-            world.settings.compare_ms = if has_login { 5_000 } else { 0 };
-            world.settings.slice = 3;
+            world.settings.log_comparison_ms = if has_login { 5_000 } else { 0 };
+            world.settings.changes_per_step = 3;
             world.topic("t", ID, LISTS.map(|it| partition(&it, &it, it[0])).into());
             world.config(TOPIC, "t", "min.insync.replicas", "2");
             world.config(BROKER, "", SICK_ACTION, action);
@@ -90,7 +90,7 @@ impl Cluster {
     }
 
     pub(super) fn has_list(&self) -> bool {
-        own::stored(&self.world.image, SICK_BROKERS).is_some()
+        own::stored_default(&self.world.image, SICK_BROKERS).is_some()
     }
 
     pub(super) fn within(&mut self, seconds: u64, mut holds: impl FnMut(&Self) -> bool) -> bool {

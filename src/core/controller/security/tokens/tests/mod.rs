@@ -286,7 +286,7 @@ fn expired_tokens_are_removed_in_steps() {
     assert_eq!(removed.iter().sum::<usize>(), 2_250);
     assert_eq!(removed.iter().max(), Some(&REMOVALS_MAX));
     assert_eq!(world.image.tokens().len(), 250);
-    assert_eq!(world.soft.tokens.due.0, 7_200_000);
+    assert_eq!(world.soft.tokens.next_check.0, 7_200_000);
 }
 
 #[test]
