@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow};
 use clap::Args;
 use kraftd_common::FailureKind;
+use kraftd_core::keys::HTTP_LISTENER;
 use kraftd_core::types::OneLine;
 use kraftd_shell::config::{self, HostPort, Scope};
 use kraftd_shell::net::http::HttpError;
@@ -15,7 +16,6 @@ use kraftd_shell::server::peer::{Port, Service};
 
 use super::{container, observe, path, report};
 use crate::observer::http::Probe;
-use crate::runtime::HTTP_KEY;
 use crate::runtime::clock::Clock;
 
 /// How long to examine a port without a health check. One that is silent for longer is skipped.
@@ -66,7 +66,7 @@ fn request(args: &HealthArgs, check: &str) -> anyhow::Result<serde_json::Value> 
             anyhow!(lines.join("\n"))
         })?;
 
-    let variable = container::settings().remove(HTTP_KEY);
+    let variable = container::settings().remove(HTTP_LISTENER);
     let (source, listener) = match (&args.http, &variable) {
         (None, Some(listener)) => ("KAFKA_KRAFTD_HTTP_LISTENER", listener.as_str()),
         (http, _) => ("--http", http.as_deref().unwrap_or(observe::HTTP_DEFAULT)),
@@ -104,7 +104,9 @@ fn fix_for(error: &anyhow::Error) -> String {
         Some(TlsFailure::ServerNotTrusted) => {
             "check ssl.truststore.* in --command-config".to_owned()
         }
-        _ => format!("check that the node is running, and that this address is its {HTTP_KEY}"),
+        _ => {
+            format!("check that the node is running, and that this address is its {HTTP_LISTENER}")
+        }
     }
 }
 

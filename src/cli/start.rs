@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
+use kraftd_core::keys::HTTP_LISTENER;
 use kraftd_core::raft::RecoveryOptions;
 use kraftd_core::types::conflict::Choice;
 use kraftd_shell::config::log4j::Logging;
@@ -12,7 +13,7 @@ use kraftd_shell::config::{Finding, Override, PropertyOrigin};
 use super::hint::unknown_command;
 use super::usage::StartArgs;
 use super::{configuration, logging, report};
-use crate::runtime::{self, HTTP_KEY};
+use crate::runtime;
 
 /// What a way to start kraftd, such as in a container or as `java`, adds to the config and the
 /// messages.
@@ -37,7 +38,7 @@ impl Platform {
         overrides.extend(Override::of_arguments(&args.overrides));
         if let Some(address) = &args.http {
             let origin = PropertyOrigin::Flag("--http");
-            overrides.push(Override::new(HTTP_KEY, address, origin));
+            overrides.push(Override::new(HTTP_LISTENER, address, origin));
         }
         overrides
     }

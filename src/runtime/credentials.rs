@@ -12,6 +12,7 @@ use arc_swap::ArcSwap;
 use kraftd_core::controller::security::tokens::{self, TokenSecret};
 use kraftd_core::image::replayer::{Admission, OnFault, Replayer, Visitor};
 use kraftd_core::image::{Image, ScramCredential};
+use kraftd_core::keys::HTTP_LISTENER;
 use kraftd_core::node::PublishedState;
 use kraftd_core::records::batch::RawRecord;
 use kraftd_core::records::{Record, VersionedRecord};
@@ -80,8 +81,7 @@ pub(super) fn needs_own_log(config: &Config) -> bool {
         )
     });
     // HTTP logins use SCRAM credentials, too.
-    let has_http =
-        config.originals.contains_key("kraftd.http.listener") || config.exporter.is_some();
+    let has_http = config.originals.contains_key(HTTP_LISTENER) || config.exporter.is_some();
     has_scram || has_tls || has_http || config.authorizer.is_some()
 }
 

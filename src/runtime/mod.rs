@@ -60,7 +60,7 @@ pub use progress::PROGRESS_PERIOD;
 use tokio::signal::unix::Signal;
 use tokio::sync::watch;
 
-pub use kraftd_shell::config::client::{ClientConfig, ClientOptions, HTTP_KEY};
+pub use kraftd_shell::config::client::{ClientConfig, ClientOptions};
 
 pub use self::client::{Client, ClientWarning};
 use self::clock::Clock;

@@ -13,6 +13,7 @@ use super::configs::topic;
 use super::levels::metadata_version;
 use super::{Decision, KraftUpgrade, Reply, View, check_batch_item_limit, text};
 use crate::image::{ConfigResource, FeatureRange, configs};
+use crate::keys::MIN_ISR;
 use crate::records::{ConfigRecord, FeatureLevelRecord, NoOpRecord, Record, VersionedRecord};
 use crate::types::features::{
     ELR_VERSION, Feature, FeatureLevelError, KRAFT_VERSION, METADATA_VERSION, MetadataVersion,
@@ -334,8 +335,6 @@ fn min_isr_records(view: &View<'_>) -> Vec<VersionedRecord> {
         .map(|(broker, _)| min_isr_record(broker, None));
     default.into_iter().chain(deletions).collect()
 }
-
-const MIN_ISR: &str = "min.insync.replicas";
 
 /// The record that makes this node's static `min.insync.replicas` the default of the cluster.
 pub(super) fn default_min_isr_record(view: &View<'_>) -> VersionedRecord {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use super::configs::policies;
-use crate::keys::{self as keys, Value};
+use crate::keys::{self as keys, MIN_ISR, Value};
 use crate::types::features::supported_features;
 use crate::types::{Instant, NodeId};
 
@@ -160,11 +160,7 @@ impl Settings {
     /// brokers.
     #[must_use]
     pub fn min_isr(&self) -> Option<usize> {
-        self.static_configs
-            .get("min.insync.replicas")?
-            .trim()
-            .parse()
-            .ok()
+        self.static_configs.get(MIN_ISR)?.trim().parse().ok()
     }
 }
 

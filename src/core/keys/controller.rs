@@ -10,6 +10,12 @@ pub(super) const COMPRESSION_TYPES: &[&str] =
 /// The effect of a connection limit of 0.
 pub const BLOCKS_ALL: &str = "blocks all connections";
 
+/// The config of a topic, and the broker config that is its default.
+pub const MIN_ISR: &str = "min.insync.replicas";
+
+/// The address of kraftd's HTTP listener, which `--http` also sets.
+pub const HTTP_LISTENER: &str = "kraftd.http.listener";
+
 // The keys of kraftd that can change while the node runs.
 pub const SHUTDOWN_GUARD: &str = "kraftd.shutdown.guard.ms";
 pub const LEADERSHIP: &str = "kraftd.leadership";
@@ -179,7 +185,7 @@ pub(super) const KEYS: &[Key] = &[
         .about("Socket send buffer; -1: the OS default"),
     key("socket.receive.buffer.bytes", Int, "102400")
         .about("Socket receive buffer; -1: the OS default"),
-    unset("kraftd.http.listener", String)
+    unset(HTTP_LISTENER, String)
         .about("`HOST:PORT` or `https://HOST:PORT` for health checks, metrics and the status page"),
     unset("kraftd.http.anonymous", String).one_of(&["health", "metrics", "all"])
         .about("Pages that need no authentication; default: `all` on loopback, else `health`"),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
+use kraftd_core::keys::MIN_ISR;
 use kraftd_core::types::format::{examples, form};
 use kraftd_core::types::ids::base64url;
 use kraftd_core::types::quote;

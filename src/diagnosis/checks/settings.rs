@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::controller::configs::own;
 use kraftd_core::controller::configs::releases::{has_kafka_3, why_unreadable};
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::image::{ConfigResource, Image};
-use kraftd_core::keys::{self, BROKER, Mode};
+use kraftd_core::keys::{self, BROKER, MIN_ISR, Mode};
 use kraftd_core::records::readings::Settings;
 use kraftd_core::types::format::{examples, list};
 use kraftd_core::types::quote;

@@ -4,10 +4,9 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::image::ConfigResource;
-use kraftd_core::keys::CRASH_DETECTION;
+use kraftd_core::keys::{CRASH_DETECTION, MIN_ISR};
 use kraftd_core::types::format::{count, examples, form};
 
 use super::table::Check;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::image::{ConfigResource, FeatureRange};
+use kraftd_core::keys::MIN_ISR;
 use kraftd_core::types::NodeId;
 use kraftd_core::types::features::{
     ELR_VERSION, FEATURES, KRAFT_VERSION, METADATA_VERSION, MetadataVersion,

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kraftd_common::reason::Reason;
-use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::image::Image;
+use kraftd_core::keys::MIN_ISR;
 use kraftd_core::raft::DescribeQuorumResponse;
 use kraftd_core::types::features::ELR_VERSION;
 use kraftd_core::types::format::count;

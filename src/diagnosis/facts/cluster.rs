@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kraftd_common::reason::PortSymptom;
-use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::image::Image;
+use kraftd_core::keys::MIN_ISR;
 use kraftd_core::records::readings::Disk;
 use kraftd_core::records::readings::Settings;
 use kraftd_core::types::Timestamp;

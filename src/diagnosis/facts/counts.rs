@@ -411,7 +411,7 @@ fn count_leader_and_isr(partition: Partition<'_>, loads: &mut Loads, times: isiz
 
 #[cfg(test)]
 mod tests {
-    use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
+    use kraftd_core::keys::MIN_ISR;
     use kraftd_core::records::{
         ConfigRecord, PartitionRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
     };

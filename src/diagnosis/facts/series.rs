@@ -3,9 +3,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use kraftd_core::controller::configs::min_isr::{KEY as MIN_ISR, MinIsrDefaults};
+use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 use kraftd_core::image::replayer::{Admission, OnFault, Replayer, Visitor};
 use kraftd_core::image::{FoundPartition, Image, Partition, TopicRef, configs};
+use kraftd_core::keys::MIN_ISR;
 use kraftd_core::records::Record;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Epoch, NodeId, Offset, PartitionId, Timestamp};

@@ -4,9 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_common::layers::{Layer, Layers, Place};
-use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
-use kraftd_core::keys;
+use kraftd_core::keys::{self, MIN_ISR};
 use kraftd_core::records::readings::{Overridden, Setting, Settings};
 use kraftd_core::types::NodeId;
 

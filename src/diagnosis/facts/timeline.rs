@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::controller::partitions::partition_change::{NO_LEADER, NO_LEADER_CHANGE};
 use kraftd_core::image::configs;
+use kraftd_core::keys::MIN_ISR;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::records::comparison::Comparison;
 use kraftd_core::records::rescue::Rescue;

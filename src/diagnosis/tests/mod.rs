@@ -26,9 +26,10 @@ mod strays;
 mod trouble;
 mod voter_lists;
 
-use kraftd_core::controller::configs::min_isr::{KEY as MIN_ISR, MinIsrDefaults};
+use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::image::{Image, configs};
+use kraftd_core::keys::MIN_ISR;
 use kraftd_core::records::*;
 use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
 use kraftd_core::types::{Instant, NodeId, Offset, Timestamp, Uuid};

@@ -10,6 +10,7 @@ use kraftd_common::layers::{Layers, Question};
 use kraftd_common::reason::Reason;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::Image;
+use kraftd_core::keys::MIN_ISR;
 use kraftd_core::types::format::{examples, form};
 use kraftd_core::types::{ErrorCode, NodeId, Uuid};
 use kraftd_diagnosis::facts::broker::{self, BrokerFacts};
@@ -25,7 +26,6 @@ use tokio::task::JoinSet;
 
 use super::rights;
 
-pub(super) const MIN_ISR: &str = "min.insync.replicas";
 /// The backoff before a second connection attempt. A broker opens its port a moment after it has
 /// become active.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);

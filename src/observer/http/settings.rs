@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use hyper::http::uri::Authority;
 use kraftd_core::controller::security::authorize::AuthorizerRules;
+use kraftd_core::keys::HTTP_LISTENER;
 use kraftd_core::types::{SecurityProtocol, quote};
 use kraftd_diagnosis::acceptance::{self, Acceptance};
 use kraftd_shell::config::{Config, Finding, FindingKind, Scope, Severity, jvm};
@@ -14,7 +15,6 @@ use super::RuleFile;
 
 /// The name under which HTTPS has its own `ssl.*` keys: `listener.name.http.ssl.*`.
 pub const LISTENER: &str = "HTTP";
-const ADDRESS: &str = "kraftd.http.listener";
 const ANONYMOUS: &str = "kraftd.http.anonymous";
 
 /// How much a route reveals. Each level includes the preceding ones.
@@ -160,8 +160,9 @@ impl Settings {
         let scope = config.scope(LISTENER);
         let global = scope.global();
         let exporter = config.exporter.as_ref();
-        let origin = exporter.map_or(ADDRESS, |it| it.origin);
-        let text = exporter.map_or_else(|| global.text(ADDRESS), |it| Some(it.address.clone()));
+        let origin = exporter.map_or(HTTP_LISTENER, |it| it.origin);
+        let text =
+            exporter.map_or_else(|| global.text(HTTP_LISTENER), |it| Some(it.address.clone()));
         let Some(text) = text.filter(|it| !it.is_empty()) else {
             return Ok((None, Vec::new()));
         };

@@ -6,9 +6,8 @@
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
-use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::image::{Acl, Acls, ConfigResource, Image, configs};
-use kraftd_core::keys::TOPIC_KEYS;
+use kraftd_core::keys::{MIN_ISR, TOPIC_KEYS};
 use kraftd_core::types::features::ELR_VERSION;
 use kraftd_core::types::format::{clock, count, number};
 use kraftd_core::types::{Offset, Timestamp, quote};

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use kraftd_core::keys::HTTP_LISTENER;
 use kraftd_core::types::quote;
 
 use super::finding::{Finding, FindingKind, Severity};
@@ -13,7 +14,6 @@ use super::unknown::REPORTER_LISTENER as LISTENER;
 use super::values::Values;
 
 const AGENT: &str = "-javaagent";
-const HTTP: &str = "kraftd.http.listener";
 const JMX_PORT: &str = "com.sun.management.jmxremote.port";
 
 /// The parts of `-javaagent:JAR=[HOST:]PORT:FILE`.
@@ -51,15 +51,15 @@ pub(super) fn find(
     let mut served = None;
     for (exporter, obstacle) in reporter(values).into_iter().chain(agents) {
         let is_optional = exporter.origin == AGENT && !is_java;
-        let mut fix = format!("set {HTTP} to an address, and let Prometheus scrape it");
-        let is_lost = obstacle.is_some() && !values.is_set(HTTP);
+        let mut fix = format!("set {HTTP_LISTENER} to an address, and let Prometheus scrape it");
+        let is_lost = obstacle.is_some() && !values.is_set(HTTP_LISTENER);
         let rule = match obstacle {
-            _ if values.is_set(HTTP) || served.is_some() => {
+            _ if values.is_set(HTTP_LISTENER) || served.is_some() => {
                 "is not served, since kraftd has only one HTTP listener".to_owned()
             }
             Some(obstacle) => format!("is not served, since {obstacle}"),
             None if is_optional => {
-                fix = format!("if you run `kraftd start`, set {HTTP} to that address");
+                fix = format!("if you run `kraftd start`, set {HTTP_LISTENER} to that address");
                 "is served only when kraftd is started under the name java (in place of the \
                  JVM)"
                     .to_owned()
@@ -113,7 +113,9 @@ fn remote_jmx(jvm: &Options, is_java: bool) -> Option<Finding> {
         rule: "is not opened, because kraftd has no JMX: monitoring that reads this port gets no \
             metrics"
             .to_owned(),
-        fix: format!("scrape /metrics at the port of the JMX exporter's agent, or at {HTTP}"),
+        fix: format!(
+            "scrape /metrics at the port of the JMX exporter's agent, or at {HTTP_LISTENER}"
+        ),
     })
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::LazyLock;
 
+use kraftd_core::keys::HTTP_LISTENER;
 use kraftd_core::types::quote;
 use regex::Regex;
 
@@ -176,7 +177,7 @@ fn endpoint(entry: &str, map: &ProtocolMap) -> Result<ParsedEndpoint, ListError>
 
 /// Name and protocol of `kraftd.http.listener`, for the checks of `listener.name.http.*`.
 pub(crate) fn http(values: &Values) -> Option<ParsedEndpoint> {
-    let address = values.text("kraftd.http.listener")?.to_lowercase();
+    let address = values.text(HTTP_LISTENER)?.to_lowercase();
     Some(ParsedEndpoint {
         name: "HTTP".to_owned(),
         host: None,

@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use indexmap::IndexMap;
 
 use super::dynamic::{Level, why_ignored};
-use super::{client_metrics, group, min_isr, places, releases, topic};
+use super::{client_metrics, group, places, releases, topic};
 use crate::controller::security::authorize::{Operation, Resource, denied};
 use crate::controller::topics::topic_names;
 use crate::controller::{
     Context, SoftState, View, check_batch_item_limit, check_record_limit, levels,
 };
 use crate::image::{ConfigMap, ConfigResource, Image, configs};
-use crate::keys::{self, Mode, split_list};
+use crate::keys::{self, MIN_ISR, Mode, split_list};
 use crate::records::{ClearElrRecord, ConfigRecord, Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
@@ -255,7 +255,7 @@ pub(super) fn clear_elr(image: &Image, records: &[VersionedRecord]) -> Vec<Versi
     }
 
     let clear_record = |versioned: &VersionedRecord| match &versioned.record {
-        Record::Config(config) if config.name == min_isr::KEY => {
+        Record::Config(config) if config.name == MIN_ISR => {
             // An empty topic name clears the ELR of all topics.
             let topic_name = if config.resource_type == configs::TOPIC {
                 config.resource_name.clone()
@@ -313,7 +313,7 @@ fn check_change(
     }
 
     // With ELR, the controller and all brokers must use the same min.insync.replicas (KIP-966).
-    if key == min_isr::KEY && levels::elr_enabled(view.image) {
+    if key == MIN_ISR && levels::elr_enabled(view.image) {
         if !resource.name.is_empty() {
             return Err(invalid_config(
                 "Broker-level min.insync.replicas cannot be altered while ELR is enabled.",

@@ -6,9 +6,7 @@ use std::collections::BTreeMap;
 
 use super::topic::Layers;
 use crate::image::{ConfigMap, Image, Partition};
-
-/// The name of the config, both for a topic and for a broker.
-pub const KEY: &str = "min.insync.replicas";
+use crate::keys::MIN_ISR;
 
 /// The `min.insync.replicas` of the topics that do not set it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,7 +40,7 @@ impl MinIsrDefaults {
     /// `server.properties`, if a flag, this node's config or the brokers have supplied it.
     pub fn new(image: &Image, stated: Option<usize>) -> Self {
         let dynamic_value = |broker| {
-            let mut values = Layers::of_broker(image, broker).lookup(KEY);
+            let mut values = Layers::of_broker(image, broker).lookup(MIN_ISR);
             values.find_map(|(_, text)| parse_count(text))
         };
 
@@ -84,7 +82,7 @@ impl MinIsrDefaults {
 
     /// The `min.insync.replicas` of a topic with this config.
     pub fn with_config(&self, config: Option<&ConfigMap>) -> MinIsr<'_> {
-        let topic_value = config.and_then(|config| config.get(KEY));
+        let topic_value = config.and_then(|config| config.get(MIN_ISR));
         MinIsr {
             topic_override: topic_value.and_then(parse_count),
             defaults: self,

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::dynamic::{Level, has_effect};
+use super::places;
 use super::releases::{has_only_kafka_3, is_too_new};
 use super::unknown::unknown_key;
-use super::{min_isr, places};
 use crate::controller::settings::Settings;
 use crate::image::{ConfigMap, ConfigResource, Image};
-use crate::keys::{self as keys, Key, TOPIC, TOPIC_KEYS, Value, ValueError, former, trim};
+use crate::keys::{self as keys, Key, MIN_ISR, TOPIC, TOPIC_KEYS, Value, ValueError, former, trim};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
 /// The layer from which the effective value of a config comes.
@@ -264,7 +264,7 @@ pub(super) fn effective_min_isr<'a>(
     image: &'a Image,
     settings: &'a Settings,
 ) -> Option<(Source, &'a str, usize)> {
-    let mut values = Layers::stored(image, settings).lookup(min_isr::KEY);
+    let mut values = Layers::stored(image, settings).lookup(MIN_ISR);
     values.find_map(|(source, value)| Some((source, value, stored_min_isr(value)?)))
 }
 
@@ -279,8 +279,8 @@ pub(super) fn stored_min_isr(value: &str) -> Option<usize> {
 /// cluster default when ELR is enabled.
 #[must_use]
 pub fn static_min_isr(settings: &Settings) -> String {
-    let key = keys::find(min_isr::KEY).expect("the table has the key");
-    let text = settings.static_configs.get(min_isr::KEY);
+    let key = keys::find(MIN_ISR).expect("the table has the key");
+    let text = settings.static_configs.get(MIN_ISR);
     let value = key.value_or_default(text.map(String::as_str));
     value.expect("the key has a default").to_string()
 }

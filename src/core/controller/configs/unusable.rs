@@ -1,10 +1,10 @@
 //! Lists the dynamic broker configs that have no effect on this node, so that it can log a warning.
 
 use super::dynamic::{Level, kind_of, why_ignored};
-use super::{min_isr, topic};
+use super::topic;
 use crate::controller::settings::Settings;
 use crate::image::{ConfigResource, Image};
-use crate::keys::{self as keys, Kind};
+use crate::keys::{self as keys, Kind, MIN_ISR};
 
 /// A dynamic config of this node, or a cluster default, that has no effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub fn unusable<'a>(
             // Like the Java controller, elections use a min.insync.replicas that is out of range,
             // so it does have an effect.
             let stored_min_isr = || topic::stored_min_isr(value).map(|count| count.to_string());
-            if key == min_isr::KEY && effective_value == stored_min_isr() {
+            if key == MIN_ISR && effective_value == stored_min_isr() {
                 return None;
             }
 
@@ -77,7 +77,7 @@ fn used_value(image: &Image, settings: &Settings, key: &str) -> Option<String> {
             return topic::cluster_value(image, settings, key)
                 .map(|value| value.eq_ignore_ascii_case("true").to_string());
         }
-        min_isr::KEY => return Some(topic::cluster_min_isr(image, settings).to_string()),
+        MIN_ISR => return Some(topic::cluster_min_isr(image, settings).to_string()),
         _ => {}
     }
 
@@ -153,7 +153,7 @@ mod tests {
     fn min_isr_below_one_is_listed_only_where_another_value_is_used() {
         let mut world = World::with_brokers(&[]);
         let node = world.settings.node_id.to_string();
-        let file = (min_isr::KEY.to_owned(), "2".to_owned());
+        let file = (MIN_ISR.to_owned(), "2".to_owned());
         world.settings.static_configs.extend([file]);
         let listed = |world: &World| {
             let found = unusable(&world.image, &world.settings);
@@ -163,17 +163,17 @@ mod tests {
         };
         let pair = |value: &str, counts: &str| vec![(value.to_owned(), counts.to_owned())];
         for value in ["-1", "0"] {
-            world.config(configs::BROKER, "", min_isr::KEY, value);
+            world.config(configs::BROKER, "", MIN_ISR, value);
             assert_eq!(topic::cluster_min_isr(&world.image, &world.settings), 0);
             let below = min_isr_below_one(&world.image, &world.settings);
             assert_eq!(below, Some((value, true)));
             assert_eq!(listed(&world), [], "{value}");
         }
         // The value of the node takes precedence.
-        world.config(configs::BROKER, &node, min_isr::KEY, "3");
+        world.config(configs::BROKER, &node, MIN_ISR, "3");
         assert_eq!(listed(&world), pair("0", "3"));
         assert_eq!(min_isr_below_one(&world.image, &world.settings), None);
-        world.config(configs::BROKER, &node, min_isr::KEY, "abc");
+        world.config(configs::BROKER, &node, MIN_ISR, "abc");
         assert_eq!(listed(&world), pair("abc", "0"));
     }
 }

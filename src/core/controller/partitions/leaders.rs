@@ -4,12 +4,12 @@
 use super::election::{Election, UNCLEAN_ELECTION_CONFIG};
 use super::partition_change::{NO_LEADER, PartitionChangeBuilder};
 use super::rules::ElectionRules;
-use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::configs::topic::{cluster_min_isr, cluster_value, effective_value};
 use crate::controller::safeguards::{DecisionDraft, SafeguardPolicy};
 pub(in crate::controller) use crate::controller::settings::CHANGES_PER_STEP;
 use crate::controller::{Settings, View, levels};
 use crate::image::{FoundPartition, Image, Partition, ScanPosition, TopicRef};
+use crate::keys::MIN_ISR;
 use crate::records::{BrokerRegistrationChangeRecord, Record, VersionedRecord};
 use crate::types::{BrokerEpoch, NodeId, PartitionId, Uuid};
 

@@ -23,8 +23,8 @@ mod visits;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_common::pause::Pause;
-use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::image::BrokerPhase;
+use kraftd_core::keys::MIN_ISR;
 use kraftd_core::types::{BrokerEpoch, Instant, NodeId, Uuid};
 
 pub(crate) use self::catch_up::STUCK_MS;

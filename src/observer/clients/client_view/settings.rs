@@ -7,6 +7,7 @@ use std::time::Duration;
 use kraftd_common::layers::{Layers, Place, Question};
 use kraftd_common::reason::Reason;
 use kraftd_core::image::ConfigResource;
+use kraftd_core::keys::MIN_ISR;
 use kraftd_core::types::ErrorCode;
 use kraftd_diagnosis::Fact;
 use kraftd_shell::server::brokers::Pool;
@@ -14,7 +15,7 @@ use kraftd_shell::server::peer::Connection;
 use tokio::time::timeout;
 
 use super::draft::Draft;
-use crate::observer::clients::brokers::{MIN_ISR, at_each};
+use crate::observer::clients::brokers::at_each;
 
 /// The maximum number of topics in one request. Each has about 35 configs.
 const BATCH: usize = 100;

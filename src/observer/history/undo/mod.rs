@@ -14,6 +14,7 @@ use kraftd_core::controller::RECORDS_PER_OPERATION_MAX;
 use kraftd_core::controller::configs::own;
 use kraftd_core::controller::configs::releases::is_settable;
 use kraftd_core::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
+use kraftd_core::keys::MIN_ISR;
 use kraftd_core::types::features::ELR_VERSION;
 use kraftd_core::types::{NodeId, Uuid, quote};
 use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
@@ -308,7 +309,7 @@ impl<'e> State<'_, 'e> {
         if key == kraftd_core::keys::SICK_BROKERS {
             return Err(NotUndone::KeptByController);
         }
-        if key == "min.insync.replicas" {
+        if key == MIN_ISR {
             self.check_min_isr(resource, values.before.is_none())?;
         }
         let old = values.before.as_deref();

@@ -1,11 +1,10 @@
 //! The settings whose old value can cost messages, or that Kafka's tool cannot set now.
 
-use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::controller::configs::own::PLACEHOLDER_BROKER;
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::controller::partitions::stop::is_true;
 use kraftd_core::image::{ConfigResource, Image, configs};
-use kraftd_core::keys::{COMPARE_MS, PROTECTIONS, TRUSTED_DISKS};
+use kraftd_core::keys::{COMPARE_MS, MIN_ISR, PROTECTIONS, TRUSTED_DISKS};
 use kraftd_core::types::NodeId;
 use kraftd_diagnosis::remedies::inheritance::{ConfigEdit, ReportedDefaults};
 use kraftd_diagnosis::remedies::{Action, LOWER_MIN_ISR_COST, MayLose};

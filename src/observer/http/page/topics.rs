@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
-use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::controller::configs::topic::{Layers, Source, effective};
 use kraftd_core::image::configs::TOPIC;
 use kraftd_core::image::{ConfigResource, TopicRef};
+use kraftd_core::keys::MIN_ISR;
 use kraftd_core::types::format::number;
 use kraftd_core::types::ids::base64url;
 use kraftd_diagnosis::facts::listed::is_internal;

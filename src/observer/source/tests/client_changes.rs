@@ -1,6 +1,7 @@
 //! The recent changes of `status`. A command's replay and a node's feed must find the same ones.
 
 use kraftd_core::image::{Image, configs};
+use kraftd_core::keys::MIN_ISR;
 use kraftd_core::records::batch::{Batch, BatchBuilder};
 use kraftd_core::records::{
     AbortTransactionRecord, AccessControlEntryRecord, BeginTransactionRecord, ConfigRecord,
@@ -25,7 +26,6 @@ use crate::observer::tree::tests::{TOPIC_ID, config, feature, image, quota, reco
 
 const ALLOW: i8 = 3;
 const DENY: i8 = 2;
-const MIN_ISR: &str = "min.insync.replicas";
 
 const fn minute(number: i64) -> Timestamp {
     Timestamp(number * 60_000)

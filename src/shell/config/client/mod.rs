@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use kraftd_common::{Failure, FailureKind};
+use kraftd_core::keys::HTTP_LISTENER;
 
 pub use self::connection::BootstrapAddresses;
 pub use self::names::{ClientNames, ConfigPlace};
@@ -35,8 +36,6 @@ use super::source::Source;
 use super::values::Values;
 use super::{authorizer, build, jaas, jvm, kafka_3};
 
-/// The key that `--http` sets.
-pub const HTTP_KEY: &str = "kraftd.http.listener";
 const ROLES: &str = "process.roles";
 
 /// The sources of a client's config.
@@ -141,7 +140,7 @@ impl Resolved {
 
     /// Selects the HTTP listener: `--http` wins over the file, and the file over the default.
     fn choose_http(&mut self, options: &ClientOptions<'_>, is_of_other_node: bool) {
-        let of_file = self.pairs.remove(HTTP_KEY);
+        let of_file = self.pairs.remove(HTTP_LISTENER);
         let Some(default) = options.default_http else {
             return;
         };
@@ -149,16 +148,16 @@ impl Resolved {
         let entry = match (options.http, of_file) {
             (Some(address), _) => {
                 let origin = PropertyOrigin::Flag("--http");
-                self.origins.set(HTTP_KEY, Some(origin));
+                self.origins.set(HTTP_LISTENER, Some(origin));
                 Entry::of(address)
             }
             (None, Some(entry)) if !is_of_other_node => entry,
             _ => {
-                self.origins.set(HTTP_KEY, None);
+                self.origins.set(HTTP_LISTENER, None);
                 Entry::of(default)
             }
         };
-        self.pairs.insert(HTTP_KEY.to_owned(), entry);
+        self.pairs.insert(HTTP_LISTENER.to_owned(), entry);
     }
 }
 
@@ -200,7 +199,9 @@ impl ClientConfig {
         }
 
         // The HTTP port in a controller's file is that controller's.
-        let is_overridden = overrides.iter().any(|property| property.key == HTTP_KEY);
+        let is_overridden = overrides
+            .iter()
+            .any(|property| property.key == HTTP_LISTENER);
         resolved.choose_http(options, is_of_node && !is_overridden);
         let place = options.place.clone();
         Ok(Self::build(resolved, servers, listener, peers, place))
@@ -220,7 +221,7 @@ impl ClientConfig {
             return Err(ClientConfigError::FileOfNode);
         }
 
-        resolved.pairs.remove(HTTP_KEY);
+        resolved.pairs.remove(HTTP_LISTENER);
         Ok(Self::build(
             resolved,
             Ok(unused_servers()),

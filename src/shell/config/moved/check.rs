@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::keys::HTTP_LISTENER;
+
 use super::derive::Derived;
 use super::error::MoveError;
 use super::file::NodeFile;
-use super::names::{HTTP, LISTENERS};
+use super::names::LISTENERS;
 use crate::config::providers::Environment;
 use crate::config::source::Source;
 use crate::config::{Config, Finding, FindingKind, Purpose, Severity, review_source};
@@ -139,7 +141,7 @@ fn ports(file: &NodeFile) -> BTreeSet<u16> {
     let http = if file.is_broker() {
         None
     } else {
-        file.get(HTTP)
+        file.get(HTTP_LISTENER)
     };
     let http = http.and_then(|address| address.rsplit(':').next()?.parse().ok());
 

@@ -3,9 +3,10 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use kraftd_core::keys::HTTP_LISTENER;
 use kraftd_core::types::NodeId;
 
-use super::names::{ADVERTISED, CONTROLLER_NAMES, HTTP, LISTENERS, ROLES};
+use super::names::{ADVERTISED, CONTROLLER_NAMES, LISTENERS, ROLES};
 
 /// A file lacks what its new role needs, or two files contradict each other.
 #[derive(Debug, thiserror::Error)]
@@ -61,7 +62,7 @@ pub enum MoveError {
     },
     #[error(
         "on {host}, nodes {voter} and {other} would both use port {port}: change it in --voters, \
-         or with --override {voter}:{HTTP}=HOST:PORT"
+         or with --override {voter}:{HTTP_LISTENER}=HOST:PORT"
     )]
     SharedPort {
         host: String,

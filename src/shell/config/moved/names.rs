@@ -10,4 +10,3 @@ pub const AUTHORIZER: &str = "authorizer.class.name";
 pub(super) const ADVERTISED: &str = "advertised.listeners";
 pub(super) const EARLY: &str = "early.start.listeners";
 pub(super) const AUTO_JOIN: &str = "controller.quorum.auto.join.enable";
-pub(super) const HTTP: &str = "kraftd.http.listener";

@@ -14,11 +14,10 @@ use kafka_protocol::messages::{
 
 use super::late_hosts::{TOPIC, WITH_ELR, WITHOUT_ELR, last_leader_back};
 use super::{answering, offline_with_key};
-use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::tests::{World, dir, partition};
 use crate::controller::{RECORDS_PER_OPERATION_MAX, Request, text};
-use crate::keys::{self, BROKER};
+use crate::keys::{self, BROKER, MIN_ISR};
 use crate::records::{PartitionRecord, Record};
 use crate::types::features::ELR_VERSION;
 use crate::types::{ErrorCode, Uuid};

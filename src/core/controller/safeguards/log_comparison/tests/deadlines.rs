@@ -1,11 +1,10 @@
 //! The rows of the wait, with the default times.
 
 use super::{Brokers, answering, offline};
-use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::tests::{World, partition};
 use crate::controller::{Request, periodic};
-use crate::keys::{BROKER, COMPARE_MS};
+use crate::keys::{BROKER, COMPARE_MS, MIN_ISR};
 use crate::records::comparison::{Comparison, Doubt};
 use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::types::log_end::{LogAnswer, QueryFailure};
