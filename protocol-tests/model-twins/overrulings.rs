@@ -35,7 +35,7 @@ pub(crate) struct Elections {
     /// Since the last check.
     pub new: Vec<Election>,
     announced: Option<Rescue>,
-    /// For each partition, a bit for each broker with [`ElectionBasis::FirstAvailable`].
+    /// For each partition, a bit for each broker with [`Claim::First`].
     firsts: [u8; 3],
 }
 

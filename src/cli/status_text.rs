@@ -179,8 +179,8 @@ impl Report<'_> {
         }
     }
 
-    /// Writes what the answer covers, if it is healthy or about a topic, whose owner asks why an
-    /// application fails.
+    /// Writes which checks were skipped. A healthy answer also says what it covers. So does the
+    /// answer about a topic, whose owner asks why an application fails.
     fn coverage(&mut self) {
         let verdict = self.verdict;
         let scope = self.subject.map(|subject| subject.scope);

@@ -159,8 +159,8 @@ pub(super) fn endpoints(config: &Config, ports: &HashMap<String, u16>) -> Vec<co
         .collect()
 }
 
-/// Where the config names no host for an endpoint, keeps a better one from the voters record in
-/// use.
+/// Gives an endpoint the host from the voters record if the config names none, and the recorded one
+/// is better than this machine's own name.
 fn keep_recorded_hosts(
     config: &Config,
     opened: &OpenedDirectories,

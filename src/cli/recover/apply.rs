@@ -263,7 +263,8 @@ impl<'a> TargetNode<'a> {
         let id = self.id;
         let dir = self.dir.display();
         let Some(identity) = &self.identity else {
-            // Only a controller without partitions can start from an unformatted directory.
+            // Only a controller can get an unformatted directory. If the folder's config also makes
+            // it a broker, it must keep its partitions.
             if self.file.is_controller() && (folder.file.is_none() || !self.file.is_broker()) {
                 return Ok(());
             }
@@ -312,9 +313,9 @@ impl<'a> TargetNode<'a> {
         }
     }
 
-    /// Whether the node's log is the folder's log, or continues it. The log of a former voter does
-    /// not count: with its old `server.properties`, it can have led a quorum of its own on that
-    /// log.
+    /// Whether the node's log is the folder's log, or continues it. In a static quorum, it does not
+    /// count if the node, now only a broker, has registered in it as a controller: with its old
+    /// `server.properties`, it can have led a quorum of its own on that log.
     fn has_log_from(&self, folder: &Folder<'_>) -> bool {
         let may_have_forked = |past: &Past| {
             let was_controller = past.image.controllers().contains_key(&self.id);

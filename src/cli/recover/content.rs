@@ -18,7 +18,8 @@ pub(crate) struct NewQuorumPlan {
     pub(crate) cluster_id: String,
     /// The metadata that the new quorum starts with.
     pub(crate) kept: Past,
-    /// The path and the metadata of the newest copy in `--compare`.
+    /// The path and the metadata of the newest copy in `--compare`. With `--from`, the source
+    /// counts as such a copy.
     pub(crate) newest_compared: Option<(PathBuf, Past)>,
     /// The node whose log directory is the source. `None` if the metadata comes from a backup or a
     /// checkpoint.

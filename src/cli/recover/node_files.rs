@@ -206,8 +206,8 @@ impl<'a> NewConfigFiles<'a> {
         Ok(())
     }
 
-    /// Gives each node that is only a broker a copy of the new log, so that it cannot start with
-    /// the new config and an empty log.
+    /// Gives each node that is only a broker a copy of the new log, so that no
+    /// `server.properties`, not even its old one, can start it as an empty cluster.
     pub(super) fn copy_logs(
         &self,
         plan: &NewQuorumPlan,

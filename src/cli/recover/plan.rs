@@ -85,7 +85,7 @@ pub(super) fn prepare(args: &RecoveryRequest<'_>) -> anyhow::Result<NewQuorumPla
     let mut kept = load(origin)?;
     let old = verified::quorum(origin, &kept)?;
 
-    // The cluster id always comes from the source, because a checkpoint has none.
+    // A checkpoint has no cluster id, so the id comes from the source or from `--cluster-id`.
     let identity =
         root.and_then(|root| MetaProperties::read(&root.join(META_PROPERTIES_FILE)).ok()?);
     let (source_cluster_id, owner) =

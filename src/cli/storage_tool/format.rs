@@ -108,8 +108,8 @@ fn other_port(plan: &Plan, config: &Config) -> Option<String> {
     })
 }
 
-/// Warns that an older Java controller cannot start from the directory, although a level that its
-/// release supports suggests so.
+/// Warns that an older Java controller would not read the bootstrap records. A `metadata.version`
+/// that its release supports suggests that it can use the directory.
 fn older_java(plan: &Plan) -> Option<String> {
     let text = "a Java controller older than Kafka 4.4 would not read the initial feature levels \
                 and SCRAM users from this directory. For such a controller, format with the \

@@ -21,8 +21,8 @@ impl Image {
         })
     }
 
-    /// The replicas that this record makes blank: those that it adds to a partition without a
-    /// leader, or moves out of an offline directory. Call this before the record is applied.
+    /// The replicas that this record makes blank: in a partition without a leader, those that it
+    /// adds or moves out of an offline directory. Call this before the record is applied.
     pub(super) fn replicas_blanked_by(
         &self,
         record: &PartitionChangeRecord,

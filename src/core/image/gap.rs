@@ -145,8 +145,8 @@ pub fn begin(image: &Image, epoch: Epoch) -> Option<VersionedRecord> {
 /// The lowest producer id that the leader of `epoch` gives out.
 ///
 /// Every leader that can lack committed records has an epoch after a jump ([`Epoch::jump`]). Its
-/// producer ids follow from that epoch alone, so it skips them even if it crashes between the loss
-/// and its first record.
+/// producer ids follow from that epoch alone, so it skips the ids of lost records even after a
+/// crash between the loss and its first record.
 pub fn first_producer_id(epoch: Epoch) -> i64 {
     if epoch < Epoch::JUMP {
         0

@@ -60,7 +60,7 @@ pub enum ReplayFault {
         /// The level that the record sets.
         level: i16,
     },
-    /// This node registers a listener without a name.
+    /// The registration of the node with this id has a listener without a name.
     ListenerUnnamed(NodeId),
     /// A transaction ends or aborts while none is open.
     NoTransaction,

@@ -10,7 +10,7 @@ const REMOTE_LOG_METADATA: &str = concat!(
     "TopicBasedRemoteLogMetadataManager",
 );
 
-/// The configs that only brokers read, in the order of their names.
+/// The configs of brokers, in the order of their names. kraftd reads a few of them too.
 #[rustfmt::skip]
 pub(super) const KEYS: &[Key] = &[
     key("add.partitions.to.txn.retry.backoff.max.ms", Int, "100").min(0),

@@ -90,7 +90,7 @@ fn describe_state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> Strin
     format!("Broker {id} {state}{}.", Since::clause(since, subject.now))
 }
 
-/// Builds the finding for a broker that is expected to return, with the advice to bring it back.
+/// Builds the finding for a broker that is down, with the advice to bring it back.
 fn outage_finding(subject: &Subject<'_>, id: i32, text: String) -> Finding {
     let mut actions = Vec::new();
     let mut advice = String::new();

@@ -92,7 +92,7 @@ pub(super) fn describe_possible_causes(subject: &Subject<'_>, id: i32, is_down: 
                       exhaust the heap: stop that application first. ";
     }
 
-    // A client that is refused at these stages has not sent its node.id, so it may be this broker.
+    // A refusal at these stages often names no node.id, so the client may be this broker.
     let refusals = subject.facts.refusals().filter(|refusal| {
         refusal.attempt.stage <= Stage::Authorization && refusal.first >= fenced_at
     });

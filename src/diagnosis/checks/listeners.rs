@@ -64,8 +64,8 @@ pub(crate) fn add_findings(
     }
 }
 
-/// Builds the finding for the brokers whose connections fail at the same `step`. It is `None` for
-/// brokers that lack the listener.
+/// Builds the finding for the brokers whose connections fail at the same `step`. `step` is
+/// `None` for brokers that lack the listener.
 fn unreachable_finding(
     subject: &Subject<'_>,
     step: Option<CallStep>,

@@ -158,8 +158,8 @@ impl Counts {
 
     /// Updates the counts to those of `image`.
     pub fn update(&mut self, image: &Image, default_min_isr: MinIsrDefaults) {
-        // A change of the default min ISR or of the racks can affect every topic, so all are
-        // counted again.
+        // A change of the default min ISR, of the default for unclean elections or of the racks can
+        // affect every topic, so all are counted again.
         let layout = Layout::new(image);
         if default_min_isr != self.default_min_isr
             || !layout.gives_same_weaknesses(&self.layout, self.brokers.keys())

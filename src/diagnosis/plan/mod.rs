@@ -183,7 +183,7 @@ impl<'a> Plan<'a> {
             }
         }
 
-        // Even out the topics and the leaders, which copies no further replicas.
+        // Even out the topics and the preferred leaders.
         let is_balance = matches!(request.goal, Goal::Balance);
         let original_replicas = |index: usize| {
             present_assignment(partitions[index], &ids, &brokers_before, request.goal).replicas

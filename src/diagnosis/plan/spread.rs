@@ -1,5 +1,5 @@
-//! Spreads each topic evenly over the brokers, without copying more replicas than the plan already
-//! does. Equal totals are not enough, because the topics differ in their traffic.
+//! Spreads each topic evenly over the brokers. Equal totals are not enough, because the topics
+//! differ in their traffic. It adds copies to the plan only where they even out the totals.
 //!
 //! The measure of unevenness is the sum of the squares of each topic's replica count on each
 //! broker. Two searches lower it:

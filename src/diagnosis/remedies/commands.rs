@@ -152,8 +152,8 @@ fn reassignment_json<'a>(
     targets: impl IntoIterator<Item = (&'a PartitionName, &'a Vec<i32>)>,
 ) -> String {
     let partitions = targets.into_iter().map(|(name, replicas)| {
-json!({"topic": *name.topic, "partition": name.index, "replicas": replicas})
-});
+        json!({"topic": *name.topic, "partition": name.index, "replicas": replicas})
+    });
     json!({"version": 1, "partitions": Value::from_iter(partitions)}).to_string()
 }
 

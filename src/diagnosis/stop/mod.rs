@@ -200,7 +200,7 @@ impl Question<'_> {
         let mut wait_for = BTreeSet::new();
 
         if self.is_permanent {
-            // A node that leaves permanently may be no voter at all, so no majority is counted.
+            // A node that leaves permanently must not be a voter, so the majority is not at stake.
             objections.extend(text::remaining_replicas_objection(forecast, nodes));
             objections.extend(text::remaining_voters_objection(quorum, nodes));
         } else {
@@ -410,17 +410,17 @@ impl Answer {
 
         // The values that can be long are streamed. A null stands in for each of them here.
         let short_values = json!({
-                "answer": self.reply.title().to_lowercase(),
-                "text": null,
-                "final": self.is_final,
-        "offset": self.offset.map(|offset| offset.0),
-                "nodes": self.nodes,
-                "silent": self.silent,
-                "waitFor": self.wait_for,
-                "outcomes": null,
-        "counts": Value::from_iter(lists.clone().map(|(key, listed)| (key, listed.count))),
-                "changes": null,
-            });
+            "answer": self.reply.title().to_lowercase(),
+            "text": null,
+            "final": self.is_final,
+            "offset": self.offset.map(|offset| offset.0),
+            "nodes": self.nodes,
+            "silent": self.silent,
+            "waitFor": self.wait_for,
+            "outcomes": null,
+            "counts": Value::from_iter(lists.clone().map(|(key, listed)| (key, listed.count))),
+            "changes": null,
+        });
         let text = Json::array(self.lines.iter().map(|line| Json::Text(line)));
         let outcomes = Json::object(lists.map(|(key, listed)| (key, names(listed))));
         let changes = Json::array(changes);

@@ -34,8 +34,8 @@ use crate::observer::tree::{Provenance, View};
 const PERIOD: Duration = Duration::from_secs(10);
 /// The interval between two parts of a long log, which lets requests in.
 const PAUSE: Duration = Duration::from_millis(10);
-/// A burst has at least one change for this number of partitions. Up to there, an old image costs
-/// little.
+/// A burst has at least one record per this many partitions of the cluster. With fewer, an old
+/// image costs little.
 const PARTITIONS_PER_CHANGE: usize = 100;
 /// The minimum number of records in a burst. Fewer are cheap in any cluster, so its graphs get each
 /// of them.

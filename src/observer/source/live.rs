@@ -312,7 +312,8 @@ impl Live {
         })));
     }
 
-    /// The last result of the protections' checks, or `None` if the mode has changed since then.
+    /// The last result of the protections' checks, or `None` before the first one. If the mode has
+    /// changed since then, that result is outdated, so each protection is reported as unknown.
     fn protections(&self) -> Option<Arc<[Standing]>> {
         let last = self.protections.load_full()?;
         if last.mode.as_deref() == own::stored_default(&self.published().image, PROTECTIONS) {

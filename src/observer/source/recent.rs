@@ -153,7 +153,8 @@ impl Recent {
         (events, offset.next() >= kept.complete_from)
     }
 
-    /// Ends the feed, because the log has lost some of its events.
+    /// Ends the feed when its source is replaced, for example because the log has lost some of
+    /// these events. No further ones come.
     pub fn close(&self) {
         self.lock().is_closed = true;
         self.last.send_modify(|_| ());

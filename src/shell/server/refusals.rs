@@ -20,7 +20,8 @@ const REPEATS_MIN: u64 = 3;
 /// A series has stopped after this time without a refusal. A broker retries within half of its
 /// session.
 const PAUSE: Duration = Duration::from_secs(10);
-/// How long a stopped series is kept. An operator often looks only after the client has given up.
+/// How long a series is kept after its last refusal, if it has outlasted its grace period or is
+/// about administrative requests. An operator often looks only after the client has given up.
 const KEPT: Duration = Duration::from_secs(600);
 
 pub fn refusals() -> MutexGuard<'static, Refusals> {

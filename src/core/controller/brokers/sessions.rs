@@ -15,8 +15,9 @@ pub(super) struct BrokerState {
     /// During a controlled shutdown: the offset that all active brokers must have applied before
     /// this one may stop.
     shutdown_offset: Option<i64>,
-    /// Whether a heartbeat has confirmed that the broker runs. False while it only has the session
-    /// that a new controller grants, or after another process has tried to register with its id.
+    /// Set by each heartbeat and by a completed fencing. False while the broker only has the
+    /// session that a new controller grants, or after another process has tried to register with
+    /// its id.
     has_reported: bool,
 }
 
@@ -102,8 +103,8 @@ impl Sessions {
         }
     }
 
-    /// Whether a heartbeat has told this controller the broker's metadata offset. Fencing the
-    /// broker erases that offset.
+    /// Whether a heartbeat has told this controller the broker's metadata offset. A change of the
+    /// broker's registration, such as a fencing, erases that offset.
     #[must_use]
     pub fn has_reported_offset(&self, id: NodeId) -> bool {
         self.states

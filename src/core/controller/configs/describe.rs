@@ -369,7 +369,7 @@ impl Describer<'_> {
     }
 
     fn group_entry(&self, key: &Key, stored_value: Option<&str>) -> Entry {
-        let server_name = group::server_key(key.name).map(|server_name| server_name.name);
+        let server_name = group::server_key(key.name).map(|server_key| server_key.name);
         let inherited = server_name.and_then(|name| self.server_value(name));
         // Only the assignor has no default in its definition. It inherits the first entry of the
         // broker config's list.

@@ -48,7 +48,7 @@ pub(super) fn why_ignored(name: &str, value: &str, level: Level) -> Option<Strin
 }
 
 /// The number that a node uses for this value of a dynamic config. `None` if the value is invalid
-/// or not a number.
+/// or not a number, or if the config is unknown or not dynamic.
 #[must_use]
 pub fn number(name: &str, value: &str) -> Option<i64> {
     match read(name, value) {

@@ -37,10 +37,9 @@ pub(super) fn is_too_new(image: &Image, kind: i8, name: &str) -> bool {
 /// Kafka's error message if no broker can parse this dynamic value of a broker config. Brokers
 /// would ignore the value, and use their `server.properties` or the default.
 pub fn why_unreadable(image: &Image, name: &str, value: &str) -> Option<String> {
-    let former_key = if has_kafka_3(image) {
-        keys::find_former(BROKER, name)
-    } else {
-        None
+    let former_key = match keys::find_former(BROKER, name) {
+        Some(key) if has_kafka_3(image) => Some(key),
+        _ => None,
     };
     let key = former_key.or_else(|| keys::find_prefixed(name))?;
 

@@ -157,8 +157,8 @@ impl<'a> Layers<'a> {
             };
         }
 
-        // The layer decides before the unit: dynamic `log.retention.hours` beats static
-        // `log.retention.ms`.
+        // The layer decides before the unit: each layer is searched for all fallbacks, such as
+        // `log.retention.ms` and `log.retention.hours`, before the next layer.
         for layer in [Source::Node, Source::Cluster, Source::File] {
             for name in definition.fallbacks {
                 let in_layer = self.lookup(name).find(|(source, _)| *source == layer);

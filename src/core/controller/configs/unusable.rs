@@ -48,7 +48,7 @@ pub fn unusable<'a>(
 
             Some(IgnoredConfig {
                 why,
-                effective_value: effective_value,
+                effective_value,
                 key: key.to_owned(),
                 value: masked(key, value).to_owned(),
                 is_cluster_default: level == Level::Cluster,

@@ -90,7 +90,7 @@ impl Index {
         std::hint::black_box(home_entry.map(|entry| entry.tag));
     }
 
-    /// Adds a position with this hash, which must not be in the index yet.
+    /// Adds a position that is not in the index yet. Several positions can have the same hash.
     pub(in crate::image) fn insert(&mut self, hash: u64, position: usize) {
         let position = u32::try_from(position).expect("tables hold fewer than 2^32 rows");
         self.shard_mut(hash).insert(Entry {

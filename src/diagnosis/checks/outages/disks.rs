@@ -15,11 +15,12 @@ use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::finding::{Finding, Severity};
 
-/// A volume that will be full within this time is Critical.
+/// An urgent volume is Critical if it will be full within this time. A volume is urgent if it
+/// has reached the warning level, or if its lasting growth will soon fill it.
 const CRITICAL_MS: u64 = 15 * 60_000;
-/// A volume above the warning level is Degraded if it will be full within this time.
+/// An urgent volume is Degraded if it will be full within this time.
 const DEGRADED_MS: u64 = 24 * 3_600_000;
-/// A volume above the warning level is also Degraded if it has fewer free bytes than this.
+/// An urgent volume is also Degraded if it has fewer free bytes than this.
 const BROKER_FREE_BYTES_MIN: i64 = 10 << 30;
 
 /// A controller's volume is reported only with fewer free bytes than this. A controller needs space
@@ -53,8 +54,8 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
 }
 
 fn finding(subject: &Subject<'_>, disk: &Disk, warn_percent: i64) -> Finding {
-    // For an urgent disk, prefer the forecast, which ignores a short burst. Otherwise extrapolate
-    // the present rate.
+    // For an urgent disk, prefer the forecast, which ignores a short burst while the disk is
+    // below the warning level. Otherwise extrapolate the present rate.
     let is_urgent = disk.is_urgent(warn_percent);
     let forecast_ms = if is_urgent {
         disk.forecast_ms(warn_percent)

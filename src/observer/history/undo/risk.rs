@@ -15,8 +15,8 @@ use crate::observer::history::change::Change;
 const UNREPORTED: &str = "A broker's default for this config is unknown. kraftd reads it with \
     --bootstrap-server, from a running broker that has applied its dynamic configs.";
 
-/// Marks a step that can cost messages or that Kafka's tool cannot run: adds a note, and turns the
-/// command into a comment or removes it.
+/// Adds notes on the risks of a step. A command that can cost messages becomes a comment, and one
+/// that Kafka's tool cannot run is removed.
 pub(super) fn mark(now: &Image, defaults: &ReportedDefaults, step: &mut Step<'_>) {
     let (Change::Config(change), [remedy]) = (&step.event.change, &mut step.remedies[..]) else {
         return;

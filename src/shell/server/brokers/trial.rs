@@ -15,8 +15,8 @@ use crate::server::peer::errors::PeerError;
 use crate::server::peer::shared::PeerSettings;
 use crate::wire::log_ends::Edge;
 
-/// How often to check whether a broker has applied a change of the ACLs. It does so within these
-/// tries, unless it lags.
+/// How many times a trial checks whether a broker has applied a change of the ACLs. That is
+/// enough unless the broker lags.
 const CATCH_UP_TRIES: usize = 10;
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(200);
 /// The most topics in one Metadata request, whose response lists each of their partitions.

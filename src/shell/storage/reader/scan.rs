@@ -230,7 +230,7 @@ pub(crate) fn find_later_batch(
         let is_torn = has_commit_mark
             && has_unwritten_sector(file, *bytes, position..batch_position, expected)?;
         return Ok(Some(LaterBatch {
-            file_index: file_index,
+            file_index,
             position: batch_position,
             offset: header.base_offset,
             is_torn,

@@ -306,7 +306,7 @@ impl ScannedLog {
         } else {
             Finding::new(Severity::Torn, TAIL_CHECK, &damage.path, what).with_advice(
                 "A crash leaves incomplete writes, which were never acknowledged; the next start \
- removes them.",
+                 removes them.",
             )
         };
         let finding = finding.at(damage.position, damage.offset);

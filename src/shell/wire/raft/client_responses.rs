@@ -236,8 +236,7 @@ fn vote(message: m::VoteResponse) -> Result<PeerAnswer, Garbage> {
     Ok(PeerAnswer::Raft(Response::Vote(response)))
 }
 
-/// Defines the decoder of a BeginQuorumEpoch or EndQuorumEpoch response, which have the same
-/// fields.
+/// Converts a response to BeginQuorumEpoch or EndQuorumEpoch. Both have the same fields.
 macro_rules! simple {
     ($message:ident) => {
         match top($message.error_code) {

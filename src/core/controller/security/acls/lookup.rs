@@ -125,9 +125,9 @@ mod tests {
                 for pattern in 1..=4 {
                     let filter = filter(kind, name, pattern);
                     let filter = Filter::from(&filter);
-                    let matches = matching(&all, &filter);
-                    let is_match = all.by_id().iter().filter(|(_, acl)| filter.matches(acl));
-                    assert_eq!(matches, is_match.collect::<Vec<_>>(), "{filter:?}");
+                    let found = matching(&all, &filter);
+                    let wanted = all.by_id().iter().filter(|(_, acl)| filter.matches(acl));
+                    assert_eq!(found, wanted.collect::<Vec<_>>(), "{filter:?}");
                 }
             }
         }

@@ -442,8 +442,8 @@ mod tests {
         let mut rules = AuthorizerRules::default();
         let mut acls = crate::image::Image::empty();
         let mut count = [0, 0];
-        for log_line in table.lines() {
-            let cells: Vec<&'static str> = log_line.split('\t').collect();
+        for line in table.lines() {
+            let cells: Vec<&'static str> = line.split('\t').collect();
             match cells[..] {
                 ["set", users, allow] => {
                     let users = users.split(';').map(str::trim);
@@ -478,11 +478,7 @@ mod tests {
                     let requester = requester(&principal, address);
                     let ours = allows(Some(&rules), acls.acls(), requester, access, Audit::Both);
                     let known = acls.acls().by_id();
-                    assert_eq!(
-                        ours,
-                        answer == "ALLOWED",
-                        "{log_line}\n{rules:?}\n{known:?}"
-                    );
+                    assert_eq!(ours, answer == "ALLOWED", "{line}\n{rules:?}\n{known:?}");
                     count[usize::from(ours)] += 1;
                 }
                 ["block", block, wrong] => {
@@ -494,9 +490,9 @@ mod tests {
                     let address: IpAddr = address.parse().unwrap();
                     let parsed = CidrBlock::parse(block);
                     let ours = parsed.is_ok_and(|block| block.contains(address.to_canonical()));
-                    assert_eq!(ours.to_string(), within, "{log_line}");
+                    assert_eq!(ours.to_string(), within, "{line}");
                 }
-                _ => panic!("{log_line}"),
+                _ => panic!("{line}"),
             }
         }
         assert!(count[0] > 1_000 && count[1] > 1_000, "{count:?}");
@@ -564,13 +560,13 @@ mod tests {
         ] {
             let address = "10.1.2.3".parse().unwrap();
             let access = (Operation::Read, Resource::Topic(forged));
-            let log_line = log_line(requester(&principal, "10.1.2.3"), address, access, reason);
-            assert!(!log_line.chars().any(char::is_control), "{log_line:?}");
+            let line = log_line(requester(&principal, "10.1.2.3"), address, access, reason);
+            assert!(!line.chars().any(char::is_control), "{line:?}");
             assert!(
-                log_line.starts_with("Principal = User:eve\\r\\nx is "),
-                "{log_line}"
+                line.starts_with("Principal = User:eve\\r\\nx is "),
+                "{line}"
             );
-            assert!(log_line.contains("Topic:LITERAL:t\\n[2026"), "{log_line}");
+            assert!(line.contains("Topic:LITERAL:t\\n[2026"), "{line}");
         }
     }
 }

@@ -155,10 +155,11 @@ pub(in crate::controller) fn create(
     let reply_only = |reply| Ok(Decision::reply_only(Reply::CreateDelegationToken(reply)));
     let rejected = |code| reply_only(create_response(version, &owner, requester, code));
 
-    // A token for another principal needs the permission CREATE_TOKENS on that user.
     if !is_request_allowed(context) {
         return rejected(ErrorCode::DelegationTokenRequestNotAllowed);
     }
+
+    // A token for another principal needs the permission CREATE_TOKENS on that user.
     let is_for_requester = (&owner.kind, &owner.name) == (&requester.kind, &requester.name);
     let resource = owner.to_string();
     if !is_for_requester
