@@ -1,14 +1,16 @@
 //! AlterPartition (KIP-497, KIP-841, KIP-903): a leader reports its in-sync replicas.
 //!
 //! A broker reports all its pending changes at once: thousands, when another broker has returned.
-//! So the request is decided in slices, each of them like a request of its own, and the response
-//! follows the last one. A leader that reads "not applied" returns to its old ISR, and must never
-//! do so while the log has the new one:
+//! So the request is decided in steps, and other events are handled in between. Each step decides a
+//! slice of the partitions like a separate request, and the response follows the last step. A
+//! leader whose change is rejected returns to its old ISR, which must never happen while the
+//! metadata log has the new ISR. Three rules ensure this:
 //!
 //! * The result of a slice is final. If the sender's epoch becomes stale, only the partitions of
 //!   the later slices get that error.
-//! * The requests of one broker are decided in their order. Otherwise a repeated request could be
-//!   rejected for a replica that is eligible when the slice of the first request has its turn.
+//! * The requests of one broker are decided in order of arrival. Otherwise a retry could be
+//!   rejected for an ineligible replica, and the original request be accepted afterwards because
+//!   the replica has become eligible.
 //! * If this controller loses its leadership, the whole request fails with NOT_CONTROLLER. The
 //!   broker then keeps its changes pending, and repeats them.
 
@@ -35,8 +37,8 @@ use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
 /// partitions is not limited, because a broker would repeat a rejected request forever.
 ///
 /// If the request names a partition again after changing it, the second change is rejected because
-/// the partition epoch has changed. The Java controller computes both from the same state, which
-/// may write an ISR with brokers that are no longer replicas.
+/// the partition epoch has changed. The Java controller computes both changes from the state before
+/// the request, and so may write an ISR with brokers that are no longer replicas.
 ///
 /// # Errors
 /// STALE_BROKER_EPOCH if the sender is not registered with the epoch in the request.
@@ -67,7 +69,8 @@ pub(in crate::controller) fn decide(
     Ok(step(view, soft, pending))
 }
 
-/// Decides the next slice of an AlterPartition request, against the current working image.
+/// Decides the next partitions of an AlterPartition request, against the current working image. The
+/// decision is unfinished while partitions remain.
 pub(in crate::controller) fn step(
     view: &View<'_>,
     soft: &mut SoftState,
@@ -102,18 +105,18 @@ fn unfinished_decision(records: Vec<VersionedRecord>, pending: PendingAlterParti
 }
 
 impl PendingAlterPartition {
-    /// Starts the next topic if the current one has no partition left. Returns false when no topic
-    /// is left either.
+    /// Moves on to the request's next topic if all partitions of the current topic are decided.
+    /// Returns false if the request has no further topic.
     fn advance_to_unfinished_topic(&mut self) -> bool {
         if self.partitions.len() == 0 {
-            let Some(requested) = self.topics.next() else {
+            let Some(requested_topic) = self.topics.next() else {
                 return false;
             };
             let result = reply::TopicData::default()
-                .with_topic_id(requested.topic_id)
-                .with_partitions(Vec::with_capacity(requested.partitions.len()));
+                .with_topic_id(requested_topic.topic_id)
+                .with_partitions(Vec::with_capacity(requested_topic.partitions.len()));
             self.results.push(result);
-            self.partitions = requested.partitions.into_iter();
+            self.partitions = requested_topic.partitions.into_iter();
         }
         true
     }
@@ -125,45 +128,49 @@ fn error_result(index: i32, code: ErrorCode) -> reply::PartitionData {
         .with_error_code(code.code())
 }
 
-/// Validates the ISR changes in one slice of an AlterPartition request, and collects their records.
+/// Validates the ISR changes in one step of an AlterPartition request, and collects their records.
 struct IsrChanges<'a, 's> {
     view: &'a View<'a>,
     safeguards: &'s mut Safeguards,
     sender: NodeId,
-    /// Whether the sender has registered again, or was unregistered, since the first slice.
+    /// Whether the sender has registered again, or was unregistered, since the request's first
+    /// step.
     is_sender_stale: bool,
     version: i16,
     rules: ElectionRules<'a>,
-    /// The topic id and index of each partition for which this slice has a record.
+    /// The topic id and index of each partition that this step has already changed.
     changed_partitions: BTreeSet<(Uuid, i32)>,
     records: DecisionDraft<'a>,
 }
 
 impl IsrChanges<'_, '_> {
-    /// Decides the next partitions of `pending`, as many as one step allows.
+    /// Decides the next partitions of the `pending` request, up to the limit for one step.
     fn add_slice(&mut self, pending: &mut PendingAlterPartition) {
         let configs = ElectionConfigs::new(self.view);
-        // These partitions are spread over the whole image, so each costs twice the usual time.
-        let mut budget = self.view.settings.changes_per_step.div_ceil(2);
+        // The reported partitions are scattered over the image, so changing one takes twice the
+        // usual time. A step therefore decides half the usual number.
+        let mut partition_budget = self.view.settings.changes_per_step.div_ceil(2);
 
-        while budget > 0 && pending.advance_to_unfinished_topic() {
+        while partition_budget > 0 && pending.advance_to_unfinished_topic() {
             let result = pending.results.last_mut().expect("a topic has begun");
             let topic = self.view.image.topic_by_id(result.topic_id);
             let topic = topic.map(|topic| (topic, configs.of_topic(topic)));
 
-            let count = pending.partitions.len().min(budget);
-            for requested in pending.partitions.by_ref().take(count) {
-                let index = requested.partition_index;
+            let partition_count = pending.partitions.len().min(partition_budget);
+            for requested_partition in pending.partitions.by_ref().take(partition_count) {
+                let index = requested_partition.partition_index;
                 result.partitions.push(match topic {
                     _ if self.is_sender_stale => error_result(index, ErrorCode::StaleBrokerEpoch),
-                    Some((topic, config)) => self.decide_partition(topic, config, requested),
+                    Some((topic, config)) => {
+                        self.decide_partition(topic, config, requested_partition)
+                    }
                     None => error_result(index, ErrorCode::UnknownTopicId),
                 });
             }
-            pending.decided_count += count;
+            pending.decided_count += partition_count;
 
-            // A topic without partitions takes time too, so it uses one unit of the budget.
-            budget -= count.max(1);
+            // A topic without partitions takes time too, so it counts as one partition.
+            partition_budget -= partition_count.max(1);
         }
     }
 
@@ -176,13 +183,14 @@ impl IsrChanges<'_, '_> {
     ) -> reply::PartitionData {
         let index = requested.partition_index;
         if self.version < 3 {
-            // Version 2 has no broker epochs; -1 skips their check.
-            let without_epoch = |id: &BrokerId| {
+            // Version 2 of the request has no broker epochs. An epoch of -1 passes the epoch check.
+            let member_without_epoch = |id: &BrokerId| {
                 BrokerState::default()
                     .with_broker_id(*id)
                     .with_broker_epoch(-1)
             };
-            requested.new_isr_with_epochs = requested.new_isr.iter().map(without_epoch).collect();
+            requested.new_isr_with_epochs =
+                requested.new_isr.iter().map(member_without_epoch).collect();
         }
 
         let Some(old) = topic.partition(PartitionId(index)) else {
@@ -243,10 +251,10 @@ impl IsrChanges<'_, '_> {
     }
 }
 
-/// Repeats the unchanged directories in the record if a replica without an assigned directory joins
-/// the ISR. A broker with several disks reports the disk of an added replica only after such a
-/// record (Kafka's `TopicDelta`). Without the report, the replica would stay the leader when its
-/// disk fails.
+/// Makes a broker report the directory of a replica that joins the ISR without an assigned
+/// directory. To do so, it repeats the unchanged directories in the record: a broker with several
+/// disks reports the directory of an added replica only after a record with directories (Kafka's
+/// `TopicDelta`). Without the report, the replica would stay the leader when its disk fails.
 fn prompt_directory_report(old: Partition<'_>, record: &mut PartitionChangeRecord) {
     let lacks_report =
         |id: &i32| !old.isr().contains(id) && old.directory_of(*id) == Some(DIR_UNASSIGNED);
@@ -341,8 +349,8 @@ fn validate_isr_change(
         return Err(ErrorCode::InvalidRequest);
     }
 
-    // A leader that recovers from an unclean election is alone in the ISR, and a partition that has
-    // recovered cannot go back (KIP-704).
+    // While a leader recovers from an unclean election, it must be the only ISR member. A partition
+    // that has recovered cannot return to RECOVERING (KIP-704).
     match requested.leader_recovery_state {
         RECOVERED => {}
         RECOVERING if requested_size > 1 || !old.recovering() => {

@@ -1,5 +1,6 @@
 //! AssignReplicasToDirs (KIP-858): a broker with several log directories reports the directory of
-//! its replicas. The safeguards for replaced disks and for a second process refuse some reports.
+//! each replica. The safeguards refuse some reports: those about a replaced disk, and those from a
+//! second process with the same broker id.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,8 +28,9 @@ use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
 ///
 /// # Errors
 /// UNSUPPORTED_VERSION below 3.7-IV2; STALE_BROKER_EPOCH; POLICY_VIOLATION if there are too many
-/// assignments. LEADER_NOT_AVAILABLE if the safeguards refuse all of them: only an error for the
-/// whole request makes a broker back off, instead of logging each partition ten times a second.
+/// assignments. LEADER_NOT_AVAILABLE if the safeguards refuse all assignments. A broker backs off
+/// only after an error for the whole request. After errors for single partitions, it would retry
+/// and log each of them ten times a second.
 pub(in crate::controller) fn decide(
     view: &View<'_>,
     soft: &mut SoftState,
@@ -54,7 +56,8 @@ pub(in crate::controller) fn decide(
     check_batch_item_limit(assignment_count)?;
     check_item_limit(request.directories.len() + topics().count())?;
 
-    // A second process with the same broker id reports directories that the registered one lacks.
+    // Find the directories that belong to a second process with the same broker id. The registered
+    // process does not have them.
     let mut foreign_directories =
         BTreeSet::from_iter(request.directories.iter().map(|directory| directory.id));
     foreign_directories.retain(|directory| {
@@ -63,7 +66,7 @@ pub(in crate::controller) fn decide(
     });
 
     let configs = ElectionConfigs::new(view);
-    let mut changes = DirectoryChanges {
+    let mut directory_changes = DirectoryChanges {
         rules,
         broker,
         offline_replicas: in_offline_directories(&request, broker, &foreign_directories),
@@ -83,7 +86,7 @@ pub(in crate::controller) fn decide(
             let mut partitions = Vec::with_capacity(requested.partitions.len());
             for partition in &requested.partitions {
                 let index = PartitionId(partition.partition_index);
-                let error = changes
+                let error = directory_changes
                     .assign(&mut soft.safeguards, topic, index, directory.id)
                     .err();
                 partitions.push(
@@ -101,9 +104,10 @@ pub(in crate::controller) fn decide(
     }
 
     soft.safeguards
-        .on_directory_reports_decided(view, id, &changes.refusals);
-    let are_all_refused = assignment_count > 0 && changes.refusals.len() == assignment_count;
-    let records = changes.finish(view);
+        .on_directory_reports_decided(view, id, &directory_changes.refusals);
+    let are_all_refused =
+        assignment_count > 0 && directory_changes.refusals.len() == assignment_count;
+    let records = directory_changes.finish(view);
     if are_all_refused && records.is_empty() {
         return Err(ErrorCode::LeaderNotAvailable.into());
     }
@@ -116,7 +120,8 @@ pub(in crate::controller) fn decide(
 }
 
 /// The partitions whose replica a request assigns to an offline directory. The value is the
-/// directory in the last record written for that replica, if there is such a record.
+/// directory that the request has last recorded for the replica, or `None` if it has written no
+/// record for the replica.
 type OfflineReplicas = BTreeMap<(Uuid, PartitionId), Option<Uuid>>;
 
 fn in_offline_directories(
@@ -138,9 +143,9 @@ fn in_offline_directories(
     partitions.collect()
 }
 
-/// Collects the records of one AssignReplicasToDirs request. Each is computed from the state before
-/// the request. So for a partition in an offline directory, only the last record may change
-/// anything but directories.
+/// Collects the records of one AssignReplicasToDirs request. Each record is computed from the state
+/// before the request. A replica in an offline directory can get several records, so only the last
+/// of them may change the leader or the ISR.
 struct DirectoryChanges<'a> {
     rules: ElectionRules<'a>,
     broker: &'a Broker,
@@ -153,8 +158,8 @@ struct DirectoryChanges<'a> {
 }
 
 impl<'a> DirectoryChanges<'a> {
-    /// Assigns the broker's replica of one partition to `directory`. `topic` comes with its min
-    /// ISR, and is `None` if the topic id is unknown.
+    /// Assigns the broker's replica of one partition to `directory`. `topic` is the partition's
+    /// topic and its min ISR, or `None` if the topic id is unknown.
     fn assign(
         &mut self,
         safeguards: &mut Safeguards,
@@ -214,7 +219,7 @@ impl<'a> DirectoryChanges<'a> {
             let partition = view.image.partition(topic, index);
             partition.filter(|partition| partition.state.replicas().contains(&self.broker.id.0))
         });
-        let first_isr_change = self.records.len();
+        let first_isr_change_index = self.records.len();
         leaders::update(
             view,
             BrokerChange::LeavesIsrs(self.broker.id),
@@ -222,9 +227,9 @@ impl<'a> DirectoryChanges<'a> {
             &mut self.records,
         );
 
-        // These records were computed from the state before the request, so they must not undo the
-        // new directories.
-        for record in &mut self.records[first_isr_change..] {
+        // The ISR changes were computed from the state before the request, and may list the old
+        // directories. Correct them, so that they do not undo the new assignments.
+        for record in &mut self.records[first_isr_change_index..] {
             if let Record::PartitionChange(change) = &mut record.record
                 && let key = (change.topic_id, PartitionId(change.partition_id))
                 && let Some(&Some(directory)) = self.offline_replicas.get(&key)

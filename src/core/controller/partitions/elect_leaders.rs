@@ -17,8 +17,8 @@ use crate::image::{FoundPartition, Partition, ScanPosition, TopicRef};
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, ErrorCode, PartitionId};
 
-/// The longest time that a request waits for log comparisons. Clients and forwarding brokers give
-/// up a request after 30 s, whatever its timeout.
+/// The longest time that a request waits for the comparison of the replicas' logs before an unclean
+/// election. Clients and forwarding brokers abandon a request after 30 s, whatever its timeout.
 const WAIT_MS_MAX: u64 = 15_000;
 /// The provisional result of a partition whose election waits for a log comparison.
 const WAITING_FOR_COMPARISON: ErrorCode = ErrorCode::RequestTimedOut;
@@ -43,7 +43,7 @@ pub(in crate::controller) fn decide(
             .map(|topic| 1 + topic.partitions.len())
             .sum(),
     )?;
-    let kind = match request.election_type {
+    let election_type = match request.election_type {
         0 => ElectionType::Preferred,
         1 => ElectionType::Unclean,
         other => {
@@ -55,7 +55,7 @@ pub(in crate::controller) fn decide(
     };
 
     // Elections may wait for log comparisons for half of the request's timeout. The other half is
-    // for the queue, the commit and the response.
+    // left for queueing, committing the records and sending the response.
     let wait_ms = u64::try_from(request.timeout_ms / 2).unwrap_or(0);
     let mut results = ElectionResults {
         topics: Vec::new(),
@@ -64,18 +64,22 @@ pub(in crate::controller) fn decide(
     };
 
     let Some(topics) = request.topic_partitions else {
-        return step(view, soft, PendingElectLeaders::new(view, kind, results));
+        return step(
+            view,
+            soft,
+            PendingElectLeaders::new(view, election_type, results),
+        );
     };
 
-    let elections = LeaderElector::new(view, kind);
+    let elector = LeaderElector::new(view, election_type);
     let mut records = soft.safeguards.draft(view);
-    for requested in topics {
-        let topic = find_topic(view, &requested.topic);
-        let mut partitions = Vec::with_capacity(requested.partitions.len());
-        for index in requested.partitions {
-            partitions.push(match find_partition(&topic, index) {
-                Ok(partition) if kind.is_needed(partition.state) => {
-                    results.elect(&elections, partition, &mut records)
+    for requested_topic in topics {
+        let topic = find_topic(view, &requested_topic.topic);
+        let mut partition_results = Vec::with_capacity(requested_topic.partitions.len());
+        for index in requested_topic.partitions {
+            partition_results.push(match find_partition(&topic, index) {
+                Ok(partition) if election_type.is_needed(partition.state) => {
+                    results.elect(&elector, partition, &mut records)
                 }
                 Ok(_) => partition_result(
                     index,
@@ -89,8 +93,8 @@ pub(in crate::controller) fn decide(
             check_batch_item_limit(records.len() + results.waiting.len())?;
         }
         let topic_result = ReplicaElectionResult::default()
-            .with_topic(requested.topic)
-            .with_partition_result(partitions);
+            .with_topic(requested_topic.topic)
+            .with_partition_result(partition_results);
         results.topics.push(topic_result);
     }
     Ok(results.into_decision(soft.safeguards.finish(view, records)))
@@ -135,28 +139,28 @@ impl ElectionResults {
     /// election that must wait for a log comparison is added to `waiting`.
     fn elect<'a>(
         &mut self,
-        elections: &LeaderElector<'a>,
+        elector: &LeaderElector<'a>,
         partition: FoundPartition<'a>,
         records: &mut DecisionDraft<'_>,
     ) -> PartitionResult {
         let id = partition.index;
-        let mut changed = records.compute(elections.elect(partition));
-        let result = match &mut changed.deferred {
-            Some(deferred) if elections.kind == ElectionType::Unclean => {
+        let mut change_result = records.compute(elector.elect(partition));
+        let result = match &mut change_result.deferred {
+            Some(deferred) if elector.kind == ElectionType::Unclean => {
                 deferred.requested_by = Some(self.deadline);
                 self.waiting.push(deferred.key);
                 partition_result(id.0, WAITING_FOR_COMPARISON, None)
             }
-            _ if changed.record.is_some() => partition_result(id.0, ErrorCode::None, None),
-            _ => not_available(elections.kind, id),
+            _ if change_result.record.is_some() => partition_result(id.0, ErrorCode::None, None),
+            _ => not_available(elector.kind, id),
         };
 
-        records.keep(changed);
+        records.keep(change_result);
         result
     }
 
-    /// The decision after all elections were tried. It is unfinished while some of them wait for a
-    /// log comparison.
+    /// Builds the request's decision after all of its elections were tried. The decision is
+    /// unfinished while an election waits for a log comparison.
     fn into_decision(self, records: Vec<VersionedRecord>) -> Decision {
         if self.waiting.is_empty() {
             Decision::non_atomic(records, reply(self.topics))
@@ -166,7 +170,8 @@ impl ElectionResults {
     }
 }
 
-/// Writes the requested elections whose log comparison is over. The response follows the last one.
+/// Continues an ElectLeaders request that waits for log comparisons: writes the elections whose
+/// comparison has ended. The response is sent when no election waits any more.
 pub(in crate::controller) fn resume_after_comparison(
     view: &View<'_>,
     soft: &mut SoftState,
@@ -181,13 +186,14 @@ pub(in crate::controller) fn resume_after_comparison(
         return Decision::unfinished(records, reply(Vec::new()), results);
     }
 
-    // The elections of earlier steps are in the image, so it shows which of them succeeded.
+    // No election waits any more, and the image has all their records. Replace each provisional
+    // result according to whether the partition now has a leader.
     for topic_result in &mut results.topics {
-        let waited = topic_result
+        let provisional_results = topic_result
             .partition_result
             .iter_mut()
             .filter(|result| result.error_code == WAITING_FOR_COMPARISON.code());
-        for result in waited {
+        for result in provisional_results {
             let index = result.partition_id;
             *result = match find_partition(&find_topic(view, &topic_result.topic), index) {
                 Ok(partition) if partition.state.leader() >= 0 => {
@@ -226,10 +232,10 @@ fn partition_result(index: i32, code: ErrorCode, message: Option<StrBytes>) -> P
 
 impl PendingElectLeaders {
     fn new(view: &View<'_>, kind: ElectionType, results: ElectionResults) -> Self {
-        let may_be_too_many = kind.needed_count(view.image) > RECORDS_PER_OPERATION_MAX;
+        let may_exceed_record_limit = kind.needed_count(view.image) > RECORDS_PER_OPERATION_MAX;
         Self {
             kind,
-            counted_changes: may_be_too_many.then_some(0),
+            counted_changes: may_exceed_record_limit.then_some(0),
             position: ScanPosition::default(),
             results,
             last_topic: None,
@@ -251,7 +257,7 @@ impl PendingElectLeaders {
     }
 }
 
-/// The maximum number of partitions that one step checks.
+/// The maximum number of partitions that one step of a request for all partitions checks.
 const CHECKS_MAX: usize = 50_000;
 /// The maximum number of elections that one step attempts, whether or not they change the leader.
 pub(in crate::controller) const ATTEMPTS_MAX: usize = 2_000;
@@ -263,15 +269,15 @@ pub(in crate::controller) const ATTEMPTS_MAX: usize = 2_000;
 pub(in crate::controller) fn step(
     view: &View<'_>,
     soft: &mut SoftState,
-    mut electing: PendingElectLeaders,
+    mut pending: PendingElectLeaders,
 ) -> Result<Decision, ApiError> {
-    let kind = electing.kind;
-    let from = electing.position;
-    let is_counting = electing.counted_changes.is_some();
-    let elections = LeaderElector::new(view, kind);
+    let kind = pending.kind;
+    let start_position = pending.position;
+    let is_counting = pending.counted_changes.is_some();
+    let elector = LeaderElector::new(view, kind);
 
-    // The counting pass uses a draft that defers nothing, so it also counts the elections that
-    // would wait for a log comparison.
+    // A first pass may only count the leader changes, to check the record limit. Its draft defers
+    // no election, so the count includes the elections that would wait for a log comparison.
     let mut records = if is_counting {
         DecisionDraft::default()
     } else {
@@ -279,37 +285,39 @@ pub(in crate::controller) fn step(
     };
 
     // The response lists every topic, so only the counting pass can skip partitions.
-    let is_visited = |partition: Partition<'_>| !is_counting || kind.is_needed(partition);
-    let mut attempts = 0;
-    let next = view.image.walk(from, CHECKS_MAX, is_visited, |partition| {
-        let result = if !kind.is_needed(partition.state) {
-            None
-        } else if elections.is_futile(partition.state) {
-            Some(not_available(kind, partition.index))
-        } else {
-            attempts += 1;
-            Some(electing.results.elect(&elections, partition, &mut records))
-        };
-        if !is_counting {
-            electing.add_result(partition.topic, result);
-        }
-        records.len() < view.settings.changes_per_step && attempts < ATTEMPTS_MAX
-    });
+    let should_visit = |partition: Partition<'_>| !is_counting || kind.is_needed(partition);
+    let mut attempt_count = 0;
+    let next_position = view
+        .image
+        .walk(start_position, CHECKS_MAX, should_visit, |partition| {
+            let result = if !kind.is_needed(partition.state) {
+                None
+            } else if elector.is_futile(partition.state) {
+                Some(not_available(kind, partition.index))
+            } else {
+                attempt_count += 1;
+                Some(pending.results.elect(&elector, partition, &mut records))
+            };
+            if !is_counting {
+                pending.add_result(partition.topic, result);
+            }
+            records.len() < view.settings.changes_per_step && attempt_count < ATTEMPTS_MAX
+        });
     let mut records = soft.safeguards.finish(view, records);
 
-    if let Some(count) = electing.counted_changes {
-        let count = count + records.len();
-        if count > RECORDS_PER_OPERATION_MAX {
+    if let Some(change_count) = pending.counted_changes {
+        let change_count = change_count + records.len();
+        if change_count > RECORDS_PER_OPERATION_MAX {
             return Err(too_large_error());
         }
 
         // The counting pass writes nothing. After it, the scan starts again from the beginning.
         records.clear();
-        electing.counted_changes = next.map(|_| count);
-    } else if next.is_none() {
-        return Ok(electing.results.into_decision(records));
+        pending.counted_changes = next_position.map(|_| change_count);
+    } else if next_position.is_none() {
+        return Ok(pending.results.into_decision(records));
     }
 
-    electing.position = next.unwrap_or_default();
-    Ok(Decision::unfinished(records, reply(Vec::new()), electing))
+    pending.position = next_position.unwrap_or_default();
+    Ok(Decision::unfinished(records, reply(Vec::new()), pending))
 }

@@ -1,4 +1,5 @@
-//! Kafka's election of a partition's leader. `safeguards` has each departure from it.
+//! Kafka's rules for electing a partition's leader. The `safeguards` module has all cases in which
+//! kraftd elects differently.
 
 /// The config that allows a replica outside of the ISR and the ELR to become leader.
 pub const UNCLEAN_ELECTION_CONFIG: &str = "unclean.leader.election.enable";
@@ -44,43 +45,38 @@ pub(in crate::controller) struct ProposedPartition<'a> {
     pub last_known_elr: &'a [i32],
 }
 
-/// Elects the leader as Kafka does, trying the replicas in `order`. Kafka's own order is that of
-/// the replica assignment.
+/// Elects the leader as Kafka does, trying the replicas in `candidate_order`. Kafka itself tries
+/// them in the order of the replica assignment.
 pub(in crate::controller) fn kafka_choice(
     partition: &ProposedPartition<'_>,
-    order: &[i32],
+    candidate_order: &[i32],
     kind: Election,
     may_lead: impl Fn(i32) -> bool,
 ) -> Option<LeaderChoice> {
-    let members = if partition.isr.is_empty() {
+    let eligible_replicas = if partition.isr.is_empty() {
         partition.elr
     } else {
         partition.isr
     };
-    let is_valid = |id: &&i32| members.contains(id) && may_lead(**id);
-    let choose = |claim, broker| {
-        Some(LeaderChoice {
-            broker,
-            basis: claim,
-        })
-    };
+    let is_valid = |id: &&i32| eligible_replicas.contains(id) && may_lead(**id);
+    let choose = |basis, broker| Some(LeaderChoice { broker, basis });
 
     // The current leader stays if it can, unless the election asks for the preferred replica.
-    let preferred = if kind == Election::Preferred {
-        order.first()
+    let preferred_replica = if kind == Election::Preferred {
+        candidate_order.first()
     } else {
         None
     };
-    let mut candidates = preferred
+    let mut candidates = preferred_replica
         .into_iter()
         .chain([&partition.leader])
-        .chain(order);
+        .chain(candidate_order);
     if let Some(member) = candidates.find(is_valid) {
         return choose(ElectionBasis::InIsrOrElr, *member);
     }
 
     // With an empty ISR and ELR, Kafka falls back to the last known leader (KIP-966).
-    if let ([], [last_leader]) = (members, partition.last_known_elr)
+    if let ([], [last_leader]) = (eligible_replicas, partition.last_known_elr)
         && may_lead(*last_leader)
     {
         return choose(ElectionBasis::LastLeader, *last_leader);
@@ -89,6 +85,6 @@ pub(in crate::controller) fn kafka_choice(
     if kind != Election::Unclean {
         return None;
     }
-    let first_available = order.iter().find(|id| may_lead(**id))?;
-    choose(ElectionBasis::FirstAvailable, *first_available)
+    let first_available_replica = candidate_order.iter().find(|id| may_lead(**id))?;
+    choose(ElectionBasis::FirstAvailable, *first_available_replica)
 }

@@ -2,9 +2,10 @@
 //! Unclean elections give a leaderless partition a leader that may lack records, if its topic
 //! allows it.
 //!
-//! Each election is a round over all partitions. A step checks and changes a limited number of
-//! them, and the next one follows a moment later, so that requests are handled in between. The
-//! image counts the partitions that need an election, so a round without any ends immediately.
+//! A *round* is one scan of all partitions, and runs in steps. Each step checks and changes a
+//! limited number of partitions. The next step follows a moment later, so that requests are handled
+//! in between. The image counts the partitions that need an election, so a round ends immediately
+//! if that count is 0.
 
 use super::leaders::{ElectionType, LeaderElector};
 use super::rules::ElectionRules;
@@ -19,7 +20,7 @@ const CHANGES_MAX: usize = 1_000;
 const ATTEMPTS_MAX: usize = 5_000;
 /// The maximum number of partitions that one step checks.
 const CHECKS_MAX: usize = 100_000;
-/// The interval between two steps of a round, the same as in the Java controller.
+/// The interval between two steps of one scan of the partitions, as in the Java controller.
 const STEP_INTERVAL_MS: u64 = 10;
 
 /// The schedule and progress of the periodic elections of one type, preferred or unclean.
@@ -28,12 +29,12 @@ pub(in crate::controller) struct ElectionRound {
     kind: ElectionType,
     due: Instant,
     position: ScanPosition,
-    /// The number of leader changes in the current round so far.
+    /// The number of leader changes so far in the current scan of all partitions.
     change_count: usize,
 }
 
 impl ElectionRound {
-    /// Schedules the first round one interval after the controller became active.
+    /// Schedules the first elections one interval after `now`, the controller's activation time.
     pub(in crate::controller) fn new(
         kind: ElectionType,
         settings: &Settings,
@@ -47,7 +48,7 @@ impl ElectionRound {
         }
     }
 
-    /// Starts a new round at once, unless elections of this type are disabled.
+    /// Restarts the scan of all partitions at once, unless elections of this type are disabled.
     pub(in crate::controller) fn start(&mut self, now: Instant) {
         if self.due != Instant::NEVER {
             self.due = now;
@@ -60,7 +61,8 @@ impl ElectionRound {
         self.due
     }
 
-    /// Elects leaders for the next partitions of the round, and schedules the next step or round.
+    /// Elects leaders for the next partitions of the current scan. Then schedules the next step or,
+    /// if the scan has ended, the next scan.
     pub(in crate::controller) fn step(
         &mut self,
         view: &View<'_>,
@@ -77,16 +79,17 @@ impl ElectionRound {
 
         // `leader.imbalance.election.max.per.run` limits only preferred elections. A round ends
         // early when it reaches that limit.
-        let allowed_changes = match view.settings.elections_per_run {
+        let changes_left = match view.settings.elections_per_run {
             Some(limit) if is_preferred => limit.saturating_sub(self.change_count),
             _ => usize::MAX,
         };
-        let mut next = self.elect(view, safeguards, allowed_changes.min(CHANGES_MAX), records);
-        if records.len() >= allowed_changes {
-            next = None;
+        let mut next_position =
+            self.elect(view, safeguards, changes_left.min(CHANGES_MAX), records);
+        if records.len() >= changes_left {
+            next_position = None;
         }
 
-        self.change_count = next.map_or(0, |_| self.change_count + records.len());
+        self.change_count = next_position.map_or(0, |_| self.change_count + records.len());
         if !records.is_empty() {
             tracing::info!(
                 "Elected {} ({:?})",
@@ -96,15 +99,15 @@ impl ElectionRound {
         }
 
         let now = view.now.instant;
-        self.due = match next {
+        self.due = match next_position {
             Some(_) => now.plus_ms(STEP_INTERVAL_MS),
             None => next_round_due(self.kind, view.settings, now),
         };
-        self.position = next.unwrap_or_default();
+        self.position = next_position.unwrap_or_default();
     }
 
     /// Elects up to `changes_max` leaders. Returns the position at which the next step continues,
-    /// or `None` at the end of the round.
+    /// or `None` if the scan has reached the last partition.
     fn elect(
         &self,
         view: &View<'_>,
@@ -116,28 +119,27 @@ impl ElectionRound {
             return None;
         }
 
-        let elections = LeaderElector::new(view, self.kind);
+        let elector = LeaderElector::new(view, self.kind);
         let rules = ElectionRules::new(SafeguardPolicy::of(view));
-        // With `wait-for-sync`, a broker gets no leadership back while it catches up (KIP-1358).
+        // With `wait-for-sync`, leadership does not return to a preferred replica while its broker
+        // is catching up (KIP-1358).
         let must_wait = |partition: Partition<'_>| {
-            let preferred = || rules.best_ranked(partition.replicas(), |_| true);
+            let preferred_replica = || rules.best_ranked(partition.replicas(), |_| true);
             partition.leader() >= 0
-                && preferred().is_some_and(|id| safeguards.is_catching_up(view, id))
+                && preferred_replica().is_some_and(|id| safeguards.is_catching_up(view, id))
         };
         let is_candidate = |partition| {
-            self.kind.is_needed(partition)
-                && !elections.is_futile(partition)
-                && !must_wait(partition)
+            self.kind.is_needed(partition) && !elector.is_futile(partition) && !must_wait(partition)
         };
 
-        let mut attempts = 0;
+        let mut attempt_count = 0;
         let image = view.image;
         image.walk(self.position, CHECKS_MAX, is_candidate, |partition| {
-            attempts += 1;
-            if self.kind == ElectionType::Preferred || elections.allows_unclean(partition.topic) {
-                records.add(elections.elect(partition));
+            attempt_count += 1;
+            if self.kind == ElectionType::Preferred || elector.allows_unclean(partition.topic) {
+                records.add(elector.elect(partition));
             }
-            records.len() < changes_max && attempts < ATTEMPTS_MAX
+            records.len() < changes_max && attempt_count < ATTEMPTS_MAX
         })
     }
 }

@@ -13,7 +13,7 @@ use crate::keys::MIN_ISR;
 use crate::records::{BrokerRegistrationChangeRecord, Record, VersionedRecord};
 use crate::types::{BrokerEpoch, NodeId, PartitionId, Uuid};
 
-/// The change of a broker because of which the leaders and ISRs of partitions are updated.
+/// The change in a broker's state that causes an update of partition leaders and ISRs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::controller) enum BrokerChange {
     /// The broker leaves the ISRs.
@@ -26,7 +26,7 @@ pub(in crate::controller) enum BrokerChange {
     LostRecords(NodeId),
 }
 
-/// Appends a change for each of `partitions` that needs one.
+/// Appends a PartitionChangeRecord for each of `partitions` whose state the broker change affects.
 pub(in crate::controller) fn update<'a>(
     view: &View<'a>,
     cause: BrokerChange,
@@ -39,9 +39,9 @@ pub(in crate::controller) fn update<'a>(
     }
 }
 
-/// Appends changes of `partitions` until there are [`Settings::changes_per_step`] records or
-/// `checks_max` partitions were checked. Returns the position to continue from, `None` after the
-/// last partition.
+/// Appends PartitionChangeRecords for `partitions`, until there are [`Settings::changes_per_step`]
+/// records or `checks_max` partitions were checked. Returns the position to continue from, or
+/// `None` after the last partition.
 pub(in crate::controller) fn update_slice<'a>(
     view: &View<'a>,
     cause: BrokerChange,
@@ -50,9 +50,9 @@ pub(in crate::controller) fn update_slice<'a>(
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     let mut updater = PartitionUpdater::new(view, cause);
-    for (checked, (position, partition)) in partitions.enumerate() {
+    for (checked_count, (position, partition)) in partitions.enumerate() {
         if records.len() >= view.settings.changes_per_step
-            || checked >= checks_max.max(view.settings.changes_per_step)
+            || checked_count >= checks_max.max(view.settings.changes_per_step)
         {
             return Some(position);
         }
@@ -61,7 +61,8 @@ pub(in crate::controller) fn update_slice<'a>(
     None
 }
 
-/// The maximum number of partitions that one step checks, if many of them may need no change.
+/// The maximum number of partitions that one step checks. It bounds the time of a scan in which
+/// most partitions need no change.
 pub(in crate::controller) const CHECKS_MAX: usize = 4 * CHANGES_PER_STEP;
 
 /// Computes the leader and ISR changes of many partitions for one [`BrokerChange`].
@@ -69,8 +70,8 @@ struct PartitionUpdater<'a> {
     rules: ElectionRules<'a>,
     configs: ElectionConfigs<'a>,
     cause: BrokerChange,
-    /// The cached config of the last topic, because the partitions of a topic come one after
-    /// another.
+    /// The id and config of the previous partition's topic. This saves lookups, because the
+    /// partitions of a topic are updated one after another.
     last_topic: Option<(Uuid, ElectionConfig)>,
 }
 
@@ -84,7 +85,7 @@ impl<'a> PartitionUpdater<'a> {
         }
     }
 
-    /// Adds the record that the partition needs, if it needs one.
+    /// Adds a PartitionChangeRecord if the broker change affects the partition.
     fn update(&mut self, partition: FoundPartition<'a>, records: &mut DecisionDraft<'_>) {
         let topic = partition.topic;
         let config = match self.last_topic {
@@ -191,7 +192,8 @@ impl<'a> LeaderElector<'a> {
         self.configs.allows_unclean(topic)
     }
 
-    /// The change that elects a leader for the partition. It writes no record if nothing changes.
+    /// Returns a builder for the partition's leader election. It yields no record if nothing
+    /// changes.
     pub(in crate::controller) fn elect(
         &self,
         partition: FoundPartition<'a>,
@@ -207,16 +209,16 @@ impl<'a> LeaderElector<'a> {
 
     /// Cheaply detects a preferred election that would change nothing: the preferred replica cannot
     /// lead, the current leader can, and the partition has no other pending change. While a broker
-    /// is offline, this holds for all partitions that it led.
+    /// is offline, this holds for all partitions of which it is the preferred replica.
     pub(super) fn is_futile(&self, partition: Partition<'_>) -> bool {
         let can_lead = |broker: i32| {
             partition.isr().contains(&broker) && self.rules.image.may_lead(partition, broker)
         };
-        let preferred = self.rules.best_ranked(partition.replicas(), |_| true);
+        let preferred_replica = self.rules.best_ranked(partition.replicas(), |_| true);
 
         self.kind == ElectionType::Preferred
             && partition.has_no_reassignment_or_elr()
-            && !preferred.is_some_and(|id| can_lead(id) && id != partition.leader())
+            && !preferred_replica.is_some_and(|id| can_lead(id) && id != partition.leader())
             && !self.rules.demoted.contains(partition.leader())
             && can_lead(partition.leader())
     }
@@ -231,7 +233,7 @@ pub(in crate::controller) struct ElectionConfig {
     pub min_isr: usize,
 }
 
-/// The election configurations of topics. The cluster-wide values are computed once.
+/// Looks up the election configs of topics. The cluster-wide defaults are computed only once.
 pub(in crate::controller) struct ElectionConfigs<'a> {
     image: &'a Image,
     settings: &'a Settings,
@@ -295,25 +297,26 @@ impl<'a> ElectionConfigs<'a> {
 
         // As in Kafka, the min ISR is capped at the replication factor of the first partition.
         if config.min_isr > 1 {
-            let first = topic.partition(PartitionId(0));
-            let replication_factor = first.map_or(1, |partition| partition.replicas().len());
+            let first_partition = topic.partition(PartitionId(0));
+            let replication_factor =
+                first_partition.map_or(1, |partition| partition.replicas().len());
             config.min_isr = config.min_isr.min(replication_factor);
         }
         config
     }
 }
 
-fn election_for_unclean_config(unclean: Option<String>) -> Election {
-    if unclean.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+fn election_for_unclean_config(config_value: Option<String>) -> Election {
+    if config_value.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
         Election::Unclean
     } else {
         Election::Online
     }
 }
 
-/// Removes the previous incarnation of a registering broker from the ISRs, one slice per call.
-/// Without proof of a clean shutdown, it is removed from the ELRs too. Returns the position to
-/// continue from, or `None` when nothing is left.
+/// Removes the previous incarnation of a registering broker from the ISRs, a limited number of
+/// partitions per call. Without proof of a clean shutdown, the broker is removed from the ELRs too.
+/// Returns the position to continue from, or `None` when no partition is left.
 pub(in crate::controller) fn remove_incarnation(
     view: &View<'_>,
     id: NodeId,
@@ -336,7 +339,8 @@ pub(in crate::controller) fn remove_incarnation(
 }
 
 /// Removes a broker that is being unregistered from the ISRs, and updates the partitions that have
-/// it in their ELR. Each call handles one slice, and each partition is visited once.
+/// the broker in their ELR. Each call handles a limited number of partitions and returns the
+/// position to continue from. Together, the calls check each partition once.
 pub(in crate::controller) fn leave_all_partitions(
     view: &View<'_>,
     id: NodeId,
@@ -353,8 +357,9 @@ pub(in crate::controller) fn leave_all_partitions(
     )
 }
 
-/// Removes the broker from the ISRs, one slice per call. Returns `None` if this slice was the last
-/// one. Without eligible leader replicas, it stays in an ISR of which it is the only member.
+/// Removes the broker from the ISRs, a limited number of partitions per call. Returns the position
+/// to continue from, or `None` when no partition is left. Without eligible leader replicas, the
+/// broker stays in an ISR of which it is the only member.
 pub(in crate::controller) fn leave_isrs(
     view: &View<'_>,
     id: NodeId,
@@ -371,7 +376,8 @@ pub(in crate::controller) fn leave_isrs(
     )
 }
 
-/// Removes the broker from the ISRs of the partitions that it leads, one slice per call.
+/// Removes the broker from the ISRs of the partitions that it leads, a limited number per call.
+/// Returns the position to continue from, or `None` when no partition is left.
 pub(in crate::controller) fn leave_led_partitions(
     view: &View<'_>,
     id: NodeId,
@@ -388,20 +394,20 @@ pub(in crate::controller) fn leave_led_partitions(
     )
 }
 
-/// Builds a BrokerRegistrationChangeRecord, in which `change` sets the changed field. `version` is
-/// the lowest record version that has this field.
+/// Builds a BrokerRegistrationChangeRecord, in which `set_field` sets the changed field. `version`
+/// is the lowest record version that has this field.
 pub(in crate::controller) fn registration_change(
     version: i16,
     id: NodeId,
     epoch: BrokerEpoch,
-    change: impl FnOnce(&mut BrokerRegistrationChangeRecord),
+    set_field: impl FnOnce(&mut BrokerRegistrationChangeRecord),
 ) -> VersionedRecord {
     let mut record = BrokerRegistrationChangeRecord {
         broker_id: id.0,
         broker_epoch: epoch.0,
         ..BrokerRegistrationChangeRecord::default()
     };
-    change(&mut record);
+    set_field(&mut record);
     Record::BrokerRegistrationChange(record).at(version)
 }
 

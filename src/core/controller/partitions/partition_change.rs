@@ -1,4 +1,5 @@
-//! Computes the smallest `PartitionChangeRecord` for a wanted change of one partition.
+//! Computes the `PartitionChangeRecord` for a change of one partition. The record has only the
+//! fields that change.
 //!
 //! Only this module creates such records. It holds the rules of eligible leader replicas
 //! (KIP-966), directories (KIP-858) and the end of reassignments (KIP-455).
@@ -24,8 +25,8 @@ pub const RECOVERED: i8 = 0;
 /// The `LeaderRecoveryState` of a partition whose leader recovers from an unclean election.
 pub const RECOVERING: i8 = 1;
 
-/// A list of broker ids, borrowed from the old partition until it changes. There may be a hundred
-/// thousand changes at once, and each leaves most of its lists as they are.
+/// A list of broker ids, borrowed from the old partition until the list changes. This avoids
+/// copies: a hundred thousand partitions may change at once, and most of their lists stay the same.
 type BrokerIds<'a> = Cow<'a, [i32]>;
 
 /// The result of a [`PartitionChangeBuilder`].
@@ -81,7 +82,7 @@ impl<'a> PartitionChangeBuilder<'a> {
         }
     }
 
-    /// Sets the predicate that decides which brokers may lead, in place of the image's.
+    /// Sets the predicate that decides which brokers may lead. By default, the image decides.
     #[must_use]
     pub const fn may_lead(mut self, may_lead: &'a dyn Fn(i32) -> bool) -> Self {
         self.may_lead = Some(may_lead);
@@ -144,8 +145,8 @@ impl<'a> PartitionChangeBuilder<'a> {
         self
     }
 
-    /// Builds the record without letting the election wait for a log comparison. This is for
-    /// forecasts, and for elections whose comparison is over.
+    /// Builds the record, and never defers the election until the replicas' logs have been
+    /// compared. This is for forecasts, and for elections whose log comparison has ended.
     #[must_use]
     pub fn record_without_comparison(self) -> Option<VersionedRecord> {
         self.record(None).record
@@ -177,7 +178,8 @@ impl<'a> PartitionChangeBuilder<'a> {
         };
         self.write_leader(choice, &mut record);
         if record.leader == NO_LEADER_CHANGE && !contains_all(&self.replicas, self.old.replicas()) {
-            // With a new leader epoch, fetches of the removed replicas fail immediately.
+            // Writing the same leader again bumps the leader epoch, so that fetches from the
+            // removed replicas fail immediately.
             record.leader = self.old.leader();
         }
 
@@ -218,8 +220,9 @@ impl<'a> PartitionChangeBuilder<'a> {
         *self.isr == *self.old.isr() && self.replicas.contains(&broker)
     }
 
-    /// Builds a record with only the new replicas and directories. It elects no leader and ends no
-    /// reassignment, so another change can follow from the same state.
+    /// Builds a record with only the new replicas and directories. It elects no leader and
+    /// completes no reassignment, so a second record computed from the same old state can follow
+    /// it.
     #[must_use]
     pub fn assignment_record(self) -> Option<VersionedRecord> {
         let mut record = self.empty_record();
@@ -250,8 +253,8 @@ impl<'a> PartitionChangeBuilder<'a> {
         }
 
         let without_removed = |list: &[i32]| -> Vec<i32> {
-            let kept = list.iter().filter(|id| !self.removing.contains(id));
-            kept.copied().collect()
+            let kept_ids = list.iter().filter(|id| !self.removing.contains(id));
+            kept_ids.copied().collect()
         };
         let isr = without_removed(&self.isr);
         let replicas = without_removed(&self.replicas);
@@ -259,10 +262,10 @@ impl<'a> PartitionChangeBuilder<'a> {
         // The removal must leave a replica in sync. If the replication factor shrinks, all
         // remaining replicas must be in sync, not only the added ones.
         let would_be_empty = !self.removing.is_empty() && (isr.is_empty() || replicas.is_empty());
-        let shrinks = self.adding.len() < self.removing.len();
+        let lowers_replication_factor = self.adding.len() < self.removing.len();
         if would_be_empty
             || !contains_all(&isr, &self.adding)
-            || (shrinks && !contains_all(&isr, &replicas))
+            || (lowers_replication_factor && !contains_all(&isr, &replicas))
         {
             return;
         }
@@ -273,8 +276,8 @@ impl<'a> PartitionChangeBuilder<'a> {
         self.adding = Cow::default();
     }
 
-    /// Computes the new ELR: while the ISR is below `min_isr`, the replicas that leave it stay
-    /// eligible (KIP-966).
+    /// Computes the new ELR. While the ISR is smaller than `min_isr`, the replicas that leave the
+    /// ISR join the ELR (KIP-966).
     fn update_elr(&mut self) {
         if !self.rules.elr_enabled {
             return;
@@ -284,18 +287,18 @@ impl<'a> PartitionChangeBuilder<'a> {
             return;
         }
 
-        let mut candidates: Vec<i32> = Vec::new();
+        let mut new_elr: Vec<i32> = Vec::new();
         for id in self.elr.iter().chain(self.old.isr()) {
-            if !candidates.contains(id) {
-                candidates.push(*id);
+            if !new_elr.contains(id) {
+                new_elr.push(*id);
             }
         }
 
-        // This is the order of Java's HashSet. After a Java controller, any other order would be
-        // written as a change.
-        candidates.sort_by_key(|id| (id ^ (id >> 16)) & 15);
-        candidates.retain(|id| !self.isr.contains(id) && self.unclean_shutdown != Some(*id));
-        self.elr = Cow::Owned(candidates);
+        // Sort the ELR in the iteration order of Java's HashSet. If a Java controller wrote the old
+        // ELR, the same members in another order would count as a change.
+        new_elr.sort_by_key(|id| (id ^ (id >> 16)) & 15);
+        new_elr.retain(|id| !self.isr.contains(id) && self.unclean_shutdown != Some(*id));
+        self.elr = Cow::Owned(new_elr);
     }
 
     /// Writes the elected leader into the record, with the ISR that its election implies.
@@ -313,7 +316,8 @@ impl<'a> PartitionChangeBuilder<'a> {
 
         record.leader = leader;
         if choice.is_some_and(|choice| choice.basis != ElectionBasis::InIsrOrElr) {
-            // The new leader may lack records that the others have, so they must copy from it.
+            // The election is unclean: the new leader may lack records that other replicas have. It
+            // becomes the only ISR member, and the others must catch up with its log.
             record.isr = Some(vec![leader]);
             if !self.old.recovering() {
                 record.leader_recovery_state = RECOVERING;
@@ -321,9 +325,9 @@ impl<'a> PartitionChangeBuilder<'a> {
         }
     }
 
-    /// Elects the leader after this change, as if the election did not wait for a log comparison.
+    /// Returns the leader that this change would elect if it did not wait for a log comparison.
     pub(in crate::controller) fn leader_choice(&self) -> Option<LeaderChoice> {
-        let proposed = ProposedPartition {
+        let proposed_partition = ProposedPartition {
             leader: self.old.leader(),
             replicas: &self.replicas,
             isr: &self.isr,
@@ -334,7 +338,9 @@ impl<'a> PartitionChangeBuilder<'a> {
                 &[]
             },
         };
-        choose_leader(self.rules, &proposed, self.election, |id| self.can_lead(id))
+        choose_leader(self.rules, &proposed_partition, self.election, |id| {
+            self.can_lead(id)
+        })
     }
 
     fn can_lead(&self, broker: i32) -> bool {
@@ -345,7 +351,8 @@ impl<'a> PartitionChangeBuilder<'a> {
     }
 
     fn write_elr(&mut self, record: &mut PartitionChangeRecord) {
-        // At this point, only an unclean election has written an ISR. It clears the ELR.
+        // Up to this point, only an unclean election sets the record's ISR. Such an election clears
+        // the ELR.
         let is_unclean_election = record.isr.is_some();
         if is_unclean_election || !self.rules.elr_enabled {
             self.elr = Cow::default();
@@ -360,10 +367,10 @@ impl<'a> PartitionChangeBuilder<'a> {
     /// only by a new leader epoch.
     fn bump_epoch_on_shrink(&self, record: &mut PartitionChangeRecord) {
         let version = self.rules.metadata_version;
-        let shrinks = |isr: &Vec<i32>| !contains_all(isr, self.old.isr());
+        let drops_member = |isr: &Vec<i32>| !contains_all(isr, self.old.isr());
         if version.bumps_leader_epoch_on_isr_shrink()
             && record.leader == NO_LEADER_CHANGE
-            && record.isr.as_ref().is_some_and(shrinks)
+            && record.isr.as_ref().is_some_and(drops_member)
         {
             record.leader = self.old.leader();
         }
@@ -415,19 +422,19 @@ impl<'a> PartitionChangeBuilder<'a> {
     }
 }
 
-/// Writes the new `directory` of the replica on `broker` into a later record that was computed from
-/// the state before. The end of a reassignment lists all directories again, and would otherwise
-/// restore the old one.
+/// Sets the `directory` of the replica on `broker` in a record that was computed before the replica
+/// moved there. A record that completes a reassignment lists all directories, and would otherwise
+/// restore the replica's old directory.
 pub fn keep_directory(record: &mut PartitionChangeRecord, broker: i32, directory: Uuid) {
     let replicas = record.replicas.iter().flatten();
     let mut assignments = replicas.zip(record.directories.iter_mut().flatten());
-    if let Some((_, assigned)) = assignments.find(|(id, _)| **id == broker) {
-        *assigned = directory;
+    if let Some((_, assigned_directory)) = assignments.find(|(id, _)| **id == broker) {
+        *assigned_directory = directory;
     }
 }
 
-/// Compares two lists that are usually empty. It avoids `!=`, which calls `memcmp`: on some
-/// processors that is slow for the unmapped address of an empty list.
+/// Whether two lists differ. They are usually empty, so this avoids `!=`, which calls `memcmp`: on
+/// some processors, `memcmp` is slow for the dangling pointer of an empty slice.
 fn differ(new: &[i32], old: &[i32]) -> bool {
     !new.iter().eq(old)
 }
@@ -437,10 +444,10 @@ fn contains_all(set: &[i32], required: &[i32]) -> bool {
 }
 
 fn changes_nothing(record: &PartitionChangeRecord) -> bool {
-    let unchanged = PartitionChangeRecord {
+    let empty_record = PartitionChangeRecord {
         topic_id: record.topic_id,
         partition_id: record.partition_id,
         ..PartitionChangeRecord::default()
     };
-    *record == unchanged
+    *record == empty_record
 }

@@ -55,26 +55,30 @@ pub(in crate::controller) fn decide(
         .sum();
     check_item_limit(item_count)?;
 
-    let claims = erased_claims(view, soft, &request);
-    let elections = soft.safeguards.end_waits(view, &claims, item_count)?;
+    let deferred_elections = erased_claims(view, soft, &request);
+    let elections = soft
+        .safeguards
+        .end_waits(view, &deferred_elections, item_count)?;
     if elections.is_empty() {
         return Ok(reassign(view, soft, request));
     }
 
-    // The Java controller has made these elections already, so the changes start from their result.
+    // The Java controller does not defer elections, and would have made these already. So the
+    // reassignments are computed from the state after the elections.
     let image = view.image_after(&elections);
-    let after_elections = View {
+    let view_after_elections = View {
         image: &image,
         next_offset: view.last_offset_of(&elections).next(),
         ..*view
     };
-    let mut decision = reassign(&after_elections, soft, request);
+    let mut decision = reassign(&view_after_elections, soft, request);
     decision.records.splice(..0, elections);
     Ok(decision)
 }
 
-/// Finds the deferred elections that the request would make impossible, because it gives the ISR of
-/// their partition to other replicas, or removes the replica that Kafka would elect.
+/// Finds the elections that wait for a log comparison, and that the request would make impossible.
+/// That happens if the request changes the partition's ISR, or removes the replica that Kafka would
+/// elect.
 fn erased_claims<'a>(
     view: &View<'a>,
     soft: &SoftState,
@@ -86,39 +90,39 @@ fn erased_claims<'a>(
     let configs = ElectionConfigs::new(view);
     let rules = ElectionRules::new(SafeguardPolicy::of(view));
     let allows_factor_change = request.allow_replication_factor_change;
-    let mut limits = PartitionLimits::new(view);
-    let drained_brokers = limits.drained_brokers(view, targets(view, request));
+    let mut partition_limits = PartitionLimits::new(view);
+    let drained_brokers = partition_limits.drained_brokers(view, targets(view, request));
 
-    // The map has each partition once, although a request can name it twice.
-    let mut claims = BTreeMap::new();
-    for requested in &request.topics {
-        let Some(topic) = view.image.topic_by_name(&requested.name) else {
+    // A map keeps one entry per partition, even if the request names a partition twice.
+    let mut deferred_elections = BTreeMap::new();
+    for requested_topic in &request.topics {
+        let Some(topic) = view.image.topic_by_name(&requested_topic.name) else {
             continue;
         };
-        for requested_partition in &requested.partitions {
+        for requested_partition in &requested_topic.partitions {
             let index = PartitionId(requested_partition.partition_index);
             let partition = view.image.partition(topic.id(), index);
-            let Some(claim) =
+            let Some(deferred_election) =
                 partition.and_then(|partition| soft.safeguards.pending_claim(view, partition))
             else {
                 continue;
             };
 
             let config = configs.of_topic(topic);
-            let limits = (&mut limits, drained_brokers.as_slice());
+            let limits_and_drained_brokers = (&mut partition_limits, drained_brokers.as_slice());
             if let Ok(change) = change_for_partition(
                 rules,
                 (topic, config),
                 requested_partition,
                 allows_factor_change,
-                limits,
-            ) && !change.keeps_isr_and_replica(claim.choice.broker)
+                limits_and_drained_brokers,
+            ) && !change.keeps_isr_and_replica(deferred_election.choice.broker)
             {
-                claims.insert(claim.partition.key(), claim);
+                deferred_elections.insert(deferred_election.partition.key(), deferred_election);
             }
         }
     }
-    claims.into_values().collect()
+    deferred_elections.into_values().collect()
 }
 
 /// Starts, changes or cancels the reassignment of each partition in the request.
@@ -132,20 +136,20 @@ fn reassign(
     let mut changed_partitions = BTreeSet::new();
     let configs = ElectionConfigs::new(view);
     let rules = ElectionRules::new(SafeguardPolicy::of(view));
-    let mut limits = PartitionLimits::new(view);
-    let drained_brokers = limits.drained_brokers(view, targets(view, &request));
+    let mut partition_limits = PartitionLimits::new(view);
+    let drained_brokers = partition_limits.drained_brokers(view, targets(view, &request));
 
     let mut responses = Vec::with_capacity(request.topics.len());
-    for requested in request.topics {
-        let topic = view.image.topic_by_name(&requested.name);
+    for requested_topic in request.topics {
+        let topic = view.image.topic_by_name(&requested_topic.name);
         let topic = topic.map(|topic| (topic, configs.of_topic(topic)));
 
-        let mut partitions = Vec::with_capacity(requested.partitions.len());
-        for requested_partition in &requested.partitions {
+        let mut partitions = Vec::with_capacity(requested_topic.partitions.len());
+        for requested_partition in &requested_topic.partitions {
             let index = requested_partition.partition_index;
             let change = match topic {
-                // Like the Java controller, reject the partitions beyond the limit, and write the
-                // others.
+                // Like the Java controller, reject the partitions beyond the record limit, but
+                // still write the changes of the earlier partitions.
                 Some(_) if records.len() >= RECORDS_PER_OPERATION_MAX => {
                     Err(ErrorCode::UnknownServerError.into())
                 }
@@ -154,13 +158,13 @@ fn reassign(
                     (topic, config),
                     requested_partition,
                     allows_factor_change,
-                    (&mut limits, &drained_brokers),
+                    (&mut partition_limits, &drained_brokers),
                 ),
                 None => Err(ApiError::new(
                     ErrorCode::UnknownTopicOrPartition,
                     format!(
                         "Unable to find a topic named {}.",
-                        topic_names::for_message(&requested.name)
+                        topic_names::for_message(&requested_topic.name)
                     ),
                 )),
             };
@@ -186,7 +190,7 @@ fn reassign(
             );
         }
 
-        let topic = reply::ReassignableTopicResponse::default().with_name(requested.name);
+        let topic = reply::ReassignableTopicResponse::default().with_name(requested_topic.name);
         responses.push(topic.with_partitions(partitions));
     }
 
@@ -198,7 +202,8 @@ fn reassign(
     Decision::atomic(soft.safeguards.finish(view, records), reply)
 }
 
-/// The existing partitions for which the request has target replicas, each with that target.
+/// The current state and the target replicas of each partition that the request reassigns. Unknown
+/// partitions and cancellations are left out.
 fn targets<'a>(
     view: &View<'a>,
     request: &AlterPartitionReassignmentsRequest,
@@ -223,7 +228,7 @@ fn change_for_partition<'a>(
     (topic, config): (TopicRef<'a>, ElectionConfig),
     requested: &ReassignablePartition,
     allows_factor_change: bool,
-    (limits, drained_brokers): (&mut PartitionLimits<'_>, &[i32]),
+    (partition_limits, drained_brokers): (&mut PartitionLimits<'_>, &[i32]),
 ) -> Result<PartitionChangeBuilder<'a>, ApiError> {
     let id = PartitionId(requested.partition_index);
     let Some(old) = topic.partition(id) else {
@@ -247,16 +252,17 @@ fn change_for_partition<'a>(
             if !allows_factor_change {
                 check_replication_factor(old, replicas.len())?;
             }
-            limits.add_reassignment(topic.name(), old, &replicas, drained_brokers)?;
+            partition_limits.add_reassignment(topic.name(), old, &replicas, drained_brokers)?;
             start_reassignment(change, old, replicas)
         }
     };
     Ok(change)
 }
 
-/// Adds the directories to a second change of the same partition. Both changes are computed from
-/// the state before the request. If the first one changes the number of replicas and the second one
-/// keeps the directories, it must repeat them.
+/// Adds the original directories to the second record that a request writes for the same partition.
+/// Both records are computed from the state before the request, so the second record omits
+/// directories that equal the original ones. But the first record may have changed the number of
+/// directories, which then would not match the second record's replicas.
 fn add_directories(view: &View<'_>, record: &mut VersionedRecord) {
     if let Record::PartitionChange(change) = &mut record.record
         && change.replicas.is_some()
@@ -284,29 +290,29 @@ fn cancel_reassignment<'a>(
         return Err(ErrorCode::NoReassignmentInProgress.into());
     }
 
-    let invalid =
+    let invalid_assignment =
         |message: String| Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
     let without_added = |list: &[i32]| -> Vec<i32> {
-        let kept = list.iter().filter(|id| !old.adding().contains(id));
-        kept.copied().collect()
+        let kept_ids = list.iter().filter(|id| !old.adding().contains(id));
+        kept_ids.copied().collect()
     };
     let replicas = without_added(old.replicas());
     let mut isr = without_added(old.isr());
 
     if isr.is_empty() {
         // Only added replicas are in sync, so the remaining ones may lack records.
-        let Some(&first) = replicas.first() else {
+        let Some(&first_replica) = replicas.first() else {
             let message = "Invalid replica assignment: addingReplicas contains all replicas.";
-            return invalid(message.to_owned());
+            return invalid_assignment(message.to_owned());
         };
         if config.election != Election::Unclean {
-            return invalid(format!(
+            return invalid_assignment(format!(
                 "Unable to revert partition assignment for {}:{id} because it would require an \
                  unclean leader election.",
                 topic.name()
             ));
         }
-        isr.push(first);
+        isr.push(first_replica);
     }
 
     Ok(change
@@ -333,7 +339,8 @@ fn start_reassignment<'a>(
         change = change.replicas(replicas);
     }
 
-    // As in the Java controller, empty lists do not replace those of an earlier reassignment.
+    // As in the Java controller, an empty `removing` or `adding` list does not clear the list that
+    // a running reassignment has set.
     if !removing.is_empty() {
         change = change.removing(removing);
     }
@@ -343,27 +350,27 @@ fn start_reassignment<'a>(
     change
 }
 
-/// Rejects a change of the replication factor, compared with the end of the current reassignment
-/// (KIP-860).
+/// Rejects a request that changes the replication factor (KIP-860). During a reassignment, the
+/// current factor is the number of replicas that the partition will have after it.
 fn check_replication_factor(old: Partition<'_>, requested_factor: usize) -> Result<(), ApiError> {
-    let current = if old.reassigning() {
+    let current_factor = if old.reassigning() {
         let kept_replicas = old.replicas().iter().chain(old.adding());
         let kept_replicas = kept_replicas.filter(|id| !old.removing().contains(id));
         kept_replicas.collect::<BTreeSet<_>>().len()
     } else {
         old.replicas().len()
     };
-    if current == requested_factor {
+    if current_factor == requested_factor {
         return Ok(());
     }
     Err(ApiError::new(
         ErrorCode::InvalidReplicationFactor,
-        format!("The replication factor is changed from {current} to {requested_factor}"),
+        format!("The replication factor is changed from {current_factor} to {requested_factor}"),
     ))
 }
 
-/// Handles ListPartitionReassignments v0: the committed reassignments, by topic name. Unknown
-/// partitions and those without a reassignment are omitted.
+/// Handles ListPartitionReassignments v0: lists the ongoing reassignments in the committed image,
+/// grouped by topic. Unknown partitions and partitions without a reassignment are omitted.
 ///
 /// # Errors
 /// `POLICY_VIOLATION` if the request names too many partitions.
@@ -381,9 +388,10 @@ pub(in crate::controller) fn list(
     let image = view.committed;
     let partitions_by_topic: Vec<Vec<FoundPartition<'_>>> = match &request.topics {
         None => {
-            let mut reassigning: Vec<_> = image.partitions_reassigning().collect();
-            reassigning.sort_unstable_by_key(|partition| (partition.topic.name(), partition.index));
-            let topics = reassigning.chunk_by(|a, b| a.topic.id() == b.topic.id());
+            let mut reassigning_partitions: Vec<_> = image.partitions_reassigning().collect();
+            reassigning_partitions
+                .sort_unstable_by_key(|partition| (partition.topic.name(), partition.index));
+            let topics = reassigning_partitions.chunk_by(|a, b| a.topic.id() == b.topic.id());
             topics.map(<[_]>::to_vec).collect()
         }
         Some(topics) => {

@@ -5,7 +5,8 @@ use crate::controller::safeguards::{BrokerList, SafeguardPolicy};
 use crate::image::Image;
 use crate::types::features::MetadataVersion;
 
-/// The features, brokers and broker rankings from which partition changes are computed.
+/// The cluster-wide inputs of a partition change: feature levels, brokers, and the brokers that
+/// elections avoid.
 #[derive(Clone, Copy)]
 pub struct ElectionRules<'a> {
     /// The finalized metadata.version.
@@ -16,7 +17,7 @@ pub struct ElectionRules<'a> {
     pub image: &'a Image,
     /// The brokers that the operator has demoted. Elections rank them after the other brokers.
     pub demoted: BrokerList<'a>,
-    /// The brokers that are listed as sick. Elections rank them even after the demoted ones.
+    /// The brokers that are listed as sick. Elections avoid them even more than demoted brokers.
     pub sick: BrokerList<'a>,
 }
 
@@ -33,7 +34,7 @@ impl<'a> ElectionRules<'a> {
         }
     }
 
-    /// The same rules without demoted and sick brokers, which the Java controller does not know.
+    /// The same rules with no broker demoted or sick. The Java controller has neither concept.
     #[must_use]
     pub const fn without_rankings(self) -> Self {
         Self {
@@ -53,8 +54,8 @@ impl<'a> ElectionRules<'a> {
         }
     }
 
-    /// The sort key of a broker in elections, which prefer the lowest: whether it is sick, and
-    /// whether it is demoted.
+    /// The sort key of a broker in elections: whether it is sick, then whether it is demoted. The
+    /// broker with the lowest key is preferred.
     #[must_use]
     pub fn rank(self, broker: i32) -> (bool, bool) {
         (self.sick.contains(broker), self.demoted.contains(broker))

@@ -19,23 +19,23 @@ pub fn is_true(value: &str) -> bool {
 /// Returns a predicate: whether a topic with the given configs allows unclean elections. It sees
 /// only the configs in the metadata, not the static ones.
 pub fn allows_unclean(image: &Image) -> impl Fn(Option<&ConfigMap>) -> bool + use<> {
-    let default = Layers::of_broker(image, None)
+    let default_config = Layers::of_broker(image, None)
         .lookup(UNCLEAN_ELECTION_CONFIG)
         .next();
-    let default = default.is_some_and(|(_, value)| is_true(value));
+    let is_allowed_by_default = default_config.is_some_and(|(_, value)| is_true(value));
     move |config| {
         config
             .and_then(|configs| configs.get(UNCLEAN_ELECTION_CONFIG))
-            .map_or(default, is_true)
+            .map_or(is_allowed_by_default, is_true)
     }
 }
 
-/// Whether the `sick` broker, which has a replica of the partition, keeps the partition from taking
-/// writes with `acks=all`.
-pub fn blocks_writes(sick: &Diagnosis, partition: Partition<'_>, min_isr: MinIsr<'_>) -> bool {
-    let id = sick.broker.0;
+/// Whether the sick broker in `diagnosis` keeps the partition from accepting writes with
+/// `acks=all`. The broker must have a replica of the partition.
+pub fn blocks_writes(diagnosis: &Diagnosis, partition: Partition<'_>, min_isr: MinIsr<'_>) -> bool {
+    let id = diagnosis.broker.0;
     let is_below_min_isr = partition.isr().len() < min_isr.needed(partition);
-    match sick.illness {
+    match diagnosis.illness {
         _ if partition.leader() < 0 => false,
         Illness::Outdated => false,
         Illness::Unreachable => {
@@ -43,23 +43,27 @@ pub fn blocks_writes(sick: &Diagnosis, partition: Partition<'_>, min_isr: MinIsr
         }
         _ if !partition.isr().contains(&id) => is_below_min_isr,
         Illness::Hung => true,
-        Illness::Lagging | Illness::Unknown => sick.peers.contains(&NodeId(partition.leader())),
+        Illness::Lagging | Illness::Unknown => {
+            diagnosis.peers.contains(&NodeId(partition.leader()))
+        }
     }
 }
 
-/// What the stop of brokers does to a partition. The variants are ordered from worst to mildest.
+/// What stopping some brokers does to a partition. The variants are ordered from worst to mildest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StopOutcome {
     LosesData,
     GoesOffline,
     StopsWrites,
     DelaysRecovery,
-    /// The ISR shrinks to exactly the min ISR. This is the only outcome that allows the stop.
+    /// The ISR shrinks to exactly the min ISR. Unlike the other outcomes, this one is harmless. The
+    /// others can still be accepted: if only sick brokers stop or, except for data loss, with
+    /// `--allow-unavoidable`.
     AtMinIsr,
 }
 
 impl StopOutcome {
-    /// The outcome as a phrase that follows a subject such as "3 partitions".
+    /// The outcome as text for the user, to be printed after a count such as "3 partitions".
     pub const fn description(self) -> &'static str {
         match self {
             Self::LosesData => "could lose messages in an unclean election",
@@ -81,26 +85,28 @@ pub struct ForecastState {
     is_unclean: bool,
 }
 
-/// The result of a stop for one partition.
+/// What stopping some brokers would do to one partition.
 pub struct StopEffect {
+    /// `None` if the partition stays writable with a spare replica above its min ISR.
     pub outcome: Option<StopOutcome>,
+    /// The leader and ISR after the stop.
     pub after: ForecastState,
-    /// The replicas that are not in sync, if the outcome is harmful and would be different with all
-    /// replicas in sync.
+    /// The replicas to wait for, because they are down or not in the ISR. `None` unless the outcome
+    /// is harmful and would be different with all replicas in sync.
     pub out_of_sync_replicas: Option<SmallVec<[i32; 4]>>,
-    /// Whether only sick brokers stop, which the partition cannot use anyway. The outcome is then
-    /// no objection to the stop.
+    /// Whether all stopping replicas are on brokers so sick that the partition cannot use them, and
+    /// stopping them risks no data. The outcome then does not count against the stop.
     pub stops_only_sick_brokers: bool,
 }
 
-/// Forecasts what the stop of some brokers does to the partitions of one topic.
+/// Forecasts what stopping some brokers does to the partitions of one topic.
 pub struct StopForecast<'a> {
     pub rules: ElectionRules<'a>,
-    /// Whether a broker is one of those that stop.
+    /// Whether a broker is among the brokers to be stopped.
     pub is_stopping: &'a dyn Fn(i32) -> bool,
     /// Whether a broker counts as stopped already, although it is not fenced.
     pub is_silent: &'a dyn Fn(i32) -> bool,
-    /// Whether a broker runs, although it is fenced.
+    /// Whether a broker is starting up: its process runs, but it is still fenced.
     pub is_starting: &'a dyn Fn(i32) -> bool,
     pub sick: &'a [Diagnosis],
     pub min_isr: MinIsr<'a>,
@@ -115,49 +121,69 @@ impl StopForecast<'_> {
         let replicas = partition.replicas().iter().copied();
         let can_lead = |id| self.rules.image.may_lead(partition, id);
         let is_up = |id| can_lead(id) || (self.is_starting)(id);
+
+        // The stop affects the partition only if a stopping broker has a running replica of it.
         replicas
             .clone()
             .find(|id| (self.is_stopping)(*id) && is_up(*id))?;
 
+        // Forecast the partition without and with the stop. Both forecasts leave out the replicas
+        // that are unusable already, even if the ISR still lists them.
         let is_down =
             |id| (self.is_silent)(id) || !can_lead(id) || self.is_left_behind(partition, id);
-        let before = self.state_without(found_partition, &is_down);
-        let after =
+        let state_before = self.state_without(found_partition, &is_down);
+        let state_after =
             self.state_without(found_partition, &|id| is_down(id) || (self.is_stopping)(id));
-        let outcome = self.outcome(partition, &before, &after);
+        let outcome = self.outcome(partition, &state_before, &state_after);
 
-        // An election after the stop needs a running replica with all committed messages.
+        // If the partition goes offline, a later election needs another running replica with all
+        // committed messages. There may be none if the leader could acknowledge writes alone (min
+        // ISR 1), or if a replica is down.
         let may_lack_successor = outcome == Some(StopOutcome::GoesOffline)
             && partition.replicas().len() > 1
-            && (before.min_isr < 2 || replicas.clone().any(is_down));
+            && (state_before.min_isr < 2 || replicas.clone().any(is_down));
+
+        // Stopping brokers that are too sick for the partition to use does no further harm. This
+        // exemption does not apply if the stop could lose data.
         let is_useless_replica = |id| self.is_useless(partition, id, &is_down);
-        let is_cure = outcome != Some(StopOutcome::LosesData)
+        let stops_only_sick_brokers = outcome != Some(StopOutcome::LosesData)
             && !may_lack_successor
             && replicas
                 .clone()
                 .filter(|id| (self.is_stopping)(*id))
                 .all(is_useless_replica);
-        let outcome = outcome.filter(|outcome| !is_cure || *outcome != StopOutcome::DelaysRecovery);
 
-        let is_avoidable = !is_cure
+        // Such brokers do not help the partition to recover, so stopping them delays nothing.
+        let outcome = outcome
+            .filter(|outcome| !stops_only_sick_brokers || *outcome != StopOutcome::DelaysRecovery);
+
+        // Waiting can avoid a harmful outcome if the outcome would differ with all replicas in
+        // sync.
+        let is_avoidable = !stops_only_sick_brokers
             && !matches!(outcome, None | Some(StopOutcome::AtMinIsr))
-            && outcome != self.outcome_in_sync(partition, &after);
-        let is_missing = |id: &i32| {
-            (!(self.is_stopping)(*id) || is_up(*id)) && (is_down(*id) || !before.isr.contains(id))
+            && outcome != self.outcome_in_sync(partition, &state_after);
+
+        // Wait for the replicas that are down or outside the ISR. A broker that is to stop and is
+        // down already is not expected to return.
+        let should_wait_for = |id: &i32| {
+            (!(self.is_stopping)(*id) || is_up(*id))
+                && (is_down(*id) || !state_before.isr.contains(id))
         };
+
         Some(StopEffect {
-            out_of_sync_replicas: is_avoidable.then(|| replicas.filter(is_missing).collect()),
+            out_of_sync_replicas: is_avoidable.then(|| replicas.filter(should_wait_for).collect()),
             outcome,
-            after,
-            stops_only_sick_brokers: is_cure,
+            after: state_after,
+            stops_only_sick_brokers,
         })
     }
 
-    /// Whether an unreachable leader that is to stop can drop this follower at any moment, and then
-    /// acknowledge writes alone.
+    /// Whether follower `id` may miss acknowledged writes before the stop. That is so if the leader
+    /// is unreachable and about to be stopped, and the min ISR is 1: the leader can drop the
+    /// follower from the ISR at any moment, and then acknowledge writes alone.
     fn is_left_behind(&self, partition: Partition<'_>, id: i32) -> bool {
-        let is_unreachable_leader = |sick: &Diagnosis| {
-            (sick.broker.0, sick.illness) == (partition.leader(), Illness::Unreachable)
+        let is_unreachable_leader = |diagnosis: &Diagnosis| {
+            (diagnosis.broker.0, diagnosis.illness) == (partition.leader(), Illness::Unreachable)
         };
         self.sick.iter().any(is_unreachable_leader)
             && id != partition.leader()
@@ -165,15 +191,16 @@ impl StopForecast<'_> {
             && self.min_isr.needed(partition) < 2
     }
 
-    /// Whether broker `id` is so sick that the partition cannot use it. A broker that is only
-    /// unreachable still works as a follower, and as a leader that needs or has no follower.
+    /// Whether broker `id` is so sick that the partition cannot use it. A hung broker always is. An
+    /// unreachable broker is only if it is a leader that blocks writes, and another replica remains
+    /// after the stop.
     fn is_useless(&self, partition: Partition<'_>, id: i32, is_down: &dyn Fn(i32) -> bool) -> bool {
-        let remains = |id: &i32| !is_down(*id) && !(self.is_stopping)(*id);
-        let sick = self.sick.iter().find(|diagnosis| diagnosis.broker.0 == id);
-        sick.is_some_and(|sick| match sick.illness {
+        let remains_up = |id: &i32| !is_down(*id) && !(self.is_stopping)(*id);
+        let diagnosis = self.sick.iter().find(|diagnosis| diagnosis.broker.0 == id);
+        diagnosis.is_some_and(|diagnosis| match diagnosis.illness {
             Illness::Unreachable => {
-                blocks_writes(sick, partition, self.min_isr)
-                    && partition.replicas().iter().any(remains)
+                blocks_writes(diagnosis, partition, self.min_isr)
+                    && partition.replicas().iter().any(remains_up)
             }
             illness => illness == Illness::Hung,
         })
@@ -199,9 +226,11 @@ impl StopForecast<'_> {
                 .election(election)
                 .isr(isr.collect());
 
-        // The controller ends a reassignment only together with another change.
-        let is_touched = old.leader() < 0 || old.isr().iter().any(|id| is_down(*id));
-        let record = is_touched
+        // The controller changes the partition only if it is leaderless or loses an ISR member.
+        // Building a record in any other case could complete a reassignment that the controller
+        // would leave running.
+        let needs_change = old.leader() < 0 || old.isr().iter().any(|id| is_down(*id));
+        let record = needs_change
             .then(|| change.record_without_comparison())
             .flatten();
         let record = match record.map(|versioned| versioned.record) {
@@ -224,8 +253,8 @@ impl StopForecast<'_> {
         }
     }
 
-    /// The outcome for a partition that loses its leader. It can lose data if the first replica
-    /// that returns may win an unclean election.
+    /// The outcome for a partition that loses its leader. With unclean elections it can lose data,
+    /// because the first replica to return becomes the leader even if it lacks messages.
     fn leaderless_outcome(&self, replica_count: usize) -> StopOutcome {
         if self.allows_unclean && replica_count > 1 {
             StopOutcome::LosesData
@@ -263,19 +292,19 @@ impl StopForecast<'_> {
         let replica_count = replicas.clone().count();
         match replicas.filter(|id| !(self.is_stopping)(**id)).count() {
             0 => Some(self.leaderless_outcome(replica_count)),
-            remaining => outcome_for_writes(
-                remaining,
+            remaining_count => outcome_for_writes(
+                remaining_count,
                 self.min_isr.needed_with(after.leader, replica_count),
             ),
         }
     }
 }
 
-/// What an ISR of `in_sync` replicas means for writes with `acks=all`, if they require `needed`.
-const fn outcome_for_writes(in_sync: usize, needed: usize) -> Option<StopOutcome> {
-    if in_sync < needed {
+/// What an ISR of `isr_size` replicas means for writes with `acks=all`, which require `min_isr`.
+const fn outcome_for_writes(isr_size: usize, min_isr: usize) -> Option<StopOutcome> {
+    if isr_size < min_isr {
         Some(StopOutcome::StopsWrites)
-    } else if in_sync == needed {
+    } else if isr_size == min_isr {
         Some(StopOutcome::AtMinIsr)
     } else {
         None
