@@ -1,5 +1,6 @@
 //! Moves leaders and changes ISRs when a broker is fenced, unfenced or shut down, or loses a log
-//! directory. Such a *handover* handles one slice of the partitions per step.
+//! directory. This work is called a *handover*. It runs in steps, each of which handles a slice (a
+//! limited number) of the partitions.
 //!
 //! A broker of a large cluster is in the ISRs of a hundred thousand partitions. Changing them in
 //! one step would block all other requests for a quarter of a second. So a step makes at most
@@ -7,26 +8,24 @@
 //!
 //! Changes between two steps need no special handling:
 //!
-//! * Each step is computed from the image at that time. The last step of [`HandoverGoal::Fence`]
-//!   and
-//!   [`HandoverGoal::Shutdown`] checks all partitions and finds at most one slice, so a broker that
-//!   joined
-//!   an ISR again after an earlier step leaves it then.
+//! * Each step is computed from the image at that time. A fencing or shutdown ends only with a
+//!   step that has checked all partitions, and could make all changes that it found. So a broker
+//!   that rejoined an ISR after an earlier step is removed from that ISR again.
 //! * Fencing changes the ISRs first and the registration last. A controller that takes over in
 //!   between finds a silent, unfenced broker and fences it.
 //! * A heartbeat cancels the fencing. Leaders add the broker to their ISRs again, and an election
 //!   gives it back the partitions that became leaderless.
-//! * A controlled shutdown changes the registration first. The broker may stop when the others have
-//!   applied the last step, whose offset is unknown until then. After a change of leadership its
-//!   next heartbeat continues the shutdown.
+//! * A controlled shutdown changes the registration first. The broker may stop when the other
+//!   brokers have applied the records of the last step, whose offset is unknown before that step.
+//!   After a controller failover, the broker's next heartbeat continues the shutdown.
 //! * Unfencing changes the registration first, too, so that the broker can lead all partitions that
 //!   become leaderless later. A controller that takes over checks all leaderless partitions once.
 //! * Failed log directories are removed from the registration last. Brokers report them with every
 //!   heartbeat, so a controller that takes over is notified again.
-//! * A task belongs to an incarnation and ends when another one has registered.
+//! * A task belongs to one incarnation of its broker, and ends when a new incarnation registers.
 //!
-//! The Java controller gives no stronger guarantee: it computes the changes at once, but writes
-//! them in batches of which the last ones may be lost with the leadership.
+//! The Java controller gives no stronger guarantee. It computes all changes at once, but writes
+//! them in several batches, and a failover may lose the last batches.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -57,15 +56,17 @@ impl HandoverGoal {
     }
 }
 
-/// The remaining work of one broker's handover.
+/// The remaining leader and ISR changes for one broker's fencing, unfencing, shutdown or disk
+/// failure.
 #[derive(Clone, Debug)]
 pub(super) struct HandoverTask {
     /// The id and epoch of the broker, or `None` for a task that elects leaders among all brokers.
     broker: Option<(NodeId, BrokerEpoch)>,
     goal: HandoverGoal,
     position: ScanPosition,
-    /// Whether the first pass has ended. It covers the partitions that the broker leads or, for
-    /// [`HandoverGoal::RemoveDirectories`], those in the failed directories.
+    /// Whether the first pass over the partitions has ended. That pass covers the partitions that
+    /// the broker leads or, for [`HandoverGoal::RemoveDirectories`], the partitions in the failed
+    /// directories.
     is_first_pass_done: bool,
     /// The offset of the last record that elected a new leader, and the time until which the next
     /// step waits for the commit of that record.
@@ -76,8 +77,8 @@ pub(super) struct HandoverTask {
 /// them.
 const COMMIT_WAIT_MS: u64 = 25;
 
-/// The queue of unfinished handovers: at most one task per broker, and one more for its failed
-/// directories.
+/// The queue of unfinished fencings, unfencings, shutdowns and removals of failed directories. A
+/// broker has at most two tasks: one for its state, and one for its failed directories.
 #[derive(Clone, Debug, Default)]
 pub struct Handovers {
     tasks: VecDeque<HandoverTask>,
@@ -104,20 +105,22 @@ impl Handovers {
         !self.tasks.is_empty()
     }
 
-    /// The earliest time for periodic work, given that the records below `committed` are committed.
-    /// A further step would delay the commit of the new leaders, so it waits for that commit,
-    /// unless another task is queued.
+    /// The time until which periodic work pauses, so that another step does not delay the commit of
+    /// newly elected leaders. There is no pause once their records are below `committed_end`, or if
+    /// a second task is queued.
     #[must_use]
-    pub fn paused_until(&self, committed: Offset) -> Instant {
+    pub fn paused_until(&self, committed_end: Offset) -> Instant {
         match self.tasks.front().and_then(|task| task.commit_wait) {
-            Some((last_election, until)) if committed <= last_election && self.tasks.len() == 1 => {
-                until
+            Some((last_election_offset, pause_end))
+                if committed_end <= last_election_offset && self.tasks.len() == 1 =>
+            {
+                pause_end
             }
             _ => Instant(0),
         }
     }
 
-    /// Whether the next step belongs to a task that is not for broker `id`.
+    /// Whether a task is first in the queue, and is not for broker `id`.
     pub(in crate::controller) fn is_next_step_for_other_broker(&self, id: NodeId) -> bool {
         self.tasks
             .front()
@@ -164,12 +167,12 @@ impl Handovers {
 
         let mut task = self.take_or_create_task(broker, HandoverGoal::Elect);
         let cause = BrokerChange::Unfencing(broker.id);
-        let next = elect_leaderless(view, cause, true, ScanPosition::default(), records);
-        if let Some(position) = next {
+        let next_position = elect_leaderless(view, cause, true, ScanPosition::default(), records);
+        if let Some(position) = next_position {
             task.position = position;
             self.tasks.push_back(task);
         }
-        next.is_none()
+        next_position.is_none()
     }
 
     /// Removes the broker's replicas in failed directories from the ISRs, and then removes the
@@ -178,13 +181,13 @@ impl Handovers {
         &mut self,
         view: &View<'_>,
         broker: &Broker,
-        offline: &[Uuid],
+        offline_directories: &[Uuid],
         records: &mut DecisionDraft<'_>,
     ) {
-        let offline: BTreeSet<&Uuid> = offline.iter().collect();
-        let registered = broker.directories.iter().copied();
-        let failed_directories: Vec<Uuid> = registered
-            .filter(|directory| offline.contains(directory))
+        let offline_directories: BTreeSet<&Uuid> = offline_directories.iter().collect();
+        let registered_directories = broker.directories.iter().copied();
+        let failed_directories: Vec<Uuid> = registered_directories
+            .filter(|directory| offline_directories.contains(directory))
             .collect();
         if !failed_directories.is_empty() {
             let task = self
@@ -210,12 +213,17 @@ impl Handovers {
         }
     }
 
-    /// Queues another check of all leaderless partitions, because a request has failed after a
-    /// broker left some of its ISRs. That broker stays unfenced, so no unfencing will elect it.
+    /// Queues elections for all leaderless partitions. This is needed when a request fails after it
+    /// has removed a broker from some ISRs: the broker is still unfenced, so no unfencing will
+    /// elect it for the partitions that became leaderless.
     pub(in crate::controller) fn elect_later(&mut self) {
         let task = HandoverTask::new(None, HandoverGoal::Elect);
-        match self.tasks.iter_mut().find(|queued| queued.broker.is_none()) {
-            Some(queued) => *queued = task,
+        match self
+            .tasks
+            .iter_mut()
+            .find(|queued_task| queued_task.broker.is_none())
+        {
+            Some(queued_task) => *queued_task = task,
             None => self.tasks.push_back(task),
         }
     }
@@ -238,8 +246,9 @@ impl Handovers {
         }
     }
 
-    /// Takes the broker's task for this goal, or creates one. A task with another goal is dropped:
-    /// the new goal includes it or makes it obsolete.
+    /// Removes the broker's task for this goal from the queue and returns it, or creates a new
+    /// task. A task of the broker with another goal is dropped, because the new goal includes it or
+    /// makes it obsolete. Tasks for failed directories are independent of the other tasks.
     fn take_or_create_task(&mut self, broker: &Broker, goal: HandoverGoal) -> HandoverTask {
         let incarnation = Some((broker.id, broker.epoch));
         let is_replaced = |task: &HandoverTask| {
@@ -261,22 +270,22 @@ impl Handovers {
         mut task: HandoverTask,
         records: &mut DecisionDraft<'_>,
     ) -> bool {
-        let next = match (task.broker, &task.goal) {
+        let next_position = match (task.broker, &task.goal) {
             (Some((id, _)), HandoverGoal::Fence | HandoverGoal::Shutdown) => {
                 leave_isrs_leaders_first(view, id, &mut task, records)
             }
             (Some((id, _)), HandoverGoal::RemoveDirectories(failed_directories)) => {
-                let next = leave_directories(view, id, failed_directories, &task, records);
+                let next_position = leave_directories(view, id, failed_directories, &task, records);
                 // If the first pass took several steps, replicas may have joined ISRs again
                 // meanwhile, so a second pass follows.
-                if next.is_none()
+                if next_position.is_none()
                     && !task.is_first_pass_done
                     && task.position != ScanPosition::default()
                 {
                     task.is_first_pass_done = true;
                     Some(ScanPosition::default())
                 } else {
-                    next
+                    next_position
                 }
             }
             (broker, _) => elect_leaderless(
@@ -287,7 +296,7 @@ impl Handovers {
                 records,
             ),
         };
-        if let Some(position) = next {
+        if let Some(position) = next_position {
             task.position = position;
             self.tasks.push_front(task);
             return false;
@@ -380,9 +389,9 @@ pub(in crate::controller) fn step(
     }
 }
 
-/// Removes the broker from the next slice of its ISRs. Producers wait for new leaders, so the
-/// partitions that it leads come first if one step is not enough for all changes. Returns the
-/// position to continue from, or `None` when no partition is left.
+/// Runs one step of removing the broker from its ISRs. If one step is not enough for all changes,
+/// the partitions that the broker leads come first, because producers wait for their new leaders.
+/// Returns the position to continue from, or `None` when no partition is left.
 fn leave_isrs_leaders_first(
     view: &View<'_>,
     id: NodeId,
@@ -393,57 +402,72 @@ fn leave_isrs_leaders_first(
         return leaders::leave_isrs(view, id, task.position, records);
     }
 
-    // If all changes fit into this step, their order does not matter. The partitions that the
-    // broker leads have it in the ISR too, and are cheaper to find, so they are counted first.
-    let start = ScanPosition::default();
-    let earlier_count = records.len();
-    let capacity = view.settings.changes_per_step.saturating_sub(earlier_count);
+    // If all changes fit into this step, their order does not matter. The led partitions are a
+    // subset of the partitions with the broker in the ISR, and are cheaper to count. So they are
+    // compared with the limit first.
+    let start_position = ScanPosition::default();
+    let earlier_record_count = records.len();
+    let records_left = view
+        .settings
+        .changes_per_step
+        .saturating_sub(earlier_record_count);
     let mut led_partitions = view.image.partitions_with_leader(id);
-    let isr_partitions = || view.image.partitions_with_isr_member_around(id, start);
-    if task.position == start
-        && led_partitions.nth(capacity).is_none()
-        && isr_partitions().nth(capacity).is_none()
+    let isr_partitions = || {
+        view.image
+            .partitions_with_isr_member_around(id, start_position)
+    };
+    if task.position == start_position
+        && led_partitions.nth(records_left).is_none()
+        && isr_partitions().nth(records_left).is_none()
     {
-        return leaders::leave_isrs(view, id, start, records);
+        return leaders::leave_isrs(view, id, start_position, records);
     }
 
-    records.reserve(capacity.min(leaders::CHANGES_PER_STEP));
-    if let Some(next) = leaders::leave_led_partitions(view, id, task.position, records) {
-        return Some(next);
+    records.reserve(records_left.min(leaders::CHANGES_PER_STEP));
+    if let Some(next_position) = leaders::leave_led_partitions(view, id, task.position, records) {
+        return Some(next_position);
     }
     task.is_first_pass_done = true;
 
-    // Let the new leaders commit before the broker leaves the ISRs in which it only follows.
+    // End the step here, so that the new leaders are committed before the broker leaves the ISRs in
+    // which it is only a follower.
     let mut current_leaders = isr_partitions().map(|(_, partition)| partition.state.leader());
-    if records.len() > earlier_count && current_leaders.any(|leader| leader >= 0 && leader != id.0)
+    if records.len() > earlier_record_count
+        && current_leaders.any(|leader| leader >= 0 && leader != id.0)
     {
         task.commit_wait = Some((
             view.last_offset_of(records),
             view.now.instant.plus_ms(COMMIT_WAIT_MS),
         ));
-        return Some(start);
+        return Some(start_position);
     }
 
-    // The image does not have this step's records yet, so their partitions must be skipped.
+    // Skip the partitions that this step has already changed: the image still shows the broker in
+    // their ISRs.
     let partition_key = |versioned: &VersionedRecord| match &versioned.record {
         Record::PartitionChange(change) => Some((change.topic_id, change.partition_id)),
         _ => None,
     };
-    let changed = BTreeSet::from_iter(records[earlier_count..].iter().filter_map(partition_key));
-    let unchanged = isr_partitions()
-        .filter(|(_, partition)| !changed.contains(&(partition.topic.id(), partition.index.0)));
+    let changed_partitions = BTreeSet::from_iter(
+        records[earlier_record_count..]
+            .iter()
+            .filter_map(partition_key),
+    );
+    let unchanged_partitions = isr_partitions().filter(|(_, partition)| {
+        !changed_partitions.contains(&(partition.topic.id(), partition.index.0))
+    });
     leaders::update_slice(
         view,
         BrokerChange::LeavesIsrs(id),
-        unchanged,
+        unchanged_partitions,
         usize::MAX,
         records,
     )
 }
 
-/// Updates a slice of the partitions with replicas in failed directories. The first pass checks all
-/// of them, most of which need no change if the replica is not in sync; the second pass checks
-/// those that joined the ISR again. If the first pass takes a single step, there is no second one.
+/// Runs one step of removing the broker's replicas in failed directories from the ISRs. The first
+/// pass checks all partitions in these directories. The second pass checks only the partitions
+/// whose replica has rejoined the ISR; it is skipped if the first pass took a single step.
 fn leave_directories(
     view: &View<'_>,
     id: NodeId,
@@ -456,8 +480,9 @@ fn leave_directories(
     let from = task.position;
 
     if task.is_first_pass_done {
-        let in_sync = image.partitions_in_sync_in_directories_around(id, failed_directories, from);
-        return leaders::update_slice(view, cause, in_sync, usize::MAX, records);
+        let in_sync_partitions =
+            image.partitions_in_sync_in_directories_around(id, failed_directories, from);
+        return leaders::update_slice(view, cause, in_sync_partitions, usize::MAX, records);
     }
     let partitions = image.partitions_in_directories_from(id, failed_directories, from);
     leaders::update_slice(view, cause, partitions, CHECKS_MAX, records)
@@ -470,8 +495,8 @@ fn directory_removal_record(
     failed_directories: &[Uuid],
 ) -> Option<VersionedRecord> {
     let broker = image.broker(id)?;
-    let registered = broker.directories.iter().copied();
-    let online_directories: Vec<Uuid> = registered
+    let registered_directories = broker.directories.iter().copied();
+    let online_directories: Vec<Uuid> = registered_directories
         .filter(|directory| !failed_directories.contains(directory))
         .collect();
     tracing::warn!(
@@ -485,9 +510,10 @@ fn directory_removal_record(
     Some(change)
 }
 
-/// Updates a slice of the leaderless partitions. When a broker was unfenced, `checks_all` is set:
-/// as in the Java controller, a partition without a new leader may still lose its eligible
-/// replicas. A task without a broker checks only partitions that could have a leader.
+/// Runs one step of elections for leaderless partitions. Without `checks_all`, it checks only the
+/// partitions that an active broker could lead. `checks_all` is set when a broker was unfenced: as
+/// in the Java controller, the ELR of a partition may then change even if the partition gets no
+/// leader.
 fn elect_leaderless(
     view: &View<'_>,
     cause: BrokerChange,
@@ -496,6 +522,6 @@ fn elect_leaderless(
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     let may_lead = |id| checks_all || view.image.broker(id).is_some_and(Broker::is_active);
-    let leaderless = view.image.partitions_without_leader_from(may_lead, from);
-    leaders::update_slice(view, cause, leaderless, CHECKS_MAX, records)
+    let leaderless_partitions = view.image.partitions_without_leader_from(may_lead, from);
+    leaders::update_slice(view, cause, leaderless_partitions, CHECKS_MAX, records)
 }

@@ -31,8 +31,8 @@ pub struct BrokerRollback {
 }
 
 impl SoftState {
-    /// The state to [restore](Self::restore) if the decision on this request cannot be written;
-    /// `None` if the request does not change any.
+    /// Saves the broker state that this request may change, to be [restored](Self::restore) if the
+    /// request's records cannot be written. Returns `None` if the request changes no such state.
     #[must_use]
     pub fn rollback_for_request(&self, request: &Request) -> Option<BrokerRollback> {
         let id = match request {
@@ -99,19 +99,19 @@ pub(in crate::controller) fn decide(
 
     // A broker has caught up when it has applied its own registration record.
     let metadata_offset = request.current_metadata_offset;
-    let registered_at = view.image.registered_at(id);
-    let caught_up = registered_at.is_some_and(|offset| metadata_offset >= offset.0);
+    let registration_offset = view.image.registered_at(id);
+    let is_caught_up = registration_offset.is_some_and(|offset| metadata_offset >= offset.0);
     let current = current_state(soft, broker);
-    let unfencing = soft.safeguards.decide_heartbeat(view, broker, &request);
-    let may_unfence = unfencing == UnfenceDecision::Allow;
-    let is_ready = caught_up && may_unfence;
+    let unfence_decision = soft.safeguards.decide_heartbeat(view, broker, &request);
+    let may_unfence = unfence_decision == UnfenceDecision::Allow;
+    let is_ready = is_caught_up && may_unfence;
     let mut next = next_state(view, soft, broker, current, is_ready, &request);
     if next != current {
         tracing::info!("Broker {id} changes from {current:?} to {next:?}");
     }
 
-    // The shutdown guard counts a shutdown by its record, which a broker that leads nothing would
-    // not get otherwise.
+    // The shutdown guard recognizes a stopping broker by its controlled-shutdown record. A broker
+    // that leads no partition goes straight to `ShutdownNow`, so that record is added here.
     let mut records = soft.safeguards.draft(view);
     if next == ControlState::ShutdownNow
         && broker.is_active()
@@ -122,8 +122,9 @@ pub(in crate::controller) fn decide(
 
     let handovers = &mut soft.handovers;
     let mut is_shutdown_done = None;
-    // A controlled shutdown whose final offset is still unknown is continued even without a change
-    // of state: its task may have been replaced when the session expired.
+    // A shutdown offset of `i64::MAX` marks a controlled shutdown that is unfinished. Continue it
+    // even if the state does not change, because a fencing may have replaced its task when the
+    // session expired.
     if next != current || soft.brokers.shutdown_offset(id) == Some(i64::MAX) {
         let is_done = match next {
             ControlState::Fenced | ControlState::ShutdownNow => {
@@ -152,15 +153,15 @@ pub(in crate::controller) fn decide(
     soft.safeguards.on_heartbeat_decided(view, broker, outcome);
 
     if metadata_version(view.image).directory_assignment() {
-        let offline = &request.offline_log_dirs;
-        handovers.handle_failed_directories(view, broker, offline, &mut records);
+        let offline_directories = &request.offline_log_dirs;
+        handovers.handle_failed_directories(view, broker, offline_directories, &mut records);
     }
     if metadata_version(view.image).cordoned_log_dirs() {
         records.extend(cordoned_dirs_record(broker, request.cordoned_log_dirs));
     }
 
-    // The broker may stop once the others have applied the last record of its handover. That offset
-    // is unknown while steps remain.
+    // The broker may stop once the other brokers have applied the last record that removes it from
+    // an ISR. While steps remain, that record's offset is unknown, which `i64::MAX` stands for.
     if let Some(is_done) = is_shutdown_done {
         let offset = if is_done {
             view.last_offset_of(&records).0
@@ -174,7 +175,7 @@ pub(in crate::controller) fn decide(
     }
 
     let reply = BrokerHeartbeatResponse::default()
-        .with_is_caught_up(caught_up)
+        .with_is_caught_up(is_caught_up)
         .with_is_fenced(next.is_fenced())
         .with_should_shut_down(next == ControlState::ShutdownNow);
     Ok(Decision::non_atomic(
@@ -221,8 +222,8 @@ fn current_state(soft: &SoftState, broker: &Broker) -> ControlState {
     }
 }
 
-/// The state to which a heartbeat moves the broker. `is_ready` says whether it has caught up and
-/// the safeguards allow its unfencing.
+/// The state to which a heartbeat moves the broker. `is_ready` says whether the broker has caught
+/// up with the metadata log and the safeguards allow its unfencing.
 fn next_state(
     view: &View<'_>,
     soft: &mut SoftState,
@@ -244,7 +245,8 @@ fn next_state(
 
     match current {
         ControlState::Fenced if request.want_shut_down => ControlState::ShutdownNow,
-        // Unfencing it here would elect it in its failed directory, so the next heartbeat does.
+        // Unfencing the broker now could elect its replicas in the failed directory. This heartbeat
+        // removes the directory, and a later heartbeat unfences the broker.
         ControlState::Fenced if has_new_failed_directory() => ControlState::Fenced,
         ControlState::Fenced if !request.want_fence && is_ready => ControlState::Unfenced,
         ControlState::Fenced => ControlState::Fenced,
@@ -284,13 +286,16 @@ fn next_state(
 
 /// The record for a change of the broker's cordoned directories (KIP-1066). The first reported list
 /// always counts as a change, even an empty one.
-fn cordoned_dirs_record(broker: &Broker, reported: Option<Vec<Uuid>>) -> Option<VersionedRecord> {
-    let reported = reported?;
+fn cordoned_dirs_record(
+    broker: &Broker,
+    reported_dirs: Option<Vec<Uuid>>,
+) -> Option<VersionedRecord> {
+    let reported_dirs = reported_dirs?;
     let as_set = |directories: &[Uuid]| directories.iter().copied().collect::<BTreeSet<_>>();
-    let registered = broker.cordoned.as_deref().map(as_set);
-    (registered != Some(as_set(&reported))).then(|| {
+    let registered_dirs = broker.cordoned.as_deref().map(as_set);
+    (registered_dirs != Some(as_set(&reported_dirs))).then(|| {
         leaders::registration_change(3, broker.id, broker.epoch, |record| {
-            record.cordoned_log_dirs = Some(reported);
+            record.cordoned_log_dirs = Some(reported_dirs);
         })
     })
 }

@@ -24,8 +24,8 @@ pub(in crate::controller) fn decide(
     let epoch = request.broker_epoch;
     check_epoch(view, NodeId(id), BrokerEpoch(epoch))?;
 
-    let first = view.image.next_producer_id();
-    let Some(next) = first.checked_add(i64::from(BLOCK_SIZE)) else {
+    let block_start = view.image.next_producer_id();
+    let Some(next_block_start) = block_start.checked_add(i64::from(BLOCK_SIZE)) else {
         return Err(ApiError::new(
             ErrorCode::UnknownServerError,
             "Exhausted all producerIds as the next block's end producerId has exceeded the int64 \
@@ -36,11 +36,11 @@ pub(in crate::controller) fn decide(
     let record = ProducerIdsRecord {
         broker_id: id,
         broker_epoch: epoch,
-        next_producer_id: next,
+        next_producer_id: next_block_start,
         ..ProducerIdsRecord::default()
     };
     let reply = AllocateProducerIdsResponse::default()
-        .with_producer_id_start(ProducerId(first))
+        .with_producer_id_start(ProducerId(block_start))
         .with_producer_id_len(BLOCK_SIZE);
     let records = vec![Record::ProducerIds(record).at(0)];
     Ok(Decision::non_atomic(

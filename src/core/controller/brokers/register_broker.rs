@@ -28,18 +28,20 @@ pub(in crate::controller) fn decide(
     version: i16,
     request: BrokerRegistrationRequest,
 ) -> Result<Decision, ApiError> {
-    let registered = view.image.broker(NodeId(request.broker_id.0));
+    let registered_broker = view.image.broker(NodeId(request.broker_id.0));
     let listener = request.listeners.first();
     let address = listener.map(|first| format!("{}:{}", quote(&first.host), first.port));
-    let registering = PendingRegistration {
+    let pending = PendingRegistration {
         version,
-        previous_epoch: registered.map(|broker| broker.epoch),
+        previous_epoch: registered_broker.map(|broker| broker.epoch),
         request,
         position: ScanPosition::default(),
     };
 
-    step(view, soft, registering).inspect_err(|error| {
-        if let (ErrorCode::DuplicateBrokerRegistration, Some(broker)) = (error.code, registered) {
+    step(view, soft, pending).inspect_err(|error| {
+        if let (ErrorCode::DuplicateBrokerRegistration, Some(broker)) =
+            (error.code, registered_broker)
+        {
             soft.safeguards
                 .on_duplicate_registration(view, broker, address);
         }
@@ -57,12 +59,12 @@ impl PendingRegistration {
 pub(in crate::controller) fn step(
     view: &View<'_>,
     soft: &mut SoftState,
-    registering: PendingRegistration,
+    pending: PendingRegistration,
 ) -> Result<Decision, ApiError> {
-    let id = registering.broker();
-    let incarnation = registering.request.incarnation_id;
+    let id = pending.broker();
+    let incarnation = pending.request.incarnation_id;
 
-    register(view, soft, registering).inspect_err(|error| {
+    register(view, soft, pending).inspect_err(|error| {
         if error.code == ErrorCode::DuplicateBrokerRegistration {
             soft.brokers.mark_possibly_crashed(id);
             soft.safeguards.on_registration_delayed(view, id);
@@ -81,16 +83,17 @@ pub(in crate::controller) fn step(
 fn register(
     view: &View<'_>,
     soft: &mut SoftState,
-    mut registering: PendingRegistration,
+    mut pending: PendingRegistration,
 ) -> Result<Decision, ApiError> {
-    let id = registering.broker();
-    let request = &registering.request;
-    let existing = view.image.broker(id);
-    check_identity(view, soft, existing, request)?;
-    let same_incarnation = existing.filter(|broker| broker.incarnation == request.incarnation_id);
+    let id = pending.broker();
+    let request = &pending.request;
+    let registered_broker = view.image.broker(id);
+    check_identity(view, soft, registered_broker, request)?;
+    let same_incarnation_broker =
+        registered_broker.filter(|broker| broker.incarnation == request.incarnation_id);
     // Another incarnation may have registered since the first step of this request.
-    if same_incarnation.is_none()
-        && existing.is_some_and(|broker| registering.previous_epoch != Some(broker.epoch))
+    if same_incarnation_broker.is_none()
+        && registered_broker.is_some_and(|broker| pending.previous_epoch != Some(broker.epoch))
     {
         return Err(duplicate_registration());
     }
@@ -101,15 +104,17 @@ fn register(
     check_features(view, request)?;
 
     let mut records = soft.safeguards.draft(view);
-    if let Some(existing) = same_incarnation {
+    if let Some(registered_broker) = same_incarnation_broker {
         // The running process repeats or updates its registration, so it keeps its epoch and state.
-        record.fenced = existing.fenced;
-        record.in_controlled_shutdown = existing.in_controlled_shutdown;
-        record.broker_epoch = existing.epoch.0;
+        record.fenced = registered_broker.fenced;
+        record.in_controlled_shutdown = registered_broker.in_controlled_shutdown;
+        record.broker_epoch = registered_broker.epoch.0;
     } else {
-        // A broker proves a clean shutdown with the epoch that it stored then (KIP-966).
-        let was_clean_shutdown = registering.version >= 3
-            && existing.is_some_and(|broker| broker.epoch.0 == request.previous_broker_epoch);
+        // A broker stores its epoch at a clean shutdown. Sending the registered epoch back
+        // therefore proves that the shutdown was clean (KIP-966).
+        let was_clean_shutdown = pending.version >= 3
+            && registered_broker
+                .is_some_and(|broker| broker.epoch.0 == request.previous_broker_epoch);
         records.extend(soft.safeguards.prepare_registration(
             view,
             &soft.brokers,
@@ -118,20 +123,21 @@ fn register(
             &request.log_dirs,
         ));
 
-        // The safeguards' records may have filled this step already.
-        let from = registering.position;
-        let next = if records.len() < view.settings.changes_per_step {
+        // The safeguards' records may have reached the limit for one step. The removal from the
+        // ISRs then waits for the next step.
+        let from = pending.position;
+        let next_position = if records.len() < view.settings.changes_per_step {
             leaders::remove_incarnation(view, id, was_clean_shutdown, from, &mut records)
         } else {
             Some(from)
         };
-        if let Some(position) = next {
-            registering.position = position;
+        if let Some(position) = next_position {
+            pending.position = position;
             let reply = Reply::BrokerRegistration(BrokerRegistrationResponse::default());
             return Ok(Decision::unfinished(
                 soft.safeguards.finish(view, records),
                 reply,
-                registering,
+                pending,
             ));
         }
         record.broker_epoch = view.next_offset.0;
@@ -167,30 +173,35 @@ fn invalid_registration(message: String) -> ApiError {
 fn check_identity(
     view: &View<'_>,
     soft: &SoftState,
-    existing: Option<&Broker>,
+    registered_broker: Option<&Broker>,
     request: &BrokerRegistrationRequest,
 ) -> Result<(), ApiError> {
-    let expected = &view.settings.cluster_id;
+    let local_cluster_id = &view.settings.cluster_id;
     let cluster_id = request.cluster_id.as_str();
-    if cluster_id != expected {
+    if cluster_id != local_cluster_id {
         return Err(ApiError::new(
             ErrorCode::InconsistentClusterId,
-            format!("Expected cluster ID {expected}, but got cluster ID {cluster_id}"),
+            format!("Expected cluster ID {local_cluster_id}, but got cluster ID {cluster_id}"),
         ));
     }
     check_node_id(request.broker_id.0).map_err(invalid_registration)?;
 
-    if let Some(existing) = existing {
+    if let Some(registered_broker) = registered_broker {
         let session_ms = view.settings.session_timeout_ms;
-        let has_session =
-            soft.brokers
-                .has_session(existing.id, existing.epoch, view.now.instant, session_ms);
+        let has_session = soft.brokers.has_session(
+            registered_broker.id,
+            registered_broker.epoch,
+            view.now.instant,
+            session_ms,
+        );
 
-        // Kafka 3.9 does not wait for the session of a fenced broker, and Kafka 4 does. A broker
-        // stores its epoch only when it has closed its logs.
-        let has_stopped = existing.fenced && existing.epoch.0 == request.previous_broker_epoch;
+        // Kafka 3.9 lets a new process register during the session of a fenced broker, whereas
+        // Kafka 4 waits for the session to expire. A matching previous epoch proves that the old
+        // process has stopped, because a broker stores its epoch only after it has closed its logs.
+        let has_stopped =
+            registered_broker.fenced && registered_broker.epoch.0 == request.previous_broker_epoch;
         let is_id_free = has_stopped && metadata_version(view.image).is_of_kafka_3();
-        if has_session && !is_id_free && existing.incarnation != request.incarnation_id {
+        if has_session && !is_id_free && registered_broker.incarnation != request.incarnation_id {
             return Err(duplicate_registration());
         }
     }
@@ -233,7 +244,7 @@ fn check_directories(
         .brokers()
         .values()
         .filter(|broker| broker.id != id);
-    let owners: BTreeMap<Uuid, NodeId> = other_brokers
+    let directory_owners: BTreeMap<Uuid, NodeId> = other_brokers
         .flat_map(|broker| {
             broker
                 .directories
@@ -242,7 +253,7 @@ fn check_directories(
         })
         .collect();
     for directory in &request.log_dirs {
-        if let Some(owner) = owners.get(directory) {
+        if let Some(owner) = directory_owners.get(directory) {
             let directory = base64url(*directory);
             return Err(invalid_registration(format!(
                 "Broker {owner} is already registered with directory {directory}"
@@ -252,8 +263,8 @@ fn check_directories(
     Ok(())
 }
 
-/// Checks that the broker supports the finalized level of every feature. For a feature that it does
-/// not list, it supports only level 0.
+/// Checks that the broker supports the finalized level of every feature. A broker supports only
+/// level 0 of a feature that its request does not list.
 fn check_features(view: &View<'_>, request: &BrokerRegistrationRequest) -> Result<(), ApiError> {
     let finalized_level = |name: &str| match name {
         KRAFT_VERSION => view.kraft_version,
@@ -328,10 +339,10 @@ pub(in crate::controller) fn check_epoch<'a>(
     id: NodeId,
     epoch: BrokerEpoch,
 ) -> Result<&'a Broker, ApiError> {
-    let stale = |message| Err(ApiError::new(ErrorCode::StaleBrokerEpoch, message));
+    let stale_epoch_error = |message| Err(ApiError::new(ErrorCode::StaleBrokerEpoch, message));
     match view.image.broker(id) {
-        None => stale(format!("No broker registration found for broker id {id}")),
-        Some(broker) if broker.epoch != epoch => stale(format!(
+        None => stale_epoch_error(format!("No broker registration found for broker id {id}")),
+        Some(broker) if broker.epoch != epoch => stale_epoch_error(format!(
             "Expected broker epoch {}, but got broker epoch {epoch}",
             broker.epoch
         )),

@@ -21,14 +21,14 @@ pub fn local_registration(
     incarnation: Uuid,
     listeners: Vec<ControllerEndpoint>,
 ) -> Registration {
-    let listener = |endpoint: ControllerEndpoint| {
+    let to_listener = |endpoint: ControllerEndpoint| {
         Listener::default()
             .with_name(StrBytes::from_string(endpoint.name))
             .with_host(StrBytes::from_string(endpoint.host))
             .with_port(endpoint.port)
             .with_security_protocol(endpoint.security_protocol)
     };
-    let feature = |(name, (min, max)): (&String, &(i16, i16))| {
+    let to_feature = |(name, (min, max)): (&String, &(i16, i16))| {
         Feature::default()
             .with_name(StrBytes::from_string(name.clone()))
             .with_min_supported_version(*min)
@@ -38,8 +38,8 @@ pub fn local_registration(
     Registration::default()
         .with_controller_id(settings.node_id.0)
         .with_incarnation_id(incarnation)
-        .with_listeners(listeners.into_iter().map(listener).collect())
-        .with_features(settings.supported_features.iter().map(feature).collect())
+        .with_listeners(listeners.into_iter().map(to_listener).collect())
+        .with_features(settings.supported_features.iter().map(to_feature).collect())
 }
 
 /// Handles ControllerRegistration: writes the controller's registration, which replaces an earlier
@@ -60,14 +60,14 @@ pub(in crate::controller) fn decide(
         ));
     }
 
-    let invalid = |message| ApiError::new(ErrorCode::InvalidRequest, message);
-    check_node_id(request.controller_id).map_err(invalid)?;
+    let invalid_request = |message| ApiError::new(ErrorCode::InvalidRequest, message);
+    check_node_id(request.controller_id).map_err(invalid_request)?;
     let (endpoints, features) = endpoints_and_features!(request);
     let record = RegisterControllerRecord {
         controller_id: request.controller_id,
         incarnation_id: request.incarnation_id,
         zk_migration_ready: false,
-        end_points: check_endpoints(&endpoints).map_err(invalid)?,
+        end_points: check_endpoints(&endpoints).map_err(invalid_request)?,
         features,
         ..RegisterControllerRecord::default()
     };

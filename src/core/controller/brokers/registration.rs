@@ -33,20 +33,23 @@ pub(super) fn check_node_id(id: i32) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the [unique endpoints](unique_endpoints), or an error if one of them is invalid. The
-/// Java controller accepts an endpoint without a host or port, and fails on the other errors.
+/// Returns the [unique endpoints](unique_endpoints), or an error if an endpoint is invalid. The
+/// Java controller also rejects a missing name and an unknown security protocol, but accepts an
+/// endpoint without a host or port.
 pub(super) fn check_endpoints(endpoints: &[Endpoint]) -> Result<Vec<Endpoint>, String> {
-    let unique = unique_endpoints(endpoints).map_err(|invalid| match invalid.name.as_str() {
-        "" => "A listener has no name".to_owned(),
-        name => {
-            let protocol = invalid.security_protocol;
-            format!("Unknown security protocol {protocol} in listener {name}")
+    let deduplicated_endpoints = unique_endpoints(endpoints).map_err(|invalid_endpoint| {
+        match invalid_endpoint.name.as_str() {
+            "" => "A listener has no name".to_owned(),
+            name => {
+                let protocol = invalid_endpoint.security_protocol;
+                format!("Unknown security protocol {protocol} in listener {name}")
+            }
         }
     })?;
 
     for Endpoint {
         name, host, port, ..
-    } in &unique
+    } in &deduplicated_endpoints
     {
         if host.is_empty() {
             return Err(format!("Listener {name} has no host"));
@@ -55,7 +58,7 @@ pub(super) fn check_endpoints(endpoints: &[Endpoint]) -> Result<Vec<Endpoint>, S
             return Err(format!("Listener {name} has port 0"));
         }
     }
-    Ok(unique)
+    Ok(deduplicated_endpoints)
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Logs rejected broker registrations. The response has only an error code, so only the
-//! controller has the reason.
+//! Logs rejected broker registrations. The response has only an error code, so the controller's log
+//! is the only place that shows the reason.
 
 use std::collections::BTreeSet;
 
@@ -9,16 +9,16 @@ use crate::types::{ApiError, ErrorCode, Instant, NodeId, OneLine, Uuid};
 /// several times a second.
 const INTERVAL_MS: u64 = 60_000;
 
-/// The maximum number of lines in one interval. It is needed because clients choose the broker and
-/// incarnation ids.
+/// The maximum number of rejections logged in one interval. Without it, a client could flood the
+/// log by changing the broker id or incarnation id in each request.
 const LINES_MAX: usize = 1_000;
 
 /// The length at which the logged reason is truncated, because it may contain text from the
 /// request.
 const REASON_CHARS_MAX: usize = 300;
 
-/// The advice for a broker that does not support a finalized feature. `kraftd format` takes the
-/// newest release by default.
+/// The advice for a broker that does not support a finalized feature. A likely cause is that
+/// `kraftd format` finalizes the levels of the newest release by default.
 const UNSUPPORTED_VERSION_ADVICE: &str = " Upgrade the broker, or format a new cluster for the \
     broker's release, for example with `-r 4.3` (in a container: \
     KRAFTD_FORMAT_OPTIONS=\"-r 4.3\").";

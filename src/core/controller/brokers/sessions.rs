@@ -15,9 +15,9 @@ pub(super) struct BrokerState {
     /// During a controlled shutdown: the offset that all active brokers must have applied before
     /// this one may stop.
     shutdown_offset: Option<i64>,
-    /// Set by each heartbeat and by a completed fencing. False while the broker only has the
-    /// session that a new controller grants, or after another process has tried to register with
-    /// its id.
+    /// Whether this controller knows the broker's state first-hand, from a heartbeat or from
+    /// completing the broker's fencing. It is false until then, and again after another process has
+    /// tried to register with the broker's id.
     has_reported: bool,
 }
 
@@ -90,7 +90,8 @@ impl Sessions {
             && self.has_session(broker.id, broker.epoch, view.now.instant, half_session_ms)
     }
 
-    /// Whether this controller tracks the broker, but its registered process may have ended.
+    /// Whether the broker's registered process may have ended: this controller has state for the
+    /// broker, but no recent heartbeat from it.
     pub(in crate::controller) fn may_have_stopped(&self, view: &View<'_>, broker: &Broker) -> bool {
         self.states.contains_key(&broker.id) && !self.has_recent_heartbeat(view, broker)
     }
@@ -121,31 +122,35 @@ impl Sessions {
     /// Removes one expired session, and returns the id and epoch of its broker.
     pub fn take_expired(&mut self, now: Instant, session_ms: u64) -> Option<(NodeId, BrokerEpoch)> {
         let mut last_heartbeats = self.last_heartbeats.iter();
-        let expired =
+        let expired_session =
             last_heartbeats.find(|(_, last_heartbeat)| now.since(**last_heartbeat) > session_ms);
-        let key = expired.map(|(key, _)| *key)?;
+        let key = expired_session.map(|(key, _)| *key)?;
         self.last_heartbeats.remove(&key);
         Some(key)
     }
 
-    /// The earliest time at which a session can expire, including those renewed after `now`.
+    /// The earliest time at which a session can expire. No session that starts after `now` expires
+    /// before that time either.
     #[must_use]
     pub fn next_expiry(&self, now: Instant, session_ms: u64) -> Instant {
-        let oldest = self.last_heartbeats.values().copied().min();
-        oldest.unwrap_or(now).min(now).plus_ms(session_ms + 1)
+        let oldest_heartbeat = self.last_heartbeats.values().copied().min();
+        oldest_heartbeat
+            .unwrap_or(now)
+            .min(now)
+            .plus_ms(session_ms + 1)
     }
 
-    /// Resets the offsets of a broker that registers. Its earlier heartbeats still count as a sign
-    /// that it runs: the registration may be a repeated one, and a new incarnation is fenced until
-    /// its first heartbeat.
+    /// Resets the metadata offset and the shutdown offset of a broker that registers. It keeps
+    /// `has_reported`, because a running broker may only be repeating its registration. For a new
+    /// incarnation that does no harm, because it is fenced until its first heartbeat.
     pub fn register(&mut self, id: NodeId) {
         let state = self.states.entry(id).or_insert(NO_REPORT);
         state.metadata_offset = NO_REPORT.metadata_offset;
         state.shutdown_offset = None;
     }
 
-    /// Resets the reported offset after a change of the registration, which the broker cannot have
-    /// applied yet.
+    /// Forgets the broker's reported metadata offset after a change of its registration, because
+    /// the broker cannot have applied that change yet.
     pub fn reset_offset(&mut self, id: NodeId) {
         if let Some(state) = self.states.get_mut(&id) {
             state.metadata_offset = -1;
@@ -164,17 +169,17 @@ impl Sessions {
         }
     }
 
-    /// Called when records from offset `first_unwritten` on could not be written: gives unfenced
-    /// brokers without a session a new one, so that they are fenced later, and resets shutdown
-    /// offsets that will not be reached.
+    /// Repairs the state after the records from `first_unwritten_offset` on could not be written.
+    /// Each unfenced broker without a session gets a new session, so that it is fenced when that
+    /// session expires. Shutdown offsets among the unwritten records become unknown again.
     pub(in crate::controller) fn reset_after_failed_write(
         &mut self,
         image: &Image,
         now: Instant,
-        first_unwritten: Offset,
+        first_unwritten_offset: Offset,
     ) {
-        let unfenced = image.brokers().iter().filter(|(_, broker)| !broker.fenced);
-        for (id, broker) in unfenced {
+        let unfenced_brokers = image.brokers().iter().filter(|(_, broker)| !broker.fenced);
+        for (id, broker) in unfenced_brokers {
             self.last_heartbeats
                 .entry((*id, broker.epoch))
                 .or_insert(now);
@@ -184,7 +189,7 @@ impl Sessions {
             .states
             .values_mut()
             .filter_map(|state| state.shutdown_offset.as_mut());
-        for offset in shutdown_offsets.filter(|offset| **offset >= first_unwritten.0) {
+        for offset in shutdown_offsets.filter(|offset| **offset >= first_unwritten_offset.0) {
             *offset = i64::MAX;
         }
     }
@@ -206,7 +211,7 @@ impl Sessions {
     }
 
     /// Starts or continues a controlled shutdown. The broker may stop once every active broker has
-    /// applied `offset` (inclusive); `i64::MAX` while the offset is not known.
+    /// applied `offset` (inclusive). Pass `i64::MAX` while that offset is unknown.
     pub fn set_shutdown_offset(&mut self, id: NodeId, offset: i64) {
         if let Some(state) = self.states.get_mut(&id) {
             state.shutdown_offset = Some(offset);
@@ -226,7 +231,8 @@ impl Sessions {
         states.filter_map(|(id, state)| state.shutdown_offset.map(|_| *id))
     }
 
-    /// The lowest metadata offset that any active broker has applied; `i64::MAX` without one.
+    /// The lowest metadata offset that an active broker has reported, or `i64::MAX` if no broker is
+    /// active.
     #[must_use]
     pub fn lowest_active_offset(&self, image: &Image) -> i64 {
         let is_unfenced = |id: NodeId| image.broker(id).is_some_and(|broker| !broker.fenced);

@@ -1,4 +1,5 @@
-//! Fences a broker as soon as the safeguards have concluded from crash signals that it has crashed.
+//! Fences a broker before its session expires, if closed connections and port probes show that it
+//! has crashed.
 
 use crate::controller::safeguards::CrashSignal;
 use crate::controller::{SoftState, View};
@@ -10,10 +11,10 @@ pub fn observe(view: &View<'_>, soft: &mut SoftState, signal: CrashSignal) -> Ve
     let periodic_due = soft.noop_due.min(soft.fencing_due);
     let mut records = soft.safeguards.draft(view);
 
-    let crashed = soft
-        .safeguards
-        .decide_crash_fencing(view, &soft.brokers, signal, periodic_due);
-    if let Some(broker) = crashed {
+    let crashed_broker =
+        soft.safeguards
+            .decide_crash_fencing(view, &soft.brokers, signal, periodic_due);
+    if let Some(broker) = crashed_broker {
         // Ending the session lets the broker's next process register at once.
         soft.brokers.end_session(broker.id, broker.epoch);
         if soft.handovers.fence(view, broker, &mut records) {

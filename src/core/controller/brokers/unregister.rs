@@ -29,18 +29,20 @@ pub(in crate::controller) fn broker(
     let broker = view.image.broker(id).ok_or_else(|| not_registered(id))?;
     let mut records = soft.safeguards.draft(view);
 
-    // Deferred elections must precede the changes of their partitions, which needs further steps.
-    let start = ScanPosition::default();
-    let next = if soft.safeguards.has_pending_claims(view, id) {
-        Some(start)
+    // If elections of this broker wait for a log comparison, they must be written before it leaves
+    // its partitions. That takes further steps, so no partition is changed here.
+    let start_position = ScanPosition::default();
+    let next_position = if soft.safeguards.has_pending_claims(view, id) {
+        Some(start_position)
     } else {
-        leaders::leave_all_partitions(view, id, start, &mut records)
+        leaders::leave_all_partitions(view, id, start_position, &mut records)
     };
-    let Some(position) = next else {
+    let Some(position) = next_position else {
         return Ok(remove_registration(view, soft, broker, records));
     };
 
-    // Nothing is written before it is known whether there are too many changes.
+    // Discard the records, and only count them: nothing is written until it is known that all
+    // changes stay within the record limit.
     let pending = PendingUnregistration {
         id,
         epoch: broker.epoch,
@@ -71,14 +73,14 @@ pub(in crate::controller) fn step(
 
     let mut records = soft.safeguards.draft(view);
     let (position, next_phase) = match pending.phase {
-        UnregistrationPhase::CountChanges(count) => {
+        UnregistrationPhase::CountChanges(change_count) => {
             let position = leaders::leave_all_partitions(view, id, pending.position, &mut records);
-            let count = count + std::mem::take(&mut records).len();
+            let change_count = change_count + std::mem::take(&mut records).len();
             // At the limit, there is no room left for the UnregisterBrokerRecord.
-            if count >= RECORDS_PER_OPERATION_MAX {
+            if change_count >= RECORDS_PER_OPERATION_MAX {
                 return Err(too_large_error());
             }
-            pending.phase = UnregistrationPhase::CountChanges(count);
+            pending.phase = UnregistrationPhase::CountChanges(change_count);
 
             if position.is_none() && soft.safeguards.has_pending_claims(view, id) {
                 (position, UnregistrationPhase::RunDeferredElections)
@@ -144,8 +146,9 @@ fn not_registered(id: NodeId) -> ApiError {
     )
 }
 
-/// Handles UnregisterController: removes the registration of a controller. A voter must keep its
-/// registration, because that blocks feature upgrades which the voter cannot run (KAFKA-20865).
+/// Handles UnregisterController: removes the registration of a controller. A voter cannot be
+/// unregistered, because its registration is what prevents upgrades to feature levels that the
+/// voter does not support (KAFKA-20865).
 ///
 /// # Errors
 /// INVALID_REQUEST for the active controller and for voters; UNSUPPORTED_VERSION below 4.4-IV2;
