@@ -39,32 +39,38 @@ pub(in crate::controller) fn decide(
         .iter()
         .filter(|(_, topic)| topic.is_some())
         .map(|(name, _)| name.clone());
-    let denied: BTreeSet<TopicName> = unique_names.filter(|name| !is_allowed(name)).collect();
-    let allowed = topics.iter().filter(|(name, _)| !denied.contains(*name));
-    check_partition_total(view, allowed.filter_map(|(_, topic)| topic.as_ref()))?;
+    let denied_names: BTreeSet<TopicName> = unique_names.filter(|name| !is_allowed(name)).collect();
+    let allowed_topics = topics
+        .iter()
+        .filter(|(name, _)| !denied_names.contains(*name));
+    check_partition_total(view, allowed_topics.filter_map(|(_, topic)| topic.as_ref()))?;
 
-    let strict_since = mutation_quota::CREATE_PARTITIONS_STRICT_SINCE;
-    let mut meter = QuotaMeter::new(
+    let first_strict_version = mutation_quota::CREATE_PARTITIONS_STRICT_SINCE;
+    let mut quota_meter = QuotaMeter::new(
         view,
         &mut soft.mutation_buckets,
         context,
         version,
-        strict_since,
+        first_strict_version,
     );
-    let mut limits = PartitionLimits::new(view);
+    let mut partition_limits = PartitionLimits::new(view);
     let mut records = Vec::new();
     let mut results = Vec::with_capacity(topics.len());
     for (name, topic) in topics {
-        let created = match &topic {
+        let creation_result = match &topic {
             // The Java controller sends this error without a message, too.
-            Some(_) if denied.contains(&name) => Err(ErrorCode::TopicAuthorizationFailed.into()),
-            Some(topic) => add_partitions(view, soft, &mut meter, &mut limits, topic),
+            Some(_) if denied_names.contains(&name) => {
+                Err(ErrorCode::TopicAuthorizationFailed.into())
+            }
+            Some(topic) => {
+                add_partitions(view, soft, &mut quota_meter, &mut partition_limits, topic)
+            }
             None => Err(ApiError::new(
                 ErrorCode::InvalidRequest,
                 "Duplicate topic name.",
             )),
         };
-        let error = match created {
+        let error = match creation_result {
             Ok(topic_records) => {
                 records.extend(topic_records);
                 None
@@ -86,12 +92,13 @@ pub(in crate::controller) fn decide(
         records.clear();
     }
     let reply = CreatePartitionsResponse::default()
-        .with_throttle_time_ms(meter.throttle_time_ms())
+        .with_throttle_time_ms(quota_meter.throttle_time_ms())
         .with_results(results);
     Ok(Decision::atomic(records, Reply::CreatePartitions(reply)))
 }
 
-/// Whether every topic in the request is a duplicate, or one that the principal may not alter.
+/// Whether all topics in the request are rejected up front: each is a duplicate, or the principal
+/// may not alter it.
 pub(in crate::controller) fn refuses_all(
     view: &View<'_>,
     context: &Context,
@@ -109,20 +116,20 @@ pub(in crate::controller) fn refuses_all(
     check_batch_item_limit(names.len()).is_ok()
         && !unique_items(names)
             .iter()
-            .any(|(name, unique)| unique.is_some() && allows(name))
+            .any(|(name, unique_entry)| unique_entry.is_some() && allows(name))
 }
 
-/// Limits the number of partitions that the request adds, before any of them is placed: a requested
-/// count can be any 32-bit number.
+/// Rejects a request that adds too many partitions in total. This runs before any partition is
+/// placed, because a requested count can be any 32-bit number.
 fn check_partition_total<'a>(
     view: &View<'_>,
     topics: impl Iterator<Item = &'a CreatePartitionsTopic>,
 ) -> Result<(), ApiError> {
-    let additional = |topic: &CreatePartitionsTopic| {
+    let added_count = |topic: &CreatePartitionsTopic| {
         let current_count = view.image.topic_by_name(&topic.name)?.partition_count() as u64;
         u64::try_from(topic.count).ok()?.checked_sub(current_count)
     };
-    if topics.filter_map(additional).sum::<u64>() > RECORDS_PER_OPERATION_MAX as u64 {
+    if topics.filter_map(added_count).sum::<u64>() > RECORDS_PER_OPERATION_MAX as u64 {
         return Err(ApiError::new(
             ErrorCode::PolicyViolation,
             "Excessively large number of additional partitions per request.",
@@ -135,43 +142,43 @@ fn check_partition_total<'a>(
 fn add_partitions(
     view: &View<'_>,
     soft: &mut SoftState,
-    meter: &mut QuotaMeter,
-    limits: &mut PartitionLimits<'_>,
+    quota_meter: &mut QuotaMeter,
+    partition_limits: &mut PartitionLimits<'_>,
     requested: &CreatePartitionsTopic,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
     let topic = view.image.topic_by_name(&requested.name);
     let topic = topic.ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let current_count = i32::try_from(topic.partition_count()).unwrap_or(i32::MAX);
-    let invalid = |message| Err(ApiError::new(ErrorCode::InvalidPartitions, message));
+    let invalid_partitions = |message| Err(ApiError::new(ErrorCode::InvalidPartitions, message));
     if requested.count == current_count {
-        return invalid(format!("Topic already has {current_count} partition(s)."));
+        return invalid_partitions(format!("Topic already has {current_count} partition(s)."));
     }
     if requested.count < current_count {
-        return invalid(format!(
+        return invalid_partitions(format!(
             "The topic {} currently has {current_count} partition(s); {} would not be an increase.",
             requested.name.as_str(),
             requested.count
         ));
     }
 
-    let additional = (requested.count - current_count).unsigned_abs() as usize;
+    let added_count = (requested.count - current_count).unsigned_abs() as usize;
     if let Some(assignments) = &requested.assignments
-        && assignments.len() != additional
+        && assignments.len() != added_count
     {
         return Err(ApiError::new(
             ErrorCode::InvalidReplicaAssignment,
             format!(
-                "Attempted to add {additional} additional partition(s), but only {} \
+                "Attempted to add {added_count} additional partition(s), but only {} \
                  assignment(s) were specified.",
                 assignments.len()
             ),
         ));
     }
 
-    meter.charge(view, &mut soft.mutation_buckets, additional)?;
+    quota_meter.charge(view, &mut soft.mutation_buckets, added_count)?;
 
-    // New partitions get the replication factor of the first one.
-    let Some(first) = topic.partition(PartitionId(0)) else {
+    // New partitions get the replication factor of the topic's partition 0.
+    let Some(first_partition) = topic.partition(PartitionId(0)) else {
         return Err(ApiError::new(
             ErrorCode::UnknownServerError,
             format!(
@@ -180,7 +187,7 @@ fn add_partitions(
             ),
         ));
     };
-    let replication_factor = first.replicas().len();
+    let replication_factor = first_partition.replicas().len();
     let partitions: Vec<NewPartition> = match &requested.assignments {
         Some(assignments) => {
             let assignments = (current_count..).zip(assignments);
@@ -194,10 +201,10 @@ fn add_partitions(
             });
             partitions.collect::<Result<_, _>>()?
         }
-        None => place_added_partitions(view, soft, topic, additional, replication_factor)?,
+        None => place_added_partitions(view, soft, topic, added_count, replication_factor)?,
     };
 
-    limits.add_partitions(
+    partition_limits.add_partitions(
         topic.name(),
         partitions.iter().map(|partition| &partition.replicas[..]),
     )?;
@@ -211,11 +218,11 @@ fn place_added_partitions(
     view: &View<'_>,
     soft: &mut SoftState,
     topic: TopicRef<'_>,
-    additional: usize,
+    added_count: usize,
     replication_factor: usize,
 ) -> Result<Vec<NewPartition>, ApiError> {
     let message =
-        match new_partitions::place(view, soft, Some(topic), additional, replication_factor) {
+        match new_partitions::place(view, soft, Some(topic), added_count, replication_factor) {
             Ok(Some(partitions)) => return Ok(partitions),
             Err(error) => error.to_string(),
             Ok(None) => format!(

@@ -39,24 +39,31 @@ pub(in crate::controller) fn decide(
         return Err(too_many_partitions());
     }
 
-    let strict_since = mutation_quota::CREATE_TOPICS_STRICT_SINCE;
-    let mut meter = QuotaMeter::new(
+    let first_strict_version = mutation_quota::CREATE_TOPICS_STRICT_SINCE;
+    let mut quota_meter = QuotaMeter::new(
         view,
         &mut soft.mutation_buckets,
         context,
         version,
-        strict_since,
+        first_strict_version,
     );
-    let (mut topics, mut rejected) = reject_invalid_names(request.topics);
-    keep_authorized(view, context, &mut topics, &mut rejected);
+    let (mut topics, mut rejected_topics) = reject_invalid_names(request.topics);
+    keep_authorized(view, context, &mut topics, &mut rejected_topics);
     check_partition_total(view, &topics)?;
 
-    let mut limits = PartitionLimits::new(view);
+    let mut partition_limits = PartitionLimits::new(view);
     let mut records = Vec::new();
-    let mut results = Vec::with_capacity(topics.len() + rejected.len());
+    let mut results = Vec::with_capacity(topics.len() + rejected_topics.len());
     for topic in topics {
-        let created = create_topic(view, soft, context, &mut meter, &mut limits, &topic);
-        results.push(match created {
+        let creation_result = create_topic(
+            view,
+            soft,
+            context,
+            &mut quota_meter,
+            &mut partition_limits,
+            &topic,
+        );
+        results.push(match creation_result {
             Ok((topic_records, result)) => {
                 records.extend(topic_records);
                 result
@@ -75,26 +82,26 @@ pub(in crate::controller) fn decide(
         check_record_limit(&records)?;
     }
 
-    let rejected = rejected.into_iter();
-    results.extend(rejected.map(|(name, error)| error_result(name, error)));
+    let rejected_topics = rejected_topics.into_iter();
+    results.extend(rejected_topics.map(|(name, error)| error_result(name, error)));
     if request.validate_only {
         records.clear();
     }
     let reply = CreateTopicsResponse::default()
-        .with_throttle_time_ms(meter.throttle_time_ms())
+        .with_throttle_time_ms(quota_meter.throttle_time_ms())
         .with_topics(results);
     Ok(Decision::atomic(records, Reply::CreateTopics(reply)))
 }
 
-/// Topics that were rejected before their content was checked.
+/// The topics that were rejected for their name or by the authorizer, each with its error.
 type RejectedTopics = Vec<(TopicName, ApiError)>;
 
 /// Rejects duplicate names and the metadata topic, as Kafka's `ControllerApis` does. Returns the
 /// remaining topics and the rejected ones.
 fn reject_invalid_names(topics: Vec<CreatableTopic>) -> (Vec<CreatableTopic>, RejectedTopics) {
     let topics = topics.into_iter();
-    let mut kept = Vec::new();
-    let mut rejected = Vec::new();
+    let mut kept_topics = Vec::new();
+    let mut rejected_topics = Vec::new();
     for (name, topic) in unique_items(topics.map(|topic| (topic.name.clone(), topic))) {
         let message = match topic {
             None => "Duplicate topic name.",
@@ -102,40 +109,40 @@ fn reject_invalid_names(topics: Vec<CreatableTopic>) -> (Vec<CreatableTopic>, Re
                 "Creation of internal topic __cluster_metadata is prohibited."
             }
             Some(topic) => {
-                kept.push(topic);
+                kept_topics.push(topic);
                 continue;
             }
         };
-        rejected.push((name, ApiError::new(ErrorCode::InvalidRequest, message)));
+        rejected_topics.push((name, ApiError::new(ErrorCode::InvalidRequest, message)));
     }
-    (kept, rejected)
+    (kept_topics, rejected_topics)
 }
 
-/// Moves the topics that the principal may not create from `topics` to `rejected`.
+/// Moves the topics that the principal may not create from `topics` to `rejected_topics`.
 fn keep_authorized(
     view: &View<'_>,
     context: &Context,
     topics: &mut Vec<CreatableTopic>,
-    rejected: &mut RejectedTopics,
+    rejected_topics: &mut RejectedTopics,
 ) {
-    let create = authorize::Operation::Create;
-    if view.allows_with(context, create, Resource::Cluster, Audit::Allowed) {
+    let create_operation = authorize::Operation::Create;
+    if view.allows_with(context, create_operation, Resource::Cluster, Audit::Allowed) {
         return;
     }
 
     topics.retain(|topic| {
-        let is_allowed = view.allows(context, create, Resource::Topic(&topic.name));
+        let is_allowed = view.allows(context, create_operation, Resource::Topic(&topic.name));
         if !is_allowed {
             let code = ErrorCode::TopicAuthorizationFailed;
             let error = ApiError::new(code, "Authorization failed.");
-            rejected.push((topic.name.clone(), error));
+            rejected_topics.push((topic.name.clone(), error));
         }
         is_allowed
     });
 }
 
-/// Whether every topic in the request is a duplicate, the metadata topic, or one that the principal
-/// may not create.
+/// Whether all topics in the request are rejected up front: each is a duplicate or the metadata
+/// topic, or the principal may not create it.
 pub(in crate::controller) fn refuses_all(
     view: &View<'_>,
     context: &Context,
@@ -145,17 +152,18 @@ pub(in crate::controller) fn refuses_all(
         return false;
     }
 
-    let create = authorize::Operation::Create;
-    let allows =
-        |resource: Resource<'_>| view.allows_with(context, create, resource, Audit::Nothing);
+    let create_operation = authorize::Operation::Create;
+    let allows = |resource: Resource<'_>| {
+        view.allows_with(context, create_operation, resource, Audit::Nothing)
+    };
     let is_allowed =
         |topic: &CreatableTopic| allows(Resource::Cluster) || allows(Resource::Topic(&topic.name));
     let (valid_topics, _) = reject_invalid_names(request.topics.clone());
     !valid_topics.iter().any(is_allowed)
 }
 
-/// Limits the number of partitions in the request, before any of them is placed. The sum of 32-bit
-/// counts needs 64 bits.
+/// Rejects a request with too many partitions in total, before any partition is placed. The counts
+/// are summed in 64 bits, so that they cannot overflow.
 fn check_partition_total(view: &View<'_>, topics: &[CreatableTopic]) -> Result<(), ApiError> {
     let partition_count = |topic: &CreatableTopic| {
         if !topic.assignments.is_empty() {
@@ -184,8 +192,8 @@ fn create_topic(
     view: &View<'_>,
     soft: &mut SoftState,
     context: &Context,
-    meter: &mut QuotaMeter,
-    limits: &mut PartitionLimits<'_>,
+    quota_meter: &mut QuotaMeter,
+    partition_limits: &mut PartitionLimits<'_>,
     topic: &CreatableTopic,
 ) -> Result<(Vec<VersionedRecord>, CreatableTopicResult), ApiError> {
     let name = topic.name.as_str();
@@ -203,11 +211,11 @@ fn create_topic(
         .map_or(0, |partition| partition.replicas.len());
     let policies = &view.settings.policies;
     policies.check_new_topic(name, partitions.len(), replication_factor)?;
-    limits.add_partitions(
+    partition_limits.add_partitions(
         name,
         partitions.iter().map(|partition| &partition.replicas[..]),
     )?;
-    meter.charge(view, &mut soft.mutation_buckets, partitions.len())?;
+    quota_meter.charge(view, &mut soft.mutation_buckets, partitions.len())?;
 
     let topic_id = soft.rng.uuid();
     let mut result = CreatableTopicResult::default()
@@ -215,9 +223,15 @@ fn create_topic(
         .with_topic_id(topic_id)
         .with_error_message(None);
 
-    // Only a principal that may describe the topic's configs gets them, and the topic's size.
-    let describe = authorize::Operation::DescribeConfigs;
-    if view.allows_with(context, describe, Resource::Topic(name), Audit::Allowed) {
+    // The response has the topic's configs, partition count and replication factor only if the
+    // principal may describe the configs.
+    let describe_operation = authorize::Operation::DescribeConfigs;
+    if view.allows_with(
+        context,
+        describe_operation,
+        Resource::Topic(name),
+        Audit::Allowed,
+    ) {
         result.num_partitions = i32::try_from(partitions.len()).unwrap_or(i32::MAX);
         result.replication_factor = i16::try_from(replication_factor).unwrap_or(i16::MAX);
         result.configs = Some(soft.topic_configs.describe(view, &configs));
@@ -230,7 +244,8 @@ fn create_topic(
         topic_id,
         ..TopicRecord::default()
     };
-    // A snapshot of the Java controller can have the configs of a deleted topic with this name.
+    // A snapshot written by the Java controller can still have the configs of a deleted topic with
+    // this name. Remove them, so that the new topic does not inherit them.
     let mut records = Vec::from_iter(leftovers::config_removals(view.image, name));
     records.push(Record::Topic(record).at(0));
     records.extend(config_records);
@@ -249,9 +264,9 @@ fn check_name(view: &View<'_>, name: &str) -> Result<(), ApiError> {
     }
 
     // Names that differ only in '.' and '_' collide, because they give the same metric names.
-    let invalid = |message| ApiError::new(ErrorCode::InvalidTopicException, message);
+    let invalid_topic = |message| ApiError::new(ErrorCode::InvalidTopicException, message);
     if let Some(other) = view.image.colliding_topics(name).first() {
-        return Err(invalid(format!(
+        return Err(invalid_topic(format!(
             "Topic '{name}' collides with existing topic: {other}"
         )));
     }
@@ -299,12 +314,12 @@ fn config_records(
         .iter()
         .map(|(key, value)| ((*key).to_owned(), Operation::Set(Some((*value).to_owned()))))
         .collect();
-    let subject = incremental::AlteredResource::NewTopic(&resource);
-    incremental::alter_and_clear_elr(view, context, subject, &operations)
+    let altered_resource = incremental::AlteredResource::NewTopic(&resource);
+    incremental::alter_and_clear_elr(view, context, altered_resource, &operations)
 }
 
-/// Creates the partitions of a topic without a manual assignment. The checks have the Java
-/// controller's order, so that an invalid request gets the same error.
+/// Creates the partitions of a topic without a manual assignment. The checks run in the same order
+/// as in the Java controller, so that an invalid request gets the same error.
 fn place_automatically(
     view: &View<'_>,
     soft: &mut SoftState,
@@ -347,17 +362,17 @@ fn place_automatically(
 
 /// Creates the partitions of a topic with a manual assignment, in order of their indexes.
 fn place_manually(view: &View<'_>, topic: &CreatableTopic) -> Result<Vec<NewPartition>, ApiError> {
-    let invalid = |field| {
+    let field_conflict_error = |field| {
         ApiError::new(
             ErrorCode::InvalidRequest,
             format!("A manual partition assignment was specified, but {field} was not set to -1."),
         )
     };
     if topic.replication_factor != -1 {
-        return Err(invalid("replication factor"));
+        return Err(field_conflict_error("replication factor"));
     }
     if topic.num_partitions != -1 {
-        return Err(invalid("numPartitions"));
+        return Err(field_conflict_error("numPartitions"));
     }
 
     let partitions = manual_partitions(view, &topic.assignments)?;
@@ -369,15 +384,15 @@ fn manual_partitions(
     assignments: &[CreatableReplicaAssignment],
 ) -> Result<BTreeMap<i32, NewPartition>, AssignmentError> {
     let mut partitions = BTreeMap::new();
-    let mut expected_replicas = None;
+    let mut expected_replica_count = None;
     for assignment in assignments {
         let index = assignment.partition_index;
         if partitions.contains_key(&index) {
             return Err(AssignmentError::DuplicatePartition { partition: index });
         }
         let brokers = &assignment.broker_ids;
-        let partition = new_partitions::assign(view.image, index, brokers, expected_replicas)?;
-        expected_replicas = Some(brokers.len());
+        let partition = new_partitions::assign(view.image, index, brokers, expected_replica_count)?;
+        expected_replica_count = Some(brokers.len());
         partitions.insert(index, partition);
     }
 

@@ -25,10 +25,10 @@ const FIRST_VERSION_WITH_DISABLED_ERROR: i16 = 3;
 /// Names and ids are looked up in the committed image, which clients have seen. Then the topics are
 /// deleted from the working image, in which they may not exist any more.
 ///
-/// The records that remove the topics come first, and always fit into one batch. Those that remove
-/// their configs follow, perhaps in further batches, so a failover in between leaves no live topic
-/// without its configs. They must not wait for a later step, in which the name could have a new
-/// topic.
+/// The RemoveTopicRecords come first, and always fit into one batch. The records that delete the
+/// topics' configs follow, perhaps in further batches. With this order, a failover in between
+/// leaves no existing topic without its configs. All records belong to one decision, because
+/// otherwise a new topic with the same name could be created before the old configs are deleted.
 ///
 /// # Errors
 /// If deletion is disabled or the request is too large.
@@ -52,24 +52,24 @@ pub(in crate::controller) fn decide(
     check_batch_item_limit(request.topics.len() + request.topic_names.len())?;
 
     let mut results = Vec::new();
-    let requested = RequestedTopics::read(request, &mut results);
-    let names = resolve_topics(view, context, requested, &mut results);
+    let requested_topics = RequestedTopics::read(request, &mut results);
+    let names_by_id = resolve_topics(view, context, requested_topics, &mut results);
 
-    let mut records = Vec::with_capacity(names.len());
+    let mut records = Vec::with_capacity(names_by_id.len());
     let mut config_removals = Vec::new();
-    let strict_since = mutation_quota::DELETE_TOPICS_STRICT_SINCE;
-    let mut meter = QuotaMeter::new(
+    let first_strict_version = mutation_quota::DELETE_TOPICS_STRICT_SINCE;
+    let mut quota_meter = QuotaMeter::new(
         view,
         &mut soft.mutation_buckets,
         context,
         version,
-        strict_since,
+        first_strict_version,
     );
-    let protected = ProtectedTopics::new(view);
-    for (id, name) in names {
-        let removal = protected
+    let protected_topics = ProtectedTopics::new(view);
+    for (id, name) in names_by_id {
+        let removal = protected_topics
             .check(&name)
-            .and_then(|()| delete_topic(view, soft, &mut meter, id));
+            .and_then(|()| delete_topic(view, soft, &mut quota_meter, id));
         let error = match removal {
             Ok(record) => {
                 records.push(record);
@@ -83,16 +83,17 @@ pub(in crate::controller) fn decide(
     check_record_limit(&records)?;
     records.append(&mut config_removals);
 
-    // The request order would reveal which name belongs to an id that the client may not describe.
+    // Shuffle the results. Their order could otherwise reveal the name of a topic id that the
+    // client may not describe.
     soft.rng.shuffle(&mut results);
     let reply = DeleteTopicsResponse::default()
-        .with_throttle_time_ms(meter.throttle_time_ms())
+        .with_throttle_time_ms(quota_meter.throttle_time_ms())
         .with_responses(results);
     Ok(Decision::non_atomic(records, Reply::DeleteTopics(reply)))
 }
 
-/// Whether deletion is disabled, or every item of the request is invalid. ACLs do not count here:
-/// the Java controller looks the topics up in its queue before it checks their ACLs.
+/// Whether deletion is disabled, or every item of the request is invalid. ACLs are not checked
+/// here, because the Java controller checks them only after it has queued the lookup of the topics.
 pub(in crate::controller) fn refuses_all(view: &View<'_>, request: &DeleteTopicsRequest) -> bool {
     let is_empty = |topics: RequestedTopics| topics.names.is_empty() && topics.ids.is_empty();
     !view.settings.delete_topic_enable
@@ -103,11 +104,11 @@ pub(in crate::controller) fn refuses_all(view: &View<'_>, request: &DeleteTopics
 fn delete_topic(
     view: &View<'_>,
     soft: &mut SoftState,
-    meter: &mut QuotaMeter,
+    quota_meter: &mut QuotaMeter,
     id: Uuid,
 ) -> Result<VersionedRecord, ApiError> {
     let topic = view.image.topic_by_id(id).ok_or_else(unknown_id)?;
-    meter.charge(view, &mut soft.mutation_buckets, topic.partition_count())?;
+    quota_meter.charge(view, &mut soft.mutation_buckets, topic.partition_count())?;
     let record = RemoveTopicRecord {
         topic_id: id,
         ..RemoveTopicRecord::default()
@@ -119,26 +120,28 @@ fn delete_topic(
 struct RequestedTopics {
     names: Vec<TopicName>,
     ids: Vec<Uuid>,
-    /// The ids that occur several times. The name of such a topic counts as a duplicate, too.
+    /// The ids that the request has more than once. If the request also names such a topic, that
+    /// name is rejected as a duplicate, too.
     duplicate_ids: BTreeSet<Uuid>,
 }
 
 impl RequestedTopics {
     /// Reads the request and adds the errors of invalid items to `results`.
     fn read(request: &DeleteTopicsRequest, results: &mut Vec<DeletableTopicResult>) -> Self {
-        let invalid = |message| Some(ApiError::new(ErrorCode::InvalidRequest, message));
+        let invalid_request = |message| Some(ApiError::new(ErrorCode::InvalidRequest, message));
         let mut names = request.topic_names.clone();
         let mut ids = Vec::new();
         for topic in &request.topics {
             match (&topic.name, topic.topic_id) {
                 (None, id) if id.is_nil() => {
-                    let error = invalid("Neither topic name nor id were specified.");
+                    let error = invalid_request("Neither topic name nor id were specified.");
                     results.push(topic_result(None, id, error));
                 }
                 (None, id) => ids.push(id),
                 (Some(name), id) if id.is_nil() => names.push(name.clone()),
                 (Some(name), id) => {
-                    let error = invalid("You may not specify both topic name and topic id.");
+                    let error =
+                        invalid_request("You may not specify both topic name and topic id.");
                     results.push(topic_result(Some(name.clone()), id, error));
                 }
             }
@@ -146,12 +149,16 @@ impl RequestedTopics {
 
         let (names, duplicate_names) = split_duplicates(names);
         for name in duplicate_names {
-            let error = invalid("Duplicate topic name.");
+            let error = invalid_request("Duplicate topic name.");
             results.push(topic_result(Some(name), Uuid::nil(), error));
         }
         let (ids, duplicate_ids) = split_duplicates(ids);
         for id in &duplicate_ids {
-            results.push(topic_result(None, *id, invalid("Duplicate topic id.")));
+            results.push(topic_result(
+                None,
+                *id,
+                invalid_request("Duplicate topic id."),
+            ));
         }
 
         Self {
@@ -181,7 +188,7 @@ fn resolve_topics(
 ) -> BTreeMap<Uuid, TopicName> {
     let mut names = BTreeMap::new();
     let permissions = TopicPermissions::of(view, context);
-    let denied = || Some(authorize::denied(ErrorCode::TopicAuthorizationFailed));
+    let authorization_error = || Some(authorize::denied(ErrorCode::TopicAuthorizationFailed));
 
     for id in requested.ids {
         match view.committed.topic_by_id(id) {
@@ -193,7 +200,7 @@ fn resolve_topics(
                     // The response reveals the name only to a principal that may describe the
                     // topic.
                     let name = permissions.may_describe(&name).then_some(name);
-                    results.push(topic_result(name, id, denied()));
+                    results.push(topic_result(name, id, authorization_error()));
                 }
             }
             None => results.push(topic_result(None, id, Some(unknown_id()))),
@@ -202,9 +209,10 @@ fn resolve_topics(
 
     let mut duplicate_ids = requested.duplicate_ids;
     for name in requested.names {
-        // The response must not reveal whether the topic exists.
+        // Check the permission before the lookup, so that the error does not reveal whether the
+        // topic exists.
         if !permissions.may_describe(&name) {
-            results.push(topic_result(Some(name), Uuid::nil(), denied()));
+            results.push(topic_result(Some(name), Uuid::nil(), authorization_error()));
             continue;
         }
         let Some(topic) = view.committed.topic_by_name(&name) else {
@@ -216,7 +224,7 @@ fn resolve_topics(
 
         let id = topic.id();
         if !permissions.may_delete(&name) {
-            results.push(topic_result(Some(name), Uuid::nil(), denied()));
+            results.push(topic_result(Some(name), Uuid::nil(), authorization_error()));
             continue;
         }
         if duplicate_ids.contains(&id) || names.contains_key(&id) {

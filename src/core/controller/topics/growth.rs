@@ -1,9 +1,9 @@
 //! Balances the partitions that CreatePartitions adds with the topic's existing ones (KAFKA-14437).
 //!
 //! The added partitions are first placed as for a new topic, which is all that the Java controller
-//! does. A preferred leader or a follower then moves to a broker that has at least two fewer of
-//! them in this topic. No such move makes the spread over racks worse, or changes what a fenced
-//! broker gets.
+//! does. A preferred leader then moves to a broker that has at least two fewer preferred leaders of
+//! this topic, and a follower to a broker with at least two fewer replicas. No such move worsens
+//! the spread over racks, or changes the replicas of a fenced broker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,8 +12,8 @@ use super::placement::UsableBroker;
 /// How many preferred leaders, or how many replicas, of one topic each broker has.
 struct BrokerLoads {
     counts: BTreeMap<i32, usize>,
-    /// The count, tie-breaking rank and id of each broker that may get more, the least loaded
-    /// first.
+    /// The brokers that may receive more leaders or replicas, as (count, tie-breaking rank, id).
+    /// The least loaded broker comes first.
     targets: BTreeSet<(usize, u32, i32)>,
     salt: u32,
 }
@@ -40,7 +40,8 @@ impl BrokerLoads {
         (self.counts.get(&id).copied().unwrap_or(0), rank, id)
     }
 
-    /// The targets whose count is at least two lower than that of broker `id`, the lowest first.
+    /// The target brokers whose count is at least two below broker `id`'s count, least loaded
+    /// first.
     fn less_loaded_than(&self, id: i32) -> impl Iterator<Item = i32> {
         let (source_count, ..) = self.sort_key(id);
         self.targets
@@ -49,7 +50,7 @@ impl BrokerLoads {
             .map(|(.., id)| *id)
     }
 
-    /// Moves one leader or replica from one broker's count to the other's.
+    /// Moves one leader or replica from the count of broker `from` to the count of broker `to`.
     fn transfer(&mut self, from: i32, to: i32) {
         for (id, delta) in [(from, -1), (to, 1)] {
             let is_target = self.targets.remove(&self.sort_key(id));
@@ -63,7 +64,7 @@ impl BrokerLoads {
 /// The inputs for balancing the partitions that are added to a topic.
 pub(super) struct TopicGrowth<'a> {
     pub(super) brokers: BTreeMap<i32, UsableBroker<'a>>,
-    /// The unfenced brokers that may get more than their share of the random placement.
+    /// The unfenced brokers to which the balancing may move leaders and replicas.
     pub(super) targets: Vec<i32>,
     /// The replicas of the existing partitions.
     pub(super) existing: Vec<&'a [i32]>,
@@ -72,81 +73,94 @@ pub(super) struct TopicGrowth<'a> {
 }
 
 impl TopicGrowth<'_> {
-    /// Changes the replica lists of the `added` partitions: balances the preferred leaders first,
-    /// and then the followers.
-    pub(super) fn balance(&self, added: &mut [Vec<i32>]) {
-        self.balance_leaders(added);
+    /// Rebalances the replica lists of the `added_partitions`: the preferred leaders first, and
+    /// then the followers.
+    pub(super) fn balance(&self, added_partitions: &mut [Vec<i32>]) {
+        self.balance_leaders(added_partitions);
 
-        let mut loads = self.count_loads(added, usize::MAX);
-        for replicas in added {
-            for slot in 1..replicas.len() {
-                let from = replicas[slot];
-                let target = loads
-                    .less_loaded_than(from)
-                    .find(|to| self.may_replace(replicas, slot, *to));
-                if let Some(to) = target {
-                    replicas[slot] = to;
-                    loads.transfer(from, to);
+        let mut loads = self.count_loads(added_partitions, usize::MAX);
+        for replicas in added_partitions {
+            for replica_index in 1..replicas.len() {
+                let source_broker = replicas[replica_index];
+                let target = loads.less_loaded_than(source_broker).find(|target_broker| {
+                    self.may_replace(replicas, replica_index, *target_broker)
+                });
+                if let Some(target_broker) = target {
+                    replicas[replica_index] = target_broker;
+                    loads.transfer(source_broker, target_broker);
                 }
             }
         }
     }
 
-    /// Counts the first `slots` replicas of each existing and added partition, by broker.
-    fn count_loads(&self, added: &[Vec<i32>], slots: usize) -> BrokerLoads {
+    /// Counts the replicas on each broker, over the existing and the added partitions. Only the
+    /// first `replicas_max` replicas of each partition count, so 1 counts the preferred leaders.
+    fn count_loads(&self, added_partitions: &[Vec<i32>], replicas_max: usize) -> BrokerLoads {
         let replica_lists = self
             .existing
             .iter()
             .copied()
-            .chain(added.iter().map(Vec::as_slice));
-        let ids = replica_lists.flat_map(|replicas| replicas.iter().copied().take(slots));
+            .chain(added_partitions.iter().map(Vec::as_slice));
+        let ids = replica_lists.flat_map(|replicas| replicas.iter().copied().take(replicas_max));
         BrokerLoads::new(ids, &self.targets, self.salt)
     }
 
-    /// Balances the preferred leaders. Brokers still take turns, so that a broker without leaders
-    /// does not lead all added partitions.
-    fn balance_leaders(&self, added: &mut [Vec<i32>]) {
-        let mut leaders = self.count_loads(added, 1);
+    /// Balances the preferred leaders of the added partitions. They are handled in rounds of one
+    /// partition per unfenced broker, and no leadership moves to a broker that already leads in the
+    /// same round. Otherwise a broker without leaders would lead all added partitions.
+    fn balance_leaders(&self, added_partitions: &mut [Vec<i32>]) {
+        let mut leader_loads = self.count_loads(added_partitions, 1);
         let unfenced_count = self
             .brokers
             .values()
             .filter(|broker| !broker.fenced)
             .count();
-        for round in added.chunks_mut(unfenced_count.max(1)) {
+        for round in added_partitions.chunks_mut(unfenced_count.max(1)) {
             let mut round_leaders = BTreeSet::from_iter(round.iter().map(|replicas| replicas[0]));
             for replicas in round {
-                // The new leader must be a replica already, or be able to replace one.
-                let with_slot = |to: i32| {
-                    let current_slot = replicas.iter().position(|id| *id == to);
-                    let replaceable_slot =
-                        || (0..replicas.len()).find(|slot| self.may_replace(replicas, *slot, to));
-                    Some((current_slot.or_else(replaceable_slot)?, to))
+                // The new leader must already be a replica of the partition, or be allowed to
+                // replace one of its replicas.
+                let index_for_new_leader = |target_broker: i32| {
+                    let current_index = replicas.iter().position(|id| *id == target_broker);
+                    let replaceable_index = || {
+                        (0..replicas.len()).find(|replica_index| {
+                            self.may_replace(replicas, *replica_index, target_broker)
+                        })
+                    };
+                    Some((current_index.or_else(replaceable_index)?, target_broker))
                 };
-                let has_no_turn_yet = |id: &i32| !round_leaders.contains(id);
-                let new_leader = leaders
+                let is_new_in_round = |id: &i32| !round_leaders.contains(id);
+                let new_leader = leader_loads
                     .less_loaded_than(replicas[0])
-                    .filter(has_no_turn_yet)
-                    .find_map(with_slot);
+                    .filter(is_new_in_round)
+                    .find_map(index_for_new_leader);
 
-                if let Some((slot, to)) = new_leader {
-                    leaders.transfer(replicas[0], to);
-                    round_leaders.insert(to);
-                    replicas[slot] = to;
-                    replicas.swap(0, slot);
+                if let Some((replica_index, target_broker)) = new_leader {
+                    leader_loads.transfer(replicas[0], target_broker);
+                    round_leaders.insert(target_broker);
+                    replicas[replica_index] = target_broker;
+                    replicas.swap(0, replica_index);
                 }
             }
         }
     }
 
-    /// Whether broker `to` may replace the replica in `slot`. That must not make the spread over
-    /// racks worse, or take a replica from a rack in which the partition has a fenced broker.
-    fn may_replace(&self, replicas: &[i32], slot: usize, to: i32) -> bool {
-        let [old_rack, new_rack] = [replicas[slot], to].map(|id| self.brokers[&id].rack);
-        let members = replicas.iter().map(|id| self.brokers[id]);
-        let in_rack = |rack| members.clone().filter(move |broker| broker.rack == rack);
-        !replicas.contains(&to)
-            && (old_rack == new_rack || in_rack(new_rack).count() < in_rack(old_rack).count())
-            && !in_rack(old_rack).any(|broker| broker.fenced)
+    /// Whether `target_broker` may replace the replica at `replica_index`. The replacement must not
+    /// worsen the spread over racks, or take a replica from a rack in which the partition has a
+    /// fenced broker.
+    fn may_replace(&self, replicas: &[i32], replica_index: usize, target_broker: i32) -> bool {
+        let [old_rack, new_rack] =
+            [replicas[replica_index], target_broker].map(|id| self.brokers[&id].rack);
+        let replica_brokers = replicas.iter().map(|id| self.brokers[id]);
+        let replicas_in_rack = |rack| {
+            replica_brokers
+                .clone()
+                .filter(move |broker| broker.rack == rack)
+        };
+        !replicas.contains(&target_broker)
+            && (old_rack == new_rack
+                || replicas_in_rack(new_rack).count() < replicas_in_rack(old_rack).count())
+            && !replicas_in_rack(old_rack).any(|broker| broker.fenced)
     }
 }
 

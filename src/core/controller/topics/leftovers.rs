@@ -1,8 +1,9 @@
 //! Removes the configs of a topic that no longer exists, with one record for each config.
 //!
-//! A broker applies all batches of one fetch, or of its start, as one delta. There, a
-//! RemoveTopicRecord clears the topic's configs only if the topic had some before that delta
-//! (`ConfigurationsDelta` of Kafka 3.9 to 4.4). Otherwise the next topic of that name gets them.
+//! The RemoveTopicRecord alone is not enough. A broker applies all batches of one fetch, or all
+//! batches that it reads at startup, as one metadata delta. A RemoveTopicRecord clears the topic's
+//! configs only if the topic had configs before that delta (`ConfigurationsDelta` of Kafka 3.9 to
+//! 4.4). Otherwise the next topic with the same name inherits them.
 //!
 //! No ClearElrRecord follows the removal of `min.insync.replicas`: Kafka's brokers and controllers
 //! fail on that record if its topic is missing.

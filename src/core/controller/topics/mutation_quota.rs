@@ -1,8 +1,8 @@
 //! The controller mutation quota (KIP-599): how many partitions a user, a client id or a pair of
-//! them may create and delete per second. Each has a token bucket. A request may make it negative;
-//! later requests must then wait.
+//! them may create and delete per second. Each such owner has a token bucket. A request may
+//! overdraw the bucket; later requests must then wait.
 //!
-//! A full bucket equals a new one and can be removed.
+//! A full bucket can be removed without any effect, because a new bucket starts full.
 
 use std::collections::BTreeMap;
 
@@ -33,8 +33,8 @@ struct BucketOwner<'a> {
     client_id: &'a str,
 }
 
-/// The hash of a bucket's owner. Clients choose names of up to 32 KiB, which would take hundreds of
-/// megabytes for all buckets.
+/// The hash of a bucket's user and client id. It is stored in place of the names, because clients
+/// choose names of up to 32 KiB, which could take hundreds of megabytes for all buckets.
 type OwnerHash = [u8; 32];
 
 impl BucketOwner<'_> {
@@ -54,8 +54,8 @@ type Quotas = OrderedMap<QuotaEntity, QuotaValues>;
 #[derive(Debug, Default)]
 pub struct MutationBuckets {
     buckets: BTreeMap<OwnerHash, Bucket>,
-    /// The quotas of the last image that was used, and how many of them there are of each entity
-    /// type.
+    /// The quotas as last read from an image, and the number of mutation quotas among them for each
+    /// entity type.
     cached_counts: (Quotas, EntityCounts),
 }
 
@@ -92,8 +92,8 @@ impl EntityCounts {
     /// Updates the counts from the `old` quotas to the `new` ones. It reads only the entities that
     /// the two maps do not share.
     fn update(&mut self, old: &Quotas, new: &Quotas) {
-        for (quotas, other, sign) in [(old, new, -1), (new, old, 1)] {
-            for (entity, values) in quotas.unshared(other) {
+        for (quotas, other_quotas, sign) in [(old, new, -1), (new, old, 1)] {
+            for (entity, values) in quotas.unshared(other_quotas) {
                 if values.contains_key(MUTATION_RATE) && !entity.contains_key(IP) {
                     match (entity.contains_key(USER), entity.contains_key(CLIENT_ID)) {
                         (true, true) => self.pairs += sign,
@@ -114,39 +114,42 @@ impl EntityCounts {
         user: &'a str,
         client_id: &'a str,
     ) -> Option<BucketOwner<'a>> {
-        let both = BucketOwner { user, client_id };
-        let only_user = BucketOwner {
+        let user_and_client = BucketOwner { user, client_id };
+        let user_only_owner = BucketOwner {
             client_id: "",
-            ..both
+            ..user_and_client
         };
-        let only_client = BucketOwner { user: "", ..both };
+        let client_only_owner = BucketOwner {
+            user: "",
+            ..user_and_client
+        };
 
-        // If all quotas have the same entity type, that type decides.
+        // If all mutation quotas have the same entity type, the bucket's owner has that type too.
         match (self.users > 0, self.client_ids > 0, self.pairs > 0) {
             (false, false, false) => return None,
-            (true, false, false) => return Some(only_user),
-            (false, true, false) => return Some(only_client),
-            (false, false, true) => return Some(both),
+            (true, false, false) => return Some(user_only_owner),
+            (false, true, false) => return Some(client_only_owner),
+            (false, false, true) => return Some(user_and_client),
             _ => {}
         }
 
-        // With several entity types, the most specific quota decides.
+        // With several entity types, the owner has the type of the most specific matching quota.
         let has_quota = |user, client| configured_rate(quotas, user, client).is_some();
         let this_user = Some(Some(user));
         let this_client = Some(Some(client_id));
         Some(
             if has_quota(this_user, this_client) || has_quota(this_user, DEFAULT_ENTITY) {
-                both
+                user_and_client
             } else if has_quota(this_user, None) {
-                only_user
+                user_only_owner
             } else if has_quota(DEFAULT_ENTITY, this_client)
                 || has_quota(DEFAULT_ENTITY, DEFAULT_ENTITY)
             {
-                both
+                user_and_client
             } else if has_quota(DEFAULT_ENTITY, None) {
-                only_user
+                user_only_owner
             } else {
-                only_client
+                client_only_owner
             },
         )
     }
@@ -174,7 +177,7 @@ fn configured_rate(
     quotas.get(&entity)?.get(MUTATION_RATE).copied()
 }
 
-/// The refill rate of an owner's bucket, which is that of the most specific quota.
+/// The refill rate of an owner's bucket: the rate of the most specific matching quota.
 fn effective_rate(
     quotas: &Quotas,
     BucketOwner { user, client_id }: BucketOwner<'_>,
@@ -218,7 +221,8 @@ impl MutationBuckets {
             refilled_at: now,
         });
 
-        // As in the Java controller, a changed rate applies from the bucket's last use on.
+        // As in the Java controller, a changed rate also applies to the time since the bucket's
+        // last use.
         bucket.rate = quota.rate;
         bucket.burst = quota.burst;
         bucket.tokens = bucket.tokens_at(now);
@@ -261,7 +265,7 @@ impl AppliedQuota {
             return None;
         }
 
-        // As in the Java controller, quotas apply after their commit.
+        // As in the Java controller, a quota applies only once it is committed.
         let entity_counts = buckets.refresh_entity_counts(view.committed);
         let quotas = view.committed.quotas();
         let owner = entity_counts.owner(quotas, &context.principal.name, &context.client_id)?;
@@ -294,23 +298,23 @@ pub(super) struct QuotaMeter {
 }
 
 impl QuotaMeter {
-    /// Creates the meter for one request. From version `strict_since` on, a request above the quota
-    /// is rejected.
+    /// Creates the meter for one request. From API version `first_strict_version` on, a request
+    /// above the quota is rejected instead of delayed.
     pub(super) fn new(
         view: &View<'_>,
         buckets: &mut MutationBuckets,
         context: &Context,
         version: i16,
-        strict_since: i16,
+        first_strict_version: i16,
     ) -> Self {
         Self {
             quota: AppliedQuota::of(view, buckets, context),
-            is_strict: version >= strict_since,
+            is_strict: version >= first_strict_version,
             throttle_ms: 0,
         }
     }
 
-    /// Charges the creation or deletion of this many `partitions` to the quota.
+    /// Charges the creation or deletion of `partition_count` partitions to the quota.
     ///
     /// # Errors
     /// `THROTTLING_QUOTA_EXCEEDED` if earlier requests have exceeded the quota.
@@ -318,7 +322,7 @@ impl QuotaMeter {
         &mut self,
         view: &View<'_>,
         buckets: &mut MutationBuckets,
-        partitions: usize,
+        partition_count: usize,
     ) -> Result<(), ApiError> {
         let Some(quota) = &self.quota else {
             return Ok(());
@@ -332,8 +336,9 @@ impl QuotaMeter {
             return Err(ErrorCode::ThrottlingQuotaExceeded.into());
         }
 
-        // A request may overdraw the bucket, so that one larger than the burst can still succeed.
-        bucket.tokens -= partitions as f64;
+        // A request may overdraw the bucket. Otherwise a request larger than the bucket's capacity
+        // could never succeed.
+        bucket.tokens -= partition_count as f64;
         if !self.is_strict && bucket.tokens < 0.0 {
             self.throttle_ms = throttle_ms_for(bucket.tokens);
         }

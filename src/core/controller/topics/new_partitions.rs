@@ -59,8 +59,8 @@ pub(in crate::controller) struct NewPartition {
 }
 
 impl NewPartition {
-    /// Creates a partition whose ISR has the replicas on active brokers. Returns `None` if there is
-    /// no such replica, so that none could lead.
+    /// Creates a partition whose ISR consists of its replicas on active brokers. Returns `None` if
+    /// no replica is on an active broker, because the partition would have no leader.
     fn new(image: &Image, replicas: Vec<i32>) -> Option<Self> {
         let isr: Vec<i32> = replicas
             .iter()
@@ -81,12 +81,12 @@ impl NewPartition {
         };
 
         // A sick broker leads only if all brokers in the ISR are sick.
-        let sick = SafeguardPolicy::sick_brokers(image);
-        let first_healthy = self.isr.iter().find(|id| !sick.contains(**id));
+        let sick_brokers = SafeguardPolicy::sick_brokers(image);
+        let first_healthy_replica = self.isr.iter().find(|id| !sick_brokers.contains(**id));
         let record = PartitionRecord {
             partition_id: index,
             topic_id,
-            leader: *first_healthy.unwrap_or(&self.isr[0]),
+            leader: *first_healthy_replica.unwrap_or(&self.isr[0]),
             replicas: self.replicas,
             isr: self.isr,
             leader_epoch: 0,
@@ -98,8 +98,8 @@ impl NewPartition {
     }
 }
 
-/// Whether a broker with this id can have replicas. A Java controller may have registered one with
-/// a negative id, which in a partition would mean "no broker".
+/// Whether a broker with this id can have replicas. A Java controller may have registered a broker
+/// with a negative id, but in a partition, a negative id means "no broker".
 const fn is_valid_replica_id(id: NodeId) -> bool {
     id.0 >= 0
 }
@@ -107,9 +107,9 @@ const fn is_valid_replica_id(id: NodeId) -> bool {
 /// Kafka's error message for a partition whose replicas are all on brokers that cannot lead.
 pub(super) const ALL_FENCED: &str = "All brokers are currently fenced or in controlled shutdown.";
 
-/// Places partitions on the brokers that are not shutting down and have a directory for new
-/// replicas. Returns `None` if a partition would have no active broker. `topic` has the existing
-/// partitions, if there are any.
+/// Places new partitions on the brokers that are not shutting down and have an uncordoned
+/// directory. Returns `None` if a partition would have no active broker. If the partitions are
+/// added to an existing `topic`, they are balanced with its other partitions.
 pub(in crate::controller) fn place(
     view: &View<'_>,
     soft: &mut SoftState,
@@ -118,33 +118,38 @@ pub(in crate::controller) fn place(
     replication_factor: usize,
 ) -> Result<Option<Vec<NewPartition>>, PlacementError> {
     let image = view.image;
-    let stopping = Vec::from_iter(soft.brokers.brokers_in_shutdown());
-    let mut usable = Vec::with_capacity(image.brokers().len());
+    let stopping_broker_ids = Vec::from_iter(soft.brokers.brokers_in_shutdown());
+    let mut usable_brokers = Vec::with_capacity(image.brokers().len());
     let candidates = image
         .brokers()
         .values()
         .filter(|broker| is_valid_replica_id(broker.id) && broker.has_uncordoned_dir())
-        // As in the Java controller, a broker that registered again during its shutdown is used
-        // until it repeats the request to shut down.
-        .filter(|broker| stopping.binary_search(&broker.id).is_err())
+        // As in the Java controller, a broker that registered again during its controlled shutdown
+        // gets replicas until it asks to shut down again.
+        .filter(|broker| stopping_broker_ids.binary_search(&broker.id).is_err())
         .map(|broker| UsableBroker {
             id: broker.id.0,
             rack: broker.rack.as_deref(),
             fenced: broker.fenced,
         });
-    usable.extend(candidates);
+    usable_brokers.extend(candidates);
 
-    let mut placed = placement::place(&mut soft.rng, &usable, partition_count, replication_factor)?;
+    let mut replica_lists = placement::place(
+        &mut soft.rng,
+        &usable_brokers,
+        partition_count,
+        replication_factor,
+    )?;
     if let Some(topic) = topic {
         growth_of_topic(
             ElectionRules::new(SafeguardPolicy::of(view)),
             topic,
-            &usable,
+            &usable_brokers,
         )
-        .balance(&mut placed);
+        .balance(&mut replica_lists);
     }
 
-    Ok(placed
+    Ok(replica_lists
         .into_iter()
         .map(|replicas| NewPartition::new(image, replicas))
         .collect())
@@ -154,14 +159,14 @@ pub(in crate::controller) fn place(
 fn growth_of_topic<'a>(
     rules: ElectionRules<'_>,
     topic: TopicRef<'a>,
-    usable: &[UsableBroker<'a>],
+    usable_brokers: &[UsableBroker<'a>],
 ) -> TopicGrowth<'a> {
     let is_target = |id: &i32| {
         rules.image.is_active(*id) && !rules.demoted.contains(*id) && !rules.sick.contains(*id)
     };
-    // During a reassignment, the replicas are the target followed by those to be removed. Only the
-    // target counts.
-    let existing = topic.partitions().map(|(_, partition)| {
+    // During a reassignment, a partition lists its target replicas first, and then the replicas to
+    // be removed. Only the target replicas count as load.
+    let existing_replica_lists = topic.partitions().map(|(_, partition)| {
         let kept_count = partition
             .replicas()
             .len()
@@ -170,44 +175,48 @@ fn growth_of_topic<'a>(
     });
 
     TopicGrowth {
-        brokers: usable.iter().map(|broker| (broker.id, *broker)).collect(),
-        targets: usable
+        brokers: usable_brokers
+            .iter()
+            .map(|broker| (broker.id, *broker))
+            .collect(),
+        targets: usable_brokers
             .iter()
             .map(|broker| broker.id)
             .filter(is_target)
             .collect(),
-        existing: existing.collect(),
+        existing: existing_replica_lists.collect(),
         salt: topic.id().as_u128() as u32,
     }
 }
 
-/// Creates a partition from a manual assignment. `expected` is the number of replicas of previous
-/// partitions.
+/// Creates a partition from a manual assignment. `expected_replica_count` is the replica count of
+/// the topic's previous partitions, if there are any.
 pub(super) fn assign(
     image: &Image,
     index: i32,
     brokers: &[BrokerId],
-    expected: Option<usize>,
+    expected_replica_count: Option<usize>,
 ) -> Result<NewPartition, AssignmentError> {
     let replicas: Vec<i32> = brokers.iter().map(|id| id.0).collect();
-    check_assignment(image, &replicas, expected)?;
+    check_assignment(image, &replicas, expected_replica_count)?;
     NewPartition::new(image, replicas).ok_or(AssignmentError::NoActiveBroker { partition: index })
 }
 
-/// Checks a manual assignment. `expected` is the number of replicas of previous partitions.
+/// Checks a partition's manual assignment. `expected_replica_count` is the replica count of the
+/// topic's previous partitions, if there are any.
 pub(in crate::controller) fn check_assignment(
     image: &Image,
     replicas: &[i32],
-    expected: Option<usize>,
+    expected_replica_count: Option<usize>,
 ) -> Result<(), AssignmentError> {
     if replicas.is_empty() {
         return Err(AssignmentError::NoReplicas);
     }
 
-    let mut sorted = replicas.to_vec();
-    sorted.sort_unstable();
-    let mut previous = None;
-    for id in sorted {
+    let mut sorted_replicas = replicas.to_vec();
+    sorted_replicas.sort_unstable();
+    let mut previous_id = None;
+    for id in sorted_replicas {
         let broker = image.broker(NodeId(id));
         let Some(broker) = broker.filter(|broker| is_valid_replica_id(broker.id)) else {
             return Err(AssignmentError::UnknownBroker(id));
@@ -215,14 +224,14 @@ pub(in crate::controller) fn check_assignment(
         if !broker.has_uncordoned_dir() {
             return Err(AssignmentError::CordonedBroker(id));
         }
-        if previous == Some(id) {
+        if previous_id == Some(id) {
             return Err(AssignmentError::DuplicateBroker(id));
         }
-        previous = Some(id);
+        previous_id = Some(id);
     }
 
     let found = replicas.len();
-    match expected {
+    match expected_replica_count {
         Some(expected) if expected != found => {
             Err(AssignmentError::InconsistentReplicaCount { found, expected })
         }

@@ -1,10 +1,11 @@
 //! Places the replicas of new partitions: replicas are spread over racks and leaders over unfenced
 //! brokers.
 //!
-//! The racks are visited round-robin, starting one rack further with each partition; so are the
-//! brokers of each rack. After as many partitions as there are unfenced brokers, all orders are
-//! shuffled. Otherwise the same brokers would follow each other in every partition, and the failure
-//! of a broker would move all its leaderships to the same neighbour.
+//! Replicas are assigned to the racks round-robin, starting one rack further with each partition.
+//! The brokers within a rack are used in the same way. After as many partitions as there are
+//! unfenced brokers, the racks and the brokers are shuffled. Otherwise the same brokers would
+//! follow each other in every partition, and the failure of a broker would move all its leaderships
+//! to one other broker.
 
 use std::collections::BTreeMap;
 
@@ -42,14 +43,14 @@ pub(crate) enum PlacementError {
 /// Returns the replicas of each of `partition_count` new partitions, the preferred leader first.
 ///
 /// # Errors
-/// If `replicas` is 0, no broker is unfenced, or there are fewer brokers than replicas.
+/// If `replication_factor` is 0, no broker is unfenced, or there are fewer brokers than replicas.
 pub(crate) fn place(
     rng: &mut SplitMix,
     brokers: &[UsableBroker<'_>],
     partition_count: usize,
-    replicas: usize,
+    replication_factor: usize,
 ) -> Result<Vec<Vec<i32>>, PlacementError> {
-    if replicas == 0 {
+    if replication_factor == 0 {
         return Err(PlacementError::NoReplicas);
     }
 
@@ -57,28 +58,28 @@ pub(crate) fn place(
     if racks.unfenced_count == 0 {
         return Err(PlacementError::NoUnfencedBroker);
     }
-    if replicas > brokers.len() {
+    if replication_factor > brokers.len() {
         return Err(PlacementError::TooFewBrokers {
-            replicas,
+            replicas: replication_factor,
             brokers: brokers.len(),
         });
     }
 
     Ok((0..partition_count)
-        .map(|_| racks.place_partition(rng, replicas))
+        .map(|_| racks.place_partition(rng, replication_factor))
         .collect())
 }
 
-/// The fenced or the unfenced brokers of one rack, in round-robin order. Each partition is one
-/// round, and each round that uses these brokers starts one broker further.
+/// The fenced or the unfenced brokers of one rack, in round-robin order. Placing one partition is
+/// one *round*. Each round that takes brokers from this list starts one broker further.
 #[derive(Default)]
 struct BrokerRotation {
     ids: Vec<i32>,
-    /// The index in `ids` of the first broker of this round.
+    /// The index in `ids` of the first broker for the current partition.
     start: usize,
-    /// The number of brokers taken in this round.
+    /// The number of brokers taken for the current partition.
     taken: usize,
-    /// The last round that took a broker.
+    /// The number of the last round (the placement of one partition) that took a broker.
     round: usize,
 }
 
@@ -117,7 +118,7 @@ struct Rack {
 
 struct Racks {
     racks: Vec<Rack>,
-    /// The indexes into `racks`, in the order in which the racks are visited.
+    /// The indexes into `racks`, in the order in which the racks get replicas.
     order: Vec<usize>,
     /// The index in `order` of the next partition's first rack; may be one past the end.
     start: usize,
@@ -128,9 +129,9 @@ struct Racks {
 
 impl Racks {
     fn new(rng: &mut SplitMix, brokers: &[UsableBroker<'_>]) -> Self {
-        let mut by_name: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
+        let mut racks_by_name: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
         for broker in brokers {
-            let rack = by_name.entry(broker.rack).or_default();
+            let rack = racks_by_name.entry(broker.rack).or_default();
             let rotation = if broker.fenced {
                 &mut rack.fenced
             } else {
@@ -144,7 +145,7 @@ impl Racks {
             rotation.ids.push(broker.id);
         }
 
-        let mut racks: Vec<Rack> = by_name.into_values().collect();
+        let mut racks: Vec<Rack> = racks_by_name.into_values().collect();
         for rack in &mut racks {
             rack.fenced.initialize(rng);
             rack.unfenced.initialize(rng);
@@ -160,8 +161,8 @@ impl Racks {
     }
 
     /// Places the replicas of the next partition. There must be an unfenced broker, and at least
-    /// `replicas` brokers.
-    fn place_partition(&mut self, rng: &mut SplitMix, replicas: usize) -> Vec<i32> {
+    /// `replication_factor` brokers.
+    fn place_partition(&mut self, rng: &mut SplitMix, replication_factor: usize) -> Vec<i32> {
         if self.round == self.unfenced_count && self.unfenced_count > 1 {
             self.shuffle(rng);
             self.round = 0;
@@ -170,34 +171,34 @@ impl Racks {
             self.start = 0;
         }
 
-        let mut placed = Vec::with_capacity(replicas.min(self.racks.len()));
-        let leader_rack = self.place_leader(&mut placed);
+        let mut replica_ids = Vec::with_capacity(replication_factor.min(self.racks.len()));
+        let leader_rack = self.place_leader(&mut replica_ids);
 
-        // The leader has used its rack's first turn, so the followers skip that rack once.
+        // The leader's rack has a replica already, so the followers skip that rack once.
         let mut rack_to_skip = Some(leader_rack);
         let mut rack_index = self.start;
-        while placed.len() < replicas {
+        while replica_ids.len() < replication_factor {
             if rack_to_skip == Some(rack_index) {
                 rack_to_skip = None;
             } else {
                 let rack = &mut self.racks[self.order[rack_index]];
                 let id = rack.unfenced.take(self.round);
-                placed.extend(id.or_else(|| rack.fenced.take(self.round)));
+                replica_ids.extend(id.or_else(|| rack.fenced.take(self.round)));
             }
             rack_index = (rack_index + 1) % self.order.len();
         }
 
         self.round += 1;
         self.start += 1;
-        placed
+        replica_ids
     }
 
     /// Places the leader on the next unfenced broker. Returns the index of its rack in `order`.
-    fn place_leader(&mut self, placed: &mut Vec<i32>) -> usize {
+    fn place_leader(&mut self, replica_ids: &mut Vec<i32>) -> usize {
         let mut rack_index = self.start;
         loop {
             if let Some(id) = self.racks[self.order[rack_index]].unfenced.take(self.round) {
-                placed.push(id);
+                replica_ids.push(id);
                 return rack_index;
             }
             rack_index = (rack_index + 1) % self.order.len();

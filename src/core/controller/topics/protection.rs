@@ -53,26 +53,26 @@ impl ProtectedTopics {
     }
 }
 
-/// The partition limits, and the counts that they apply to during one request. Each reassignment is
-/// counted as if it had completed.
+/// Enforces the limits on partitions per cluster and replicas per broker. It keeps the counts up to
+/// date during one request, and counts each reassignment as if it had completed.
 pub(in crate::controller) struct PartitionLimits<'a> {
     image: &'a Image,
     partition_count: usize,
     partitions_max: Option<usize>,
-    /// The replica count of each broker for which the request has changed it.
+    /// The new replica count of each broker whose count the request has changed.
     changed_replica_counts: BTreeMap<i32, usize>,
     broker_replicas_max: Option<usize>,
 }
 
 impl<'a> PartitionLimits<'a> {
     pub(in crate::controller) fn new(view: &View<'a>) -> Self {
-        let limit = |key| SafeguardPolicy::of(view).value(key)?.parse().ok();
+        let configured_limit = |key| SafeguardPolicy::of(view).value(key)?.parse().ok();
         Self {
             image: view.image,
             partition_count: view.image.partition_count(),
-            partitions_max: limit(PARTITIONS_MAX),
+            partitions_max: configured_limit(PARTITIONS_MAX),
             changed_replica_counts: BTreeMap::new(),
-            broker_replicas_max: limit(BROKER_PARTITIONS_MAX),
+            broker_replicas_max: configured_limit(BROKER_PARTITIONS_MAX),
         }
     }
 
@@ -106,34 +106,38 @@ impl<'a> PartitionLimits<'a> {
             return Ok(());
         };
 
-        let mut totals = BTreeMap::new();
+        let mut new_replica_counts = BTreeMap::new();
         for id in ids {
-            *totals.entry(id).or_insert_with(|| self.replica_count(id)) += 1;
+            *new_replica_counts
+                .entry(id)
+                .or_insert_with(|| self.replica_count(id)) += 1;
         }
 
-        if !is_exempt && let Some((id, total)) = totals.iter().find(|(_, total)| **total > max) {
+        if !is_exempt
+            && let Some((id, total)) = new_replica_counts.iter().find(|(_, total)| **total > max)
+        {
             return policy_violation(format!(
                 "Broker {id} would have {total} replicas, but {BROKER_PARTITIONS_MAX} is {max}."
             ));
         }
-        self.changed_replica_counts.extend(totals);
+        self.changed_replica_counts.extend(new_replica_counts);
         Ok(())
     }
 
     fn replica_count(&self, id: i32) -> usize {
-        let changed = self.changed_replica_counts.get(&id).copied();
-        changed.unwrap_or_else(|| self.image.kept_replica_count(id))
+        let changed_count = self.changed_replica_counts.get(&id).copied();
+        changed_count.unwrap_or_else(|| self.image.kept_replica_count(id))
     }
 
-    /// The brokers that a request drains: it removes all their replicas, or it removes some and
-    /// they are down, cordoned or demoted. `reassignments` has each partition with its target
-    /// replicas.
+    /// The brokers that a reassignment request drains. A broker is drained if the request removes
+    /// all its replicas, or removes some of them while the broker is down, cordoned or demoted.
+    /// `reassignments` has each partition with its target replicas.
     pub(in crate::controller) fn drained_brokers(
         &self,
         view: &View<'a>,
         reassignments: impl Iterator<Item = (Partition<'a>, Vec<i32>)>,
     ) -> Vec<i32> {
-        // Only the limit per broker makes an exception for drains.
+        // Drained brokers matter only for exemptions from the limit on replicas per broker.
         if self.broker_replicas_max.is_none() {
             return Vec::new();
         }
@@ -151,34 +155,37 @@ impl<'a> PartitionLimits<'a> {
                 .broker(NodeId(id))
                 .is_some_and(|broker| broker.is_active() && broker.has_uncordoned_dir())
         };
-        removed_counts.retain(|id, removed| {
-            *removed >= self.replica_count(*id)
+        removed_counts.retain(|id, removed_count| {
+            *removed_count >= self.replica_count(*id)
                 || !takes_replicas(*id)
                 || rules.demoted.contains(*id)
         });
         removed_counts.into_keys().collect()
     }
 
-    /// Counts a reassignment, or rejects it if it exceeds a limit. One that only moves replicas
-    /// away from `drained` brokers is never rejected.
+    /// Counts a reassignment, or rejects it if a broker would exceed its replica limit. A
+    /// reassignment that only moves replicas away from `drained_brokers` is never rejected.
     pub(in crate::controller) fn add_reassignment(
         &mut self,
         topic: &str,
         old: Partition<'_>,
         target: &[i32],
-        drained: &[i32],
+        drained_brokers: &[i32],
     ) -> Result<(), ApiError> {
-        let added = || {
+        let added_replicas = || {
             target
                 .iter()
                 .copied()
                 .filter(|id| !old.kept_replicas().any(|kept| kept == *id))
         };
-        let removed = || old.kept_replicas().filter(|id| !target.contains(id));
+        let removed_replicas = || old.kept_replicas().filter(|id| !target.contains(id));
 
-        let is_drain = added().count() <= removed().filter(|id| drained.contains(id)).count();
-        self.add_replicas(added(), is_drain || is_internal(topic))?;
-        for id in removed() {
+        let is_drain = added_replicas().count()
+            <= removed_replicas()
+                .filter(|id| drained_brokers.contains(id))
+                .count();
+        self.add_replicas(added_replicas(), is_drain || is_internal(topic))?;
+        for id in removed_replicas() {
             self.changed_replica_counts
                 .insert(id, self.replica_count(id).saturating_sub(1));
         }

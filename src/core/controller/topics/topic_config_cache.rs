@@ -1,7 +1,8 @@
 //! The configuration of a new topic as its CreateTopics response shows it.
 //!
-//! Topics without their own configs share the values of the node and of the cluster. These are
-//! cached, and computed again when one of them changes, not for each of thousands of topics.
+//! All topics without config overrides get the same values, which come from the node's and the
+//! cluster's configs. These values are cached until such a config changes, because one request can
+//! create thousands of topics.
 
 use std::collections::BTreeMap;
 
@@ -32,11 +33,13 @@ impl TopicConfigCache {
             return effective_configs(view, overrides);
         }
 
-        let node = view.image.node_config(view.settings.node_id);
-        let cluster = view.image.config(&ConfigResource::all_brokers());
-        let dynamic_configs = [node.cloned(), cluster.cloned()];
+        let node_configs = view.image.node_config(view.settings.node_id);
+        let cluster_configs = view.image.config(&ConfigResource::all_brokers());
+        let dynamic_configs = [node_configs.cloned(), cluster_configs.cloned()];
         match &self.cached {
-            Some((cached, entries)) if *cached == dynamic_configs => entries.clone(),
+            Some((cached_configs, entries)) if *cached_configs == dynamic_configs => {
+                entries.clone()
+            }
             _ => {
                 let entries = effective_configs(view, overrides);
                 self.cached = Some((dynamic_configs, entries.clone()));
@@ -51,21 +54,21 @@ fn effective_configs(
     overrides: &BTreeMap<&str, &str>,
 ) -> Vec<CreatableTopicConfigs> {
     let layers = topic::Layers::stored(view.image, view.settings);
-    let effective = topic::effective(layers, |key| overrides.get(key).copied());
-    effective.into_iter().map(response_entry).collect()
+    let configs = topic::effective(layers, |key| overrides.get(key).copied());
+    configs.into_iter().map(response_entry).collect()
 }
 
-fn response_entry(effective: EffectiveConfig) -> CreatableTopicConfigs {
+fn response_entry(config: EffectiveConfig) -> CreatableTopicConfigs {
     // Most values are static defaults, which need no allocation.
-    let value = match effective.source {
-        Source::Default => effective.definition.default.map(StrBytes::from_static_str),
-        _ => effective.value.map(StrBytes::from_string),
+    let value = match config.source {
+        Source::Default => config.definition.default.map(StrBytes::from_static_str),
+        _ => config.value.map(StrBytes::from_string),
     };
     CreatableTopicConfigs::default()
-        .with_name(StrBytes::from_static_str(effective.definition.name))
+        .with_name(StrBytes::from_static_str(config.definition.name))
         .with_value(value)
         .with_read_only(false)
-        .with_config_source(effective.source.id())
+        .with_config_source(config.source.id())
         .with_is_sensitive(false)
 }
 

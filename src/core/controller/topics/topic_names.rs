@@ -8,14 +8,14 @@ use crate::types::{ApiError, ErrorCode};
 /// The most characters of an invalid name that the error message repeats.
 const SHOWN_LENGTH_MAX: usize = 1_000;
 
-/// The name as an error message shows it. A name that is too long for a topic is truncated, because
-/// a response may repeat it for every partition.
+/// Truncates a requested topic name to the longest legal length, for use in an error message. A
+/// response may repeat the message for every partition, so an overlong name would inflate it.
 pub(in crate::controller) fn for_message(name: &str) -> Cow<'_, str> {
     truncated(name, LENGTH_MAX)
 }
 
-fn truncated(name: &str, length: usize) -> Cow<'_, str> {
-    match name.char_indices().nth(length) {
+fn truncated(name: &str, max_chars: usize) -> Cow<'_, str> {
+    match name.char_indices().nth(max_chars) {
         Some((end, _)) => Cow::Owned(format!("{}...", &name[..end])),
         None => Cow::Borrowed(name),
     }
