@@ -47,7 +47,7 @@ pub(super) enum DecisionCause {
     Configure,
 }
 
-/// Whether the log has no `metadata.version` yet. Its records so far are then bootstrap records,
+/// Whether the log has no `metadata.version` yet. If so, the records so far are bootstrap records,
 /// which no request has caused.
 pub(super) fn is_bootstrap(image: &Image) -> bool {
     image
@@ -57,31 +57,32 @@ pub(super) fn is_bootstrap(image: &Image) -> bool {
         .is_none()
 }
 
-/// Whether the change moves leadership away from a broker that is listed as sick, or gives it a
-/// partition for its probation.
+/// Whether the change moves leadership away from a broker that is listed as sick, or to such a
+/// broker to test whether it has recovered.
 fn moves_sick_leader(image: &Image, change: &PartitionChangeRecord) -> bool {
-    let sick = SafeguardPolicy::sick_brokers(image);
+    let sick_brokers = SafeguardPolicy::sick_brokers(image);
     change.leader >= 0
-        && changed_partition(image, change)
-            .is_some_and(|old| sick.contains(old.leader()) || sick.contains(change.leader))
+        && changed_partition(image, change).is_some_and(|old| {
+            sick_brokers.contains(old.leader()) || sick_brokers.contains(change.leader)
+        })
 }
 
-/// Whether `next` belongs to the same decision as the `earlier` records. Consecutive partition
-/// changes always pass, although they may turn out to be separate decisions.
+/// Whether `next_record` belongs to the same decision as the `earlier_records`. This is always true
+/// for consecutive partition changes, although they may turn out to be separate decisions.
 pub(super) fn continues_decision(
-    earlier: &[LoggedRecord],
-    next: &Record,
+    earlier_records: &[LoggedRecord],
+    next_record: &Record,
     batch_start: Offset,
 ) -> bool {
-    let Some(first) = earlier.first() else {
+    let Some(first) = earlier_records.first() else {
         return false;
     };
 
     // A new topic is a TopicRecord, then its configs, and then its partitions.
-    let follows_partition = earlier
+    let follows_partition = earlier_records
         .last()
         .is_some_and(|last| matches!(last.record(), Record::Partition(_)));
-    match (first.record(), next) {
+    match (first.record(), next_record) {
         (Record::PartitionChange(_), Record::PartitionChange(_)) => true,
         (Record::Topic(topic), Record::Partition(partition)) => {
             partition.topic_id == topic.topic_id
@@ -95,27 +96,28 @@ pub(super) fn continues_decision(
         (Record::Partition(first_partition), Record::Partition(partition)) => {
             partition.topic_id == first_partition.topic_id
         }
-        // One config change is in one batch, and sets each config of its resource only once.
+        // The records of one config request are in one batch, and set each config of a resource
+        // only once.
         (Record::Config(first_config), Record::Config(config)) => {
             first_config.resource_type == config.resource_type
                 && first_config.resource_name == config.resource_name
                 && first.offset >= batch_start
-                && !configs_in(earlier).any(|other| other.name == config.name)
+                && !configs_in(earlier_records).any(|other| other.name == config.name)
         }
         _ => false,
     }
 }
 
-/// Makes the records that kraftd has `decided` comparable with those in the `log`. It copies from
-/// the log what a controller is free to choose: ids, and the order of configs. It leaves out what
-/// kraftd writes only as a reminder for the brokers.
+/// Makes the `kraftd_records` of a decision comparable with its `logged_records`. It copies from
+/// the log what a controller is free to choose: topic ids, broker epochs and the order of configs.
+/// It drops the records and fields that kraftd adds only to work around the behavior of brokers.
 pub(super) fn normalize(
-    mut decided: Vec<VersionedRecord>,
-    log: &[LoggedRecord],
+    mut kraftd_records: Vec<VersionedRecord>,
+    logged_records: &[LoggedRecord],
 ) -> Vec<VersionedRecord> {
-    let first_logged = log[0].record();
-    for versioned in &mut decided {
-        match (&mut versioned.record, first_logged) {
+    let first_logged_record = logged_records[0].record();
+    for versioned in &mut kraftd_records {
+        match (&mut versioned.record, first_logged_record) {
             (Record::Topic(topic), Record::Topic(logged)) => topic.topic_id = logged.topic_id,
             (Record::Partition(partition), Record::Topic(logged)) => {
                 partition.topic_id = logged.topic_id
@@ -123,7 +125,8 @@ pub(super) fn normalize(
             (Record::RegisterBroker(broker), Record::RegisterBroker(logged)) => {
                 broker.broker_epoch = logged.broker_epoch;
             }
-            // kraftd repeats the directories in an ISR change to prompt a broker's report.
+            // kraftd repeats unchanged directories in an ISR change, so that a broker reports the
+            // directory of a new replica. The Java controller does not.
             (Record::PartitionChange(change), Record::PartitionChange(logged))
                 if change.replicas.is_none()
                     && logged.directories.is_none()
@@ -135,8 +138,9 @@ pub(super) fn normalize(
         }
     }
 
-    decided.retain(|versioned| match (first_logged, &versioned.record) {
-        // ClearElrRecords follow all resources of a request, whose bounds the log does not show.
+    kraftd_records.retain(|versioned| match (first_logged_record, &versioned.record) {
+        // A request writes its ClearElrRecords after the configs of all its resources. The log does
+        // not show where a request ends, so these records are not compared.
         (Record::Config(_), Record::ClearElr(_)) => false,
         // Only kraftd deletes the configs of a deleted topic one by one.
         (Record::Topic(_) | Record::RemoveTopic(_), Record::Config(config)) => {
@@ -146,13 +150,15 @@ pub(super) fn normalize(
     });
 
     let is_config = |versioned: &VersionedRecord| matches!(versioned.record, Record::Config(_));
-    for config_records in decided.chunk_by_mut(|a, b| is_config(a) && is_config(b)) {
+    for config_records in kraftd_records.chunk_by_mut(|a, b| is_config(a) && is_config(b)) {
         config_records.sort_by_key(|versioned| match &versioned.record {
-            Record::Config(config) => configs_in(log).position(|logged| logged.name == config.name),
+            Record::Config(config) => {
+                configs_in(logged_records).position(|logged| logged.name == config.name)
+            }
             _ => None,
         });
     }
-    decided
+    kraftd_records
 }
 
 impl DecisionCause {
@@ -172,8 +178,8 @@ impl DecisionCause {
         })
     }
 
-    /// Infers the cause of the records of one decision. The error is the reason why they cannot be
-    /// compared, or `None` if they are not a decision at all.
+    /// Infers the cause of the records of one decision. `Err(Some(reason))` says why the records
+    /// cannot be compared. `Err(None)` means that they are ignored, as bootstrap records are.
     pub(super) fn of(
         image: &Image,
         records: &[LoggedRecord],
@@ -209,7 +215,7 @@ impl DecisionCause {
         }
     }
 
-    /// Infers the cause of a partition change that is a decision by itself.
+    /// Infers the cause of a partition change that is not part of a decision about a broker.
     fn of_partition_change(old: Partition<'_>, change: &PartitionChangeRecord) -> Option<Self> {
         let has_other_leader = ![NO_LEADER_CHANGE, old.leader()].contains(&change.leader);
         let loses_leader = change
@@ -246,7 +252,8 @@ impl DecisionCause {
         matches!(self, Self::Unfence(_) | Self::ShutDown(_))
     }
 
-    /// Whether a partition change that precedes the broker's record can belong to this decision.
+    /// Whether this decision can include a partition change that the log has before the record that
+    /// changes the broker's registration.
     pub(super) fn may_precede(self, change: &PartitionChangeRecord) -> bool {
         match self {
             Self::Register(id) if change.leader == id => true,
@@ -258,9 +265,9 @@ impl DecisionCause {
         }
     }
 
-    /// Whether a partition change cannot belong to this decision, but needs a request of its own:
-    /// it moves a replica to another directory, or its ISR differs in more than this decision's
-    /// broker.
+    /// Whether a partition change must have been caused by a separate request. That is so if it
+    /// moves a replica to another directory, or changes the ISR in another way than by removing
+    /// this decision's broker.
     pub(super) fn excludes(self, image: &Image, change: &PartitionChangeRecord) -> bool {
         let Some(old) = changed_partition(image, change) else {
             return false;
@@ -290,17 +297,18 @@ impl DecisionCause {
         }
     }
 
-    /// Whether a partition change next to the broker's record belongs to this decision, even if
-    /// kraftd does not make that change.
+    /// Whether a partition change belongs to this decision about a broker, even if kraftd would not
+    /// make the change. It does if it takes the leadership, ISR or ELR membership from a leaving
+    /// broker, or elects a returning broker for a leaderless partition.
     pub(super) fn concerns(self, old: Partition<'_>, change: &PartitionChangeRecord) -> bool {
         let is_removed = |id| {
-            let lists = [
+            let isr_and_elr = [
                 (old.isr(), &change.isr),
                 (old.elr(), &change.eligible_leader_replicas),
             ];
             let lacks_broker = |new: &Vec<i32>| !new.contains(&id);
             (old.leader() == id && change.leader == -1)
-                || lists
+                || isr_and_elr
                     .iter()
                     .any(|(old, new)| old.contains(&id) && new.as_ref().is_some_and(lacks_broker))
         };
@@ -349,7 +357,7 @@ impl DecisionCause {
         let (topic, old) = topic_and_state.expect("the change has a cause");
         let topic_name = || TopicName(text(topic.name()));
         let isr = change.isr.as_deref().unwrap_or_else(|| old.isr());
-        let report_isr = |isr: &[i32]| {
+        let isr_change_request = |isr: &[i32]| {
             alter_partition_request(old, change, isr, broker_epoch(image, old.leader()))
         };
 
@@ -374,28 +382,37 @@ impl DecisionCause {
                     .as_deref()
                     .unwrap_or_else(|| old.removing());
                 let target = replicas.iter().filter(|id| !removing.contains(id));
-                let reassign_to =
+                let request_for_target =
                     |target| reassignment_request(topic_name(), change.partition_id, target);
-                let start = reassign_to(Some(target.copied().map(BrokerId).collect()));
+                let start_request =
+                    request_for_target(Some(target.copied().map(BrokerId).collect()));
                 if !old.reassigning() {
-                    return vec![start];
+                    return vec![start_request];
                 }
 
                 // A running reassignment usually ends with an ISR change: the leader reports the
                 // last added replica while those to be removed are still in the ISR.
                 let mut requests = Vec::new();
                 if old.leader() >= 0 {
-                    let leaving = old.isr().iter().filter(|id| old.removing().contains(id));
-                    requests.push(report_isr(&Vec::from_iter(leaving.chain(isr).copied())));
+                    let leaving_replicas =
+                        old.isr().iter().filter(|id| old.removing().contains(id));
+                    requests.push(isr_change_request(&Vec::from_iter(
+                        leaving_replicas.chain(isr).copied(),
+                    )));
                 }
 
-                // It may also have been replaced or cancelled. The lists of a replaced reassignment
-                // may have stayed, so that all replicas are the target.
+                // The running reassignment may also have been replaced or cancelled. A replacement
+                // can leave the old `removing` list in place, so a request with all replicas as its
+                // target is tried too.
                 let all_replicas = replicas.iter().copied().map(BrokerId).collect();
-                requests.extend([start, reassign_to(None), reassign_to(Some(all_replicas))]);
+                requests.extend([
+                    start_request,
+                    request_for_target(None),
+                    request_for_target(Some(all_replicas)),
+                ]);
                 requests
             }
-            _ => vec![report_isr(isr)],
+            _ => vec![isr_change_request(isr)],
         }
     }
 }
@@ -471,13 +488,13 @@ fn alter_partition_request(
     epoch: i64,
 ) -> VersionedRequest {
     use km::alter_partition_request::{PartitionData, TopicData};
-    let recovery = Some(change.leader_recovery_state).filter(|state| *state >= 0);
+    let new_recovery_state = Some(change.leader_recovery_state).filter(|state| *state >= 0);
     let partition = PartitionData::default()
         .with_partition_index(change.partition_id)
         .with_leader_epoch(old.leader_epoch())
         .with_partition_epoch(old.partition_epoch())
         .with_new_isr(isr.iter().copied().map(BrokerId).collect())
-        .with_leader_recovery_state(recovery.unwrap_or_else(|| old.recovering().into()));
+        .with_leader_recovery_state(new_recovery_state.unwrap_or_else(|| old.recovering().into()));
     let topic = TopicData::default().with_topic_id(change.topic_id);
     let request = km::AlterPartitionRequest::default()
         .with_broker_id(BrokerId(old.leader()))
@@ -515,7 +532,7 @@ fn election_request(topic: TopicName, index: i32, is_unclean: bool) -> Versioned
     (2, Request::ElectLeaders(request))
 }
 
-/// The request that reassigns one partition to `target`, or cancels its reassignment if that is
+/// The request that reassigns one partition to `target`, or cancels its reassignment if `target` is
 /// `None`.
 fn reassignment_request(
     topic: TopicName,
@@ -561,8 +578,12 @@ fn create_topic_request(name: &str, records: &[LoggedRecord]) -> VersionedReques
     )
 }
 
-/// The request that makes the config changes in `records`, all for the resource of `first`.
-fn alter_configs_request(first: &ConfigRecord, records: &[LoggedRecord]) -> VersionedRequest {
+/// The request that makes the config changes in `records`. All of them are for the same resource as
+/// `first_config`.
+fn alter_configs_request(
+    first_config: &ConfigRecord,
+    records: &[LoggedRecord],
+) -> VersionedRequest {
     use km::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
     let configs = configs_in(records).map(|record| {
         AlterableConfig::default()
@@ -571,8 +592,8 @@ fn alter_configs_request(first: &ConfigRecord, records: &[LoggedRecord]) -> Vers
             .with_value(record.value.as_deref().map(text))
     });
     let resource = AlterConfigsResource::default()
-        .with_resource_type(first.resource_type)
-        .with_resource_name(text(&first.resource_name))
+        .with_resource_type(first_config.resource_type)
+        .with_resource_name(text(&first_config.resource_name))
         .with_configs(configs.collect());
     let request = km::IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
     (1, Request::IncrementalAlterConfigs(request))

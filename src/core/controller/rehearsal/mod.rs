@@ -1,8 +1,9 @@
-//! Replays the log of another controller, and asks this one what it would have written.
+//! Replays the metadata log of another controller, and compares each decision in it with what
+//! kraftd would have written.
 //!
 //! The log has records, not requests. `causes.rs` turns records back into the request that must
-//! have caused them, and [`super::decide`] gets that request with the image before it. No rule of
-//! the controller is repeated here.
+//! have caused them, and [`super::decide`] decides that request on the image from before the
+//! records. So the real handlers run, and none of their logic is duplicated here.
 //!
 //! Nothing in the log marks where a decision starts or ends. In a decision about a broker, the
 //! partition changes come before the broker's own record (fencing, registration, removal, failed
@@ -46,15 +47,17 @@ type KraftdResult = Result<Vec<VersionedRecord>, String>;
 /// A decision about a broker, for which further partition changes may follow in the log.
 struct OpenBrokerDecision {
     cause: DecisionCause,
-    /// The partition changes that kraftd makes in this decision, and that the log has not had yet.
+    /// The partition changes that kraftd makes in this decision, and that have not appeared in the
+    /// log yet.
     expected: IndexMap<TopicIdPartition, VersionedRecord>,
     /// The offset of the record that changes the broker's registration.
     offset: Offset,
-    /// Whether a NoOpRecord has followed or a small batch has ended. After that, an unexpected
-    /// partition change has another cause.
+    /// Whether the log has had a NoOpRecord, or the end of a batch smaller than a full step, since
+    /// the broker's record. After that, a partition change that kraftd does not expect is
+    /// attributed to another cause.
     has_paused: bool,
     /// The first offset of the batch with the broker's record. An unexpected partition change in an
-    /// earlier batch has another cause.
+    /// earlier batch is attributed to another cause.
     batch_start: Offset,
 }
 
@@ -68,7 +71,7 @@ struct AwaitedChange {
 
 /// What kraftd decides for one of the requests that can have caused a decision about a broker.
 struct BrokerDecisionCandidate {
-    /// The result without its partition changes.
+    /// kraftd's records other than the partition changes, or its rejection of the request.
     result: KraftdResult,
     partition_changes: IndexMap<TopicIdPartition, VersionedRecord>,
     /// How many partition changes in the log are the same as kraftd's.
@@ -76,7 +79,8 @@ struct BrokerDecisionCandidate {
 }
 
 impl BrokerDecisionCandidate {
-    /// The best candidate has the lowest rank: the most equal changes, and then the fewest others.
+    /// The sort key of the candidate, which is lowest for the best one: the most changes equal to
+    /// the log's, and then the fewest changes in total.
     fn rank(&self) -> (Reverse<usize>, usize) {
         (Reverse(self.equal_count), self.partition_changes.len())
     }
@@ -95,8 +99,9 @@ pub struct Rehearsal {
     /// The first offset of the current batch.
     batch_start: Offset,
     open_decision: Option<OpenBrokerDecision>,
-    /// The changes that the log may have apart from their decision: a replica in an offline
-    /// directory leaves the ISR only after all assignments of its request.
+    /// The partition changes that kraftd makes in an earlier decision, and that may still appear
+    /// later in the log. For example, a replica in an offline directory leaves the ISR only after
+    /// all directory assignments of its request.
     awaited: IndexMap<TopicIdPartition, AwaitedChange>,
     pub report: Report,
 }
@@ -105,13 +110,13 @@ impl Rehearsal {
     /// Starts a rehearsal of the log that follows `image`. `settings` are the static configs of a
     /// controller.
     pub fn new(image: Image, mut settings: Settings) -> Self {
-        // Each request must be decided in one step, and the log has only those that passed the
-        // quota.
+        // Decide each request in a single step. Disable the mutation quota, because every request
+        // in the log has already passed it.
         settings.changes_per_step = usize::MAX;
         settings.has_mutation_quota = false;
         // The inferred requests have no cluster id.
         settings.cluster_id.clear();
-        // The log shows only the shutdowns that a shutdown guard has let pass.
+        // Disable the shutdown guard: every shutdown in the log has already been allowed.
         settings.static_configs.remove(crate::keys::SHUTDOWN_GUARD);
 
         Self {
@@ -132,17 +137,18 @@ impl Rehearsal {
     /// # Errors
     /// If a record cannot be read or applied.
     pub fn apply(&mut self, batch: &Batch) -> Result<(), BadRecord> {
-        if let Some(open) = &mut self.open_decision {
+        if let Some(open_decision) = &mut self.open_decision {
             let previous_batch_size = batch.base_offset().0 - self.batch_start.0;
-            open.has_paused |= previous_batch_size < STEP_RECORDS_MIN as i64;
+            open_decision.has_paused |= previous_batch_size < STEP_RECORDS_MIN as i64;
         }
         self.batch_start = batch.base_offset();
         self.report.start_batch(batch.max_timestamp());
 
         // No decision continues under a new leader.
         if batch.is_control() {
-            for raw in batch.records().flatten() {
-                let record = ControlRecord::decode(raw.key.as_ref(), raw.value.as_ref());
+            for raw_record in batch.records().flatten() {
+                let record =
+                    ControlRecord::decode(raw_record.key.as_ref(), raw_record.value.as_ref());
                 if let Ok(ControlRecord::LeaderChange(change)) = record {
                     self.finish()?;
                     self.settings.node_id = NodeId(change.leader_id);
@@ -153,8 +159,8 @@ impl Rehearsal {
 
         // A record is replayed only when its decision has been compared, so the replayer gets
         // single records instead of the batch.
-        for (offset, decoded) in batch.metadata_records() {
-            match decoded {
+        for (offset, decode_result) in batch.metadata_records() {
+            match decode_result {
                 Ok(versioned) => self.add_record(LoggedRecord { offset, versioned })?,
                 Err(error) => self.replayer.visit(Err(&error), offset, &mut ())?,
             }
@@ -162,11 +168,11 @@ impl Rehearsal {
         Ok(())
     }
 
-    /// Compares what is left at the end of the log, or of one leader's part of it. The last
-    /// decision may have been cut short.
+    /// Compares the remaining records at the end of the log, or at a leader change. The records of
+    /// the last decision may be incomplete.
     pub fn finish(&mut self) -> Result<(), BadRecord> {
-        let open = self.open_decision.take();
-        if open.is_some_and(|open| !open.expected.is_empty()) {
+        let open_decision = self.open_decision.take();
+        if open_decision.is_some_and(|open_decision| !open_decision.expected.is_empty()) {
             self.report.skip(causes::CUT_SHORT);
         }
 
@@ -174,62 +180,66 @@ impl Rehearsal {
         self.end_all_decisions(is_complete)
     }
 
-    /// Compares the pending records, and reports the awaited changes as missing from the log. The
-    /// caller knows that no further record of these decisions can follow.
+    /// Compares the pending records, and reports the partition changes that kraftd still expects as
+    /// missing from the log. Call it only when no further record of these decisions can follow.
     fn end_all_decisions(&mut self, is_complete: bool) -> Result<(), BadRecord> {
         self.compare_pending(is_complete)?;
 
         let image = self.replayer.image();
-        for (_, awaited) in self.awaited.drain(..) {
+        for (_, awaited_change) in self.awaited.drain(..) {
             self.report.compare(
                 image,
-                &awaited.cause,
-                awaited.decision_offset,
+                &awaited_change.cause,
+                awaited_change.decision_offset,
                 None,
-                Ok(Some(&awaited.record)),
+                Ok(Some(&awaited_change.record)),
             );
         }
         Ok(())
     }
 
-    /// Assigns the next record of the log to a decision, and compares the decisions that it ends.
-    fn add_record(&mut self, next: LoggedRecord) -> Result<(), BadRecord> {
-        // A rescue record directly precedes its election.
-        let record = next.record();
+    /// Assigns the next record of the log to a decision. If the record shows that earlier decisions
+    /// have ended, they are compared.
+    fn add_record(&mut self, next_record: LoggedRecord) -> Result<(), BadRecord> {
+        // A rescue record says why kraftd elected another replica than Kafka would. The election is
+        // the record directly after it.
+        let record = next_record.record();
         if Rescue::of(record).is_some_and(|rescue| !rescue.is_proven()) {
-            self.report.unproven_elections.insert(next.offset.next());
+            self.report
+                .unproven_elections
+                .insert(next_record.offset.next());
         }
         if matches!(record, Record::NoOp(_)) {
             return self.handle_no_op();
         }
 
-        if self.compare_with_open_decision(&next) {
-            return self.replay(&next);
+        if self.compare_with_open_decision(&next_record) {
+            return self.replay(&next_record);
         }
         self.close_open_decision();
 
         if let Some(cause) = DecisionCause::of_broker_record(record)
             && !causes::is_bootstrap(self.replayer.image())
         {
-            return self.compare_broker_decision(cause, next);
+            return self.compare_broker_decision(cause, next_record);
         }
 
         if !causes::continues_decision(&self.pending, record, self.batch_start) {
             self.compare_pending(true)?;
         }
-        self.pending.push(next);
+        self.pending.push(next_record);
         Ok(())
     }
 
-    /// Handles a NoOpRecord. It ends each decision, unless it can be the gap between two steps of a
-    /// large one.
+    /// Handles a NoOpRecord. It ends all decisions in progress, unless it can lie between two steps
+    /// of a large decision.
     fn handle_no_op(&mut self) -> Result<(), BadRecord> {
         let follows_full_step = self.pending.len() >= self.pending_at_last_no_op + STEP_RECORDS_MIN;
         self.pending_at_last_no_op = self.pending.len();
 
-        if let Some(open) = &mut self.open_decision {
-            open.has_paused = true;
-            if open.expected.len() < STEP_RECORDS_MIN {
+        if let Some(open_decision) = &mut self.open_decision {
+            open_decision.has_paused = true;
+            if open_decision.expected.len() < STEP_RECORDS_MIN {
                 self.close_open_decision();
             }
         }
@@ -264,7 +274,8 @@ impl Rehearsal {
             ..Context::default()
         };
 
-        // The other controller has accepted the request, so no session may be in its way.
+        // The other controller has accepted the request, so reset the state that could make kraftd
+        // reject or delay it.
         self.soft.brokers = Sessions::default();
         self.soft.handovers = Handovers::default();
         self.soft.safeguards.disable_log_comparison();
@@ -277,8 +288,8 @@ impl Rehearsal {
         }
     }
 
-    /// Compares and replays the pending records. Without `is_complete`, partition changes are
-    /// skipped: the broker's record that explains them may be missing.
+    /// Compares and replays the pending records. If `is_complete` is false, partition changes are
+    /// not compared, because the broker record that explains them may be missing.
     fn compare_pending(&mut self, is_complete: bool) -> Result<(), BadRecord> {
         let pending = std::mem::take(&mut self.pending);
         self.pending_at_last_no_op = 0;
@@ -313,22 +324,22 @@ impl Rehearsal {
         Ok(())
     }
 
-    /// Compares the record if an earlier decision awaits a change of its partition. Returns whether
-    /// one did.
+    /// Compares the record with kraftd's if an earlier decision still expects a change of the same
+    /// partition. Returns whether the record was compared.
     fn compare_with_awaited(&mut self, logged: &LoggedRecord) -> bool {
         let Some(change) = logged.partition_change() else {
             return false;
         };
-        let Some(awaited) = self.awaited.swap_remove(&partition_key(change)) else {
+        let Some(awaited_change) = self.awaited.swap_remove(&partition_key(change)) else {
             return false;
         };
 
         self.report.compare(
             self.replayer.image(),
-            &awaited.cause,
+            &awaited_change.cause,
             logged.offset,
             Some(&logged.versioned),
-            Ok(Some(&awaited.record)),
+            Ok(Some(&awaited_change.record)),
         );
         true
     }
@@ -340,7 +351,9 @@ impl Rehearsal {
 
         let image = self.replayer.image();
         for (index, logged) in records.iter().enumerate() {
-            let kraftd_record = result.as_ref().map(|decided| decided.get(index));
+            let kraftd_record = result
+                .as_ref()
+                .map(|kraftd_records| kraftd_records.get(index));
             self.report.compare(
                 image,
                 cause,
@@ -350,16 +363,17 @@ impl Rehearsal {
             );
         }
 
-        // Of kraftd's further records, a partition change may still come later in the log.
+        // kraftd may write more records than the log has here. A partition change may still appear
+        // later in the log; any other record is a difference.
         let decision_offset = records[0].offset;
         for record in result.iter().flatten().skip(records.len()) {
             if let Some(change) = as_partition_change(record) {
-                let awaited = AwaitedChange {
+                let awaited_change = AwaitedChange {
                     cause: *cause,
                     decision_offset,
                     record: record.clone(),
                 };
-                self.awaited.insert(partition_key(change), awaited);
+                self.awaited.insert(partition_key(change), awaited_change);
             } else {
                 self.report
                     .compare(image, cause, decision_offset, None, Ok(Some(record)));
@@ -374,10 +388,10 @@ impl Rehearsal {
         let mut first_result = None;
         for request in cause.requests(self.replayer.image(), records) {
             let result = self.decide(request, records[0].offset);
-            let result = result.map(|decided| causes::normalize(decided, records));
+            let result = result.map(|kraftd_records| causes::normalize(kraftd_records, records));
             if result
                 .as_ref()
-                .is_ok_and(|decided| decided.iter().eq(logged_records()))
+                .is_ok_and(|kraftd_records| kraftd_records.iter().eq(logged_records()))
             {
                 return result;
             }
@@ -386,14 +400,16 @@ impl Rehearsal {
         first_result.expect("a cause has a request")
     }
 
-    /// Returns the pending partition changes that can belong to this decision about a broker, and
-    /// compares the earlier pending records.
+    /// Takes the trailing pending partition changes that can belong to this decision about a
+    /// broker, and returns them. The pending records before them are compared as separate
+    /// decisions.
     fn take_preceding_changes(
         &mut self,
         cause: DecisionCause,
     ) -> Result<Vec<LoggedRecord>, BadRecord> {
-        // The changes of one decision have different partitions, and none keeps the broker in sync.
-        let mut partitions = IndexSet::new();
+        // One decision changes each partition at most once, and does not keep the broker in an ISR.
+        // Search backwards until a change breaks one of these rules.
+        let mut seen_partitions = IndexSet::new();
         let mut change_count = 0;
         for change in self
             .pending
@@ -401,7 +417,7 @@ impl Rehearsal {
             .rev()
             .map_while(LoggedRecord::partition_change)
         {
-            if !cause.may_precede(change) || !partitions.insert(partition_key(change)) {
+            if !cause.may_precede(change) || !seen_partitions.insert(partition_key(change)) {
                 break;
             }
             change_count += 1;
@@ -409,42 +425,44 @@ impl Rehearsal {
         let changes = self.pending.split_off(self.pending.len() - change_count);
         self.compare_pending(true)?;
 
-        // The image has reached the state before these changes, so it can show which of them have
-        // another cause. A small decision is also in one batch with the broker's record.
+        // The image now has the state before these changes, so it can show which of them have
+        // another cause. Also, a small decision is in the same batch as the broker's record, so
+        // changes in earlier batches do not belong to it.
         let is_one_batch = changes.len() < STEP_RECORDS_MIN;
         let has_other_cause = |change| {
             self.awaited.contains_key(&partition_key(change))
                 || cause.excludes(self.replayer.image(), change)
         };
-        let last_unrelated = changes.iter().rposition(|logged| {
+        let last_unrelated_index = changes.iter().rposition(|logged| {
             (is_one_batch && logged.offset < self.batch_start)
                 || logged.partition_change().is_some_and(has_other_cause)
         });
-        let Some(last_unrelated) = last_unrelated else {
+        let Some(last_unrelated_index) = last_unrelated_index else {
             return Ok(changes);
         };
 
         self.pending = changes;
-        let changes = self.pending.split_off(last_unrelated + 1);
+        let changes = self.pending.split_off(last_unrelated_index + 1);
         self.compare_pending(true)?;
         Ok(changes)
     }
 
-    /// Compares a decision about a broker, whose registration `broker_record` changes. The decision
-    /// stays open if its partition changes follow that record.
+    /// Compares a decision about a broker. `broker_record` is the record that changes the broker's
+    /// registration. The decision stays open if its partition changes follow that record in the
+    /// log.
     fn compare_broker_decision(
         &mut self,
         cause: DecisionCause,
         broker_record: LoggedRecord,
     ) -> Result<(), BadRecord> {
         let changes = self.take_preceding_changes(cause)?;
-        let best = self.best_broker_decision(cause, &broker_record, &changes);
+        let best_candidate = self.best_broker_decision(cause, &broker_record, &changes);
         self.report.count_decision(&cause);
 
-        let result = best
-            .result
-            .map(|decided| causes::normalize(decided, std::slice::from_ref(&broker_record)));
-        let kraftd_record = result.as_ref().map(|decided| decided.first());
+        let result = best_candidate.result.map(|kraftd_records| {
+            causes::normalize(kraftd_records, std::slice::from_ref(&broker_record))
+        });
+        let kraftd_record = result.as_ref().map(|kraftd_records| kraftd_records.first());
         self.report.compare(
             self.replayer.image(),
             &cause,
@@ -455,7 +473,7 @@ impl Rehearsal {
 
         self.open_decision = Some(OpenBrokerDecision {
             cause,
-            expected: best.partition_changes,
+            expected: best_candidate.partition_changes,
             offset: broker_record.offset,
             has_paused: false,
             batch_start: self.batch_start,
@@ -484,14 +502,14 @@ impl Rehearsal {
         changes: &[LoggedRecord],
     ) -> BrokerDecisionCandidate {
         let first_offset = changes.first().unwrap_or(broker_record).offset;
-        let mut best: Option<BrokerDecisionCandidate> = None;
+        let mut best_candidate: Option<BrokerDecisionCandidate> = None;
         for request in cause.requests(self.replayer.image(), std::slice::from_ref(broker_record)) {
             let mut result = self.decide(request, first_offset);
             let mut partition_changes = IndexMap::new();
-            if let Ok(decided) = &mut result {
-                let extracted =
-                    decided.extract_if(.., |record| as_partition_change(record).is_some());
-                partition_changes.extend(extracted.filter_map(|record| {
+            if let Ok(kraftd_records) = &mut result {
+                let change_records =
+                    kraftd_records.extract_if(.., |record| as_partition_change(record).is_some());
+                partition_changes.extend(change_records.filter_map(|record| {
                     Some((partition_key(as_partition_change(&record)?), record))
                 }));
             }
@@ -507,52 +525,56 @@ impl Rehearsal {
                 partition_changes,
                 equal_count,
             };
-            if best
+            if best_candidate
                 .as_ref()
-                .is_none_or(|best| candidate.rank() < best.rank())
+                .is_none_or(|best_candidate| candidate.rank() < best_candidate.rank())
             {
-                best = Some(candidate);
+                best_candidate = Some(candidate);
             }
         }
-        best.expect("a cause has a request")
+        best_candidate.expect("a cause has a request")
     }
 
-    /// Compares the record if it belongs to the open decision about a broker. Returns whether it
-    /// does.
+    /// Compares the record with kraftd's if it belongs to the open decision about a broker. Returns
+    /// whether the record was compared.
     fn compare_with_open_decision(&mut self, logged: &LoggedRecord) -> bool {
-        let (Some(open), Some(change)) = (&mut self.open_decision, logged.partition_change())
+        let (Some(open_decision), Some(change)) =
+            (&mut self.open_decision, logged.partition_change())
         else {
             return false;
         };
         let key = partition_key(change);
 
-        // After a log comparison, the election of another leader follows the unfencing in a
-        // decision of its own.
-        let is_after_unfencing = open.has_paused && matches!(open.cause, DecisionCause::Unfence(_));
+        // If the log's controller compared the replicas' logs, it may elect another leader some
+        // time after the unfencing. That election is a separate decision.
+        let is_after_unfencing =
+            open_decision.has_paused && matches!(open_decision.cause, DecisionCause::Unfence(_));
         if is_after_unfencing
             && change.leader >= 0
-            && open.expected.get(&key) != Some(&logged.versioned)
+            && open_decision.expected.get(&key) != Some(&logged.versioned)
         {
             return false;
         }
 
         let image = self.replayer.image();
-        let expected = open.expected.swap_remove(&key);
+        let expected_change = open_decision.expected.swap_remove(&key);
         let concerns_broker = |old| {
-            !open.has_paused
-                && logged.offset >= open.batch_start
-                && open.cause.concerns(old, change)
+            !open_decision.has_paused
+                && logged.offset >= open_decision.batch_start
+                && open_decision.cause.concerns(old, change)
         };
-        if expected.is_none() && !changed_partition(image, change).is_some_and(concerns_broker) {
+        if expected_change.is_none()
+            && !changed_partition(image, change).is_some_and(concerns_broker)
+        {
             return false;
         }
 
         self.report.compare(
             image,
-            &open.cause,
+            &open_decision.cause,
             logged.offset,
             Some(&logged.versioned),
-            Ok(expected.as_ref()),
+            Ok(expected_change.as_ref()),
         );
         true
     }
@@ -560,20 +582,25 @@ impl Rehearsal {
     /// Ends the open decision about a broker, and reports the partition changes that kraftd still
     /// expects as missing from the log.
     fn close_open_decision(&mut self) {
-        let Some(open) = self.open_decision.take() else {
+        let Some(open_decision) = self.open_decision.take() else {
             return;
         };
 
         let image = self.replayer.image();
-        for expected in open.expected.values() {
-            self.report
-                .compare(image, &open.cause, open.offset, None, Ok(Some(expected)));
+        for expected_change in open_decision.expected.values() {
+            self.report.compare(
+                image,
+                &open_decision.cause,
+                open_decision.offset,
+                None,
+                Ok(Some(expected_change)),
+            );
         }
     }
 }
 
-/// The error in the reply to an inferred request, which always has a single topic, partition or
-/// resource.
+/// The error in the reply to an inferred request, if there is one. Only the first result is read,
+/// because an inferred request has a single topic, partition or resource.
 fn refusal_in(reply: &Reply) -> Option<String> {
     let (code, message) = match reply {
         Reply::CreateTopics(response) => {

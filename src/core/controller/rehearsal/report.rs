@@ -10,8 +10,8 @@ use crate::image::Image;
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::{ErrorCode, NodeId, Offset, PartitionId, Timestamp};
 
-/// How many differences the report keeps with their records, for each known reason and for those
-/// without one.
+/// How many example differences the report keeps for each known reason. It keeps as many again for
+/// the differences without a known reason.
 const EXAMPLES_MAX: u64 = 100;
 
 /// The newest metadata.version of Kafka 4.0.
@@ -67,7 +67,7 @@ const fn kind_index(cause: DecisionCause) -> usize {
     }
 }
 
-/// The totals of a rehearsal. They count records, unless the name of a field says decisions.
+/// The totals of a rehearsal. They count records, except for the fields about decisions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RehearsalCounts {
     pub equal: u64,
@@ -80,15 +80,16 @@ pub struct RehearsalCounts {
     pub unexplained: u64,
     /// How many partition changes in the log were compared.
     pub changes: u64,
-    /// How many of the `changes` are unclean elections among several replicas. The log does not
-    /// show which replica was the best.
+    /// How many of the compared partition changes are unclean elections among several replicas. The
+    /// log does not show which replica was the most complete.
     pub unclean: u64,
 }
 
 /// A record that only one of the controllers wrote, or that they wrote differently.
 #[derive(Clone, Debug)]
 pub struct Difference {
-    /// The offset of the record in the log, or that of its decision if the log lacks the record.
+    /// The offset of the record in the log. If the log lacks the record, this is the offset of the
+    /// decision.
     pub offset: Offset,
     /// What caused the decision, such as `the fencing of broker 2`.
     pub cause: String,
@@ -106,7 +107,8 @@ pub struct Difference {
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     pub counts: RehearsalCounts,
-    /// The first differences of each known reason, and the first ones without a known reason.
+    /// Example differences: the first few for each known reason, and the first few without a known
+    /// reason.
     pub differences: Vec<Difference>,
     /// The offsets of the first partition changes that [`RehearsalCounts::unexplained`] counts.
     pub unexplained: Vec<Offset>,
@@ -122,11 +124,11 @@ pub struct Report {
     stopped_brokers: BTreeSet<i32>,
     /// Whether one of the `stopped_brokers` was unfenced again.
     has_restart: bool,
-    /// The partitions for which the current batch shows one of the [`KAFKA_4_0_ELR_BUGS`]. Their
-    /// next record in that batch has the same bug.
+    /// The partitions for which the current batch shows one of the [`KAFKA_4_0_ELR_BUGS`]. Later
+    /// differences for these partitions in the same batch are attributed to that bug, too.
     partitions_with_elr_bug: BTreeSet<TopicIdPartition>,
-    /// The offsets of the elections whose rescue record does not prove that the elected replica is
-    /// the better one.
+    /// The offsets of the elections in which kraftd chose another replica than Kafka would, and
+    /// whose rescue record does not prove that the chosen replica is more complete.
     pub(super) unproven_elections: BTreeSet<Offset>,
 }
 
@@ -136,15 +138,15 @@ pub(super) fn refusal_text(code: i16, message: Option<String>) -> String {
 }
 
 fn describe_cause(cause: DecisionCause) -> String {
-    let of_broker = |event, id: i32| format!("the {event} of broker {id}");
+    let broker_event_text = |event, id: i32| format!("the {event} of broker {id}");
     match cause {
-        DecisionCause::Fence(id) => of_broker("fencing", id),
-        DecisionCause::Unfence(id) => of_broker("unfencing", id),
-        DecisionCause::ShutDown(id) => of_broker("shutdown", id),
-        DecisionCause::Register(id) => of_broker("registration", id),
-        DecisionCause::Unregister(id) => of_broker("removal", id),
-        DecisionCause::LoseDirectories(id) => of_broker("failed directory", id),
-        DecisionCause::AssignDirectory(id, _) => of_broker("new directory", id),
+        DecisionCause::Fence(id) => broker_event_text("fencing", id),
+        DecisionCause::Unfence(id) => broker_event_text("unfencing", id),
+        DecisionCause::ShutDown(id) => broker_event_text("shutdown", id),
+        DecisionCause::Register(id) => broker_event_text("registration", id),
+        DecisionCause::Unregister(id) => broker_event_text("removal", id),
+        DecisionCause::LoseDirectories(id) => broker_event_text("failed directory", id),
+        DecisionCause::AssignDirectory(id, _) => broker_event_text("new directory", id),
         DecisionCause::AlterIsr => "a change of the ISR".to_owned(),
         DecisionCause::Reassign => "a reassignment".to_owned(),
         DecisionCause::Elect => "an election".to_owned(),
@@ -154,13 +156,14 @@ fn describe_cause(cause: DecisionCause) -> String {
     }
 }
 
-/// Whether kraftd ends a reassignment that the log continues, while a replica is out of sync.
+/// Whether kraftd completes a reassignment while a replica is out of sync, whereas the reassignment
+/// is still running in the log.
 fn kraftd_ends_reassignment_earlier(
     image: &Image,
-    logged: Option<&PartitionChangeRecord>,
-    kraftd: &PartitionChangeRecord,
+    logged_change: Option<&PartitionChangeRecord>,
+    kraftd_change: &PartitionChangeRecord,
 ) -> bool {
-    let Some(old) = changed_partition(image, kraftd) else {
+    let Some(old) = changed_partition(image, kraftd_change) else {
         return false;
     };
 
@@ -175,28 +178,37 @@ fn kraftd_ends_reassignment_earlier(
             .unwrap_or_else(|| old.removing());
         !adding.is_empty() || !removing.is_empty()
     };
-    let log_continues = logged.map_or_else(|| old.reassigning(), is_reassigning_after);
+    let log_continues = logged_change.map_or_else(|| old.reassigning(), is_reassigning_after);
 
-    let isr = kraftd.isr.as_deref().unwrap_or_else(|| old.isr());
-    let replicas = kraftd.replicas.as_deref().unwrap_or_else(|| old.replicas());
-    log_continues && !is_reassigning_after(kraftd) && replicas.iter().any(|id| !isr.contains(id))
+    let isr = kraftd_change.isr.as_deref().unwrap_or_else(|| old.isr());
+    let replicas = kraftd_change
+        .replicas
+        .as_deref()
+        .unwrap_or_else(|| old.replicas());
+    log_continues
+        && !is_reassigning_after(kraftd_change)
+        && replicas.iter().any(|id| !isr.contains(id))
 }
 
-/// Whether the log ends a reassignment that has replaced another one, without a replica that the
-/// first one was adding. Since Kafka 4.3, and in kraftd, the reassignment waits for that replica.
-fn log_ends_replaced_reassignment(image: &Image, logged: &PartitionChangeRecord) -> bool {
-    let (Some(old), Some(replicas)) = (changed_partition(image, logged), &logged.replicas) else {
+/// Whether the log completes a reassignment that replaced an earlier reassignment, and drops a
+/// replica that the earlier reassignment was adding. Kafka 4.3 and later, and kraftd, wait for that
+/// replica instead.
+fn log_ends_replaced_reassignment(image: &Image, logged_change: &PartitionChangeRecord) -> bool {
+    let (Some(old), Some(replicas)) = (
+        changed_partition(image, logged_change),
+        &logged_change.replicas,
+    ) else {
         return false;
     };
-    let isr = logged.isr.as_deref().unwrap_or_else(|| old.isr());
-    let leader = if logged.leader < 0 {
+    let isr = logged_change.isr.as_deref().unwrap_or_else(|| old.isr());
+    let leader = if logged_change.leader < 0 {
         old.leader()
     } else {
-        logged.leader
+        logged_change.leader
     };
 
-    // A cancellation also drops added replicas, but it restores the original ones and adds none to
-    // the ISR.
+    // A cancellation also drops added replicas. It differs in that it restores the original
+    // replicas, and adds no replica to the ISR.
     let drops_added_replica = old.adding().iter().any(|id| !replicas.contains(id));
     let original_replicas = old
         .replicas()
@@ -216,30 +228,33 @@ fn log_ends_replaced_reassignment(image: &Image, logged: &PartitionChangeRecord)
 /// leader replicas.
 fn has_kafka_4_0_elr_bug(
     image: &Image,
-    logged: &PartitionChangeRecord,
-    kraftd: Option<&PartitionChangeRecord>,
+    logged_change: &PartitionChangeRecord,
+    kraftd_change: Option<&PartitionChangeRecord>,
 ) -> bool {
-    let Some(old) = changed_partition(image, logged) else {
+    let Some(old) = changed_partition(image, logged_change) else {
         return false;
     };
 
-    let is_alone_in_isr = logged.isr.as_deref() == Some(&[logged.leader]);
+    let is_alone_in_isr = logged_change.isr.as_deref() == Some(&[logged_change.leader]);
     let is_fenced = image
-        .broker(NodeId(logged.leader))
+        .broker(NodeId(logged_change.leader))
         .is_some_and(|broker| broker.fenced);
-    let elects_fenced_last_leader =
-        is_fenced && is_alone_in_isr && old.leader() < 0 && old.last_known_elr() == [logged.leader];
+    let elects_fenced_last_leader = is_fenced
+        && is_alone_in_isr
+        && old.leader() < 0
+        && old.last_known_elr() == [logged_change.leader];
 
-    let without_elr_change = PartitionChangeRecord {
+    let change_without_elr = PartitionChangeRecord {
         eligible_leader_replicas: None,
-        ..logged.clone()
+        ..logged_change.clone()
     };
-    let clears_elr = logged
+    let clears_elr = logged_change
         .eligible_leader_replicas
         .as_ref()
         .is_some_and(Vec::is_empty);
-    let clears_elr_on_assignment =
-        logged.directories.is_some() && clears_elr && kraftd == Some(&without_elr_change);
+    let clears_elr_on_assignment = logged_change.directories.is_some()
+        && clears_elr
+        && kraftd_change == Some(&change_without_elr);
 
     metadata_version(image).level() <= LEVEL_OF_4_0
         && (elects_fenced_last_leader || clears_elr_on_assignment)
@@ -253,36 +268,42 @@ fn is_unclean_election(image: &Image, change: &PartitionChangeRecord) -> bool {
     })
 }
 
-/// Whether the log elects no leader where the rehearsal elects a replica that may lack messages.
-/// The rehearsal runs no log comparison, for which the log's controller may have waited.
+/// Whether the log elects no leader where kraftd's decision elects a replica that may lack
+/// messages. The controller that wrote the log may have waited to compare the replicas' logs, which
+/// a rehearsal never does.
 fn log_defers_election(
     image: &Image,
-    logged: Option<&PartitionChangeRecord>,
-    kraftd: &PartitionChangeRecord,
+    logged_change: Option<&PartitionChangeRecord>,
+    kraftd_change: &PartitionChangeRecord,
 ) -> bool {
-    let partition = image.partition(kraftd.topic_id, PartitionId(kraftd.partition_id));
-    let offline = partition
+    let partition = image.partition(
+        kraftd_change.topic_id,
+        PartitionId(kraftd_change.partition_id),
+    );
+    let offline_partition = partition
         .filter(|partition| partition.state.leader() < 0 && partition.state.replicas().len() > 1);
-    let elects_returning_replica = offline.is_some_and(|partition| {
-        partition.state.isr() == [kraftd.leader] || image.is_blank(partition, kraftd.leader)
+    let elects_returning_replica = offline_partition.is_some_and(|partition| {
+        partition.state.isr() == [kraftd_change.leader]
+            || image.is_blank(partition, kraftd_change.leader)
     });
 
-    logged.is_none_or(|change| change.leader < 0)
-        && (elects_returning_replica || is_unclean_election(image, kraftd))
+    logged_change.is_none_or(|change| change.leader < 0)
+        && (elects_returning_replica || is_unclean_election(image, kraftd_change))
 }
 
 /// Whether the rehearsal elects a replica that may lack messages, and the log has a valid unclean
 /// election of another replica instead.
 fn log_elects_other_replica(
     image: &Image,
-    logged: &PartitionChangeRecord,
-    kraftd: &PartitionChangeRecord,
+    logged_change: &PartitionChangeRecord,
+    kraftd_change: &PartitionChangeRecord,
 ) -> bool {
-    changed_partition(image, logged).is_some_and(|old| image.may_lead(old, logged.leader))
-        && logged.leader != kraftd.leader
-        && logged.isr.as_deref() == Some(&[logged.leader])
-        && is_unclean_election(image, logged)
-        && log_defers_election(image, None, kraftd)
+    changed_partition(image, logged_change)
+        .is_some_and(|old| image.may_lead(old, logged_change.leader))
+        && logged_change.leader != kraftd_change.leader
+        && logged_change.isr.as_deref() == Some(&[logged_change.leader])
+        && is_unclean_election(image, logged_change)
+        && log_defers_election(image, None, kraftd_change)
 }
 
 /// A copy of the record without the value of a config, because that may be a password.
@@ -302,7 +323,8 @@ impl Report {
         DECISION_KINDS.into_iter().zip(self.decisions_by_kind)
     }
 
-    /// Whether the log lacks the most important case: the restart of a broker with partitions.
+    /// Whether the log lacks the most important case to rehearse: the restart of a broker that has
+    /// partitions.
     pub const fn is_partial(&self) -> bool {
         !self.has_restart
     }
@@ -341,18 +363,18 @@ impl Report {
         }
     }
 
-    /// Compares a record in the log with the one that kraftd writes, and records the result. Either
-    /// may be missing, and `kraftd` is an error if kraftd rejects the request. `image` is the state
-    /// before the record.
+    /// Compares a record in the log with the record that kraftd writes, and counts the result.
+    /// Either record may be missing, and `kraftd_result` is an error if kraftd rejects the request.
+    /// `image` is the state before the record.
     pub(super) fn compare(
         &mut self,
         image: &Image,
         cause: &DecisionCause,
         offset: Offset,
-        logged: Option<&VersionedRecord>,
-        kraftd: Result<Option<&VersionedRecord>, &String>,
+        logged_record: Option<&VersionedRecord>,
+        kraftd_result: Result<Option<&VersionedRecord>, &String>,
     ) {
-        let logged_change = logged.and_then(as_partition_change);
+        let logged_change = logged_record.and_then(as_partition_change);
         if let Some(change) = logged_change {
             if let DecisionCause::Fence(id) | DecisionCause::ShutDown(id) = cause {
                 self.stopped_brokers.insert(*id);
@@ -360,26 +382,27 @@ impl Report {
             self.counts.changes += 1;
             self.counts.unclean += u64::from(is_unclean_election(image, change));
         }
-        if kraftd == Ok(logged) {
+        if kraftd_result == Ok(logged_record) {
             self.counts.equal += 1;
             return;
         }
 
-        let kraftd_change = kraftd.ok().flatten().and_then(as_partition_change);
+        let kraftd_change = kraftd_result.ok().flatten().and_then(as_partition_change);
         if let Some(change) = logged_change
             && has_kafka_4_0_elr_bug(image, change, kraftd_change)
         {
             self.partitions_with_elr_bug.insert(partition_key(change));
         }
 
-        // No known reason excuses an election whose rescue record proves nothing.
+        // If kraftd elected another replica than Kafka would without proof that the replica is more
+        // complete, the difference is never attributed to a known reason.
         let is_unproven = self.unproven_elections.remove(&offset);
-        let known = if is_unproven {
+        let known_reason = if is_unproven {
             None
         } else {
-            self.known_reason(image, *cause, logged, kraftd)
+            self.known_reason(image, *cause, logged_record, kraftd_result)
         };
-        let count_with_same_reason = self.count_difference(known);
+        let count_with_same_reason = self.count_difference(known_reason);
         if count_with_same_reason > EXAMPLES_MAX {
             return;
         }
@@ -392,11 +415,11 @@ impl Report {
             offset,
             cause: describe_cause(*cause),
             partition: logged_change.or(kraftd_change).and_then(partition_name),
-            logged_record: logged.map(without_secrets),
-            kraftd_record: kraftd
+            logged_record: logged_record.map(without_secrets),
+            kraftd_record: kraftd_result
                 .map(|record| record.map(without_secrets))
                 .map_err(String::clone),
-            known_reason: known,
+            known_reason,
         });
     }
 
@@ -405,18 +428,18 @@ impl Report {
         &self,
         image: &Image,
         cause: DecisionCause,
-        logged: Option<&VersionedRecord>,
-        kraftd: Result<Option<&VersionedRecord>, &String>,
+        logged_record: Option<&VersionedRecord>,
+        kraftd_result: Result<Option<&VersionedRecord>, &String>,
     ) -> Option<&'static str> {
-        let logged_change = logged.and_then(as_partition_change);
-        let kraftd_change = kraftd.ok().flatten().and_then(as_partition_change);
+        let logged_change = logged_record.and_then(as_partition_change);
+        let kraftd_change = kraftd_result.ok().flatten().and_then(as_partition_change);
 
         // The safeguard for replaced disks refuses a directory assignment, or changes directories
         // when a broker registers.
         let refuses_assignment = matches!(cause, DecisionCause::AssignDirectory(..))
-            && kraftd.is_err_and(|refusal| refusal == ErrorCode::LeaderNotAvailable.name());
+            && kraftd_result.is_err_and(|refusal| refusal == ErrorCode::LeaderNotAvailable.name());
         let changes_directories_on_registration = matches!(cause, DecisionCause::Register(_))
-            && logged.is_none()
+            && logged_record.is_none()
             && kraftd_change
                 .is_some_and(|change| change.directories.is_some() && change.replicas.is_none());
         if refuses_assignment || changes_directories_on_registration {
@@ -446,7 +469,8 @@ impl Report {
             .then_some(REASSIGNMENT_END)
     }
 
-    /// Counts a difference. Returns how many so far have the same `known_reason`, or have none.
+    /// Counts a difference. Returns the number of differences so far with the same `known_reason`,
+    /// where `None` counts as one reason.
     fn count_difference(&mut self, known_reason: Option<&'static str>) -> u64 {
         self.counts.different += 1;
         let Some(reason) = known_reason else {
