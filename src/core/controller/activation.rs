@@ -25,13 +25,13 @@ pub(crate) enum ActivationError {
 }
 
 /// Returns the first records of a new active controller, and whether they must be in one batch. For
-/// an empty log these are the bootstrap records, in a metadata transaction (KIP-868) if the
-/// metadata.version supports it. For any other log it is at most the abort of a transaction that a
-/// former leader left open.
+/// an empty log, these are the bootstrap records, in a metadata transaction (KIP-868) if the
+/// metadata.version supports transactions. For any other log, the only record is the abort of a
+/// transaction that a former leader left open, if there is one.
 ///
 /// # Errors
-/// The reason why this controller must not lead: the log contains a transaction at a level without
-/// transactions, or there are no bootstrap records.
+/// The reason why this controller must not lead: the log has an open transaction although its
+/// metadata.version supports none, or the bootstrap records have no known metadata.version.
 pub(crate) fn activation_records(
     view: &View<'_>,
     bootstrap: &[VersionedRecord],
@@ -43,13 +43,14 @@ pub(crate) fn activation_records(
         );
     }
 
-    // The records of an open transaction are aborted, so an incomplete bootstrap is written again.
-    let finalized = view
+    // Ignore the records of an open transaction, because it is aborted below. An incomplete
+    // bootstrap then counts as an empty log, and is written again.
+    let finalized_level = view
         .image
         .without_open_transaction()
         .features()
         .metadata_version();
-    let level = match finalized {
+    let level = match finalized_level {
         Some(level) => level,
         None => bootstrap_metadata_version(bootstrap)?,
     };
@@ -66,7 +67,7 @@ pub(crate) fn activation_records(
         };
         records.push(Record::AbortTransaction(abort).at(0));
     }
-    if finalized.is_some() {
+    if finalized_level.is_some() {
         return Ok((records, true));
     }
 
@@ -93,7 +94,8 @@ pub(crate) fn activation_records(
     Ok((records, !in_transaction))
 }
 
-/// The last level that the bootstrap records give the feature `name`, or 0 if they give it none.
+/// The level of the feature `name` in the bootstrap records, or 0 if they have none. If they have
+/// several, the last one counts.
 fn bootstrap_feature_level(bootstrap: &[VersionedRecord], name: &str) -> i16 {
     bootstrap
         .iter()

@@ -1,7 +1,7 @@
 //! The lines of the logger `kraftd.audit`: who changed what.
 //!
-//! A line describes records, not requests. So it covers every API, and a request that writes
-//! nothing has no line.
+//! An audit line is derived from the records that a request writes, not from the request itself. So
+//! every API is covered, and a request that writes nothing has no line.
 
 use core::net::IpAddr;
 use std::fmt::{self, Display, Write as _};
@@ -29,7 +29,7 @@ const TARGET: &str = "kraftd::audit";
 const LINE_BYTES: usize = 2_000;
 /// The length at which a name or value is truncated. Every valid topic name is shorter.
 const TEXT_CHARS_MAX: usize = 256;
-/// The length at which a principal is truncated. It leaves room for the subject of a certificate.
+/// The length at which a principal is truncated. It is enough for a certificate's subject name.
 const PRINCIPAL_CHARS_MAX: usize = 1_024;
 
 const UNSET: &str = "(unset)";
@@ -54,8 +54,8 @@ impl RequestOrigin {
     #[must_use]
     pub fn new(context: &Context, request: &'static str) -> Self {
         let mut principal = context.principal.to_string();
-        if let Some((cut_at, _)) = principal.char_indices().nth(PRINCIPAL_CHARS_MAX) {
-            principal.replace_range(cut_at.., "...");
+        if let Some((cut_index, _)) = principal.char_indices().nth(PRINCIPAL_CHARS_MAX) {
+            principal.replace_range(cut_index.., "...");
         }
 
         Self {
@@ -121,19 +121,22 @@ impl ChangeSummary {
             later_records = &later_records[group.len()..];
             match &group[0].record {
                 Record::NoOp(_) => {}
-                // The configs of a deleted topic are part of its deletion.
+                // The config removals of a deleted topic are not listed apart from the deletion.
                 Record::Config(_) if is_deletion => {}
                 record if leftovers::is_config_removal(image, record) => {}
                 Record::Topic(topic) => summary.add(fmt::from_fn(|f| {
                     describe_created_topic(f, topic, later_records)
                 })),
-                // The partitions of a new topic are part of its creation.
+                // Only partitions added to an existing topic are listed. A new topic is not in the
+                // image, and its partitions were described with its TopicRecord.
                 Record::Partition(partition) => {
                     if let Some(topic) = image.topic_by_id(partition.topic_id) {
                         let name = EscapedText(topic.name());
-                        let old = topic.partition_count();
-                        let new = old + group.len();
-                        summary.add(format_args!("topic {name}: partitions {old} -> {new}"));
+                        let old_count = topic.partition_count();
+                        let new_count = old_count + group.len();
+                        summary.add(format_args!(
+                            "topic {name}: partitions {old_count} -> {new_count}"
+                        ));
                     }
                 }
                 record => summary.add(fmt::from_fn(|f| describe_record(f, record, image))),
@@ -165,13 +168,19 @@ impl Display for ChangeSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.omitted_count {
             0 => f.write_str(&self.text),
-            more => write!(f, "{}; and {}", self.text, counted(more, "more change")),
+            omitted_count => write!(
+                f,
+                "{}; and {}",
+                self.text,
+                counted(omitted_count, "more change")
+            ),
         }
     }
 }
 
-/// A name or value that a client has chosen. Unless it is one plain word, it is quoted and escaped,
-/// so that it cannot pass for another change, field or line.
+/// Displays a name or value that a client has chosen. Unless the text is one plain word, it is
+/// quoted and escaped, so that a client cannot forge another change, field or line in the audit
+/// log.
 #[derive(Clone, Copy, Debug)]
 pub struct EscapedText<'a>(pub &'a str);
 
@@ -179,7 +188,7 @@ impl Display for EscapedText<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-:,*/@".contains(&byte);
         match self.0.char_indices().nth(TEXT_CHARS_MAX) {
-            Some((cut_at, _)) => write!(f, "{:?}...", &self.0[..cut_at]),
+            Some((cut_index, _)) => write!(f, "{:?}...", &self.0[..cut_index]),
             None if !self.0.is_empty() && self.0.bytes().all(is_plain) => f.write_str(self.0),
             None => write!(f, "{:?}", self.0),
         }
@@ -213,15 +222,15 @@ fn describe_record(f: &mut fmt::Formatter<'_>, record: &Record, image: &Image) -
         Record::PartitionChange(change) => describe_partition_change(f, change, image),
         Record::Config(config) => describe_config_change(f, config, image),
         Record::ClientQuota(quota) => describe_quota_change(f, quota, image),
-        Record::AccessControlEntry(created) => {
+        Record::AccessControlEntry(acl_record) => {
             let entry = Acl {
-                resource_type: created.resource_type,
-                resource_name: created.resource_name.clone(),
-                pattern_type: created.pattern_type,
-                principal: created.principal.clone(),
-                host: created.host.clone(),
-                operation: created.operation,
-                permission_type: created.permission_type,
+                resource_type: acl_record.resource_type,
+                resource_name: acl_record.resource_name.clone(),
+                pattern_type: acl_record.pattern_type,
+                principal: acl_record.principal.clone(),
+                host: acl_record.host.clone(),
+                operation: acl_record.operation,
+                permission_type: acl_record.permission_type,
             };
             describe_acl(f, "created", &entry)
         }
@@ -258,7 +267,7 @@ fn describe_record(f: &mut fmt::Formatter<'_>, record: &Record, image: &Image) -
         Record::UnregisterController(removal) => {
             write!(f, "unregistered controller {}", removal.controller_id)
         }
-        Record::ClearElr(clearing) => match clearing.topic_name.as_str() {
+        Record::ClearElr(clear_elr) => match clear_elr.topic_name.as_str() {
             "" => f.write_str("cleared the eligible leader replicas of all topics"),
             name => write!(
                 f,
@@ -306,9 +315,9 @@ fn describe_created_topic(
 
 fn describe_deleted_topic(f: &mut fmt::Formatter<'_>, topic: TopicRef<'_>) -> fmt::Result {
     write!(f, "deleted topic {}", EscapedText(topic.name()))?;
-    let first = topic.partition(PartitionId(0));
-    let replicas = first.map_or(0, |partition| partition.replicas().len());
-    describe_topic_size(f, topic.partition_count(), replicas)
+    let first_partition = topic.partition(PartitionId(0));
+    let replication_factor = first_partition.map_or(0, |partition| partition.replicas().len());
+    describe_topic_size(f, topic.partition_count(), replication_factor)
 }
 
 fn describe_partition_change(
@@ -358,7 +367,7 @@ fn describe_config_change(
 ) -> fmt::Result {
     let kind = record.resource_type;
     let key = record.name.as_str();
-    let noun = match kind {
+    let resource_label = match kind {
         keys::TOPIC => "topic",
         keys::BROKER => "broker",
         keys::GROUP => "group",
@@ -366,15 +375,15 @@ fn describe_config_change(
         _ => "resource",
     };
     match record.resource_name.as_str() {
-        "" => write!(f, "{noun} (default)")?,
+        "" => write!(f, "{resource_label} (default)")?,
         name if (kind, name) == (PLACEHOLDER_BROKER.kind, &PLACEHOLDER_BROKER.name) => {
-            write!(f, "{noun} (default)")?
+            write!(f, "{resource_label} (default)")?
         }
-        name => write!(f, "{noun} {}", EscapedText(name))?,
+        name => write!(f, "{resource_label} {}", EscapedText(name))?,
     }
 
     let name = record.resource_name.clone();
-    let old = image.config(&ConfigResource { kind, name });
+    let old_configs = image.config(&ConfigResource { kind, name });
     let is_secret = keys::is_secret(kind, key);
     let format_value = |value: &str| {
         if is_secret {
@@ -383,7 +392,11 @@ fn describe_config_change(
             EscapedText(value).to_string()
         }
     };
-    let old = or_unset(old.and_then(|configs| configs.get(key)).map(format_value));
+    let old = or_unset(
+        old_configs
+            .and_then(|configs| configs.get(key))
+            .map(format_value),
+    );
     let new = or_unset(record.value.as_deref().map(format_value));
     write!(f, ": {} {old} -> {new}", EscapedText(key))
 }
@@ -431,10 +444,10 @@ fn describe_credential(
     user: &str,
     mechanism: i8,
 ) -> fmt::Result {
-    let bits = if mechanism == 1 { 256 } else { 512 };
+    let hash_bits = if mechanism == 1 { 256 } else { 512 };
     write!(
         f,
-        "{verb} the SCRAM-SHA-{bits} credential of {}",
+        "{verb} the SCRAM-SHA-{hash_bits} credential of {}",
         EscapedText(user)
     )
 }

@@ -66,24 +66,26 @@ pub fn decide(
     }
 }
 
-/// Puts the deferred elections in front of a change of configs or features that would make them
-/// impossible. The Java controller would have made these elections before the request.
+/// Prepends to the decision the deferred elections that its change of configs or features would
+/// make impossible. These elections still wait for a log comparison, whereas the Java controller
+/// would have made them before the request.
 fn elect_before_claims_are_erased(
     view: &View<'_>,
     soft: &mut SoftState,
     mut decision: Decision,
 ) -> Result<Decision, ApiError> {
-    let erased_claims = soft.safeguards.claims_erased_by(view, &decision.records);
-    let elections = soft
-        .safeguards
-        .end_waits(view, &erased_claims, decision.records.len())?;
+    let endangered_elections = soft.safeguards.claims_erased_by(view, &decision.records);
+    let elections =
+        soft.safeguards
+            .end_waits(view, &endangered_elections, decision.records.len())?;
 
     decision.records.splice(..0, elections);
     Ok(decision)
 }
 
-/// Whether the Java controller would reject all items of the request before it queues the request.
-/// Then a timeout of 0 must not hide the errors: librdkafka reports such a timeout as a success.
+/// Whether the Java controller would reject all items of the request before queueing it. Such a
+/// request must get its errors even if its timeout is 0, because librdkafka reports the timeout
+/// error of such a request as a success.
 pub fn is_refused_at_once(view: &View<'_>, context: &Context, request: &Request) -> bool {
     match request {
         Request::CreateTopics(body) => create_topics::refuses_all(view, context, body),

@@ -120,8 +120,8 @@ pub(super) fn decide(
     let updates: IndexMap<&str, &FeatureUpdateKey> = updates
         .map(|update| (update.feature.as_str(), update))
         .collect();
-    // The order of Java's HashMap decides which of several errors is reported, and the order of the
-    // records.
+    // Process the updates in the iteration order of Java's HashMap. The first error and the order
+    // of the records are then the same as with the Java controller.
     let updates = as_hashed(updates);
     let mut records = match records_for_updates(view, &updates) {
         Ok(records) => records,
@@ -155,7 +155,8 @@ pub(super) fn decide(
     Ok(decision)
 }
 
-/// The reply to an UpdateFeatures request with an invalid update, because of which none is applied.
+/// The reply to an UpdateFeatures request that is rejected as a whole, because one of its updates
+/// is invalid.
 #[must_use]
 pub fn rejection_reply(reason: &str) -> Reply {
     let message = format!(
@@ -172,10 +173,11 @@ fn records_for_updates(
     view: &View<'_>,
     updates: &IndexMap<&str, &FeatureUpdateKey>,
 ) -> Result<Vec<VersionedRecord>, UpdateError> {
-    // The levels after the request: a feature may depend on another one of the same request.
-    let mut proposed: BTreeMap<&str, i16> = view.image.features().iter().collect();
+    // Dependencies are checked against the levels after the request, because a feature may depend
+    // on another feature that the same request updates.
+    let mut proposed_levels: BTreeMap<&str, i16> = view.image.features().iter().collect();
     let levels = updates.iter();
-    proposed.extend(levels.map(|(name, update)| (*name, update.max_version_level)));
+    proposed_levels.extend(levels.map(|(name, update)| (*name, update.max_version_level)));
 
     let mut records = Vec::new();
     let elr_update = updates.get(ELR_VERSION);
@@ -183,56 +185,58 @@ fn records_for_updates(
         records.extend(min_isr_records(view));
     }
     for (name, update) in updates {
-        records.extend(record_for_update(view, name, update, &proposed)?);
+        records.extend(record_for_update(view, name, update, &proposed_levels)?);
     }
     Ok(records)
 }
 
-/// Validates the update of one feature and returns its record. `proposed` has the levels of all
-/// features after the request.
+/// Validates the update of one feature and returns its record. `proposed_levels` has the levels of
+/// all features after the request.
 fn record_for_update(
     view: &View<'_>,
     name: &str,
     update: &FeatureUpdateKey,
-    proposed: &BTreeMap<&str, i16>,
+    proposed_levels: &BTreeMap<&str, i16>,
 ) -> Result<Option<VersionedRecord>, UpdateError> {
     let level = update.max_version_level;
-    let current = if name == KRAFT_VERSION {
+    let current_level = if name == KRAFT_VERSION {
         view.kraft_version
     } else {
         view.image.features().level(name)
     };
-    let invalid = |cause| UpdateError::Invalid {
+    let invalid_update = |cause| UpdateError::Invalid {
         feature: name.to_owned(),
         level,
         cause,
     };
 
     if !(UPGRADE..=UNSAFE_DOWNGRADE).contains(&update.upgrade_type) {
-        return Err(invalid(InvalidUpdate::UnknownUpgradeType));
+        return Err(invalid_update(InvalidUpdate::UnknownUpgradeType));
     }
     if level < 0 {
-        return Err(invalid(InvalidUpdate::NegativeLevel));
+        return Err(invalid_update(InvalidUpdate::NegativeLevel));
     }
-    check_support(view, name, level).map_err(invalid)?;
+    check_support(view, name, level).map_err(invalid_update)?;
 
     let is_upgrade = update.upgrade_type == UPGRADE;
-    if level < current && is_upgrade {
-        return Err(invalid(InvalidUpdate::UpgradeToLowerLevel));
+    if level < current_level && is_upgrade {
+        return Err(invalid_update(InvalidUpdate::UpgradeToLowerLevel));
     }
-    if level > current && !is_upgrade {
-        return Err(invalid(InvalidUpdate::DowngradeToHigherLevel));
+    if level > current_level && !is_upgrade {
+        return Err(invalid_update(InvalidUpdate::DowngradeToHigherLevel));
     }
 
     match name {
-        METADATA_VERSION => check_metadata_version(current, level, update.upgrade_type)?,
-        KRAFT_VERSION if level < current => return Err(invalid(InvalidUpdate::KraftDowngrade)),
-        // The Raft layer writes kraft.version, so there is no FeatureLevelRecord. The reply is sent
-        // after the commit of this NoOpRecord.
+        METADATA_VERSION => check_metadata_version(current_level, level, update.upgrade_type)?,
+        KRAFT_VERSION if level < current_level => {
+            return Err(invalid_update(InvalidUpdate::KraftDowngrade));
+        }
+        // The Raft layer writes kraft.version, so there is no FeatureLevelRecord. A NoOpRecord is
+        // written instead, so that the reply waits for a commit.
         KRAFT_VERSION => {
             return Ok(is_upgrade.then(|| Record::NoOp(NoOpRecord::default()).at(0)));
         }
-        _ => check_dependencies(name, level, proposed).map_err(invalid)?,
+        _ => check_dependencies(name, level, proposed_levels).map_err(invalid_update)?,
     }
     let record = FeatureLevelRecord {
         name: name.to_owned(),
@@ -307,17 +311,17 @@ fn check_metadata_version(current: i16, level: i16, upgrade_type: i8) -> Result<
     }
 }
 
-/// Checks that the `proposed` levels of other features meet the dependencies of this feature level.
+/// Checks that the `proposed_levels` of other features meet this feature level's dependencies.
 fn check_dependencies(
     name: &str,
     level: i16,
-    proposed: &BTreeMap<&str, i16>,
+    proposed_levels: &BTreeMap<&str, i16>,
 ) -> Result<(), InvalidUpdate> {
     let Some(feature) = Feature::by_name(name) else {
         return Err(InvalidUpdate::UnknownFeature(name.to_owned()));
     };
     feature
-        .validate(level, |other| proposed.get(other).copied())
+        .validate(level, |other| proposed_levels.get(other).copied())
         .map_err(InvalidUpdate::Level)
 }
 
@@ -326,14 +330,14 @@ fn check_dependencies(
 fn min_isr_records(view: &View<'_>) -> Vec<VersionedRecord> {
     let cluster_configs = view.image.config(&ConfigResource::all_brokers());
     let has_default = cluster_configs.is_some_and(|configs| configs.get(MIN_ISR).is_some());
-    let default = (!has_default).then(|| default_min_isr_record(view));
+    let default_record = (!has_default).then(|| default_min_isr_record(view));
 
     let deletions = view
         .image
         .configs_of(configs::BROKER)
         .filter(|(broker, configs)| !broker.is_empty() && configs.get(MIN_ISR).is_some())
         .map(|(broker, _)| min_isr_record(broker, None));
-    default.into_iter().chain(deletions).collect()
+    default_record.into_iter().chain(deletions).collect()
 }
 
 /// The record that makes this node's static `min.insync.replicas` the default of the cluster.

@@ -1,4 +1,5 @@
-//! The active controller: one *rule*, or handler, for each request and each periodic task.
+//! The active controller: one handler (also called a *rule*) for each request and each periodic
+//! task.
 //!
 //! A handler has the form `decide(view, soft, request) -> Decision`. It reads the working image
 //! (which may be ahead of the committed one), the settings and the soft state, and returns records
@@ -9,24 +10,36 @@
 //!
 //! # From the socket to the disk, and back
 //!
-//! An AlterPartition takes this way, like every request in the first four tables below. These
-//! paths are relative to `src/`.
+//! An AlterPartition takes this path, like every request in the first four tables below. The file
+//! names in this section are relative to `src/`.
 //!
 //! 1. `shell/server/connection.rs` reads the frame. `shell/server/dispatch/mod.rs` decodes and
 //!    authorizes it by its row in `shell/wire/api_table.rs`. `shell/server/dispatch/submit.rs`
 //!    passes it to the node, which `runtime/core.rs` runs.
 //! 2. `handle_controller_request` in `core/node/leader/mod.rs` checks that this node is the active
 //!    controller and not overloaded. It calls [`decide`], which selects the handler.
-//! 3. `append` in `core/node/leader/append.rs` replays the decision's records on the working image,
-//!    and `propose` hands their batch to Raft. `core/node/leader/replies.rs` holds the reply back.
-//! 4. `append` in `core/raft/leader/mod.rs` asks for the write, and `core/node/disk.rs` turns that
+//! 3. `append` in `core/node/leader/append.rs` replays the decision's records on the working image
+//!    and adds them to the open batch. `core/node/leader/replies.rs` holds the reply back.
+//! 4. `propose` in `core/node/leader/append.rs` hands the open batch to Raft. This normally happens
+//!    later, from `finish_events` in `core/node/core.rs`, so that several requests share a batch.
+//!    If the open batch is full, `append` proposes it at once.
+//! 5. `append` in `core/raft/leader/mod.rs` asks for the write, and `core/node/disk.rs` turns that
 //!    into a command for the disk. `shell/storage/store/mod.rs` executes it: `append` and `sync` in
 //!    `shell/storage/log/mod.rs` write and fsync the segment. Meanwhile, the other voters fetch the
 //!    batch (`core/raft/leader/serve.rs`).
-//! 5. Once a majority has it on disk, `advance_high_watermark` in `core/raft/leader/mod.rs` commits
-//!    it. `release_committed_replies` in `core/node/leader/replies.rs` then releases the reply,
-//!    which `submit.rs` returns to the connection. A reply without records also waits for the last
+//! 6. After the fsync, the store reports `Completion::Appended`. `runtime/shell.rs` sends it to the
+//!    node as an event, and `handle_disk_completion` in `core/node/core.rs` tells Raft that the
+//!    batch is on the local disk.
+//! 7. Once a majority has the batch on disk, `advance_high_watermark` in `core/raft/leader/mod.rs`
+//!    commits it. `handle_commit` in `core/node/load/replay.rs` publishes the new committed image
+//!    and calls `release_committed_replies` in `core/node/leader/replies.rs`. `submit.rs` returns
+//!    the released reply to the connection. A reply without records also waits for the last
 //!    uncommitted offset, because it was computed from uncommitted state.
+//!
+//! A large request, such as an AlterPartition for thousands of partitions, continues in several
+//! steps. Its handler decides only the first partitions, and returns the rest as
+//! `Decision::unfinished`. [`works::step`] decides the rest, with other events in between. The
+//! records of each step take the path above from item 3 on, and the reply follows the last step.
 //!
 //! # Where each request is handled
 //!
@@ -100,7 +113,7 @@
 //!
 //! `run_periodic` in `core/node/leader/mod.rs` takes turns between the unfinished requests (first
 //! row) and [`periodic::run`], which runs the first due task in the order of the other rows. Their
-//! records take the same way from step 3 on. Kafka schedules its tasks in
+//! records take the path above from item 3 on. Kafka schedules its tasks in
 //! `PeriodicTaskControlManager`.
 //!
 //! | task | file | function | in Kafka |
@@ -184,7 +197,8 @@ pub struct SoftState {
     pub handovers: brokers::handover::Handovers,
     /// The state of the safeguards, which kraftd adds to Kafka's rules for leaders and ISRs.
     pub safeguards: safeguards::Safeguards,
-    /// The queue of requests that need more than one step.
+    /// The queue of requests that are too large to decide at once, or that wait for a log
+    /// comparison.
     pub unfinished_requests: works::WorkQueue,
     /// When the next NoOp record is due.
     pub noop_due: Instant,
@@ -240,8 +254,8 @@ pub struct Decision {
     pub unfinished: Option<works::UnfinishedRequest>,
 }
 
-/// A change of kraft.version. The quorum checks it before any record of the decision is written; if
-/// it refuses, the reply is [`features::rejection_reply`].
+/// A requested upgrade of kraft.version. The Raft layer checks the upgrade before any record of the
+/// decision is written. If Raft refuses it, the reply is [`features::rejection_reply`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KraftUpgrade {
     /// The requested kraft.version.
@@ -296,12 +310,14 @@ impl Decision {
 /// The maximum number of items in one request, and of records in one atomic decision.
 pub const RECORDS_PER_OPERATION_MAX: usize = 10_000;
 
-// The records of one step must fit into one batch. A step can have two for each partition: an
-// election, and the rescue record that says why it departs from Kafka's choice.
+// The records of one step must fit into one batch. A step can write two records for each partition:
+// an election, and a rescue record, which says why the elected replica is not the one that Kafka
+// would elect.
 const _: () = assert!(2 * settings::CHANGES_PER_STEP <= RECORDS_PER_OPERATION_MAX);
 
-/// The maximum number of items in a request whose items may need no record, but still take time.
-/// This many items take some tens of milliseconds.
+/// The maximum number of items (such as topics or partitions) in a request that need not write a
+/// record for each item. It bounds the processing time: this many items take some tens of
+/// milliseconds.
 pub const ITEMS_MAX: usize = 10 * RECORDS_PER_OPERATION_MAX;
 
 /// Rejects a request with more than [`RECORDS_PER_OPERATION_MAX`] items.
@@ -344,10 +360,12 @@ fn error_fields(error: Option<ApiError>) -> (i16, Option<StrBytes>) {
 /// Indexes the items of a request by key, in request order. A key that occurs more than once maps
 /// to `None`.
 fn unique_items<K: Eq + Hash, T>(items: impl Iterator<Item = (K, T)>) -> IndexMap<K, Option<T>> {
-    let mut unique = IndexMap::new();
+    let mut items_by_key = IndexMap::new();
     for (key, item) in items {
-        let entry = unique.entry(key).and_modify(|duplicate| *duplicate = None);
+        let entry = items_by_key
+            .entry(key)
+            .and_modify(|duplicate| *duplicate = None);
         entry.or_insert(Some(item));
     }
-    unique
+    items_by_key
 }

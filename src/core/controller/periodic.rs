@@ -21,10 +21,10 @@ pub fn next_due(soft: &SoftState) -> Instant {
         .preferred_elections
         .due()
         .min(soft.unclean_elections.due());
-    let others_due = elections_due
+    let other_tasks_due = elections_due
         .min(soft.tokens.next_check)
         .min(soft.safeguards.due());
-    soft.noop_due.min(soft.fencing_due).min(others_due)
+    soft.noop_due.min(soft.fencing_due).min(other_tasks_due)
 }
 
 /// Runs one task that is due, sets its next deadline and returns its records. The node calls it
@@ -45,8 +45,8 @@ fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'
     if soft.fencing_due <= now {
         let tolerance_ms = (view.settings.session_timeout_ms / 8).max(1);
         if now.since(soft.fencing_due) > tolerance_ms {
-            // The check is late, so this process was stalled. Heartbeats may wait in queues and
-            // sockets, and must be processed before a broker is fenced.
+            // The session check is late, so this process must have been stalled. Heartbeats may be
+            // waiting in queues and sockets. Postpone the fencing until they have been processed.
             tracing::warn!("Controller stalled; fencing postponed by {tolerance_ms} ms");
             soft.fencing_due = now.plus_ms(tolerance_ms);
         } else {
@@ -97,9 +97,9 @@ fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'
     }
 }
 
-/// Called when the records of [`run`] could not be written and this controller stays active. A
-/// broker that should have been fenced gets another session and is fenced after it; the next
-/// heartbeat of a broker in controlled shutdown continues the shutdown.
+/// Repairs the broker sessions when the records of [`run`] could not be written and this controller
+/// stays active. A broker that should have been fenced gets a new session, and is fenced when that
+/// session expires. A controlled shutdown continues with the broker's next heartbeat.
 pub fn on_write_failed(view: &View<'_>, soft: &mut SoftState) {
     soft.brokers
         .reset_after_failed_write(view.image, view.now.instant, view.next_offset);

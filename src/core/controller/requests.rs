@@ -69,9 +69,9 @@ requests! {
 }
 
 impl Request {
-    /// Whether the request is an administrative one, unlike those that nodes send to keep the
-    /// cluster running. Only the handlers of the latter may use the offsets of their records,
-    /// because an audit record shifts the records of an administrative request.
+    /// Whether the request is administrative, as opposed to the requests that nodes send to keep
+    /// the cluster running. The handler of an administrative request must not rely on the offsets
+    /// of its records, because an audit record may be inserted before them.
     #[must_use]
     pub const fn is_administrative(&self) -> bool {
         !matches!(

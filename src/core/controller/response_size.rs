@@ -1,7 +1,7 @@
 //! The size limit of responses that describe a large part of the metadata.
 //!
-//! The size is counted while the response is built, so that building stops at the limit: a request
-//! of a few bytes may ask for hundreds of keys, or for every access control entry, many times.
+//! The size is counted while the response is built, so that building stops at the limit. A small
+//! request can ask many times for hundreds of configs, or for all ACLs.
 
 use kafka_protocol::protocol::StrBytes;
 
@@ -30,7 +30,7 @@ impl ResponseSize {
     }
 }
 
-/// The approximate size of an item with these texts, in memory and in the response.
+/// The approximate bytes that a response item with these strings takes, in memory plus encoded.
 pub(super) fn item_size<'a>(texts: impl IntoIterator<Item = &'a str>) -> usize {
     let text_bytes = texts.into_iter().map(str::len).sum::<usize>();
     128 + 2 * text_bytes

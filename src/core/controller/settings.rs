@@ -36,16 +36,16 @@ pub struct Settings {
     pub static_configs: BTreeMap<String, String>,
     /// The lowest and highest level, both inclusive, of each feature that this release supports.
     pub supported_features: BTreeMap<String, (i16, i16)>,
-    /// The value of `unstable.api.versions.enable`. As in the Java controller, it alone decides
-    /// whether ApiVersions lists feature levels that are not released.
+    /// The value of `unstable.api.versions.enable`. As in the Java controller, only this config
+    /// decides whether ApiVersions lists unreleased feature levels.
     pub unstable_apis: bool,
     /// The voters of a static quorum (`controller.quorum.voters`); empty for a dynamic one.
     pub static_voters: BTreeSet<NodeId>,
     /// The interval of periodic preferred elections (`leader.imbalance.check.interval.seconds`), or
     /// `None` if `auto.leader.rebalance.enable` is false.
     pub rebalance_interval_ms: Option<u64>,
-    /// The threshold in percent and the longest wait in milliseconds, if
-    /// `leader.imbalance.election.algorithm` is `wait-for-sync`.
+    /// The `threshold.percent` and `max.wait.ms` of `leader.imbalance.election.wait.for.sync.*`, or
+    /// `None` unless `leader.imbalance.election.algorithm` is `wait-for-sync`.
     pub wait_for_sync: Option<(u64, u64)>,
     /// The most leader changes in one round of periodic preferred elections
     /// (`leader.imbalance.election.max.per.run`).
@@ -57,8 +57,8 @@ pub struct Settings {
     pub quota_windows: u32,
     /// The length of a mutation quota window (`controller.quota.window.size.seconds`), at least 1.
     pub quota_window_seconds: u32,
-    /// Whether the controller mutation quota applies. It does not with Strimzi's
-    /// `client.quota.callback.class`, which ignores the stored quotas.
+    /// Whether the controller mutation quota applies. It is off if `client.quota.callback.class`
+    /// names Strimzi's plugin, because that plugin ignores the stored quotas.
     pub has_mutation_quota: bool,
     /// The configs of delegation tokens (`delegation.token.*`).
     pub tokens: TokenSettings,
@@ -69,14 +69,15 @@ pub struct Settings {
     pub policies: policies::Policies,
     /// Whether the metadata log records who sent each admin request (`kraftd.audit.records`).
     pub has_audit_records: bool,
-    /// How long the response to a forwarded admin write may wait for the brokers to get the write
-    /// (`kraftd.broker.propagation.wait.ms`). With 0, no response waits.
+    /// How long the response to a forwarded admin request may be held back until the brokers have
+    /// fetched its records (`kraftd.broker.propagation.wait.ms`). With 0, no response is held back.
     pub propagation_wait_ms: u64,
     /// How long an election after an unclean shutdown waits for the comparison of the replicas'
     /// logs, unless `kraftd.election.compare.ms` has a dynamic value.
     pub log_comparison_ms: u64,
-    /// The maximum number of partition changes in one step. No config sets it; the simulation
-    /// lowers it, so that a small cluster needs several steps, too.
+    /// The maximum number of partition changes that are decided at once, before other events get a
+    /// turn. No config sets it. The simulation lowers it, so that even a small cluster needs
+    /// several steps.
     pub changes_per_step: usize,
 }
 
@@ -104,7 +105,7 @@ impl Settings {
         let rebalance_seconds: u64 = properties.number("leader.imbalance.check.interval.seconds");
         let algorithm = properties.value("leader.imbalance.election.algorithm");
         let waits_for_sync = algorithm.is_some_and(|name| name.to_string() == "wait-for-sync");
-        let secret = properties.value("delegation.token.secret.key");
+        let token_secret = properties.value("delegation.token.secret.key");
 
         Self {
             node_id: NodeId(1),
@@ -139,7 +140,7 @@ impl Settings {
             quota_window_seconds: properties.number("controller.quota.window.size.seconds"),
             has_mutation_quota: properties.value(keys::STRIMZI_QUOTAS.0).is_none(),
             tokens: TokenSettings {
-                secret: secret.and_then(|secret| TokenSecret::new(&secret.to_string())),
+                secret: token_secret.and_then(|secret| TokenSecret::new(&secret.to_string())),
                 max_lifetime_ms: properties.number("delegation.token.max.lifetime.ms"),
                 expiry_time_ms: properties.number("delegation.token.expiry.time.ms"),
                 check_interval_ms: properties.number("delegation.token.expiry.check.interval.ms"),
@@ -156,8 +157,8 @@ impl Settings {
         }
     }
 
-    /// This controller's static `min.insync.replicas`, which is assumed to equal that of the
-    /// brokers.
+    /// This controller's static `min.insync.replicas`. The brokers are assumed to have the same
+    /// static value.
     #[must_use]
     pub fn min_isr(&self) -> Option<usize> {
         self.static_configs.get(MIN_ISR)?.trim().parse().ok()
@@ -240,12 +241,12 @@ impl fmt::Debug for TokenSecret {
     }
 }
 
-/// When the next NoOp record is due; never if they are disabled.
+/// When the next NoOpRecord is due, or [`Instant::NEVER`] if NoOpRecords are disabled.
 #[must_use]
 pub fn noop_due(settings: &Settings, now: Instant) -> Instant {
     match settings.idle_interval_ms {
         0 => Instant::NEVER,
-        interval => now.plus_ms(interval),
+        interval_ms => now.plus_ms(interval_ms),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The state of requests that need several steps, and their queue.
+//! The saved state and the queue of requests that are decided in several steps.
 
 use std::collections::VecDeque;
 use std::vec;
@@ -29,32 +29,32 @@ pub(super) enum RemainingWork {
 }
 
 impl From<PendingAlterPartition> for UnfinishedRequest {
-    fn from(remaining: PendingAlterPartition) -> Self {
-        Self(RemainingWork::AlterIsrs(Box::new(remaining)))
+    fn from(pending: PendingAlterPartition) -> Self {
+        Self(RemainingWork::AlterIsrs(Box::new(pending)))
     }
 }
 
 impl From<PendingElectLeaders> for UnfinishedRequest {
-    fn from(remaining: PendingElectLeaders) -> Self {
-        Self(RemainingWork::Elect(remaining))
+    fn from(pending: PendingElectLeaders) -> Self {
+        Self(RemainingWork::Elect(pending))
     }
 }
 
 impl From<ElectionResults> for UnfinishedRequest {
-    fn from(remaining: ElectionResults) -> Self {
-        Self(RemainingWork::AwaitLogComparison(remaining))
+    fn from(pending: ElectionResults) -> Self {
+        Self(RemainingWork::AwaitLogComparison(pending))
     }
 }
 
 impl From<PendingRegistration> for UnfinishedRequest {
-    fn from(remaining: PendingRegistration) -> Self {
-        Self(RemainingWork::Register(Box::new(remaining)))
+    fn from(pending: PendingRegistration) -> Self {
+        Self(RemainingWork::Register(Box::new(pending)))
     }
 }
 
 impl From<PendingUnregistration> for UnfinishedRequest {
-    fn from(remaining: PendingUnregistration) -> Self {
-        Self(RemainingWork::Unregister(remaining))
+    fn from(pending: PendingUnregistration) -> Self {
+        Self(RemainingWork::Unregister(pending))
     }
 }
 
@@ -64,22 +64,23 @@ pub struct WorkQueue {
     pub(super) queue: VecDeque<(Ticket, UnfinishedRequest)>,
     /// The ElectLeaders requests that wait for a log comparison, and need no step meanwhile.
     pub(super) parked: Vec<(Ticket, UnfinishedRequest)>,
-    /// Whether the last turn went to an unfinished request and not to periodic work.
+    /// Whether an unfinished request ran last, and not a periodic task. The two take turns.
     request_had_last_turn: bool,
 }
 
 impl WorkQueue {
     /// The maximum number of unfinished requests, not counting AlterPartition.
     pub const COUNT_MAX: usize = 64;
-    /// The maximum number of unfinished AlterPartition requests; each broker has one in flight. The
-    /// limit is separate, so that they never keep a broker from registering.
+    /// The maximum number of unfinished AlterPartition requests; each broker has one in flight.
+    /// They have their own limit, so that they cannot fill the queue and block a broker's
+    /// registration.
     pub const ISR_REQUESTS_MAX: usize = 1_000;
     /// The maximum number of unfinished ElectLeaders requests for all partitions. Each of them
     /// builds a response about the whole cluster.
     const FULL_ELECTIONS_MAX: usize = 2;
     /// The maximum number of ElectLeaders requests whose unclean elections wait for a log
-    /// comparison. A broker with a short `controller.socket.timeout.ms` forwards one request
-    /// several times meanwhile.
+    /// comparison. The limit allows for retries: a broker with a short
+    /// `controller.socket.timeout.ms` forwards the same request several times during the wait.
     const WAITING_ELECTIONS_MAX: usize = 16;
 
     pub(super) fn has_queued_requests(&self) -> bool {
@@ -90,20 +91,20 @@ impl WorkQueue {
         self.queue
             .iter()
             .filter_map(|(ticket, work)| match &work.0 {
-                RemainingWork::AlterIsrs(altering) => Some((*ticket, &**altering)),
+                RemainingWork::AlterIsrs(pending) => Some((*ticket, &**pending)),
                 _ => None,
             })
     }
 
     pub(super) fn has_isr_changes_of(&self, broker: NodeId) -> bool {
         let mut requests = self.isr_requests();
-        requests.any(|(_, altering)| altering.sender == broker)
+        requests.any(|(_, pending)| pending.sender == broker)
     }
 
     /// The unfinished AlterPartition requests, each with the number of its decided partitions.
     pub fn isr_progress(&self) -> impl Iterator<Item = (Ticket, usize)> {
         let requests = self.isr_requests();
-        requests.map(|(ticket, altering)| (ticket, altering.decided_count))
+        requests.map(|(ticket, pending)| (ticket, pending.decided_count))
     }
 
     /// The partial responses of all unfinished ElectLeaders requests.
@@ -112,7 +113,7 @@ impl WorkQueue {
             .iter()
             .chain(&self.parked)
             .filter_map(|(_, work)| match &work.0 {
-                RemainingWork::Elect(electing) => Some(&electing.results),
+                RemainingWork::Elect(pending) => Some(&pending.results),
                 RemainingWork::AwaitLogComparison(results) => Some(results),
                 _ => None,
             })
@@ -124,7 +125,8 @@ impl WorkQueue {
             .any(|results| !results.waiting.is_empty())
     }
 
-    /// Moves the parked ElectLeaders requests back into the queue, so that they get another step.
+    /// Moves the ElectLeaders requests that wait for a log comparison back into the queue, so that
+    /// they check again whether the comparison has ended.
     pub(super) fn requeue_parked(&mut self) {
         self.queue.extend(self.parked.drain(..));
     }
@@ -140,11 +142,11 @@ impl WorkQueue {
             Request::AlterPartition(_) => isr_request_count < Self::ISR_REQUESTS_MAX,
             Request::BrokerRegistration(_) | Request::UnregisterBroker(_) => has_slot,
             Request::ElectLeaders(body) => {
-                let scans = self
+                let full_scans = self
                     .queue
                     .iter()
                     .filter(|(_, work)| matches!(work.0, RemainingWork::Elect(_)));
-                let may_scan = has_slot && scans.count() < Self::FULL_ELECTIONS_MAX;
+                let may_scan = has_slot && full_scans.count() < Self::FULL_ELECTIONS_MAX;
                 let may_wait = self.election_results().count() < Self::WAITING_ELECTIONS_MAX;
 
                 // A request without a list of partitions scans all of them. Only an unclean
@@ -161,8 +163,8 @@ impl WorkQueue {
         self.queue.push_back((ticket, work));
     }
 
-    /// Returns whether an unfinished request gets the next turn. While there are any, they
-    /// alternate with periodic work.
+    /// Decides whether an unfinished request runs next (true) or a periodic task (false). While
+    /// requests are queued, the two alternate.
     #[must_use]
     pub fn take_turn(&mut self) -> bool {
         self.request_had_last_turn = self.has_queued_requests() && !self.request_had_last_turn;
@@ -171,7 +173,8 @@ impl WorkQueue {
 
     /// Removes a request whose records could not be written.
     pub fn forget(&mut self, ticket: Ticket) {
-        self.queue.retain(|(other, _)| *other != ticket);
+        self.queue
+            .retain(|(queued_ticket, _)| *queued_ticket != ticket);
     }
 
     /// Removes all unfinished requests, and returns their tickets.
@@ -181,7 +184,7 @@ impl WorkQueue {
     }
 }
 
-/// An unfinished AlterPartition request, whose partitions are decided one slice per step.
+/// An unfinished AlterPartition request. Each step decides a limited number of its partitions.
 #[derive(Clone, Debug)]
 pub(in crate::controller) struct PendingAlterPartition {
     pub(super) sender: NodeId,
@@ -201,9 +204,9 @@ pub(in crate::controller) struct PendingAlterPartition {
 #[derive(Clone, Debug)]
 pub(in crate::controller) struct PendingElectLeaders {
     pub(super) kind: ElectionType,
-    /// The number of leader changes found so far, during a first pass that checks whether there are
-    /// too many for one operation. That pass writes nothing. `None` after it, or if it is not
-    /// needed.
+    /// The number of leader changes that the counting pass has found so far. This first pass writes
+    /// nothing, and only checks that the changes do not exceed the record limit. `None` after the
+    /// pass, or if the request needs no such pass.
     pub(super) counted_changes: Option<usize>,
     pub(super) position: ScanPosition,
     pub(super) results: ElectionResults,
@@ -223,22 +226,25 @@ pub(in crate::controller) struct ElectionResults {
     pub(super) deadline: Instant,
 }
 
-/// A BrokerRegistration request that still has to remove the previous incarnation from ISRs. Each
-/// step checks the request again. If it fails in the end, the previous incarnation has left some
-/// ISRs early; leaders add it again if it is still alive.
+/// A BrokerRegistration request that still has to remove the broker's previous incarnation from
+/// ISRs. Each step validates the request again. If a later step rejects it, the previous
+/// incarnation has already left some ISRs. If that incarnation is still alive, the leaders add it
+/// back.
 #[derive(Clone, Debug)]
 pub(in crate::controller) struct PendingRegistration {
     pub(super) version: i16,
-    /// The broker's registered epoch when the request arrived. An incarnation that has registered
-    /// since then is newer, although it has no session before its first heartbeat.
+    /// The broker's registered epoch when the request arrived. A different epoch at a later step
+    /// shows that another incarnation has registered meanwhile. The sessions cannot show that,
+    /// because an incarnation has no session before its first heartbeat.
     pub(super) previous_epoch: Option<BrokerEpoch>,
     pub(super) request: BrokerRegistrationRequest,
     pub(super) position: ScanPosition,
 }
 
-/// An UnregisterBroker request whose broker leaves its ISRs, one slice per step, before its
-/// registration is removed. Leaders may add it again meanwhile, but not as fast. If the last step
-/// is never reached, a live broker was out of sync for a moment.
+/// An unfinished UnregisterBroker request. Each step removes the broker from a limited number of
+/// ISRs, and the last step removes its registration. Leaders may add the broker back meanwhile, but
+/// more slowly than the steps remove it. If the last step never runs, the only harm is that a live
+/// broker was briefly out of some ISRs.
 #[derive(Clone, Debug)]
 pub(in crate::controller) struct PendingUnregistration {
     pub(super) id: NodeId,
@@ -252,9 +258,10 @@ pub(in crate::controller) struct PendingUnregistration {
 pub(super) enum UnregistrationPhase {
     /// Counts the partition changes without writing them, to check that they are not too many.
     CountChanges(usize),
-    /// Makes the deferred elections in which Kafka would elect this broker.
+    /// Completes the elections that wait for a log comparison, and in which Kafka would elect this
+    /// broker.
     RunDeferredElections,
-    /// Visits each partition of the broker once, and removes the broker from its ISR.
+    /// Checks each partition of the broker once, and removes the broker from the partition's ISR.
     LeavePartitions,
     /// Removes the broker from the ISRs that it has joined again.
     LeaveRejoinedIsrs,

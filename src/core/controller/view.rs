@@ -16,13 +16,13 @@ pub struct Context {
     pub client_address: Option<IpAddr>,
     /// The `client.id` in the request header.
     pub client_id: String,
-    /// The listener that received the request, or the Envelope that carried it.
+    /// The name of the listener on which the request, or its Envelope, arrived.
     pub listener: String,
-    /// The security protocol of `listener`. For a forwarded request, it is that of the broker's
-    /// connection, not of the client's.
+    /// The security protocol of `listener`. For a forwarded request, this is the protocol of the
+    /// broker's connection, not the client's.
     pub protocol: SecurityProtocol,
-    /// Whether a broker forwarded the request in an Envelope. The broker has then done the checks
-    /// that only brokers do.
+    /// Whether a broker forwarded the request in an Envelope. If so, the broker has already done
+    /// the part of the validation that Kafka runs only on brokers.
     pub forwarded: bool,
     /// The name of the request's API; empty for a request of this process itself.
     pub request: &'static str,
@@ -53,14 +53,14 @@ impl View<'_> {
     pub(super) fn image_after(&self, records: &[VersionedRecord]) -> Image {
         let mut image = self.image.clone();
         for (versioned, offset) in records.iter().zip(self.next_offset.0..) {
-            let replayed = image.replay(&versioned.record, Offset(offset));
-            replayed.expect("a decision applies to the image on which it was made");
+            let replay_result = image.replay(&versioned.record, Offset(offset));
+            replay_result.expect("a decision applies to the image on which it was made");
         }
         image
     }
 
-    /// The offset that the last of these records will get; the last offset of the log if there are
-    /// none.
+    /// The offset that the last of `records` will get when they are appended. If `records` is
+    /// empty, this is the last offset of the log.
     #[must_use]
     pub fn last_offset_of(&self, records: &[VersionedRecord]) -> Offset {
         let count = i64::try_from(records.len()).unwrap_or(0);

@@ -1,11 +1,11 @@
 //! Requests that are processed in several steps, so that other events are handled in between.
 //!
-//! The first step is the decision of the request itself. If it returns unfinished work, the request
-//! waits here for its next turn, and the reply is sent after the last step. Each step is computed
-//! from the image at that time, so its rule must handle changes between two steps. It must also
-//! tolerate that later steps never happen (Java, too, writes such records in batches of which the
-//! last ones may be lost). When this node loses the leadership, the remaining steps are dropped and
-//! the client must find the new leader.
+//! The first step is the call of the request's handler. If the handler returns unfinished work, the
+//! request waits in a queue for its next step, and the reply is sent after the last step. Each step
+//! is computed from the image at that time, so the handler must cope with changes between two
+//! steps. It must also tolerate that the later steps never run: when this node loses the
+//! leadership, they are dropped and the client must find the new leader. The Java controller is no
+//! different, because it writes such records in several batches and may lose the last batches.
 
 pub use super::unfinished::{UnfinishedRequest, WorkQueue};
 
@@ -32,52 +32,51 @@ pub struct Step {
 
 /// Runs one step of the first unfinished request, and queues the request again if work is left.
 ///
-/// Only one broker leaves its ISRs at a time. Each stays unfenced until its last step, so with
-/// unclean elections two of them would elect each other for ever.
+/// Only one broker at a time is removed from its ISRs. A broker stays unfenced until the last step
+/// of its removal, so with unclean elections, two such brokers would be elected in place of each
+/// other forever.
 pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
     let (_, next_work) = soft.unfinished_requests.queue.front()?;
     let broker = match &next_work.0 {
         RemainingWork::AlterIsrs(_)
         | RemainingWork::Elect(_)
         | RemainingWork::AwaitLogComparison(_) => None,
-        RemainingWork::Register(remaining) => Some(remaining.broker()),
-        RemainingWork::Unregister(remaining) => Some(remaining.broker()),
+        RemainingWork::Register(pending) => Some(pending.broker()),
+        RemainingWork::Unregister(pending) => Some(pending.broker()),
     };
     if broker.is_some_and(|id| soft.handovers.is_next_step_for_other_broker(id)) {
         return None;
     }
 
     let (ticket, work) = soft.unfinished_requests.queue.pop_front()?;
-    let before = broker.map(|id| soft.rollback_for_broker(id));
-    // During a handover, the step checks no log comparison, so the request must get another turn.
+    let rollback = broker.map(|id| soft.rollback_for_broker(id));
+    // While a fencing, unfencing or shutdown is in progress, the step does not check the log
+    // comparisons. The request must then stay in the queue, so that it checks them later.
     let may_park =
         matches!(work.0, RemainingWork::AwaitLogComparison(_)) && !soft.handovers.has_tasks();
-    // An AlterPartition must end before the next one of its broker begins.
-    let keeps_turn = broker.is_some() || matches!(work.0, RemainingWork::AlterIsrs(_));
+    // These requests stay at the front of the queue until they end: only one broker may leave its
+    // ISRs at a time, and a broker's AlterPartition requests must be decided in order.
+    let stays_at_front = broker.is_some() || matches!(work.0, RemainingWork::AlterIsrs(_));
 
     let decision_or_error = match work.0 {
-        RemainingWork::AlterIsrs(remaining) => Ok(alter_partition::step(view, soft, *remaining)),
-        RemainingWork::AwaitLogComparison(remaining) => Ok(elect_leaders::resume_after_comparison(
-            view, soft, remaining,
-        )),
-        RemainingWork::Elect(remaining) => elect_leaders::step(view, soft, remaining),
-        RemainingWork::Register(remaining) => register_broker::step(view, soft, *remaining),
-        RemainingWork::Unregister(remaining) => unregister::step(view, soft, remaining),
+        RemainingWork::AlterIsrs(pending) => Ok(alter_partition::step(view, soft, *pending)),
+        RemainingWork::AwaitLogComparison(pending) => {
+            Ok(elect_leaders::resume_after_comparison(view, soft, pending))
+        }
+        RemainingWork::Elect(pending) => elect_leaders::step(view, soft, pending),
+        RemainingWork::Register(pending) => register_broker::step(view, soft, *pending),
+        RemainingWork::Unregister(pending) => unregister::step(view, soft, pending),
     };
 
     let (records, answer) = match decision_or_error {
         Ok(decision) => match decision.unfinished {
-            Some(remaining) => {
-                if keeps_turn {
-                    soft.unfinished_requests
-                        .queue
-                        .push_front((ticket, remaining));
+            Some(pending) => {
+                if stays_at_front {
+                    soft.unfinished_requests.queue.push_front((ticket, pending));
                 } else if may_park && decision.records.is_empty() {
-                    soft.unfinished_requests.parked.push((ticket, remaining));
+                    soft.unfinished_requests.parked.push((ticket, pending));
                 } else {
-                    soft.unfinished_requests
-                        .queue
-                        .push_back((ticket, remaining));
+                    soft.unfinished_requests.queue.push_back((ticket, pending));
                 }
                 (decision.records, None)
             }
@@ -94,6 +93,6 @@ pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
         records,
         ticket,
         answer,
-        rollback: before,
+        rollback,
     })
 }
