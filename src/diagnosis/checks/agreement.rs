@@ -1,4 +1,5 @@
-//! The static configs that must be the same on all nodes, and the node ids that must differ.
+//! Checks that the nodes agree on the static configs that must match, and that no other process
+//! uses a voter's node id.
 
 use std::collections::BTreeMap;
 
@@ -45,54 +46,61 @@ pub fn with_authorizer(facts: &ClusterFacts, has_authorizer: bool) -> NodeIdsByR
 }
 
 pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
-    let min_isr = (
+    let min_isr_config = (
         MIN_ISR,
         "A topic without an override uses its leader's value; kraftd assumes the highest.",
     );
-    let keys = SHARED_CONFIGS.into_iter().chain([min_isr]);
-    let differing =
-        keys.filter_map(|(key, consequence)| config_difference_finding(subject, key, consequence));
+    let compared_configs = SHARED_CONFIGS.into_iter().chain([min_isr_config]);
+    let difference_findings = compared_configs
+        .filter_map(|(key, consequence)| config_difference_finding(subject, key, consequence));
     authorizer_finding(subject)
         .into_iter()
-        .chain(differing)
+        .chain(difference_findings)
         .collect()
 }
 
 /// Reports nodes that disagree on whether the cluster has an authorizer.
 fn authorizer_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let unguarded = with_authorizer(subject.facts, false);
-    let guarded = with_authorizer(subject.facts, true);
+    let nodes_without_authorizer = with_authorizer(subject.facts, false);
+    let nodes_with_authorizer = with_authorizer(subject.facts, true);
     let has_acls = !subject.image().acls().by_id().is_empty();
 
     // If only a minority of the brokers has an authorizer in a cluster without ACLs, that minority
-    // is the likely mistake. A view from the brokers may lack the ACLs.
+    // is the likely mistake. Metadata that was collected from the brokers, and not from the
+    // metadata log, may omit existing ACLs.
     let broker_view = subject.facts.source.broker_view();
     let is_known_without_acls = !has_acls && broker_view.is_none_or(|view| view.knows_acls);
-    let is_minority = (1..unguarded.brokers.len()).contains(&guarded.brokers.len());
-    if is_known_without_acls && guarded.controllers.is_empty() && is_minority {
-        return Some(unexpected_authorizer_finding(&guarded.brokers));
+    let is_minority =
+        (1..nodes_without_authorizer.brokers.len()).contains(&nodes_with_authorizer.brokers.len());
+    if is_known_without_acls && nodes_with_authorizer.controllers.is_empty() && is_minority {
+        return Some(unexpected_authorizer_finding(
+            &nodes_with_authorizer.brokers,
+        ));
     }
 
-    if !guarded.brokers.is_empty() || !guarded.controllers.is_empty() {
-        return missing_authorizer_finding(&unguarded.brokers, &unguarded.controllers);
+    if !nodes_with_authorizer.brokers.is_empty() || !nodes_with_authorizer.controllers.is_empty() {
+        return missing_authorizer_finding(
+            &nodes_without_authorizer.brokers,
+            &nodes_without_authorizer.controllers,
+        );
     }
 
-    // No node is known to have an authorizer. If nothing is known of the brokers, ACLs suggest that
-    // they have one.
-    if !has_acls || !unguarded.brokers.is_empty() {
+    // No node is known to have an authorizer. If the brokers' configs are unknown, the existence of
+    // ACLs suggests that the brokers have an authorizer.
+    if !has_acls || !nodes_without_authorizer.brokers.is_empty() {
         return None;
     }
     let text = format!(
         "The cluster has ACLs, but controller {} has no authorizer.",
-        unguarded.controllers.first()?
+        nodes_without_authorizer.controllers.first()?
     );
     let advice = "Check that the brokers have an authorizer, or pass --bootstrap-server so that \
         kraftd checks it.";
     Some(Finding::advice(Check::SettingDiffers, text, advice))
 }
 
-/// Reports that the nodes have different values for the config `key`. `consequence` starts the
-/// advice.
+/// Reports that the nodes have different values for the config `key`. `consequence` describes the
+/// effect of such a difference, and becomes the first sentence of the advice.
 fn config_difference_finding(
     subject: &Subject<'_>,
     key: &str,
@@ -117,12 +125,12 @@ fn config_difference_finding(
         return None;
     }
 
-    let parts = nodes_by_value
+    let value_descriptions = nodes_by_value
         .iter()
         .map(|(value, nodes)| format!("{} at {}", quote(value), examples(nodes, nodes.len())));
     let text = format!(
         "The nodes have different values for {key}: {}.",
-        Vec::from_iter(parts).join("; ")
+        Vec::from_iter(value_descriptions).join("; ")
     );
     let advice = format!(
         "{consequence} Set the same value in server.properties on all nodes, and restart the \
@@ -193,14 +201,14 @@ pub fn shared_id_finding(
     }
 
     let id = voter.key.id;
-    let other = observers
+    let duplicate_observer = observers
         .iter()
         .find(|other| other.key.id == id && !voter.key.names(other.key) && is_fetching(other))?;
 
     let text = format!(
         "Two processes have node.id {id}: the voter, and a broker or another controller with \
          directory id {}.",
-        base64url(other.key.directory)
+        base64url(duplicate_observer.key.directory)
     );
     let advice = "Keep the voter running. Brokers and controllers need different ids: replace the \
                   other process with one that has an unused id. If that process is a broker, \

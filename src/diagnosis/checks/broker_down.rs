@@ -1,5 +1,5 @@
-//! A broker that is fenced, shutting down or not registered, with the next step that fits what
-//! kraftd has observed of its process.
+//! Reports a broker that is fenced, shutting down or not registered. The advice depends on what
+//! kraftd has observed of the broker's process.
 
 use kraftd_common::reason::PortSymptom;
 use kraftd_core::image::BrokerPhase;
@@ -18,15 +18,17 @@ use crate::plan::check_drain;
 use crate::remedies::premise::Premise;
 use crate::remedies::{Action, Remedy};
 
-/// How long a combined node must run without its broker to suggest a change of `process.roles`.
-/// During a stop or a start, its controller also runs alone for a while.
+/// If the controller of a combined node has run without its broker for this long, the advice
+/// suggests that the broker role was removed from `process.roles`. A shorter time can be an
+/// ordinary stop or start.
 const ROLE_CHANGE_MS: u64 = 5 * 60_000;
 
 const GHOST_ADVICE: &str = "The broker has no replicas, but it can be assigned new ones and can \
     block upgrades. If it was retired, unregister it:";
 const DEAD_BROKER_GUIDE: &str = "docs/guide/emergencies.md#a-broker-is-dead-for-good";
 
-/// Builds the finding for a broker that is down. `lists` has the partitions that it affects.
+/// Builds the finding for a broker that is down. `lists` has the affected partitions, by condition
+/// (offline, under-replicated and so on).
 pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) -> Finding {
     let since = match subject.timeline.broker_state(id) {
         Some((time, _)) => Some(Since::exactly(time)),
@@ -57,7 +59,7 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) 
     }
 }
 
-/// The sentence that says what has happened to the broker, and when.
+/// Describes for the user what has happened to the broker, and when.
 fn describe_state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> String {
     if let Some((time, event)) = subject.timeline.broker_state(id) {
         let time = clock(time, subject.now);
@@ -68,7 +70,8 @@ fn describe_state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> Strin
             BrokerEvent::Registered => {
                 format!("Broker {id} is not active yet: it began to start at {time}.")
             }
-            // The record has the time of the fencing, which comes a session timeout later.
+            // The metadata log has only the time of the fencing, which is a session timeout after
+            // the broker's last heartbeat.
             BrokerEvent::FellSilent
                 if !subject.quorum().has_note(NodeId(id), NoteKind::Crashed) =>
             {
@@ -94,10 +97,11 @@ fn describe_state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> Strin
 fn outage_finding(subject: &Subject<'_>, id: i32, text: String) -> Finding {
     let mut actions = Vec::new();
     let mut advice = String::new();
-    if let Some((starts, since)) = subject.restart_loop(id) {
-        let since = clock(since, subject.now);
-        advice +=
-            &format!("It has started {starts} times since {since}: its log says why it exits. ");
+    if let Some((start_count, first_start)) = subject.restart_loop(id) {
+        let first_start = clock(first_start, subject.now);
+        advice += &format!(
+            "It has started {start_count} times since {first_start}: its log says why it exits. "
+        );
         actions.push(Action::Inspect(id));
     }
 
@@ -107,8 +111,8 @@ fn outage_finding(subject: &Subject<'_>, id: i32, text: String) -> Finding {
     }
     actions.push(Action::StartBroker(id));
 
-    if let Some(sentence) = obstacle_to_start(subject, id) {
-        advice += &format!(" {sentence}");
+    if let Some(obstacle) = obstacle_to_start(subject, id) {
+        advice += &format!(" {obstacle}");
     }
 
     let check = match subject.image().broker(NodeId(id)) {
@@ -121,8 +125,8 @@ fn outage_finding(subject: &Subject<'_>, id: i32, text: String) -> Finding {
     }
 }
 
-/// The advice that fits what is known of the broker's process. It says to start the broker only
-/// with evidence that no process is running.
+/// Returns the advice that fits what is known of the broker's process. The advice is to start the
+/// broker only if there is evidence that the process is not running.
 fn next_step(subject: &Subject<'_>, id: i32) -> String {
     let registration = subject.image().broker(NodeId(id));
     let name = match registration.and_then(|broker| broker.endpoints.first()) {
@@ -155,7 +159,7 @@ fn next_step(subject: &Subject<'_>, id: i32) -> String {
         return format!("Wait for the controlled shutdown of {name} to end, then start it.");
     }
 
-    // The controller notes a crash after it has found the broker's port closed.
+    // The controller records a `Crashed` note after it has found the broker's port closed.
     let has_exited = BrokerPhase::of(registration) == BrokerPhase::ShutDown
         || subject.quorum().has_note(NodeId(id), NoteKind::Crashed);
     match subject.facts.port_symptom(id) {
@@ -172,7 +176,7 @@ fn next_step(subject: &Subject<'_>, id: i32) -> String {
     }
 }
 
-/// A sentence that says why a start may not bring the broker back, if kraftd knows a reason.
+/// Explains to the user why starting the broker may not bring it back, if kraftd knows a reason.
 fn obstacle_to_start(subject: &Subject<'_>, id: i32) -> Option<String> {
     let quorum = subject.quorum();
     let node = NodeId(id);
@@ -191,10 +195,10 @@ fn obstacle_to_start(subject: &Subject<'_>, id: i32) -> Option<String> {
         ));
     }
 
-    let other = broker_with_same_address(subject, node)?;
+    let successor_id = broker_with_same_address(subject, node)?;
     Some(format!(
-        "Broker {other} now has its address: if that is the same machine, restore its old node.id \
-         and its data."
+        "Broker {successor_id} now has its address: if that is the same machine, restore its old \
+         node.id and its data."
     ))
 }
 
@@ -220,11 +224,11 @@ fn broker_with_same_address(subject: &Subject<'_>, node: NodeId) -> Option<NodeI
     let image = subject.image();
     let endpoints = &image.broker(node)?.endpoints;
 
-    let mut others = image
+    let mut other_brokers = image
         .brokers()
         .values()
         .filter(|other| other.id != node && other.is_active());
-    let successor = others.find(|other| {
+    let successor = other_brokers.find(|other| {
         other.endpoints.iter().any(|other_endpoint| {
             endpoints.iter().any(|endpoint| {
                 endpoint.host == other_endpoint.host && endpoint.port == other_endpoint.port
@@ -242,20 +246,21 @@ fn add_retirement_advice(
     finding: &mut Finding,
 ) {
     // A reassignment can move only partitions with a leader.
-    let [offline, with_leader @ ..] = lists;
-    let movable = Vec::from_iter(
-        with_leader
+    let [offline_partitions, lists_with_leader @ ..] = lists;
+    let movable_partitions = Vec::from_iter(
+        lists_with_leader
             .iter()
             .flat_map(|listed| subject.partitions(listed)),
     );
-    let can_drain = !movable.is_empty() && check_drain(subject.image(), id, &movable).is_ok();
+    let can_drain = !movable_partitions.is_empty()
+        && check_drain(subject.image(), id, &movable_partitions).is_ok();
 
     if can_drain {
         finding.advice +=
             " If it was retired, the commands below move its replicas to other brokers.";
         finding.remedies.push(Action::Drain(id).into());
     }
-    if can_drain && offline.count > 0 {
+    if can_drain && offline_partitions.count > 0 {
         finding.advice +=
             &format!(" Offline partitions first need a leader: see {DEAD_BROKER_GUIDE}.");
     } else if !can_drain {

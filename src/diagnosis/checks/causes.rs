@@ -1,5 +1,5 @@
-//! Connects the findings of the other rules: a cause that kraftd has observed outranks one that it
-//! only infers.
+//! Relates the findings of the other rules to each other. A cause that kraftd has observed, such as
+//! an unreachable listener, is listed before the problems that it can explain.
 
 use kraftd_core::types::format::{clock, list};
 use kraftd_core::types::report::Stage;
@@ -9,8 +9,9 @@ use super::table::{Check, CheckTrait};
 use crate::facts::subject::Subject;
 use crate::finding::{Finding, Severity};
 
-/// Makes each observed cause as severe as the worst finding about its brokers, so that it comes
-/// first. Then replaces the actions whose premise kraftd has seen to be false.
+/// Makes each observed cause as severe as the worst finding about its brokers, so that the cause is
+/// listed first. Then replaces each suggested action that contradicts an observation, such as
+/// starting a broker that is running, with an inspection of the broker.
 pub(crate) fn connect_findings(subject: &Subject<'_>, findings: &mut [Finding]) {
     for index in 0..findings.len() {
         let finding = &findings[index];
@@ -27,8 +28,9 @@ pub(crate) fn connect_findings(subject: &Subject<'_>, findings: &mut [Finding]) 
     }
 }
 
-/// Connects the cause at `cause_index` with the other problems of its brokers. The cause takes
-/// their worst severity and, if it explains them, replaces the advice of those that are guesses.
+/// Relates the cause at `cause_index` to the other problems of the same brokers. The cause gets the
+/// worst severity of those problems. If its check has the trait `Explains`, each problem that only
+/// guesses its cause gets the advice to fix this cause first.
 fn connect_cause(subject: &Subject<'_>, findings: &mut [Finding], cause_index: usize) {
     let mut cause = findings[cause_index].clone();
     for other in findings.iter_mut() {
@@ -48,8 +50,8 @@ fn connect_cause(subject: &Subject<'_>, findings: &mut [Finding], cause_index: u
     findings[cause_index].severity = cause.severity;
 }
 
-/// Whether the finding only infers its cause. The diagnosis of a sick broker is such a guess,
-/// unless it says that the broker is hung or unreachable.
+/// Whether the finding only infers its cause. That includes the finding for a sick broker, unless
+/// the broker was diagnosed as hung or unreachable.
 fn is_guess(subject: &Subject<'_>, finding: &Finding) -> bool {
     let has_vague_diagnosis = |id| {
         subject
@@ -62,9 +64,9 @@ fn is_guess(subject: &Subject<'_>, finding: &Finding) -> bool {
         || (finding.check == Check::BrokerSick && finding.brokers.iter().all(has_vague_diagnosis))
 }
 
-/// Describes what kraftd saw just before a broker or its log directory failed, and since. The
-/// findings that reported those observations have ended with the failure. Each sentence ends with a
-/// space.
+/// Describes observations that may explain why a broker or its log directory failed: a nearly full
+/// disk, a flood of producers, or refused requests. Their own findings may have ended with the
+/// failure. Each returned sentence ends with a space.
 pub(super) fn describe_possible_causes(subject: &Subject<'_>, id: i32, is_down: bool) -> String {
     let mut sentences = String::new();
     if let Some(disk) = subject.facts.nearly_full_disk(id) {
@@ -92,7 +94,8 @@ pub(super) fn describe_possible_causes(subject: &Subject<'_>, id: i32, is_down: 
                       exhaust the heap: stop that application first. ";
     }
 
-    // A refusal at these stages often names no node.id, so the client may be this broker.
+    // A client that is refused at connection, authentication or authorization has often sent no
+    // node id yet, so it may be this broker.
     let refusals = subject.facts.refusals().filter(|refusal| {
         refusal.attempt.stage <= Stage::Authorization && refusal.first >= fenced_at
     });

@@ -20,13 +20,15 @@ use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::Finding;
 use crate::remedies::Action;
 
-/// A broker's count may differ from the mean of its rack by this percentage, and always by one.
+/// A broker's number of replicas or preferred leaders may differ from the mean of its rack by this
+/// percentage without a finding. A difference of one is always tolerated.
 const SKEW_PERCENT: usize = 10;
 /// A broker is flapping if it has left an ISR this often within [`FLAPPING_WINDOW_MS`].
 const FLAPPING_EXITS_MIN: usize = 3;
 const FLAPPING_WINDOW_MS: u64 = 3_600_000;
 
-/// A count for each broker that should be balanced, and the finding if it is not.
+/// Defines a balance check: what to count on each broker, and what to report if the counts are
+/// uneven.
 struct SkewCheck {
     check: Check,
     count: fn(&BrokerLoad) -> usize,
@@ -80,14 +82,16 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
 
 /// Reports the brokers without a rack, if others have one.
 fn missing_rack_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let registered = subject.image().brokers();
+    let registered_brokers = subject.image().brokers();
     // Before Kafka 4.0, the brokers report only the id of a fenced broker, so its rack is unknown.
-    let described = registered
+    let described_brokers = registered_brokers
         .values()
         .filter(|broker| !broker.endpoints.is_empty());
-    let without_rack = described.clone().filter(|broker| broker.rack.is_none());
-    let brokers = Vec::from_iter(without_rack.map(|broker| broker.id.0));
-    if brokers.is_empty() || brokers.len() == described.count() {
+    let rackless_brokers = described_brokers
+        .clone()
+        .filter(|broker| broker.rack.is_none());
+    let brokers = Vec::from_iter(rackless_brokers.map(|broker| broker.id.0));
+    if brokers.is_empty() || brokers.len() == described_brokers.count() {
         return None;
     }
 
@@ -99,34 +103,37 @@ fn missing_rack_finding(subject: &Subject<'_>) -> Option<Finding> {
     })
 }
 
-/// Reports the listener that the fewest active brokers lack. Clients of that listener get no leader
-/// for the partitions of these brokers.
+/// Reports a listener that some active brokers lack. If there are several, picks the listener that
+/// the fewest brokers lack. Its clients get no leader for the partitions of these brokers.
 fn missing_listener_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let active = subject
+    let active_brokers = subject
         .image()
         .brokers()
         .values()
         .filter(|broker| broker.is_active());
-    let endpoints = active.clone().flat_map(|broker| &broker.endpoints);
-    let names = BTreeSet::from_iter(endpoints.map(|endpoint| &endpoint.name));
+    let endpoints = active_brokers.clone().flat_map(|broker| &broker.endpoints);
+    let listener_names = BTreeSet::from_iter(endpoints.map(|endpoint| &endpoint.name));
 
-    let lacking_by_listener = names.into_iter().map(|name| {
-        let lacking = active.clone().filter(|broker| {
+    let lacking_brokers_by_listener = listener_names.into_iter().map(|name| {
+        let lacking_brokers = active_brokers.clone().filter(|broker| {
             broker
                 .endpoints
                 .iter()
                 .all(|endpoint| endpoint.name != *name)
         });
-        (name, Vec::from_iter(lacking.map(|broker| broker.id.0)))
+        (
+            name,
+            Vec::from_iter(lacking_brokers.map(|broker| broker.id.0)),
+        )
     });
-    let (name, brokers) = lacking_by_listener
+    let (name, brokers) = lacking_brokers_by_listener
         .filter(|(_, brokers)| !brokers.is_empty())
         .min_by_key(|(_, brokers)| brokers.len())?;
 
-    let who = brokers_have(&brokers);
+    let text_start = brokers_have(&brokers);
     let name = quote(name);
     let text = format!(
-        "{who} no listener {name}, so clients of that listener cannot reach the \
+        "{text_start} no listener {name}, so clients of that listener cannot reach the \
         partitions led there."
     );
     let advice = "Unless the listener is being added or removed, give all brokers the same names \
@@ -141,8 +148,8 @@ fn missing_listener_finding(subject: &Subject<'_>) -> Option<Finding> {
 /// `server.properties`, or `localhost` on several machines.
 fn shared_address_finding(subject: &Subject<'_>) -> Option<Finding> {
     let mut brokers_by_address = BTreeMap::<_, BTreeSet<i32>>::new();
-    let registered = subject.image().brokers().values();
-    for broker in registered.filter(|broker| broker.is_active()) {
+    let registered_brokers = subject.image().brokers().values();
+    for broker in registered_brokers.filter(|broker| broker.is_active()) {
         for endpoint in &broker.endpoints {
             brokers_by_address
                 .entry((&endpoint.host, endpoint.port))
@@ -167,54 +174,55 @@ fn shared_address_finding(subject: &Subject<'_>) -> Option<Finding> {
     })
 }
 
-/// The number of replicas or preferred leaders on one broker. The order is by that number.
+/// The number of replicas or preferred leaders on one broker. Values sort by that number first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct BrokerCount {
     count: usize,
     id: i32,
 }
 
-/// Reports the fullest and the emptiest broker of the most uneven rack.
+/// Reports the brokers with the highest and the lowest count in the most uneven rack.
 fn skew_finding(subject: &Subject<'_>, skew_check: &SkewCheck) -> Option<Finding> {
     // Racks of different sizes cannot have equal counts, so brokers are compared within a rack.
-    let mut racks: BTreeMap<Option<&str>, Vec<BrokerCount>> = BTreeMap::new();
-    let registered = subject.image().brokers().values();
-    for broker in registered.filter(|broker| broker.has_uncordoned_dir()) {
+    let mut counts_by_rack: BTreeMap<Option<&str>, Vec<BrokerCount>> = BTreeMap::new();
+    let registered_brokers = subject.image().brokers().values();
+    for broker in registered_brokers.filter(|broker| broker.has_uncordoned_dir()) {
         let id = broker.id.0;
         let load = subject.counts.brokers.get(&id);
         if load.is_some() || broker.is_active() {
             let count = load.map_or(0, skew_check.count);
-            let rack = racks.entry(broker.rack.as_deref()).or_default();
+            let rack = counts_by_rack.entry(broker.rack.as_deref()).or_default();
             rack.push(BrokerCount { count, id });
         }
     }
 
-    // Preferred leaders need not follow the racks: if each rack has one broker, all are compared.
-    let mut groups: Vec<_> = racks.into_values().collect();
+    // If each rack has only one broker, compare all brokers with each other: preferred leaders can
+    // be balanced across racks.
+    let mut groups: Vec<_> = counts_by_rack.into_values().collect();
     if groups.iter().all(|group| group.len() == 1) {
         groups = vec![groups.concat()];
     }
 
     let uneven_groups = groups.iter().filter_map(|group| {
-        let least = *group.iter().min()?;
-        let most = *group.iter().max()?;
+        let emptiest_broker = *group.iter().min()?;
+        let fullest_broker = *group.iter().max()?;
         let mean = group.iter().map(|broker| broker.count).sum::<usize>() / group.len();
-        let deviation = (most.count - mean).max(mean - least.count);
+        let deviation = (fullest_broker.count - mean).max(mean - emptiest_broker.count);
         let tolerance = (mean * SKEW_PERCENT / 100).max(1);
-        (deviation > tolerance).then_some((deviation, least, most))
+        (deviation > tolerance).then_some((deviation, emptiest_broker, fullest_broker))
     });
-    let (_, least, most) = uneven_groups.max()?;
+    let (_, emptiest_broker, fullest_broker) = uneven_groups.max()?;
 
     let text = format!(
         "{} are uneven: broker {} has {}, broker {} has {}.",
         skew_check.counted,
-        most.id,
-        number(most.count),
-        least.id,
-        number(least.count)
+        fullest_broker.id,
+        number(fullest_broker.count),
+        emptiest_broker.id,
+        number(emptiest_broker.count)
     );
     Some(Finding {
-        brokers: vec![most.id, least.id],
+        brokers: vec![fullest_broker.id, emptiest_broker.id],
         ..Finding::advice(skew_check.check, text, skew_check.advice)
     })
 }
@@ -223,27 +231,30 @@ fn skew_finding(subject: &Subject<'_>, skew_check: &SkewCheck) -> Option<Finding
 /// to lead.
 fn leaders_not_preferred_finding(subject: &Subject<'_>) -> Option<Finding> {
     let loads = subject.counts.brokers.iter();
-    let sick = subject.quorum().sick(subject.image());
+    let sick_brokers = subject.quorum().sick(subject.image());
 
     // A broker that still copies replicas should not lead yet.
     let is_ready_to_lead = |id: i32, load: &BrokerLoad| {
-        load.out_of_sync == 0 && !subject.demoted_brokers().contains(id) && !sick.contains(&id)
+        load.out_of_sync == 0
+            && !subject.demoted_brokers().contains(id)
+            && !sick_brokers.contains(&id)
     };
-    let waiting = Vec::from_iter(
+    let ready_brokers = Vec::from_iter(
         loads.filter(|(id, load)| load.displaced > 0 && is_ready_to_lead(**id, load)),
     );
-    let total: usize = waiting.iter().map(|(_, load)| load.displaced).sum();
-    if total == 0 {
+    let displaced_count: usize = ready_brokers.iter().map(|(_, load)| load.displaced).sum();
+    if displaced_count == 0 {
         return None;
     }
 
     let text = format!(
         "{} {} not led by the preferred replica, although it is in sync.",
-        count(total, "partition"),
-        form(total, "is", "are")
+        count(displaced_count, "partition"),
+        form(displaced_count, "is", "are")
     );
 
-    // The command covers all partitions, also those whose preferred replica is on a sick broker.
+    // A preferred leader election covers all partitions, including those whose preferred replica is
+    // on a sick broker. Do not suggest the election in that case.
     let has_displaced_leaders = |id: &i32| {
         subject
             .counts
@@ -251,7 +262,7 @@ fn leaders_not_preferred_finding(subject: &Subject<'_>) -> Option<Finding> {
             .get(id)
             .is_some_and(|load| load.displaced > 0)
     };
-    let (last_sentence, remedies) = match sick.iter().copied().find(has_displaced_leaders) {
+    let (last_sentence, remedies) = match sick_brokers.iter().copied().find(has_displaced_leaders) {
         Some(id) => (
             format!("A preferred leader election now could make the sick broker {id} a leader."),
             Vec::new(),
@@ -266,25 +277,25 @@ fn leaders_not_preferred_finding(subject: &Subject<'_>) -> Option<Finding> {
     );
 
     Some(Finding {
-        brokers: waiting.iter().map(|(id, _)| **id).collect(),
+        brokers: ready_brokers.iter().map(|(id, _)| **id).collect(),
         remedies,
         ..Finding::advice(Check::LeadersNotPreferred, text, &advice)
     })
 }
 
 fn few_voters_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let voters = subject.quorum().voters.len();
+    let voter_count = subject.quorum().voters.len();
     let text = format!(
         "The quorum has {}, so it cannot tolerate the loss of any controller.",
-        count(voters, "voter")
+        count(voter_count, "voter")
     );
     let advice = "Run three controllers, and add the new ones as voters.";
-    let has_too_few = matches!(voters, 1 | 2) && subject.image().brokers().len() > 1;
-    has_too_few.then(|| Finding::advice(Check::FewVoters, text, advice))
+    let has_too_few_voters = matches!(voter_count, 1 | 2) && subject.image().brokers().len() > 1;
+    has_too_few_voters.then(|| Finding::advice(Check::FewVoters, text, advice))
 }
 
-/// Reports a dynamic config that turns the shutdown guard off. It is set for a stop of the whole
-/// cluster, and outlives that stop.
+/// Reports a dynamic config that turns off the shutdown guard, which delays unsafe broker
+/// shutdowns. Operators set the config to stop the whole cluster, and it stays set afterwards.
 fn shutdown_guard_off_finding(subject: &Subject<'_>) -> Option<Finding> {
     let resource = own::resource_for_default(subject.image(), SHUTDOWN_GUARD);
     let text =
@@ -298,9 +309,9 @@ fn shutdown_guard_off_finding(subject: &Subject<'_>) -> Option<Finding> {
 }
 
 fn cordoned_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let registered = subject.image().brokers().values();
+    let registered_brokers = subject.image().brokers().values();
     let brokers = Vec::from_iter(
-        registered
+        registered_brokers
             .filter(|broker| !broker.has_uncordoned_dir())
             .map(|broker| broker.id.0),
     );
@@ -308,8 +319,8 @@ fn cordoned_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
         return None;
     }
 
-    let who = brokers_have(&brokers);
-    let text = format!("{who} only cordoned log directories, which get no new replicas.");
+    let text_start = brokers_have(&brokers);
+    let text = format!("{text_start} only cordoned log directories, which get no new replicas.");
     let advice = "Unless you are about to retire these directories, remove cordoned.log.dirs.";
     Some(Finding {
         brokers,
@@ -368,20 +379,20 @@ fn deleted_internal_topic_findings(subject: &Subject<'_>) -> impl Iterator<Item 
     })
 }
 
-/// Reports the unfenced brokers that keep restarting. While such a broker is down, `broker-down`
-/// says the same.
+/// Reports the unfenced brokers that keep restarting. For a fenced broker, the `broker-down`
+/// finding mentions the restarts instead.
 fn restart_loop_findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    let unfenced = subject
+    let unfenced_brokers = subject
         .image()
         .brokers()
         .values()
         .filter(|broker| !broker.fenced);
-    unfenced.filter_map(|broker| {
+    unfenced_brokers.filter_map(|broker| {
         let id = broker.id.0;
-        let (starts, first_start) = subject.restart_loop(id)?;
+        let (start_count, first_start) = subject.restart_loop(id)?;
 
         let text = format!(
-            "Broker {id} has started {starts} times since {}.",
+            "Broker {id} has started {start_count} times since {}.",
             clock(first_start, subject.now)
         );
         let advice =
@@ -403,8 +414,8 @@ struct FlappingFollower {
     since: Since,
 }
 
-/// Reports the followers that keep falling out of sync, or else the leader that they have in
-/// common.
+/// Reports the followers that keep falling out of sync. If several followers do so only on
+/// partitions of the same leader, reports that leader instead.
 fn flapping_findings(subject: &Subject<'_>) -> Vec<Finding> {
     let image = subject.image();
     let mut leaders = BTreeSet::new();
@@ -412,27 +423,27 @@ fn flapping_findings(subject: &Subject<'_>) -> Vec<Finding> {
     for id in image.brokers().keys() {
         let history = subject.timeline.broker(id.0);
         let exits = history.into_iter().flat_map(|history| &history.isr_exits);
-        let recent = Vec::from_iter(
+        let recent_exits = Vec::from_iter(
             exits.filter(|(time, _)| age_ms(*time, subject.as_of) < FLAPPING_WINDOW_MS),
         );
-        if recent.len() < FLAPPING_EXITS_MIN {
+        if recent_exits.len() < FLAPPING_EXITS_MIN {
             continue;
         }
 
-        let (first_exit, _) = recent[0];
+        let (first_exit, _) = recent_exits[0];
         followers.push(FlappingFollower {
             id: id.0,
-            isr_exits: recent.len(),
+            isr_exits: recent_exits.len(),
             since: Since::at_least(*first_exit),
         });
-        leaders.extend(recent.iter().filter_map(|(_, (topic, index))| {
+        leaders.extend(recent_exits.iter().filter_map(|(_, (topic, index))| {
             let partition = image.topic_by_id(*topic)?.partition(PartitionId(*index))?;
             Some(partition.leader())
         }));
     }
 
-    // If several followers flap only on partitions of one leader, that leader is the cause. It gets
-    // a single finding, with the earliest start.
+    // If several followers flap only on partitions of one leader, that leader is the cause. Report
+    // the leader once, with the time at which the first follower began to flap.
     let common_leader = if followers.len() > 1 && leaders.len() == 1 {
         leaders.first().copied().filter(|leader| *leader >= 0)
     } else {
@@ -449,12 +460,12 @@ fn flapping_findings(subject: &Subject<'_>) -> Vec<Finding> {
             isr_exits,
             since,
         } = follower;
-        let clause = Since::clause(Some(since), subject.now);
+        let since_text = Since::clause(Some(since), subject.now);
         let text = match common_leader {
             Some(leader) => {
-                format!("The followers of broker {leader} keep falling out of sync{clause}.")
+                format!("The followers of broker {leader} keep falling out of sync{since_text}.")
             }
-            None => format!("Broker {id} fell out of sync {isr_exits} times{clause}."),
+            None => format!("Broker {id} fell out of sync {isr_exits} times{since_text}."),
         };
         let advice = "Check its garbage collection, its disk and its network.";
         Finding {

@@ -1,5 +1,5 @@
 //! The controller compares the replicas' logs before an election after an unclean shutdown. These
-//! rules report for which brokers a comparison waits, and how past ones have ended.
+//! rules report which brokers a running comparison waits for, and how past comparisons ended.
 
 use kraftd_core::image::Broker;
 use kraftd_core::keys::COMPARE_MS;
@@ -18,14 +18,15 @@ use crate::facts::subject::Subject;
 use crate::finding::Finding;
 use crate::remedies::Action;
 
-/// The advice for a broker that is down, if an election waits for the end of its start.
+/// Returns the advice for a `broker-down` finding if that broker is still starting, and a leader
+/// election waits for its start to finish.
 pub(super) fn advice_for_loading_broker(
     subject: &Subject<'_>,
     finding: &Finding,
 ) -> Option<String> {
     let id = *finding.brokers.first()?;
     let is_awaited = subject.quorum().has_note(NodeId(id), NoteKind::Awaited);
-    // A broker that the finding says to stop must not be waited for.
+    // Do not advise waiting for a broker if the same finding advises stopping it.
     let is_loading =
         subject.is_starting(id) && !finding.remedies.contains(&Action::StopBroker(id).into());
 
@@ -38,58 +39,65 @@ pub(super) fn advice_for_loading_broker(
     })
 }
 
-/// Further sentences of advice that name the brokers for which a comparison waits. Empty if the
-/// controller names none, as kraftd 0.4.0 does.
+/// Returns text to append to the advice, which names the brokers that a replica comparison waits
+/// for. Empty if the controller names no broker, as in kraftd 0.4.0.
 pub(super) fn describe_awaited_brokers(subject: &Subject<'_>) -> String {
     let is_active = |id: &NodeId| subject.image().broker(*id).is_some_and(Broker::is_active);
     let awaited_brokers = subject.notes(NoteKind::Awaited).map(|noted| noted.broker);
-    let (running, fenced): (Vec<_>, Vec<_>) = awaited_brokers.partition(is_active);
+    let (running_brokers, inactive_brokers): (Vec<_>, Vec<_>) =
+        awaited_brokers.partition(is_active);
 
-    let groups = [("a response from", running), ("the start of", fenced)].into_iter();
+    let groups = [
+        ("a response from", running_brokers),
+        ("the start of", inactive_brokers),
+    ]
+    .into_iter();
     let groups = groups
         .filter(|(_, ids)| !ids.is_empty())
         .map(|(event, ids)| {
             let noun = form(ids.len(), "broker", "brokers");
             format!("for {event} {noun} {}", examples(&ids, ids.len()))
         });
-    let clauses = Vec::from_iter(groups).join(", and ");
-    if clauses.is_empty() {
+    let wait_description = Vec::from_iter(groups).join(", and ");
+    if wait_description.is_empty() {
         return String::new();
     }
 
     format!(
-        " The controller waits {clauses}. {COMPARE_MS}=0 ends the wait, and loses the messages \
-         that only an awaited broker has: see docs/guide/power-cut.md#end-the-wait."
+        " The controller waits {wait_description}. {COMPARE_MS}=0 ends the wait, and loses the \
+         messages that only an awaited broker has: see docs/guide/power-cut.md#end-the-wait."
     )
 }
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let doubts = Doubt::ALL.map(Some).into_iter().chain([None]);
-    let outcomes = doubts.filter_map(|doubt| ended_comparisons_finding(subject, doubt));
-    outcomes.chain(transactions_at_risk_finding(subject))
+    let outcome_findings = doubts.filter_map(|doubt| ended_comparisons_finding(subject, doubt));
+    outcome_findings.chain(transactions_at_risk_finding(subject))
 }
 
-/// Reports the comparisons of the last 24 hours that have ended with this `doubt`. With `None`,
-/// those that have left no doubt.
+/// Reports the replica comparisons of the last 24 hours that ended with this `doubt`, which is the
+/// reason why the election may have lost messages. `None` selects the comparisons that ended
+/// without such a reason.
 fn ended_comparisons_finding(subject: &Subject<'_>, doubt: Option<Doubt>) -> Option<Finding> {
     let elections = recent_elections(
         subject,
         subject.timeline.comparison_outcomes.by_doubt.get(&doubt)?,
     );
-    let newest = elections.first()?;
+    let newest_election = elections.first()?;
 
-    let affected = elections.iter().flat_map(|latest| {
+    let affected_partitions = elections.iter().flat_map(|latest| {
         let times = latest.election.times.iter();
         let times = times.filter(|(_, time)| age_ms(**time, subject.as_of) < LOSS_REPORT_WINDOW_MS);
         times.map(|(index, _)| (latest.topic, PartitionId(*index)))
     });
-    let total = affected.clone().count();
-    let listed = affected.take(subject.listed_max());
-    let partitions = Vec::from_iter(listed.map(|(topic, index)| PartitionName::of(topic, index)));
+    let partition_count = affected_partitions.clone().count();
+    let listed_partitions = affected_partitions.take(subject.listed_max());
+    let partitions =
+        Vec::from_iter(listed_partitions.map(|(topic, index)| PartitionName::of(topic, index)));
 
-    let topic = newest.topic.name();
-    let comparison = &newest.election.last;
-    let (check, predicate) = match doubt {
+    let topic = newest_election.topic.name();
+    let comparison = &newest_election.election.last;
+    let (check, what_happened) = match doubt {
         Some(_) => (
             Check::PossibleLoss,
             "may have lost messages in an election, because",
@@ -100,10 +108,10 @@ fn ended_comparisons_finding(subject: &Subject<'_>, doubt: Option<Doubt>) -> Opt
         ),
     };
     let text = format!(
-        "{} {predicate} {}: {}.",
-        count(total, "partition"),
+        "{} {what_happened} {}: {}.",
+        count(partition_count, "partition"),
         comparison.outcome(),
-        examples(&partitions, total)
+        examples(&partitions, partition_count)
     );
 
     let consequence = match doubt {
@@ -125,7 +133,7 @@ fn ended_comparisons_finding(subject: &Subject<'_>, doubt: Option<Doubt>) -> Opt
         "In the latest election, for {topic}-{} at {}, {comparison}. {consequence} `kraftd history \
          --topic {topic}` lists the elections.",
         comparison.partition,
-        clock(newest.time, subject.now)
+        clock(newest_election.time, subject.now)
     );
     if doubt.is_some() {
         advice += &effect_on_applications(&elections);
@@ -138,28 +146,29 @@ fn ended_comparisons_finding(subject: &Subject<'_>, doubt: Option<Doubt>) -> Opt
     Some(with_election_topics(subject, &elections, finding))
 }
 
-/// Warns that transactions may hang after a recent election that can have lost messages. Partitions
-/// are elected one by one, so nothing keeps a topic and its transaction coordinator in step.
+/// Warns that transactions may hang after a recent election that may have lost messages. Each
+/// partition elects its leader separately, so a topic and its transaction coordinator can then
+/// disagree about a transaction.
 fn transactions_at_risk_finding(subject: &Subject<'_>) -> Option<Finding> {
     subject.image().topic_by_name(TRANSACTIONS)?;
 
     let timeline = subject.timeline;
-    let compared = timeline
+    let compared_elections = timeline
         .comparison_outcomes
         .by_doubt
         .values()
         .flat_map(|topics| recent_elections(subject, topics));
-    let unclean = recent_elections(subject, &timeline.unclean_elections).into_iter();
-    let rescued = recent_elections(subject, &timeline.rescues).into_iter();
-    let (time, topic) = (compared.map(|latest| (latest.time, latest.topic)))
-        .chain(unclean.map(|latest| (latest.time, latest.topic)))
-        .chain(rescued.map(|latest| (latest.time, latest.topic)))
+    let unclean_elections = recent_elections(subject, &timeline.unclean_elections).into_iter();
+    let rescue_elections = recent_elections(subject, &timeline.rescues).into_iter();
+    let (time, topic) = (compared_elections.map(|latest| (latest.time, latest.topic)))
+        .chain(unclean_elections.map(|latest| (latest.time, latest.topic)))
+        .chain(rescue_elections.map(|latest| (latest.time, latest.topic)))
         .max_by_key(|(time, _)| *time)?;
 
-    // Brokers create the topic for the first transactional producer, so an earlier election has
-    // affected no transaction.
-    let first_use = timeline.internal_topic_creation(TRANSACTIONS);
-    if first_use.is_some_and(|first_use| time < first_use) {
+    // Brokers create `__transaction_state` for the first transactional producer, so an election
+    // before that creation has affected no transaction.
+    let created_at = timeline.internal_topic_creation(TRANSACTIONS);
+    if created_at.is_some_and(|created_at| time < created_at) {
         return None;
     }
 

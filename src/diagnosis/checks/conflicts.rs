@@ -13,15 +13,16 @@ use crate::finding::{Finding, Severity};
 use crate::remedies::Action;
 
 pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    let replication =
+    let replication_finding =
         inter_broker_listener_finding(subject).or_else(|| replication_broken_finding(subject));
-    let findings = [heartbeat_interval_finding(subject), replication]
+    let findings = [heartbeat_interval_finding(subject), replication_finding]
         .into_iter()
         .flatten();
     findings.filter(|finding| subject.concerns(&finding.brokers))
 }
 
-/// Creates a Degraded finding about these brokers, whose remedy is to inspect the first one.
+/// Creates a finding of severity Degraded about these brokers. Its remedy is to inspect the first
+/// broker.
 fn degraded_finding(check: Check, brokers: Vec<i32>, text: String, advice: &str) -> Finding {
     Finding {
         remedies: Vec::from_iter(brokers.first().map(|id| Action::Inspect(*id).into())),
@@ -48,9 +49,9 @@ fn heartbeat_interval_finding(subject: &Subject<'_>) -> Option<Finding> {
         .controller_settings
         .get(&subject.quorum().leader?.0)?;
     let session_ms: usize = leader_configs.get(SESSION)?.parse().ok()?;
-    let too_slow = numeric_config_by_broker(subject, HEARTBEAT)
+    let too_long_intervals = numeric_config_by_broker(subject, HEARTBEAT)
         .filter(|(_, interval)| *interval >= session_ms);
-    let (brokers, intervals): (Vec<_>, Vec<_>) = too_slow.unzip();
+    let (brokers, intervals): (Vec<_>, Vec<_>) = too_long_intervals.unzip();
 
     let text = format!(
         "{} {HEARTBEAT}={}, but the controller fences a broker after {SESSION}={session_ms}.",
@@ -100,33 +101,38 @@ fn describe_listener(endpoint: &Endpoint) -> String {
 
 /// Reports the smallest group of brokers that lack a listener over which other brokers replicate.
 fn inter_broker_listener_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let active = subject
+    let active_brokers = subject
         .image()
         .brokers()
         .values()
         .filter(|broker| broker.is_active());
-    let used_endpoints = active
+    let used_endpoints = active_brokers
         .clone()
         .filter_map(|broker| subject.replication_endpoint(broker.id.0));
     let used_endpoints = BTreeMap::from_iter(
         used_endpoints.map(|endpoint| ((&endpoint.name, endpoint.security_protocol), endpoint)),
     );
 
-    let lacking = used_endpoints.into_values().map(|wanted| {
+    let lacking_brokers_by_endpoint = used_endpoints.into_values().map(|required_endpoint| {
         let has_same_protocol =
-            |endpoint: &Endpoint| endpoint.security_protocol == wanted.security_protocol;
-        let brokers = active
-            .clone()
-            .filter(|broker| !find_endpoint(broker, &wanted.name).is_some_and(has_same_protocol));
-        (wanted, Vec::from_iter(brokers.map(|broker| broker.id.0)))
+            |endpoint: &Endpoint| endpoint.security_protocol == required_endpoint.security_protocol;
+        let brokers = active_brokers.clone().filter(|broker| {
+            !find_endpoint(broker, &required_endpoint.name).is_some_and(has_same_protocol)
+        });
+        (
+            required_endpoint,
+            Vec::from_iter(brokers.map(|broker| broker.id.0)),
+        )
     });
-    let lacking = lacking.filter(|(_, brokers)| !brokers.is_empty());
-    let (wanted, brokers) = lacking.min_by_key(|(_, brokers)| brokers.len())?;
+    let lacking_brokers_by_endpoint =
+        lacking_brokers_by_endpoint.filter(|(_, brokers)| !brokers.is_empty());
+    let (required_endpoint, brokers) =
+        lacking_brokers_by_endpoint.min_by_key(|(_, brokers)| brokers.len())?;
 
     let text = format!(
         "{} no listener {}, which other brokers use for replication.",
         brokers_have(&brokers),
-        describe_listener(wanted)
+        describe_listener(required_endpoint)
     );
     let advice = "Compare inter.broker.listener.name, advertised.listeners and \
                   listener.security.protocol.map of all brokers, and restart the changed ones.";
@@ -152,14 +158,17 @@ fn replication_broken_finding(subject: &Subject<'_>) -> Option<Finding> {
         is_stuck || stalls_for_unknown_reason
     };
 
-    let active = image.brokers().values().filter(|broker| broker.is_active());
-    let brokers = Vec::from_iter(active.map(|broker| broker.id.0));
+    let active_brokers = image.brokers().values().filter(|broker| broker.is_active());
+    let brokers = Vec::from_iter(active_brokers.map(|broker| broker.id.0));
 
     // One hung or unreachable broker is a better explanation than a shared cause.
-    let has_culprit = diagnoses
+    let has_hung_or_unreachable_broker = diagnoses
         .values()
         .any(|diagnosis| diagnosis.illness.is_grave());
-    if brokers.len() < 2 || has_culprit || !brokers.iter().all(replicates_nothing) {
+    if brokers.len() < 2
+        || has_hung_or_unreachable_broker
+        || !brokers.iter().all(replicates_nothing)
+    {
         return None;
     }
 

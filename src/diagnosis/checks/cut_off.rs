@@ -1,4 +1,5 @@
-//! A fenced broker that still responds to clients. The usual advice to start it would mislead.
+//! Reports a fenced broker that still responds to clients, and so is cut off from the active
+//! controller. The usual advice for a fenced broker, to start it, would mislead.
 
 use kraftd_core::image::{BrokerPhase, Image};
 use kraftd_core::node::Replica;
@@ -15,8 +16,8 @@ use crate::finding::{Finding, Severity};
 use crate::remedies::Action;
 
 impl ClusterFacts {
-    /// If broker `id` is fenced but responds, returns the property with which it finds the
-    /// controllers, or an empty string if that is unknown.
+    /// If broker `id` is fenced but responds, returns the line of its `server.properties` that
+    /// lists the controllers, or an empty string if that line is unknown.
     pub fn controller_list_if_cut_off(&self, image: &Image, id: i32) -> Option<&str> {
         let is_fenced = BrokerPhase::of(image.broker(NodeId(id))) == BrokerPhase::Fenced;
         // The controller keeps a sick broker fenced on purpose.
@@ -27,8 +28,9 @@ impl ClusterFacts {
     }
 }
 
-/// The advice for the most certain cause. `property` is the line of the broker's
-/// `server.properties` that lists the controllers, or is empty.
+/// Returns the advice for the most likely reason why the broker cannot reach the controller.
+/// `property` is the line of the broker's `server.properties` that lists the controllers, or is
+/// empty.
 fn advice(subject: &Subject<'_>, id: i32, property: &str) -> String {
     let quorum = subject.quorum();
     let node = NodeId(id);
@@ -37,8 +39,8 @@ fn advice(subject: &Subject<'_>, id: i32, property: &str) -> String {
             .to_owned();
     }
 
-    // With a mistake in its list, the broker can go on fetching. A plain restart would then turn a
-    // fenced broker into one that exits.
+    // A broker whose `controller.quorum.voters` lacks the leader can still fetch metadata, but
+    // cannot start again. So the list must be corrected before a restart.
     if let Some(leader) = unlisted_leader(subject, id) {
         return format!(
             "Its {VOTERS} lacks the active controller, voter {leader}. Copy that config from a \
@@ -48,13 +50,13 @@ fn advice(subject: &Subject<'_>, id: i32, property: &str) -> String {
         );
     }
 
-    // Heartbeats go to the listed address only in a static quorum. In a dynamic one, a recent fetch
-    // shows that the list has led the broker to the controllers.
+    // In a static quorum, the broker sends heartbeats to the address in its controller list. In a
+    // dynamic quorum, the list is only for bootstrapping, and a recent fetch shows that it works.
     let last_fetch = quorum.last_fetch(node);
     let is_fetching = last_fetch.is_some_and(|(_, age_ms)| age_ms <= STOP_EVIDENCE_MS);
-    let is_for_heartbeats = quorum.is_static() && property.starts_with(VOTERS);
+    let uses_list_for_heartbeats = quorum.is_static() && property.starts_with(VOTERS);
     if let Some(address) = leader_address(subject)
-        && (is_for_heartbeats || !is_fetching)
+        && (uses_list_for_heartbeats || !is_fetching)
         && !property.is_empty()
         && !property.contains(&address)
     {
@@ -75,12 +77,12 @@ fn advice(subject: &Subject<'_>, id: i32, property: &str) -> String {
         .to_owned()
 }
 
-/// The leader of the quorum, if the broker's list of voters lacks it.
+/// Returns the quorum's leader if the broker's `controller.quorum.voters` lacks that node.
 fn unlisted_leader(subject: &Subject<'_>, id: i32) -> Option<NodeId> {
     let leader = subject.quorum().leader?;
     let settings = subject.facts.brokers.get(&id)?.settings.value()?;
-    let missing = missing_voters(subject.quorum(), settings);
-    missing.contains(&leader).then_some(leader)
+    let unlisted_voters = missing_voters(subject.quorum(), settings);
+    unlisted_voters.contains(&leader).then_some(leader)
 }
 
 fn leader_address(subject: &Subject<'_>) -> Option<String> {

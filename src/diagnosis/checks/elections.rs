@@ -1,5 +1,5 @@
-//! Recent elections of a leader that was out of sync or had an empty log. The partitions work
-//! again, so nothing else shows these elections.
+//! Reports recent elections of a partition leader that was out of sync or had an empty log. The
+//! partitions work again afterwards, so no other check shows these elections.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -17,10 +17,10 @@ use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::finding::Finding;
 
-/// For how long a past loss of messages is reported.
+/// How long a possible loss of messages is still reported after it happened.
 pub(super) const LOSS_REPORT_WINDOW_MS: u64 = 24 * 3_600_000;
 
-/// The latest election of some kind in a topic.
+/// A topic's most recent election of one kind, such as an unclean election.
 pub(super) struct LatestElection<'a, T> {
     pub topic: TopicRef<'a>,
     pub time: Timestamp,
@@ -28,15 +28,15 @@ pub(super) struct LatestElection<'a, T> {
     pub election: &'a T,
 }
 
-/// Selects the elections of the last 24 hours whose topic exists and is in the scope. The newest is
-/// first.
+/// Selects the elections of the last 24 hours whose topic still exists, newest first. If the user
+/// asked about one topic, selects only that topic's election.
 pub(super) fn recent_elections<'a, T>(
     subject: &Subject<'a>,
     by_topic: &'a BTreeMap<Uuid, (Timestamp, T)>,
 ) -> Vec<LatestElection<'a, T>> {
     let elections = by_topic.iter().filter_map(|(id, (time, election))| {
         let topic = subject.image().topic_by_id(*id)?;
-        let is_out_of_scope = matches!(subject.scope, Scope::Topic(only) if only != topic.name());
+        let is_out_of_scope = matches!(subject.scope, Scope::Topic(name) if name != topic.name());
         (!is_out_of_scope && age_ms(*time, subject.as_of) < LOSS_REPORT_WINDOW_MS).then_some(
             LatestElection {
                 topic,
@@ -51,7 +51,8 @@ pub(super) fn recent_elections<'a, T>(
     elections
 }
 
-/// Adds the topics of these elections to the finding, and the time of the newest election.
+/// Sets the finding's topics to the topics of these elections, and its `since` to the time of the
+/// newest election.
 pub(super) fn with_election_topics<T>(
     subject: &Subject<'_>,
     elections: &[LatestElection<'_, T>],
@@ -65,7 +66,8 @@ pub(super) fn with_election_topics<T>(
     }
 }
 
-/// What a loss in these elections means for applications, as further sentences.
+/// Returns text to append to the advice: what a loss of messages in the topics of these elections
+/// means for applications.
 pub(super) fn effect_on_applications<T>(elections: &[LatestElection<'_, T>]) -> String {
     applications::loss_consequences(elections.iter().map(|latest| latest.topic.name()))
 }
@@ -83,7 +85,9 @@ pub(super) fn unclean_elections_finding(subject: &Subject<'_>) -> Option<Finding
             .comparison_outcomes
             .outcome(latest.topic.id(), *index, latest.time);
     let ends_with_since = outcome.is_none();
-    let outcome = outcome.map_or_else(String::new, |clause| format!(", in which {clause}"));
+    let outcome = outcome.map_or_else(String::new, |description| {
+        format!(", in which {description}")
+    });
     let text = format!(
         "{} had an unclean election, which can lose acknowledged messages; the latest was for \
          {topic}-{index} at {}{outcome}.",
@@ -104,7 +108,8 @@ pub(super) fn unclean_elections_finding(subject: &Subject<'_>) -> Option<Finding
     Some(with_election_topics(subject, &elections, finding))
 }
 
-/// The evidence that the broker of a replica with a changed directory id has lost a log directory.
+/// Returns the strongest evidence that a broker of the partition lost a log directory when the
+/// replica's directory id changed, or `None` if there is no such evidence.
 fn directory_loss(
     subject: &Subject<'_>,
     latest: &LatestElection<'_, DirectoryChange>,
@@ -125,14 +130,14 @@ pub(super) fn emptied_partitions_finding(subject: &Subject<'_>) -> Option<Findin
 
     let latest = elections.first()?;
     let topic = latest.topic.name();
-    let started = match directory_loss(subject, latest)? {
+    let started_verb = match directory_loss(subject, latest)? {
         DirectoryLoss::Observed => "started",
         DirectoryLoss::Possible => "may have started",
     };
     let text = format!(
-        "{} had a partition whose only replica {started} in another log directory; the latest was \
-         {topic}-{} at {}. Unless its segments were copied there, such a partition has lost all \
-         messages.",
+        "{} had a partition whose only replica {started_verb} in another log directory; the latest \
+         was {topic}-{} at {}. Unless its segments were copied there, such a partition has lost \
+         all messages.",
         count(elections.len(), "topic"),
         latest.election.partition,
         clock(latest.time, subject.now)
@@ -175,12 +180,13 @@ pub(super) fn rescued_partitions_finding(subject: &Subject<'_>) -> Option<Findin
     } else {
         ""
     };
-    let unclean = elections.iter().filter(|latest| latest.election.is_unclean);
-    let applications = applications::loss_consequences(unclean.map(|latest| latest.topic.name()));
+    let unclean_elections = elections.iter().filter(|latest| latest.election.is_unclean);
+    let application_effects =
+        applications::loss_consequences(unclean_elections.map(|latest| latest.topic.name()));
     let advice = format!(
         "`kraftd history --topic {topic}` lists the elections. Kafka would have elected broker {}, \
          whose log {cause}. kraftd cannot keep a message that none of the responding replicas \
-         had.{consequence}{applications}",
+         had.{consequence}{application_effects}",
         rescue.choice.broker
     );
 

@@ -14,12 +14,12 @@ use crate::protections::rights::has_no_acl;
 /// Reports the brokers that the controller authorizes only because the cluster resource has no ACL.
 pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
     let notes = subject.notes(NoteKind::NoSuperUser);
-    let brokers = Vec::from_iter(notes.clone().map(|noted| noted.broker.0));
+    let brokers = Vec::from_iter(notes.clone().map(|note| note.broker.0));
     if brokers.is_empty() || !has_no_acl(subject.image().acls(), Resource::Cluster) {
         return None;
     }
 
-    let principals = BTreeSet::from_iter(notes.map(|noted| noted.note.to_string()));
+    let principals = BTreeSet::from_iter(notes.map(|note| note.note.to_string()));
     let text = format!(
         "{} access to the controller only through allow.everyone.if.no.acl.found=true, so the \
          first ACL on the cluster locks out {}.",

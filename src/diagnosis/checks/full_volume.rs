@@ -1,4 +1,5 @@
-//! A log directory on a full volume. Its node has probably stopped, so only the files can show it.
+//! Reports that the log directory being diagnosed is on a full volume. The node that owns the
+//! directory has probably stopped, and so cannot report that itself.
 
 use kraftd_core::records::readings::Disk;
 use kraftd_core::types::format::bytes;
@@ -10,8 +11,8 @@ use crate::facts::source::SourceKind;
 use crate::facts::subject::Subject;
 use crate::finding::{Finding, Severity};
 
-/// A volume with this many free bytes stops no node, whatever its usage in percent. It is the
-/// default size of a log segment.
+/// A volume with at least this many free bytes is not reported, however full it is in percent. The
+/// value is the default size of a log segment.
 const FREE_BYTES_MIN: i64 = 1 << 30;
 
 const ADVICE: &str = "A controller stops if it cannot write, and a broker takes the directory \

@@ -16,13 +16,13 @@ pub struct ConflictSide {
     pub topics: Option<usize>,
 }
 
-/// Reports voter `id`, which has halted for a conflict while the other voters go on. Returns `None`
-/// if the whole quorum halts. That cannot happen with a Java voter, which adopts neither the
-/// conflict nor the operator's choice.
+/// Reports voter `id`, which has halted because of conflicting metadata logs while the other voters
+/// continue. Returns `None` if the whole quorum halts. A quorum with a Java voter never halts as a
+/// whole, because the Java controller ignores such conflicts.
 pub fn halted_voter_finding(
     conflict: HistoryConflict,
     id: NodeId,
-    topics: Option<usize>,
+    topic_count: Option<usize>,
     has_java_voter: bool,
 ) -> Option<Finding> {
     let discard_advice = "To discard this log while the other voters have a leader, stop the \
@@ -44,7 +44,7 @@ pub fn halted_voter_finding(
         HaltScope::Undecided => {
             "Within seconds, this voter decides whether the other voters must stop too.".to_owned()
         }
-        HaltScope::Voter if topics == Some(0) => format!(
+        HaltScope::Voter if topic_count == Some(0) => format!(
             "This log assigns no replicas to any broker, so the other voters continue. `kraftd \
              diff DIR DIR` shows what else this log has. {discard_advice}"
         ),
@@ -55,9 +55,10 @@ pub fn halted_voter_finding(
         ),
     };
 
-    let topics = topics.map(|topics| format!(" with {}", count(topics, "topic")));
-    let topics = topics.unwrap_or_default();
-    let text = format!("{conflict}. Voter {id} no longer votes, and keeps its log{topics}.");
+    let topics_text =
+        topic_count.map(|topic_count| format!(" with {}", count(topic_count, "topic")));
+    let topics_text = topics_text.unwrap_or_default();
+    let text = format!("{conflict}. Voter {id} no longer votes, and keeps its log{topics_text}.");
     Some(Finding::new(
         Check::TwoHistories,
         Severity::Degraded,
@@ -66,13 +67,14 @@ pub fn halted_voter_finding(
     ))
 }
 
-/// The finding for a quorum that has halted, with the choices of the log to keep. `side_of` looks
-/// up what a voter reports.
+/// Builds the finding for a quorum that has halted because of conflicting metadata logs. It has one
+/// remedy for each log that the operator can keep. `side_of` looks up what a voter reports of its
+/// log.
 pub fn halted_quorum_finding(
     conflict: HistoryConflict,
     side_of: impl Fn(NodeId) -> Option<ConflictSide>,
 ) -> Finding {
-    let [first_side, second_side] = conflict.sides.map(|id| match side_of(id) {
+    let [first_side_text, second_side_text] = conflict.sides.map(|id| match side_of(id) {
         Some(ConflictSide { log_end, topics }) => {
             let topics = topics.map(|topics| format!("{} and ", count(topics, "topic")));
             let topics = topics.unwrap_or_default();
@@ -82,15 +84,15 @@ pub fn halted_quorum_finding(
         None => format!("For voter {id}, run `kraftd state` on its directory."),
     });
 
-    let opening = match conflict.kept {
+    let first_sentence = match conflict.kept {
         Some(id) => format!("Only some voters were restarted with --keep-history for voter {id}."),
         None => "Choose the voter whose metadata log to keep; the other log is lost. The longer \
                  log may have less metadata: compare them with `kraftd diff DIR DIR`."
             .to_owned(),
     };
     let advice = format!(
-        "{opening} First stop each broker that follows the log to be discarded. Such a broker \
-         loses the partitions that the chosen log lacks: see \
+        "{first_sentence} First stop each broker that follows the log to be discarded. Such a \
+         broker loses the partitions that the chosen log lacks: see \
          docs/recovery.md#conflicting-metadata-logs. Then, if all voters run kraftd, restart each \
          one with the same value in {} or in the option below. Like --accept-lost-log, that choice \
          also loses the metadata that only unresponsive controllers have. The value begins with \
@@ -98,10 +100,10 @@ pub fn halted_quorum_finding(
         Choice::VARIABLE
     );
 
-    // Once a voter was restarted with a choice, only that choice remains.
+    // Once a voter was restarted with `--keep-history`, offer only the log that was chosen then.
     let choices = conflict.choices().into_iter();
     let choices = choices.filter(|choice| conflict.kept.is_none_or(|id| id == choice.node));
-    let text = format!("{conflict}. {first_side} {second_side}");
+    let text = format!("{conflict}. {first_side_text} {second_side_text}");
     Finding {
         remedies: choices
             .map(|choice| Action::KeepHistory(choice).into())

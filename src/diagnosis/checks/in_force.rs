@@ -1,7 +1,8 @@
 //! Brokers whose effective configs differ from those in the metadata log.
 //!
-//! No command here erases messages, even if the operator stops after the first one. A config whose
-//! correction could do that gets a warning instead, and the operator decides.
+//! No suggested command deletes messages, even if the operator runs only the first command of
+//! several. If correcting a config could delete messages, the finding has a warning instead of a
+//! command.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +19,8 @@ use crate::facts::survey::Scope;
 use crate::finding::Finding;
 use crate::remedies::{Action, Remedy, retention};
 
-/// The thread counts that a broker lets one dynamic change at most double or halve.
+/// The thread-count configs. A broker rejects a dynamic change that more than doubles or halves one
+/// of them.
 const THREAD_COUNT_CONFIGS: [&str; 10] = [
     "background.threads",
     "log.cleaner.threads",
@@ -39,7 +41,7 @@ type DifferenceByBroker<'a> = BTreeMap<i32, &'a ConfigDifference>;
 /// configs differ at some broker.
 pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let mut by_topic = BTreeMap::<_, Vec<_>>::new();
+    let mut differences_by_topic = BTreeMap::<_, Vec<_>>::new();
     for (&id, facts) in &subject.facts.brokers {
         let registration = subject.image().broker(NodeId(id));
         if !registration.is_some_and(|broker| broker.is_active()) {
@@ -47,35 +49,37 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         }
 
         // The metadata may have changed since the broker reported its configs.
-        let measured = facts.config_differences.value().into_iter().flatten();
-        let current = measured.filter(|difference| difference.still_applies(subject, id));
-        let (of_broker, of_topics): (Vec<_>, Vec<_>) =
-            current.partition(|difference| difference.topic.is_empty());
+        let reported_differences = facts.config_differences.value().into_iter().flatten();
+        let current_differences =
+            reported_differences.filter(|difference| difference.still_applies(subject, id));
+        let (broker_differences, topic_differences): (Vec<_>, Vec<_>) =
+            current_differences.partition(|difference| difference.topic.is_empty());
 
-        if !of_broker.is_empty() && subject.concerns(&[id]) {
-            findings.push(broker_finding(subject, id, of_broker));
+        if !broker_differences.is_empty() && subject.concerns(&[id]) {
+            findings.push(broker_finding(subject, id, broker_differences));
         }
-        for difference in of_topics {
-            by_topic
+        for difference in topic_differences {
+            differences_by_topic
                 .entry(&*difference.topic)
                 .or_default()
                 .push((id, difference));
         }
     }
 
-    by_topic.retain(|name, differences| match subject.scope {
+    differences_by_topic.retain(|name, differences| match subject.scope {
         Scope::Cluster => true,
-        Scope::Topic(only) => *name == only,
-        Scope::Broker(only) => differences.iter().any(|(id, _)| *id == only),
+        Scope::Topic(requested_topic) => *name == requested_topic,
+        Scope::Broker(requested_id) => differences.iter().any(|(id, _)| *id == requested_id),
     });
-    for (name, differences) in by_topic {
+    for (name, differences) in differences_by_topic {
         findings.push(topic_finding(subject.image(), name, &differences));
     }
     findings
 }
 
 impl ConfigDifference {
-    /// What the broker applies now, and what it will apply once it agrees with the metadata.
+    /// Returns the value that the broker applies now, and the value that it will apply once it
+    /// agrees with the metadata. An unset value is replaced by the default, if that is known.
     fn before_and_after(&self) -> [Option<&str>; 2] {
         [&self.effective_value, &self.metadata_value].map(|value| match value.as_str() {
             "" => self.default.as_deref(),
@@ -86,48 +90,53 @@ impl ConfigDifference {
     /// Whether applying the value in the metadata could delete messages, so that only the operator
     /// can decide on it.
     fn needs_decision(&self) -> bool {
-        let [before, after] = self.before_and_after();
-        retention::is_cleanup_policy(&self.key) || retention::may_erase(&self.key, before, after)
+        let [value_before, value_after] = self.before_and_after();
+        retention::is_cleanup_policy(&self.key)
+            || retention::may_erase(&self.key, value_before, value_after)
     }
 }
 
-/// The sentence that says why no command corrects these configs. Empty if there are none.
-fn deletion_warning(undecided: &[&ConfigDifference]) -> String {
-    if undecided.is_empty() {
+/// Returns a warning that correcting these configs could delete messages, to append to the advice.
+/// Empty if there are no such configs.
+fn deletion_warning(risky_differences: &[&ConfigDifference]) -> String {
+    if risky_differences.is_empty() {
         return String::new();
     }
 
-    let changes = undecided.iter().take(EXAMPLES_MAX).map(|difference| {
-        let key = quote(&difference.key);
-        match difference.before_and_after() {
-            [_, Some(after)] => format!("{key} would become {}", quote(after)),
-            [_, None] => format!("the default of {key} is unknown"),
-        }
-    });
+    let changes = risky_differences
+        .iter()
+        .take(EXAMPLES_MAX)
+        .map(|difference| {
+            let key = quote(&difference.key);
+            match difference.before_and_after() {
+                [_, Some(after)] => format!("{key} would become {}", quote(after)),
+                [_, None] => format!("the default of {key} is unknown"),
+            }
+        });
     format!(
         " Correcting these configs could delete messages, so you must decide: {}.",
         Vec::from_iter(changes).join("; ")
     )
 }
 
-/// Lists the first differences as clauses, such as `retention.ms is 1000 instead of none`.
+/// Describes the first few differences for the user, as in `retention.ms is 1000 instead of none`.
 fn describe_differences(differences: &[&ConfigDifference]) -> String {
     let display_value = |value: &str| match value {
         "" => "none".to_owned(),
         _ => quote(value),
     };
-    let clauses = differences.iter().take(EXAMPLES_MAX).map(|difference| {
+    let descriptions = differences.iter().take(EXAMPLES_MAX).map(|difference| {
         let key = quote(&difference.key);
-        let in_force = display_value(&difference.effective_value);
-        let logged = display_value(&difference.metadata_value);
-        format!("{key} is {in_force} instead of {logged}")
+        let effective_value = display_value(&difference.effective_value);
+        let metadata_value = display_value(&difference.metadata_value);
+        format!("{key} is {effective_value} instead of {metadata_value}")
     });
-    let more = if differences.len() > EXAMPLES_MAX {
+    let overflow_suffix = if differences.len() > EXAMPLES_MAX {
         "; and more"
     } else {
         ""
     };
-    Vec::from_iter(clauses).join("; ") + more
+    Vec::from_iter(descriptions).join("; ") + overflow_suffix
 }
 
 /// Builds the finding for one topic. `differences` has each difference with the id of its broker.
@@ -139,17 +148,18 @@ fn topic_finding(image: &Image, topic: &str, differences: &[(i32, &ConfigDiffere
             .iter()
             .map(|(_, difference)| (&difference.key, *difference)),
     );
-    let one_per_key = Vec::from_iter(examples_by_key.into_values());
+    let example_differences = Vec::from_iter(examples_by_key.into_values());
     let text = format!(
         "{} {} {} configs to topic {} that differ from the metadata: {}.",
         form(brokers.len(), "Broker", "Brokers"),
         examples(&brokers, brokers.len()),
         form(brokers.len(), "applies", "apply"),
         quote(topic),
-        describe_differences(&one_per_key)
+        describe_differences(&example_differences)
     );
 
-    // A config that the metadata lacks can be inherited from a deleted topic with the same name.
+    // If a broker applies a topic config that the metadata lacks, the broker may have inherited the
+    // config from a deleted topic with the same name.
     let mut inherited_by_key = BTreeMap::<&str, DifferenceByBroker<'_>>::new();
     for (id, difference) in differences
         .iter()
@@ -161,17 +171,17 @@ fn topic_finding(image: &Image, topic: &str, differences: &[(i32, &ConfigDiffere
             .insert(*id, difference);
     }
 
-    // An inherited config gets commands only if its removal is known to delete no messages.
-    let replicas = brokers_with_replicas(image, topic);
+    // Suggest commands for an inherited config only if its removal is known to delete no messages.
+    let replica_brokers = brokers_with_replicas(image, topic);
     let mut interim_values = Vec::new();
-    let mut undecided = Vec::new();
-    for (key, inherited) in &inherited_by_key {
-        let mut at_brokers = inherited.values().copied();
-        let risky = at_brokers
+    let mut risky_differences = Vec::new();
+    for (key, difference_by_broker) in &inherited_by_key {
+        let mut broker_differences = difference_by_broker.values().copied();
+        let risky_difference = broker_differences
             .find(|difference| difference.default.is_none() || difference.needs_decision());
-        if let Some(difference) = risky {
-            undecided.push(difference);
-        } else if let Some(value) = interim_value(key, inherited, &replicas) {
+        if let Some(difference) = risky_difference {
+            risky_differences.push(difference);
+        } else if let Some(value) = interim_value(key, difference_by_broker, &replica_brokers) {
             interim_values.push(((*key).to_owned(), value));
         }
     }
@@ -184,12 +194,13 @@ fn topic_finding(image: &Image, topic: &str, differences: &[(i32, &ConfigDiffere
          short retention then deletes messages."
     }
     .to_owned();
-    advice += &deletion_warning(&undecided);
-    if !undecided.is_empty() {
+    advice += &deletion_warning(&risky_differences);
+    if !risky_differences.is_empty() {
         advice += " See docs/guide/inherited-configs.md#remove-an-inherited-config.";
     }
 
-    // The controller ignores the removal of a config that it lacks, so the config is set first.
+    // The controller ignores the deletion of a config that is not in the metadata, so the first
+    // command sets the config and the second deletes it.
     let mut remedies = Vec::new();
     if !interim_values.is_empty() {
         advice += " These commands set the configs for a moment, and then remove them:";
@@ -215,16 +226,16 @@ fn brokers_with_replicas(image: &Image, topic: &str) -> BTreeSet<i32> {
     replicas.collect()
 }
 
-/// The value that a topic has between the command that sets an inherited config and the one that
-/// removes it. All brokers in `replicas` apply that value, but `inherited` has the defaults of only
-/// those that differ.
+/// Chooses a safe temporary value for an inherited topic config, which must be set before it can be
+/// deleted. All brokers in `replicas` will apply the value, but `inherited` has the defaults of
+/// only those brokers that inherited the config.
 fn interim_value(
     key: &str,
     inherited: &DifferenceByBroker<'_>,
     replicas: &BTreeSet<i32>,
 ) -> Option<String> {
-    // A broker's value of this config has no effect, but the controller would follow the topic's
-    // value.
+    // Only the controller acts on this config, so the temporary value must not enable unclean
+    // elections, whatever the brokers' default is.
     if key == UNCLEAN_ELECTION_CONFIG {
         return Some("false".to_owned());
     }
@@ -236,18 +247,20 @@ fn interim_value(
     match retention::unlimited_value(key) {
         None => defaults.next(),
         Some(_) if has_all_defaults => defaults.max_by_key(|value| retention::parse_limit(value)),
-        // Another broker may keep its messages longer than any of these.
-        Some(unlimited) => Some(unlimited.to_string()),
+        // A broker whose default is unknown may retain messages longer than the known defaults do.
+        Some(unlimited_value) => Some(unlimited_value.to_string()),
     }
 }
 
-/// The furthest that one change can take a thread count towards the value that the broker has
-/// refused. `None` for other configs, and if one change is enough.
+/// Returns the next thread count to set on the way to the value in the metadata, given that one
+/// change can at most double or halve the count. `None` for other configs, and if one change is
+/// enough.
 fn next_thread_count(difference: &ConfigDifference) -> Option<u32> {
-    let current: u32 = difference.effective_value.parse().ok()?;
-    let wanted: u32 = difference.metadata_value.parse().ok()?;
-    let reachable = wanted.clamp(current / 2, current.saturating_mul(2));
-    (THREAD_COUNT_CONFIGS.contains(&&*difference.key) && reachable != wanted).then_some(reachable)
+    let current_count: u32 = difference.effective_value.parse().ok()?;
+    let target_count: u32 = difference.metadata_value.parse().ok()?;
+    let next_count = target_count.clamp(current_count / 2, current_count.saturating_mul(2));
+    (THREAD_COUNT_CONFIGS.contains(&&*difference.key) && next_count != target_count)
+        .then_some(next_count)
 }
 
 /// If the broker still applies a dynamic config that the metadata has removed, returns the resource
@@ -258,10 +271,10 @@ fn removed_from(image: &Image, id: i32, difference: &ConfigDifference) -> Option
         Place::Cluster => ConfigResource::all_brokers(),
         Place::Topic | Place::File | Place::Default => return None,
     };
-    let logged = image
+    let metadata_value = image
         .config(&resource)
         .and_then(|configs| configs.get(&difference.key));
-    logged.is_none().then_some(resource)
+    metadata_value.is_none().then_some(resource)
 }
 
 /// Builds the finding for the broker configs that differ at broker `id`.
@@ -271,18 +284,19 @@ fn broker_finding(
     mut differences: Vec<&ConfigDifference>,
 ) -> Finding {
     let image = subject.image();
-    // The text shows only the first differences, so the refused thread counts go first.
+    // The text shows only the first few differences, so sort the rejected thread counts first.
     differences.sort_by_key(|difference| next_thread_count(difference).is_none());
     let text = format!(
         "Broker {id} applies configs that differ from the metadata: {}.",
         describe_differences(&differences)
     );
 
-    // A broker that refuses its configs refuses a removal too, so the refusal comes first.
-    let has_refused = differences
+    // A broker that has rejected its dynamic configs would also reject a deletion. So if any
+    // difference is not a missed deletion, give the advice for rejected configs.
+    let has_rejected_configs = differences
         .iter()
         .any(|difference| removed_from(image, id, difference).is_none());
-    let (advice, remedies) = if has_refused {
+    let (advice, remedies) = if has_rejected_configs {
         advice_for_rejected_configs(id, &differences)
     } else {
         advice_for_removed_configs(subject, id, &differences)
@@ -304,64 +318,68 @@ fn advice_for_rejected_configs(
         .to_owned();
 
     // Once the broker accepts its configs, it applies all of them at once.
-    let undecided = Vec::from_iter(
+    let risky_differences = Vec::from_iter(
         differences
             .iter()
             .copied()
             .filter(|difference| difference.needs_decision()),
     );
-    advice += &deletion_warning(&undecided);
+    advice += &deletion_warning(&risky_differences);
 
-    let steps = differences.iter().filter_map(|difference| {
+    let next_thread_counts = differences.iter().filter_map(|difference| {
         Some((
             difference.key.clone(),
             next_thread_count(difference)?.to_string(),
         ))
     });
-    let steps = Vec::from_iter(steps);
-    if steps.is_empty() {
+    let next_thread_counts = Vec::from_iter(next_thread_counts);
+    if next_thread_counts.is_empty() {
         advice += " The broker's log names the rejected config: search for \"Error updating\" or \
                    \"could not be applied\", and correct that config with kafka-configs.sh.";
         return (advice, Vec::new());
     }
 
-    let entries = Vec::from_iter(steps.iter().map(|(key, value)| format!("{key}={value}")));
+    let entries = Vec::from_iter(
+        next_thread_counts
+            .iter()
+            .map(|(key, value)| format!("{key}={value}")),
+    );
     advice += &format!(
         " One change can at most double or halve a thread count, so this broker accepts {}. \
          Continue in such steps until you reach the values in the metadata. Also put the final \
          values into its server.properties, or the broker rejects them again at its next restart",
         entries.join(",")
     );
-    if !undecided.is_empty() {
+    if !risky_differences.is_empty() {
         return (advice + ".", Vec::new());
     }
 
-    // The broker validates all of its configs for each request, so it would refuse a step in only
-    // one of the thread counts.
-    let action = Action::SetConfigs(ConfigResource::broker(NodeId(id)), steps);
+    // The broker validates all of its configs on each change, so one command must set all thread
+    // counts together.
+    let action = Action::SetConfigs(ConfigResource::broker(NodeId(id)), next_thread_counts);
     (advice + ":", vec![action.into()])
 }
 
-/// The advice and the remedies for a broker that applies removed configs. Since Kafka 4.1, a broker
-/// starts with the dynamic configs of its newest snapshot. It misses a later removal if that has
-/// left the broker or the cluster without any dynamic config.
+/// Returns the advice and the remedies for a broker that still applies deleted dynamic configs.
+/// Since Kafka 4.1, a broker starts with the dynamic configs of its newest snapshot. It misses a
+/// later deletion if that deletion removed the last dynamic config of the broker or of the cluster.
 fn advice_for_removed_configs(
     subject: &Subject<'_>,
     id: i32,
     differences: &[&ConfigDifference],
 ) -> (String, Vec<Remedy>) {
     let image = subject.image();
-    let (undecided, harmless): (Vec<_>, Vec<_>) = differences
+    let (risky_differences, harmless_differences): (Vec<_>, Vec<_>) = differences
         .iter()
         .partition(|difference| difference.needs_decision());
     let mut advice = "When a broker restarts, it can reload a deleted dynamic config from its \
                       metadata snapshot. Delete the configs named above again with \
                       kafka-configs.sh --delete-config."
         .to_owned();
-    advice += &deletion_warning(&undecided);
+    advice += &deletion_warning(&risky_differences);
 
     let mut keys_by_resource = BTreeMap::<ConfigResource, Vec<String>>::new();
-    for difference in harmless {
+    for difference in harmless_differences {
         if let Some(resource) = removed_from(image, id, difference) {
             keys_by_resource
                 .entry(resource)
@@ -370,8 +388,9 @@ fn advice_for_removed_configs(
         }
     }
 
-    // Any change of a resource makes the brokers read all of its configs again. So one removal
-    // would also remove the configs that need a decision, and a cluster-wide one at every broker.
+    // Any change to a config resource makes the brokers reload all configs of that resource. So
+    // suggest no deletion on a resource for which any broker still applies a deleted config whose
+    // removal could delete messages.
     for (&broker, facts) in &subject.facts.brokers {
         let differences = facts.config_differences.value().into_iter().flatten();
         for difference in differences

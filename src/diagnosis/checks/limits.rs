@@ -24,7 +24,7 @@ const SHARES_TOPIC: &str = "__share_group_state";
 const SHARE_VERSION: &str = "share.version";
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    let consumer_groups = impossible_topic_finding(
+    let consumer_group_finding = impossible_topic_finding(
         subject,
         Check::GroupsImpossible,
         "consumer group",
@@ -33,26 +33,30 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     );
 
     // Nearly every cluster has consumer groups, but many have no transactions or share groups. So
-    // their topics are only advice.
+    // the findings for those two internal topics are only advice.
     let check = Check::InternalTopicImpossible;
-    let transactions = impossible_topic_finding(
+    let transaction_finding = impossible_topic_finding(
         subject,
         check,
         "transaction",
         TRANSACTIONS,
         TRANSACTIONS_REPLICAS,
     );
-    let share_groups = if subject.image().features().level(SHARE_VERSION) > 0 {
+    let share_group_finding = if subject.image().features().level(SHARE_VERSION) > 0 {
         impossible_topic_finding(subject, check, "share group", SHARES_TOPIC, SHARES_REPLICAS)
     } else {
         None
     };
 
-    [consumer_groups, transactions, share_groups]
-        .into_iter()
-        .flatten()
-        .chain(size_limit_finding(subject))
-        .chain(refused_segment_size_finding(subject))
+    [
+        consumer_group_finding,
+        transaction_finding,
+        share_group_finding,
+    ]
+    .into_iter()
+    .flatten()
+    .chain(size_limit_finding(subject))
+    .chain(refused_segment_size_finding(subject))
 }
 
 /// Reports an internal `topic` that the brokers cannot create, because its replication factor in
@@ -67,15 +71,16 @@ fn impossible_topic_finding(
 ) -> Option<Finding> {
     let image = subject.image();
     let broker_count = image.brokers().len();
-    let replicas = numeric_config_by_broker(subject, key)
-        .map(|(_, replicas)| replicas)
+    let replication_factor = numeric_config_by_broker(subject, key)
+        .map(|(_, replication_factor)| replication_factor)
         .min()?;
-    if replicas <= broker_count || image.topic_by_name(topic).is_some() {
+    if replication_factor <= broker_count || image.topic_by_name(topic).is_some() {
         return None;
     }
 
     let text = format!(
-        "No {feature} can work: the brokers have {key}={replicas}, but the cluster has {}.",
+        "No {feature} can work: the brokers have {key}={replication_factor}, but the cluster has \
+         {}.",
         count(broker_count, "broker")
     );
     let advice = format!(
@@ -84,7 +89,7 @@ fn impossible_topic_finding(
          replication factor when you add brokers later."
     );
 
-    // A finding that is only advice is left out if the scope is one topic or broker.
+    // If the user asked about one topic or broker, omit a finding that is only advice.
     let is_in_scope = !check.is_advice() || subject.scope == Scope::Cluster;
     is_in_scope.then(|| Finding::degraded_or_advice(check, text, &advice))
 }
@@ -101,8 +106,8 @@ struct HarmfulConfig {
     stored_at: Option<ConfigResource>,
 }
 
-/// Finds the first broker config for which `is_wrong` holds, a dynamic one before a static one.
-/// Returns `None` if that config is outside the scope.
+/// Finds the first broker config for which `is_wrong` holds, searching dynamic configs before
+/// static ones. Returns `None` if that config belongs to brokers that the user did not ask about.
 fn first_wrong_config(
     subject: &Subject<'_>,
     is_wrong: fn(&str, &str) -> bool,
@@ -116,13 +121,13 @@ fn first_wrong_config(
 /// Searches the cluster-wide defaults, and the dynamic configs of the registered brokers.
 fn first_dynamic_config(image: &Image, is_wrong: fn(&str, &str) -> bool) -> Option<HarmfulConfig> {
     let mut wrong_configs = image.configs_of(BROKER).flat_map(|(name, configs)| {
-        let wrong = configs.iter().filter(|(key, value)| is_wrong(key, value));
-        wrong.map(move |(key, value)| (name, key, value))
+        let wrong_entries = configs.iter().filter(|(key, value)| is_wrong(key, value));
+        wrong_entries.map(move |(key, value)| (name, key, value))
     });
 
     wrong_configs.find_map(|(name, key, value)| {
         let brokers = Vec::from_iter(name.parse::<i32>().ok());
-        let is_registered = |id: &i32| image.brokers().keys().any(|known| known.0 == *id);
+        let is_registered = |id: &i32| image.brokers().keys().any(|broker_id| broker_id.0 == *id);
         if !brokers.iter().all(is_registered) {
             return None;
         }

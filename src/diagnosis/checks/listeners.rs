@@ -1,5 +1,5 @@
-//! Brokers to which clients cannot connect. A failure counts only at the listener that the user has
-//! named: at any other one, a firewall may rightly keep this process out.
+//! Reports brokers to which clients cannot connect. Only the listener of `--bootstrap-server` is
+//! checked: a firewall may rightly block this process from the other listeners.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,20 +16,21 @@ const TUNNEL_ADVICE: &str = "That is normal behind a tunnel or a port-forward. O
     addresses are wrong, and clients fail too: correct advertised.listeners, and restart the \
     brokers.";
 
-/// Adds one finding for each step at which connections to brokers fail, such as the TLS handshake.
+/// Adds one finding for each stage at which connections to brokers fail, such as DNS or the TLS
+/// handshake.
 pub(crate) fn add_findings(
     subject: &Subject<'_>,
     acceptance: &Acceptance,
     findings: &mut Vec<Finding>,
 ) {
-    let active = subject
+    let active_brokers = subject
         .image()
         .brokers()
         .values()
         .filter(|broker| broker.is_active());
     let mut failures_by_step = BTreeMap::<Option<CallStep>, Vec<(i32, &Reason)>>::new();
     let mut reaches_any_broker = false;
-    for id in active.map(|broker| broker.id.0) {
+    for id in active_brokers.map(|broker| broker.id.0) {
         let Some(broker) = subject.facts.brokers.get(&id) else {
             continue;
         };
@@ -41,13 +42,13 @@ pub(crate) fn add_findings(
             _ => continue,
         };
 
-        // A process that hangs or has died fails at every listener, so its finding only gets a
-        // further sentence. That finding must not be an accepted one, which would hide that clients
-        // fail.
+        // A broker that hangs or has died fails at every listener. If a finding already reports
+        // that, only append the connection failure to its advice. Skip findings that the user has
+        // accepted (silenced), because the connection failure would be hidden with them.
         let explains_failure = |finding: &&mut Finding| {
-            let hangs = finding.check == Check::BrokerSick && step == Some(CallStep::Request);
+            let is_hung = finding.check == Check::BrokerSick && step == Some(CallStep::Request);
             finding.brokers == [id]
-                && (hangs || finding.check == Check::BrokerSilent)
+                && (is_hung || finding.check == Check::BrokerSilent)
                 && !acceptance.accepts(finding, subject.now)
         };
         match findings.iter_mut().find(explains_failure) {
@@ -64,8 +65,8 @@ pub(crate) fn add_findings(
     }
 }
 
-/// Builds the finding for the brokers whose connections fail at the same `step`. `step` is
-/// `None` for brokers that lack the listener.
+/// Builds the finding for the brokers whose connections fail at the same stage, `step`, such as the
+/// TLS handshake. `step` is `None` for brokers that lack the listener.
 fn unreachable_finding(
     subject: &Subject<'_>,
     step: Option<CallStep>,
@@ -85,7 +86,8 @@ fn unreachable_finding(
         Some(CallStep::Name | CallStep::Connect | CallStep::Identity)
     );
 
-    // If no advertised address works at all, this process may only be behind a tunnel.
+    // If no advertised address works at all, the brokers may be fine, and this process may be
+    // behind a tunnel or a port-forward.
     let (severity, advice) = if is_address_failure && !reaches_any_broker {
         (Severity::Unknown, TUNNEL_ADVICE)
     } else if brokers.iter().any(leads_partitions) {
@@ -95,9 +97,9 @@ fn unreachable_finding(
     };
 
     let text = describe_failure(&brokers, reasons[0]);
-    let to_inspect = BTreeSet::from_iter(brokers.iter().take(EXAMPLES_MAX));
+    let brokers_to_inspect = BTreeSet::from_iter(brokers.iter().take(EXAMPLES_MAX));
     Finding {
-        remedies: to_inspect
+        remedies: brokers_to_inspect
             .into_iter()
             .map(|id| Action::Inspect(*id).into())
             .collect(),
@@ -106,17 +108,17 @@ fn unreachable_finding(
     }
 }
 
-/// The sentence that says why clients cannot use these brokers. `reason` is that of the first
-/// broker.
+/// Describes for the user why clients cannot use these brokers. `reason` is the failure of the
+/// first broker.
 fn describe_failure(brokers: &[i32], reason: &Reason) -> String {
-    let total = brokers.len();
-    let names = examples(brokers, total);
+    let broker_count = brokers.len();
+    let broker_names = examples(brokers, broker_count);
     match reason {
         Reason::Failed(call) => format!(
-            "Clients on this machine cannot use {} {names} at {} {}: {}.",
-            form(total, "broker", "brokers"),
+            "Clients on this machine cannot use {} {broker_names} at {} {}: {}.",
+            form(broker_count, "broker", "brokers"),
             form(
-                total,
+                broker_count,
                 "its advertised address",
                 "their advertised addresses, such as"
             ),

@@ -1,4 +1,5 @@
-//! The rules that turn facts into findings, grouped by subject. `table` declares each check.
+//! The rules that turn the collected facts about a cluster into findings, with one module for each
+//! area. `table` declares each check.
 
 pub mod agreement;
 mod broker_down;

@@ -25,9 +25,9 @@ pub(super) const INTER_BROKER_RATES: [&str; 2] = [THROTTLE_RATES[0], THROTTLE_RA
 
 /// Reports stuck and running reassignments, and throttles that no reassignment needs.
 pub(crate) fn findings(subject: &Subject<'_>, survey: &PartitionSurvey) -> Vec<Finding> {
-    let reassigning = &survey.affected[Condition::Reassigning as usize];
-    let running_finding = if reassigning.count > survey.stuck.count {
-        running_reassignments_finding(subject, reassigning)
+    let reassigning_partitions = &survey.affected[Condition::Reassigning as usize];
+    let running_finding = if reassigning_partitions.count > survey.stuck.count {
+        running_reassignments_finding(subject, reassigning_partitions)
     } else {
         None
     };
@@ -49,34 +49,34 @@ pub(crate) fn findings(subject: &Subject<'_>, survey: &PartitionSurvey) -> Vec<F
     findings.into_iter().flatten().collect()
 }
 
-/// Builds a finding about the reassignments of the listed partitions, unless there are none. In its
-/// text, `detail` follows "being reassigned".
+/// Builds a finding about the reassignments of the listed partitions, or returns `None` if the list
+/// is empty. `detail` is inserted into the finding's text after "being reassigned".
 fn reassignment_finding(
     subject: &Subject<'_>,
-    listed: &PartitionList,
+    partition_list: &PartitionList,
     check: Check,
     detail: &str,
     advice: &str,
 ) -> Option<Finding> {
-    listed.names().next()?;
+    partition_list.names().next()?;
 
     let mut lists = ListsByCondition::default();
-    lists[Condition::Reassigning as usize] = listed.clone();
+    lists[Condition::Reassigning as usize] = partition_list.clone();
     let since = earliest_onset(subject, &lists);
     let text = format!(
         "{} {} being reassigned{}{detail}: {}.",
-        count(listed.count, "partition"),
-        form(listed.count, "is", "are"),
+        count(partition_list.count, "partition"),
+        form(partition_list.count, "is", "are"),
         Since::clause(since, subject.now),
-        listed.examples()
+        partition_list.examples()
     );
 
-    let partitions = subject.partitions(listed);
+    let partitions = subject.partitions(partition_list);
     let mut brokers = BTreeSet::<i32>::new();
     brokers.extend(partitions.flat_map(|partition| partition.state.replicas()));
     Some(Finding {
         since,
-        topics: listed.topics().cloned().collect(),
+        topics: partition_list.topics().cloned().collect(),
         brokers: Vec::from_iter(brokers),
         ..Finding::advice(check, text, advice)
     })
@@ -96,18 +96,21 @@ fn running_reassignments_finding(
     let targets_and_leaders = subject
         .partitions(reassigning)
         .flat_map(|partition| [partition.state.adding(), &[partition.state.leader()]].concat());
-    let suspects = BTreeSet::from_iter(targets_and_leaders.filter(|id| *id >= 0))
+    let brokers_to_inspect = BTreeSet::from_iter(targets_and_leaders.filter(|id| *id >= 0))
         .into_iter()
         .take(EXAMPLES_MAX);
     Some(Finding {
-        remedies: suspects.map(|id| Action::Inspect(id).into()).collect(),
+        remedies: brokers_to_inspect
+            .map(|id| Action::Inspect(id).into())
+            .collect(),
         ..reassignment_finding(subject, reassigning, check, &detail, &advice)?
     })
 }
 
 /// The lowest replication throttle that applies to these reassignments, in bytes/s.
 fn lowest_throttle(subject: &Subject<'_>, reassigning: &PartitionList) -> Option<u64> {
-    // A rate applies only on its broker, and only to topics that list throttled replicas.
+    // A throttle rate applies only on the broker that has it, and only to topics whose config lists
+    // throttled replicas.
     let mut throttled_brokers = BTreeSet::<i32>::new();
     for FoundPartition { topic, state, .. } in subject.partitions(reassigning) {
         let replica_lists =
@@ -122,7 +125,7 @@ fn lowest_throttle(subject: &Subject<'_>, reassigning: &PartitionList) -> Option
     }
 
     // A resource whose name is not a broker id is the cluster-wide default.
-    let applies = |name: &str| {
+    let is_applicable_resource = |name: &str| {
         name.parse().map_or(!throttled_brokers.is_empty(), |id| {
             throttled_brokers.contains(&id)
         })
@@ -130,7 +133,7 @@ fn lowest_throttle(subject: &Subject<'_>, reassigning: &PartitionList) -> Option
     let broker_configs = subject
         .image()
         .configs_of(configs::BROKER)
-        .filter(|(name, _)| applies(name));
+        .filter(|(name, _)| is_applicable_resource(name));
     let rates =
         broker_configs.flat_map(|(_, config)| INTER_BROKER_RATES.map(|key| config.get(key)));
     rates
@@ -138,8 +141,8 @@ fn lowest_throttle(subject: &Subject<'_>, reassigning: &PartitionList) -> Option
         .min()
 }
 
-/// Describes the progress of the slowest target brokers and what to do, and chooses the check by
-/// whether one of them is stuck.
+/// Returns advice that describes the progress of the slowest target brokers, and says what to do.
+/// The returned check is `ReassignmentStuck` if a target is stuck, and otherwise `Reassigning`.
 fn progress_advice(
     subject: &Subject<'_>,
     reassigning: &PartitionList,
@@ -158,17 +161,17 @@ fn progress_advice(
 
     // Stuck targets come first, then those without an estimate, then those with the most time left.
     measurements.sort_by_key(|progress| (!progress.is_stuck, progress.left_ms().map(Reverse)));
-    let slowest = measurements.iter().take(3);
-    let sentences = String::from_iter(
-        slowest.map(|measurement| progress::describe_progress(measurement) + " "),
+    let slowest_targets = measurements.iter().take(3);
+    let progress_text = String::from_iter(
+        slowest_targets.map(|measurement| progress::describe_progress(measurement) + " "),
     );
 
-    let (check, opening) = match measurements.first() {
+    let (check, instruction) = match measurements.first() {
         None => (
             Check::Reassigning,
             "The metadata does not show the progress. If it takes too long, check",
         ),
-        Some(worst) if worst.is_stuck => (Check::ReassignmentStuck, "Check"),
+        Some(slowest_target) if slowest_target.is_stuck => (Check::ReassignmentStuck, "Check"),
         Some(_) => (Check::Reassigning, "If it takes too long, check"),
     };
     let throttle_clause = if is_throttled || measurements.is_empty() {
@@ -177,25 +180,27 @@ fn progress_advice(
     } else {
         ""
     };
-    let advice = format!("{sentences}{opening} the leaders and the new replicas{throttle_clause}.");
+    let advice =
+        format!("{progress_text}{instruction} the leaders and the new replicas{throttle_clause}.");
     (check, advice)
 }
 
 /// Reports the reassignments whose leader or target broker is down.
 fn stuck_reassignments_finding(subject: &Subject<'_>, stuck: &PartitionList) -> Option<Finding> {
-    // A cancellation deletes the new replicas. Unless an old one is in sync, the controller refuses
-    // it, or makes an unclean election where the topic allows that.
-    let keeps_messages = |state: Partition<'_>| {
+    // A cancellation deletes the new replicas. If no original replica is in sync, the controller
+    // refuses the cancellation, or holds an unclean election if the topic allows that.
+    let has_original_replica_in_sync = |state: Partition<'_>| {
         let mut isr = state.isr().iter();
         isr.any(|id| !state.adding().contains(id))
     };
     let partitions = stuck.names().zip(subject.partitions(stuck));
-    let cancellable = partitions
-        .filter(|(_, partition)| keeps_messages(partition.state))
+    let cancellable_reassignments = partitions
+        .filter(|(_, partition)| has_original_replica_in_sync(partition.state))
         .map(|(name, partition)| (name, partition.state.replicas().to_vec()));
-    let cancellable = Vec::from_iter(cancellable.take(subject.examples_max()));
+    let cancellable_reassignments =
+        Vec::from_iter(cancellable_reassignments.take(subject.examples_max()));
 
-    let advice = if cancellable.is_empty() {
+    let advice = if cancellable_reassignments.is_empty() {
         "Start the missing broker. No original replica is in sync, so cancelling the reassignment \
          can lose messages."
     } else if has_kafka_3(subject.image()) {
@@ -208,15 +213,18 @@ fn stuck_reassignments_finding(subject: &Subject<'_>, stuck: &PartitionList) -> 
     let detail = ", but the leader or a target broker is down";
     let mut finding =
         reassignment_finding(subject, stuck, Check::ReassignmentStuck, detail, advice)?;
-    if !cancellable.is_empty() {
-        finding.remedies = vec![Action::CancelReassignments(cancellable).into()];
+    if !cancellable_reassignments.is_empty() {
+        finding.remedies = vec![Action::CancelReassignments(cancellable_reassignments).into()];
     }
     Some(finding)
 }
 
-/// Reports the brokers that have one of the throttle configs in `rates` although no reassignment is
-/// running.
-pub(super) fn leftover_throttle_finding(subject: &Subject<'_>, rates: &[&str]) -> Option<Finding> {
+/// Reports the brokers that have one of the throttle configs in `rate_keys` although no
+/// reassignment is running.
+pub(super) fn leftover_throttle_finding(
+    subject: &Subject<'_>,
+    rate_keys: &[&str],
+) -> Option<Finding> {
     if subject.counts.partitions_in(Condition::Reassigning) > 0 {
         return None;
     }
@@ -227,7 +235,7 @@ pub(super) fn leftover_throttle_finding(subject: &Subject<'_>, rates: &[&str]) -
     let mut has_disk_rate = false;
     for (name, config) in subject.image().configs_of(configs::BROKER) {
         let keys = Vec::from_iter(
-            rates
+            rate_keys
                 .iter()
                 .copied()
                 .filter(|key| config.get(key).is_some()),
@@ -258,7 +266,7 @@ pub(super) fn leftover_throttle_finding(subject: &Subject<'_>, rates: &[&str]) -
         }
     }
 
-    let who = if has_cluster_default {
+    let text_start = if has_cluster_default {
         "All brokers have".to_owned()
     } else if brokers.is_empty() {
         return None;
@@ -268,7 +276,7 @@ pub(super) fn leftover_throttle_finding(subject: &Subject<'_>, rates: &[&str]) -
     brokers.sort_unstable();
     remedies.truncate(subject.examples_max());
 
-    let (throttle, advice) = if has_disk_rate {
+    let (throttle_text, advice) = if has_disk_rate {
         (
             "a throttle for moving replicas, although no reassignment is running",
             "The throttle slows later reassignments, and can slow a restarted broker's catch-up. \
@@ -282,7 +290,7 @@ pub(super) fn leftover_throttle_finding(subject: &Subject<'_>, rates: &[&str]) -
              Remove the throttle while the broker is running.",
         )
     };
-    let text = format!("{who} {throttle}.");
+    let text = format!("{text_start} {throttle_text}.");
     Some(Finding {
         brokers,
         remedies,

@@ -1,5 +1,5 @@
-//! The findings that only a running node can make about itself. It passes them on to commands and
-//! other nodes in its DescribeQuorum response.
+//! The findings that only a running node can make about itself. The node passes these findings on
+//! to commands and to other nodes in its DescribeQuorum response.
 
 use kraftd_core::image::Image;
 use kraftd_core::node::Status;
@@ -16,26 +16,26 @@ use crate::health::{self, LastApplied};
 
 /// Summarizes what is online, such as `2 of 3 brokers, 30 partitions online`.
 pub fn describe_online(image: &Image) -> String {
-    let unfenced_brokers = image
+    let unfenced_count = image
         .brokers()
         .values()
         .filter(|broker| !broker.fenced)
         .count();
-    let online_partitions = image.partition_count() - image.leaderless_count();
-    let registered_brokers = image.brokers().len();
+    let online_partition_count = image.partition_count() - image.leaderless_count();
+    let registered_count = image.brokers().len();
 
-    let share = (unfenced_brokers < registered_brokers)
-        .then(|| format!("{} of ", number(unfenced_brokers)));
+    let unfenced_prefix =
+        (unfenced_count < registered_count).then(|| format!("{} of ", number(unfenced_count)));
     format!(
         "{}{}, {} online",
-        share.unwrap_or_default(),
-        count(registered_brokers, "broker"),
-        count(online_partitions, "partition")
+        unfenced_prefix.unwrap_or_default(),
+        count(registered_count, "broker"),
+        count(online_partition_count, "partition")
     )
 }
 
-/// The first line of a node's status: the leader and what is online, or since when there has been
-/// no leader.
+/// Returns the first line of a node's status. It names the leader and the online brokers and
+/// partitions, or says since when the node has had no leader.
 pub fn overview(status: &Status, image: &Image, now: Timestamp) -> String {
     if status.source.is_some() {
         return format!(
@@ -47,11 +47,12 @@ pub fn overview(status: &Status, image: &Image, now: Timestamp) -> String {
         return describe_missing_leader(status, now);
     };
 
-    let mut voters = count(status.voters.len(), "voter");
+    let mut voters_text = count(status.voters.len(), "voter");
     if health::leader_progress(status).is_some() {
-        let fetching = status.voters.iter().filter(|voter| voter.log_end.is_some());
-        let in_sync = fetching.filter(|voter| health::replica_fault(status, voter).is_none());
-        voters = format!("{} of {voters} in sync", in_sync.count());
+        let fetching_voters = status.voters.iter().filter(|voter| voter.log_end.is_some());
+        let in_sync_voters =
+            fetching_voters.filter(|voter| health::replica_fault(status, voter).is_none());
+        voters_text = format!("{} of {voters_text} in sync", in_sync_voters.count());
     }
 
     // The time is exact only if this node has seen the election, or has won it.
@@ -60,27 +61,28 @@ pub fn overview(status: &Status, image: &Image, now: Timestamp) -> String {
         is_exact: status.last_election.is_some() || leader == status.node_id,
     };
     let since = Since::clause(Some(since), now);
-    let online = describe_online(image);
-    format!("Controller {leader} leads{since}. {voters}, {online}.")
+    let online_text = describe_online(image);
+    format!("Controller {leader} leads{since}. {voters_text}, {online_text}.")
 }
 
 /// Says since when this node has had no leader, and which voters do not respond.
 pub(super) fn describe_missing_leader(status: &Status, now: Timestamp) -> String {
-    let missing = Vec::from_iter(health::missing_voters(status).map(|(voter, _)| voter.id));
-    let missing = match &missing[..] {
+    let missing_ids = Vec::from_iter(health::missing_voters(status).map(|(voter, _)| voter.id));
+    let missing_text = match &missing_ids[..] {
         [] => String::new(),
-        [one] => format!("Voter {one} does not respond. "),
+        [id] => format!("Voter {id} does not respond. "),
         [first @ .., last] => format!("Voters {} and {last} do not respond. ", list(first)),
     };
 
     let since = clock(status.leader_since, now);
-    let majority = health::majority_sentence(status);
-    format!("This node has had no leader since {since}. {missing}{majority}")
+    let majority_text = health::majority_sentence(status);
+    format!("This node has had no leader since {since}. {missing_text}{majority_text}")
 }
 
 /// The findings of the running node about itself.
 pub fn findings(node: &LocalNode, now: Timestamp) -> Vec<Finding> {
-    // The finding of conflicting metadata logs already explains the state of this node.
+    // With conflicting metadata logs, the finding for that conflict already explains why this
+    // node's metadata is not current.
     let mut findings = if node.status.conflict.is_some() {
         Vec::new()
     } else {
@@ -94,13 +96,13 @@ pub fn findings(node: &LocalNode, now: Timestamp) -> Vec<Finding> {
     findings
 }
 
-/// Reports this node's certificates. `expiring` has the listeners whose certificate is overdue for
-/// a renewal, each with its expiry time.
+/// Reports this node's certificates that expire soon or have expired. `expiring` has the name of
+/// each such listener, with the certificate's expiry time.
 fn certificate_findings(
-    expiring: impl Iterator<Item = (String, Timestamp)>,
+    expiring_certificates: impl Iterator<Item = (String, Timestamp)>,
     now: Timestamp,
 ) -> impl Iterator<Item = Finding> {
-    expiring.map(move |(listener, expiry)| {
+    expiring_certificates.map(move |(listener, expiry)| {
         let (severity, state) = if expiry <= now {
             (Severity::Critical, "has expired".to_owned())
         } else {
@@ -115,8 +117,8 @@ fn certificate_findings(
     })
 }
 
-/// The findings that this node reports in its DescribeQuorum response, because no command can make
-/// them from outside.
+/// Returns the findings that this node includes in its DescribeQuorum response, because a command
+/// cannot observe these problems from outside.
 pub fn findings_to_report(
     status: &Status,
     applied: LastApplied,
@@ -124,8 +126,9 @@ pub fn findings_to_report(
 ) -> Vec<OwnFinding> {
     let mut findings = metadata_view_findings(status, applied, now);
 
-    // A command judges the followers itself. A new leader is not ready for a moment, so that counts
-    // only once it is the active controller.
+    // Keep these findings only on the leader: a command can assess the followers from outside. A
+    // newly elected leader is briefly not ready, so report `NotReady` only once this node is the
+    // active controller.
     let is_leader = status.leader == Some(status.node_id);
     findings.retain(|finding| is_leader && (status.is_active || finding.check != Check::NotReady));
 
@@ -141,8 +144,8 @@ pub fn findings_to_report(
     }))
 }
 
-/// Converts a finding that controller `id` has reported, as the reverse of [`findings_to_report`].
-/// A check that only a later release knows counts as `not-ready`.
+/// Converts a finding from the DescribeQuorum response of controller `id`; this is the reverse of
+/// [`findings_to_report`]. A check name that this release does not know becomes `not-ready`.
 pub fn finding_from_report(id: NodeId, reported: &OwnFinding) -> Finding {
     let check = Check::from_name(&reported.check)
         .filter(|check| !check.is_advice())
@@ -160,8 +163,8 @@ pub fn finding_from_report(id: NodeId, reported: &OwnFinding) -> Finding {
     }
 }
 
-/// Turns the active controller's note about a held shutdown or a refused registration into a
-/// finding, with the note as its text.
+/// Converts the active controller's note about a delayed broker shutdown or a refused broker
+/// registration into a finding. The note becomes the finding's text.
 pub fn finding_from_note(note: &BrokerNote) -> Option<Finding> {
     let (check, advice) = match note.kind() {
         NoteKind::Delayed => (
@@ -183,46 +186,47 @@ pub fn finding_from_note(note: &BrokerNote) -> Option<Finding> {
     })
 }
 
-/// Reports whether this node's view of the metadata is stale, stalled or incomplete.
+/// Reports that this node's copy of the metadata is stale or incomplete, that commits have stalled,
+/// or that committed metadata was lost.
 fn metadata_view_findings(status: &Status, applied: LastApplied, now: Timestamp) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let mut add = |check, severity, text: String, advice: &str| {
+    let mut add_finding = |check, severity, text: String, advice: &str| {
         findings.push(Finding::new(check, severity, text, advice));
     };
 
-    // At most one of these cases explains why the view is not current. With a `source`, this
-    // process only reads the log directory of another node.
+    // At most one of these branches explains why the metadata is not current. If `source` is set,
+    // this process only reads the log directory of another node.
     if status.source.is_some() {
         let advice = "The node that writes this log directory may be down or disconnected, or the \
                       quorum has no leader: `kraftd quorum` tells which.";
         if let Some(text) = health::why_not_ready(status, applied, now) {
-            add(Check::Stale, Severity::Unknown, text, advice);
+            add_finding(Check::Stale, Severity::Unknown, text, advice);
         }
     } else if status.leader.is_some() {
         // A new leader needs a moment for its first commit.
-        let stalled = if is_between_leaders(status) {
+        let stall_reason = if is_between_leaders(status) {
             None
         } else {
             health::why_stalled(status)
         };
 
-        // Do not repeat the stall. A slow disk has a finding of its own, unless this node only
-        // observes.
+        // Do not report `NotReady` for a reason that has its own finding: stalled commits, or the
+        // slow disk of a voter. An observer gets no `slow-disk` finding.
         let is_reported_as_slow_disk = status.disk_overdue_ms.is_some() && !status.is_observer;
-        let not_ready = health::why_not_ready(status, applied, now)
-            .filter(|reason| Some(reason) != stalled.as_ref());
+        let not_ready_reason = health::why_not_ready(status, applied, now)
+            .filter(|reason| Some(reason) != stall_reason.as_ref());
 
-        if let Some(text) = stalled {
+        if let Some(text) = stall_reason {
             let advice = "Check the disks of the leader and of the voters that lag.";
-            add(Check::CommitsStalled, Severity::Critical, text, advice);
+            add_finding(Check::CommitsStalled, Severity::Critical, text, advice);
         }
-        if !is_reported_as_slow_disk && let Some(text) = not_ready {
+        if !is_reported_as_slow_disk && let Some(text) = not_ready_reason {
             let advice = "If this lasts, read the log of this node, and use another node's view.";
-            add(Check::NotReady, Severity::Degraded, text, advice);
+            add_finding(Check::NotReady, Severity::Degraded, text, advice);
         }
     } else if status.disk_overdue_ms.is_some() {
         let text = "This node is waiting for its disk, so its view is stale.".to_owned();
-        add(
+        add_finding(
             Check::Stale,
             Severity::Unknown,
             text,
@@ -233,12 +237,12 @@ fn metadata_view_findings(status: &Status, applied: LastApplied, now: Timestamp)
         let text = format!("Brokers and partitions are shown as of {time}, the last known commit.");
         let advice = "This node misses all changes until it has a leader. If the whole quorum has \
                       none, repair that first: until then, no failed broker is fenced.";
-        add(Check::Stale, Severity::Degraded, text, advice);
+        add_finding(Check::Stale, Severity::Degraded, text, advice);
     }
 
     if let Some(loss) = status.proven_loss {
         let advice = "Follow docs/recovery.md#after-a-loss.";
-        add(
+        add_finding(
             Check::MetadataLost,
             Severity::Critical,
             loss.to_string(),
@@ -256,7 +260,7 @@ fn metadata_view_findings(status: &Status, applied: LastApplied, now: Timestamp)
             list(&incomplete.reasons)
         );
         let advice = "Upgrade kraftd to a release that knows these records.";
-        add(Check::Incomplete, Severity::Degraded, text, advice);
+        add_finding(Check::Incomplete, Severity::Degraded, text, advice);
     }
     findings
 }

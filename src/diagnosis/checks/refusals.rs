@@ -1,5 +1,5 @@
-//! Findings for the clients that controllers keep refusing. Only a refused node is a problem: any
-//! stranger can fail to connect.
+//! Reports the clients that controllers keep refusing. Only a refused broker or controller counts
+//! as a problem. Other refusals are advice, because anyone who can reach the port can cause them.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -13,12 +13,12 @@ use crate::facts::quorum::QuorumView;
 use crate::facts::since::Since;
 use crate::finding::{Finding, Severity};
 
-/// Returns one finding for each series of refusals. A client that several controllers refuse for
-/// the same reason gets one finding.
+/// Returns one finding for each series of equal refused attempts. A client that several controllers
+/// refuse for the same reason gets one finding.
 pub(crate) fn findings(refusals: &[Refusal], quorum: &QuorumView, now: Timestamp) -> Vec<Finding> {
-    let mut merged: Vec<(Refusal, BTreeSet<NodeId>)> = Vec::new();
+    let mut merged_series: Vec<(Refusal, BTreeSet<NodeId>)> = Vec::new();
     for refusal in refusals {
-        match merged
+        match merged_series
             .iter_mut()
             .find(|(series, _)| is_same_series(refusal, series))
         {
@@ -29,27 +29,27 @@ pub(crate) fn findings(refusals: &[Refusal], quorum: &QuorumView, now: Timestamp
                 series.goes_on |= refusal.goes_on;
                 controllers.insert(refusal.controller);
             }
-            None => merged.push((refusal.clone(), [refusal.controller].into())),
+            None => merged_series.push((refusal.clone(), [refusal.controller].into())),
         }
     }
 
-    // The further a client has come, the earlier it is listed. Refused administrative requests are
-    // last.
-    merged.sort_by_key(|(series, _)| {
+    // List the refusals at later stages first, such as registration before authentication. The
+    // exception is refused administrative requests, which come last.
+    merged_series.sort_by_key(|(series, _)| {
         (
             series.attempt.stage == Stage::Request,
             Reverse(series.attempt.stage),
             series.is_rest,
         )
     });
-    merged
+    merged_series
         .iter()
         .map(|(series, controllers)| finding(series, controllers, quorum, now))
         .collect()
 }
 
-/// Whether two controllers' refusals describe the same attempts. A series that counts various other
-/// attempts has only an example, so its stage is all that can be compared.
+/// Whether two controllers' refusals describe the same attempts. A catch-all series (`is_rest`)
+/// counts unrelated attempts and stores only one example, so only its stage is compared.
 fn is_same_series(a: &Refusal, b: &Refusal) -> bool {
     if a.is_rest != b.is_rest {
         return false;
@@ -76,7 +76,7 @@ fn finding(
         ..
     } = &refusal.attempt;
     let controller_count = controllers.len();
-    let who = format!(
+    let refusers = format!(
         "{} {}",
         form(controller_count, "Controller", "Controllers"),
         list(controllers)
@@ -92,21 +92,21 @@ fn finding(
             _ => Check::RegistrationRefused,
         };
         let text = format!(
-            "{who} {} refusing {client}: {reason}.",
+            "{refusers} {} refusing {client}: {reason}.",
             form(controller_count, "keeps", "keep")
         );
         Finding::new(check, Severity::Degraded, text, advice)
     } else {
         let attempts = count(refusal.count, noun);
-        let last = clock(refusal.last, now);
+        let last_time = clock(refusal.last, now);
         let source = format!("from {client} on listener {listener}");
         let text = if refusal.is_rest {
             format!(
-                "{who} refused {attempts} from various clients or for various reasons, the last at \
-                 {last}. One came {source}: {reason}."
+                "{refusers} refused {attempts} from various clients or for various reasons, the \
+                 last at {last_time}. One came {source}: {reason}."
             )
         } else {
-            format!("{who} refused {attempts} {source}, the last at {last}: {reason}.")
+            format!("{refusers} refused {attempts} {source}, the last at {last_time}: {reason}.")
         };
         Finding::advice(Check::ClientRefused, text, advice)
     };

@@ -19,11 +19,12 @@ use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::{Finding, Severity};
 use crate::remedies::Action;
 
-/// The share of a partition limit from which `partition-limit` is reported.
+/// `partition-limit` is reported once usage reaches this percentage of a configured limit.
 const LIMIT_WARN_PERCENT: usize = 90;
 
 impl<'a> Subject<'a> {
-    /// The safeguard configs as the active controller applies them.
+    /// Returns the configs of kraftd's safeguards, such as demotion and partition limits, as the
+    /// active controller applies them.
     pub(crate) fn safeguard_policy(&self) -> SafeguardPolicy<'a> {
         SafeguardPolicy::resolve(self.image(), self.quorum())
     }
@@ -33,15 +34,16 @@ impl<'a> Subject<'a> {
         self.quorum().rules(self.image())
     }
 
-    /// The value of a safeguard config: the dynamic one, or else the active controller's static
-    /// one. An empty value counts as none.
+    /// Returns the dynamic value of a safeguard config, or else the active controller's static
+    /// value. An empty value counts as unset.
     fn safeguard_config(&self, key: &str) -> Option<&'a str> {
         self.safeguard_policy()
             .value(key)
             .filter(|text| !text.is_empty())
     }
 
-    /// The notes of one kind that the active controller, or this process, has about brokers.
+    /// Returns the notes of this `kind`. A note is an observation about one broker, made by the
+    /// active controller or by this process.
     pub(crate) fn notes(
         &self,
         kind: NoteKind,
@@ -49,7 +51,7 @@ impl<'a> Subject<'a> {
         self.quorum()
             .notes
             .iter()
-            .filter(move |noted| noted.kind() == kind)
+            .filter(move |note| note.kind() == kind)
     }
 
     /// Whether the controller is configured to move leadership off sick brokers.
@@ -63,7 +65,7 @@ impl<'a> Subject<'a> {
 }
 
 pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    let checks = [
+    let finding_builders = [
         replaced_disks_finding,
         missing_directory_ids_finding,
         trusted_disks_finding,
@@ -76,14 +78,15 @@ pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
         crate::protections::finding,
         super::first_acl::finding,
     ];
-    let findings = checks.map(|check| check(subject));
+    let findings = finding_builders.map(|build_finding| build_finding(subject));
     findings
         .into_iter()
         .flatten()
         .chain(query_failure_findings(subject))
 }
 
-/// Gives the finding the command that removes the config `key`, if that config is dynamic.
+/// Sets the finding's remedy to a command that deletes the config `key`, if that config is set
+/// dynamically.
 fn with_config_removal(subject: &Subject<'_>, key: &str, finding: Finding) -> Finding {
     let removal = Action::DeleteConfigs(
         own::resource_for_default(subject.image(), key),
@@ -96,10 +99,11 @@ fn with_config_removal(subject: &Subject<'_>, key: &str, finding: Finding) -> Fi
     }
 }
 
-/// Reports the brokers with a new disk whose replicas could otherwise lead an offline partition.
+/// Reports the brokers whose replica would be elected leader of an offline partition if it were not
+/// on a new disk.
 fn replaced_disks_finding(subject: &Subject<'_>) -> Option<Finding> {
     let image = subject.image();
-    let has_held_replica = |id: &i32| {
+    let has_replica_kept_from_leading = |id: &i32| {
         image.partitions_without_leader().any(
             |FoundPartition {
                  state: partition, ..
@@ -112,23 +116,23 @@ fn replaced_disks_finding(subject: &Subject<'_>) -> Option<Finding> {
             },
         )
     };
-    let with_new_disk = subject.notes(NoteKind::NewDisk).map(|noted| noted.broker.0);
-    let brokers = Vec::from_iter(with_new_disk.filter(has_held_replica));
+    let new_disk_brokers = subject.notes(NoteKind::NewDisk).map(|note| note.broker.0);
+    let brokers = Vec::from_iter(new_disk_brokers.filter(has_replica_kept_from_leading));
     if brokers.is_empty() {
         return None;
     }
 
-    let who = brokers_have(&brokers);
+    let text_start = brokers_have(&brokers);
     let text = format!(
-        "{who} a new disk. The replicas on it are not elected, because an empty leader would make \
-         the other replicas truncate their messages."
+        "{text_start} a new disk. The replicas on it are not elected, because an empty leader \
+         would make the other replicas truncate their messages."
     );
 
     let comparisons = subject
         .notes(NoteKind::ComparedOnHold)
-        .filter(|noted| brokers.contains(&noted.broker.0));
+        .filter(|note| brokers.contains(&note.broker.0));
     let example_sentences =
-        String::from_iter(comparisons.map(|noted| format!("One example is {}. ", noted.note)));
+        String::from_iter(comparisons.map(|note| format!("One example is {}. ", note.note)));
     let advice = format!(
         "{example_sentences}Bring the old disk back, or elect another replica with `kraftd \
          elect`. Do not enable unclean elections: the empty replica could become leader. If the \
@@ -141,8 +145,9 @@ fn replaced_disks_finding(subject: &Subject<'_>) -> Option<Finding> {
     })
 }
 
-/// Reports brokers on which the controller cannot recognize a replaced disk. A replica without a
-/// directory id is held offline only if its broker replaces all registered directories.
+/// Reports brokers on which the controller may not recognize a replaced disk, because some replicas
+/// have no directory id. Such a replica is kept from leading only if all of its broker's registered
+/// directories are replaced.
 fn missing_directory_ids_finding(subject: &Subject<'_>) -> Option<Finding> {
     let image = subject.image();
     let quorum = subject.quorum();
@@ -154,20 +159,20 @@ fn missing_directory_ids_finding(subject: &Subject<'_>) -> Option<Finding> {
         return None;
     }
 
-    let unprotected = image.brokers().values().filter(|broker| {
+    let unprotected_brokers = image.brokers().values().filter(|broker| {
         let load = subject.counts.brokers.get(&broker.id.0);
         broker.directories.len() != 1
             && load.is_some_and(BrokerLoad::has_replicas_without_directory)
     });
-    let brokers = Vec::from_iter(unprotected.map(|broker| broker.id.0));
+    let brokers = Vec::from_iter(unprotected_brokers.map(|broker| broker.id.0));
     if brokers.is_empty() {
         return None;
     }
 
-    let who = brokers_have(&brokers);
+    let text_start = brokers_have(&brokers);
     let text = format!(
-        "{who} replicas without a directory id, so a replica on an empty disk could become leader \
-         and erase the other replicas."
+        "{text_start} replicas without a directory id, so a replica on an empty disk could become \
+         leader and erase the other replicas."
     );
     let advice = if metadata_version(image).directory_assignment() {
         "Restart these brokers, one at a time: a broker reports its directories when it starts."
@@ -181,8 +186,8 @@ fn missing_directory_ids_finding(subject: &Subject<'_>) -> Option<Finding> {
 }
 
 fn trusted_disks_finding(subject: &Subject<'_>) -> Option<Finding> {
-    // Only a dynamic value needs a reminder. A static one is a lasting choice, and so is any value
-    // while the protections are off.
+    // Remind the operator to remove the config only if it is dynamic and the protections are on.
+    // Otherwise, trusting new disks is taken to be a permanent choice.
     let policy = subject.safeguard_policy();
     let value = policy
         .dynamic(TRUSTED_DISKS)
@@ -207,14 +212,14 @@ fn demoted_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
         return None;
     }
 
-    let who = brokers_have(&brokers);
+    let text_start = brokers_have(&brokers);
     let loads = brokers
         .iter()
         .filter_map(|id| subject.counts.brokers.get(id));
     let text = match loads.map(|load| load.leaders).sum::<usize>() {
-        0 => format!("{who} been demoted."),
+        0 => format!("{text_start} been demoted."),
         remaining_leaders => format!(
-            "{who} been demoted, but {} of the partition leaders are still there.",
+            "{text_start} been demoted, but {} of the partition leaders are still there.",
             number(remaining_leaders)
         ),
     };
@@ -236,32 +241,33 @@ fn demoted_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
 /// Reports the patterns of protected topics that match no topic. A pattern such as `prod-*` is
 /// valid, but does not protect the topic `prod-orders`.
 fn unused_patterns_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let configured = subject.safeguard_config(PROTECTED_TOPICS)?;
+    let configured_patterns = subject.safeguard_config(PROTECTED_TOPICS)?;
     let patterns = subject
         .counts
         .matches
-        .unmatched_patterns(subject.image(), configured);
+        .unmatched_patterns(subject.image(), configured_patterns);
 
-    let quoted = Vec::from_iter(patterns.iter().map(|pattern| quote(pattern)));
-    let unused = examples(&quoted, patterns.len());
-    let text = format!("No topic matches this part of {PROTECTED_TOPICS}: {unused}.");
+    let quoted_patterns = Vec::from_iter(patterns.iter().map(|pattern| quote(pattern)));
+    let unused_patterns = examples(&quoted_patterns, patterns.len());
+    let text = format!("No topic matches this part of {PROTECTED_TOPICS}: {unused_patterns}.");
     let advice = "Use comma-separated regular expressions that match whole topic names, as in \
         prod-.*,orders.";
     (!patterns.is_empty()).then(|| Finding::advice(Check::ProtectionUnused, text, advice))
 }
 
-/// Reports that `count` is near the limit in the config `key`. `usage` starts the text.
+/// Reports that `count` is near or above the limit in the config `key`. `usage` describes the count
+/// for the user, and begins the finding's text.
 fn near_limit_finding(
     subject: &Subject<'_>,
     key: &str,
     count: usize,
     usage: String,
 ) -> Option<Finding> {
-    let max: usize = subject.safeguard_config(key)?.parse().ok()?;
-    let text = format!("{usage}; {key} is {}.", number(max));
+    let limit: usize = subject.safeguard_config(key)?.parse().ok()?;
+    let text = format!("{usage}; {key} is {}.", number(limit));
     let advice = "The controller refuses partitions beyond the limit. Delete topics, add brokers, \
          or raise the limit.";
-    (count * 100 >= max.saturating_mul(LIMIT_WARN_PERCENT))
+    (count * 100 >= limit.saturating_mul(LIMIT_WARN_PERCENT))
         .then(|| Finding::advice(Check::PartitionLimit, text, advice))
 }
 
@@ -275,7 +281,7 @@ fn partition_limit_finding(subject: &Subject<'_>) -> Option<Finding> {
     )
 }
 
-/// Checks the limit of replicas for each broker at the broker that has the most.
+/// Reports the broker with the most replicas if it is near the per-broker partition limit.
 fn replica_limit_finding(subject: &Subject<'_>) -> Option<Finding> {
     let loads = subject.counts.brokers.iter();
     let (count, id) = loads.map(|(id, load)| (load.replicas(), *id)).max()?;
@@ -314,10 +320,11 @@ fn ignored_by_java_finding(subject: &Subject<'_>) -> Option<Finding> {
         .then(|| Finding::advice(Check::IgnoredByJava, text, advice))
 }
 
-/// Returns why the controller cannot query a broker, and the fix. `detail` is the text of the note.
+/// Returns two texts for the user: why the controller cannot query a broker, and the fix. `detail`
+/// is the text of the controller's note about that broker.
 fn query_failure_and_fix(kind: NoteKind, detail: &str) -> (String, String) {
     // An ACL for unauthenticated clients would apply to everyone, so credentials come first.
-    let grant_access = || {
+    let access_advice = || {
         format!(
             "Give the controllers their own credentials through {BROKER_CLIENT_CONFIG}, and add \
              only the ACLs that `kraftd protections` prints for that principal"
@@ -342,13 +349,13 @@ fn query_failure_and_fix(kind: NoteKind, detail: &str) -> (String, String) {
         ),
         NoteKind::QueryDenied => (
             format!("denied the controller access to the topic {detail}"),
-            grant_access(),
+            access_advice(),
         ),
         NoteKind::Unidentified => (
             "denied the request with which the controller verifies the id of a broker older than \
              Kafka 4.4"
                 .to_owned(),
-            grant_access(),
+            access_advice(),
         ),
         NoteKind::QueryThrottled => (
             "throttled the controller's queries during an election".to_owned(),
@@ -385,7 +392,7 @@ fn query_failure_findings(subject: &Subject<'_>) -> Vec<Finding> {
             return None;
         }
 
-        let brokers = Vec::from_iter(subject.notes(kind).map(|noted| noted.broker.0));
+        let brokers = Vec::from_iter(subject.notes(kind).map(|note| note.broker.0));
         let text = format!(
             "{} {cause}, so an election after a crash can erase messages of the most complete \
              replica.",
@@ -417,19 +424,16 @@ fn query_failure_findings(subject: &Subject<'_>) -> Vec<Finding> {
 /// listeners.
 fn crash_detection_finding(subject: &Subject<'_>) -> Option<Finding> {
     let notes = subject.notes(NoteKind::Unwatched);
-    let brokers = Vec::from_iter(notes.clone().map(|noted| noted.broker.0));
+    let brokers = Vec::from_iter(notes.clone().map(|note| note.broker.0));
     if brokers.is_empty() {
         return None;
     }
 
-    let who = brokers_have(&brokers);
-    let addresses = examples(
-        &Vec::from_iter(notes.map(|noted| &noted.note)),
-        brokers.len(),
-    );
+    let text_start = brokers_have(&brokers);
+    let addresses = examples(&Vec::from_iter(notes.map(|note| &note.note)), brokers.len());
     let text = format!(
-        "{who} no listener that the controller can reach ({addresses}), so a crash is noticed only \
-         after the session timeout."
+        "{text_start} no listener that the controller can reach ({addresses}), so a crash is \
+         noticed only after the session timeout."
     );
     let advice = format!(
         "Let the controllers connect to one advertised listener of each broker, or set \

@@ -1,4 +1,5 @@
-//! Runs the rules that the table of checks names, in their order.
+//! Runs all diagnostic rules in a fixed order. A rule is a function that adds findings; `table.rs`
+//! says which rules report each check.
 
 use super::table::Rule;
 use crate::acceptance::Acceptance;
@@ -7,7 +8,8 @@ use crate::facts::subject::Subject;
 use crate::facts::survey::{PartitionSurvey, Scope};
 use crate::finding::Finding;
 
-/// The input of every rule: the cluster, and what was derived from it once for all rules.
+/// The input of every rule: the facts about the cluster, and the data that is derived from them
+/// once and shared by all rules.
 #[derive(Clone, Copy)]
 pub(crate) struct RuleInput<'a> {
     pub(crate) subject: &'a Subject<'a>,
@@ -16,12 +18,13 @@ pub(crate) struct RuleInput<'a> {
     pub(crate) acceptance: &'a Acceptance,
 }
 
-/// When a rule runs, and which of its findings are kept if the scope is one topic or broker.
+/// Whether a rule needs the cluster's metadata, and how its findings are filtered if the user asks
+/// about one topic or broker (the scope).
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ScopeFilter {
-    /// The rule also runs without metadata, and its findings concern every scope.
+    /// The rule runs even without metadata, and all of its findings are kept.
     Always,
-    /// The rule needs metadata, and selects the findings for the scope itself.
+    /// The rule needs metadata, and itself omits the findings outside the scope.
     ByRule,
     /// The rule needs metadata. Only its findings that name the topic or the broker are kept.
     ByName,
@@ -32,7 +35,7 @@ type RuleFn = fn(RuleInput<'_>, &mut Vec<Finding>);
 
 macro_rules! rules {
     ($($rule:ident $filter:ident $run:expr;)*) => {
-        // A new rule does not compile without its row.
+        // This exhaustive match fails to compile if a variant of `Rule` is missing from the list.
         const _: fn(Rule) = |rule| match rule { $(Rule::$rule)|* => () };
 
         const RULES: &[(Rule, ScopeFilter, RuleFn)] =
@@ -75,33 +78,35 @@ rules! {
 /// Runs all rules, and returns their findings for the requested scope.
 pub(crate) fn run_rules(input: RuleInput<'_>) -> Vec<Finding> {
     let subject = input.subject;
-    let names_scope = |finding: &Finding| match subject.scope {
+    let mentions_scope = |finding: &Finding| match subject.scope {
         Scope::Cluster => true,
         Scope::Topic(name) => finding.topics.iter().any(|topic| **topic == *name),
         Scope::Broker(id) => finding.brokers.contains(&id),
     };
 
     let mut findings = Vec::new();
-    for &(rule, filter, run) in RULES {
+    for &(rule, filter, run_rule) in RULES {
         if filter != ScopeFilter::Always && !subject.facts.source.has_metadata() {
             continue;
         }
 
         let earlier_count = findings.len();
-        run(input, &mut findings);
-        let added = findings.split_off(earlier_count);
+        run_rule(input, &mut findings);
+        let new_findings = findings.split_off(earlier_count);
 
-        // The table must list this rule for each check that it reports. The quorum rule is exempt:
-        // it passes on what controllers report of themselves, and a newer one can report any check.
+        // Assert that the table of checks lists this rule for each check that the rule has
+        // reported. The quorum rule is exempt: it forwards the controllers' own findings, and a
+        // newer controller can report any check.
         let is_declared =
             |finding: &Finding| finding.check.rules().contains(&rule) || rule == Rule::Quorum;
         debug_assert!(
-            added.iter().all(is_declared),
+            new_findings.iter().all(is_declared),
             "{rule:?} is missing in a row"
         );
 
-        let is_in_scope = |finding: &Finding| filter != ScopeFilter::ByName || names_scope(finding);
-        findings.extend(added.into_iter().filter(is_in_scope));
+        let is_in_scope =
+            |finding: &Finding| filter != ScopeFilter::ByName || mentions_scope(finding);
+        findings.extend(new_findings.into_iter().filter(is_in_scope));
     }
     findings
 }

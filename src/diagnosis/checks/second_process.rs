@@ -1,5 +1,5 @@
-//! A second process with the id of a running broker. A stop of the broker would hand the id to that
-//! process, which lacks its data.
+//! Reports a second process that tries to register with the id of a running broker. If the broker
+//! stopped, that process would take over the id without having the broker's data.
 
 use kraftd_core::image::Image;
 use kraftd_core::types::{BrokerNote, NoteKind, quote};
@@ -11,29 +11,29 @@ use crate::finding::{Finding, Severity};
 
 /// Whether the refused process may be the one with the broker's data. That happens if a process
 /// with an empty disk has won the id after a crash of the broker.
-pub(crate) fn refused_process_may_have_data(quorum: &QuorumView, noted: &BrokerNote) -> bool {
-    quorum.has_note(noted.broker, NoteKind::NewDisk)
+pub(crate) fn refused_process_may_have_data(quorum: &QuorumView, note: &BrokerNote) -> bool {
+    quorum.has_note(note.broker, NoteKind::NewDisk)
 }
 
 /// Builds the finding from the controller's note, whose text is the address of the second process.
-pub(crate) fn finding(image: &Image, noted: &BrokerNote) -> Finding {
-    let id = noted.broker;
-    let address = noted.note.to_string();
+pub(crate) fn finding(image: &Image, note: &BrokerNote) -> Finding {
+    let id = note.broker;
+    let address = note.note.to_string();
     let endpoint = image.broker(id).and_then(|broker| broker.endpoints.first());
     let broker_address =
         endpoint.map(|endpoint| format!("{}:{}", quote(&endpoint.host), endpoint.port));
-    let addresses = match broker_address {
-        Some(registered) if !address.is_empty() => {
-            if registered == address {
-                format!(": both advertise {registered}")
+    let address_text = match broker_address {
+        Some(registered_address) if !address.is_empty() => {
+            if registered_address == address {
+                format!(": both advertise {registered_address}")
             } else {
-                format!(": it advertises {address}, and the broker {registered}")
+                format!(": it advertises {address}, and the broker {registered_address}")
             }
         }
         _ => String::new(),
     };
 
-    let text = format!("A second process has the node.id of broker {id}{addresses}.");
+    let text = format!("A second process has the node.id of broker {id}{address_text}.");
     let advice = format!(
         "Keep broker {id} running: if it stops, the second process would get the id without the \
          data. Stop the process that keeps logging DUPLICATE_BROKER_REGISTRATION. Do not format \
@@ -46,13 +46,14 @@ pub(crate) fn finding(image: &Image, noted: &BrokerNote) -> Finding {
     }
 }
 
-/// Adds a finding for each second process. It becomes as severe as the other findings about its
-/// broker, so that it comes first, and those no longer advise a restart.
+/// Adds a finding for each second process with a broker's id. Unless that process may have the
+/// broker's data, the new finding gets the worst severity among the broker's findings, so that it
+/// is listed first, and the broker's findings stop advising a restart.
 pub(crate) fn add_findings(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
-    for noted in subject.notes(NoteKind::SecondProcess) {
-        let id = noted.broker.0;
-        let mut new_finding = finding(subject.image(), noted);
-        if refused_process_may_have_data(subject.quorum(), noted) {
+    for note in subject.notes(NoteKind::SecondProcess) {
+        let id = note.broker.0;
+        let mut new_finding = finding(subject.image(), note);
+        if refused_process_may_have_data(subject.quorum(), note) {
             new_finding.advice = format!(
                 "The registered process runs on a new disk, so the refused process may have the \
                  old disk of broker {id}. Keep its directories, and see the finding about the disk."
@@ -61,14 +62,14 @@ pub(crate) fn add_findings(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
             continue;
         }
 
-        for other in findings
+        for broker_finding in findings
             .iter_mut()
-            .filter(|other| other.brokers.contains(&id))
+            .filter(|broker_finding| broker_finding.brokers.contains(&id))
         {
-            new_finding.severity = new_finding.severity.min(other.severity);
-            if other.check.has(CheckTrait::Restarts) {
-                other.remedies.clear();
-                other.advice =
+            new_finding.severity = new_finding.severity.min(broker_finding.severity);
+            if broker_finding.check.has(CheckTrait::Restarts) {
+                broker_finding.remedies.clear();
+                broker_finding.advice =
                     format!("First stop the second process with node.id {id}, then check again.");
             }
         }

@@ -27,7 +27,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
         read_only_config_finding,
         configs_tool_blocked_finding,
     ]
-    .map(|check| check(subject.image()));
+    .map(|build_finding| build_finding(subject.image()));
     findings
         .into_iter()
         .flatten()
@@ -62,8 +62,8 @@ impl Property {
     }
 }
 
-/// A property in a broker's `server.properties`, and the one that applies instead. Both may have
-/// the same effect.
+/// A property in a broker's `server.properties`, and the property that overrides it. The two values
+/// may be equivalent.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Override {
     source: OverrideSource,
@@ -71,7 +71,7 @@ struct Override {
     effective: Property,
 }
 
-/// Where the value comes from that applies instead of a broker's static config.
+/// The origin of the value that overrides a broker's static config.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum OverrideSource {
     /// A dynamic config of that broker.
@@ -82,10 +82,10 @@ enum OverrideSource {
     Controller,
 }
 
-/// Lists the static configs of a broker for which another value applies: a dynamic one, or that of
-/// the active controller.
+/// Lists the static configs of a broker that are overridden, either by a dynamic config or by the
+/// active controller's config.
 fn overrides(settings: &Settings, active_controller: Option<&ControllerSettings>) -> Vec<Override> {
-    let by_dynamic_config = settings.overridden.iter().cloned().map(|config| Override {
+    let dynamic_overrides = settings.overridden.iter().cloned().map(|config| Override {
         source: if config.is_of_cluster {
             OverrideSource::Cluster
         } else {
@@ -101,11 +101,11 @@ fn overrides(settings: &Settings, active_controller: Option<&ControllerSettings>
         },
     });
 
-    let misplaced = settings
+    let controller_only_configs = settings
         .values
         .iter()
         .filter(|config| config.is_in_file && CONTROLLER_CONFIGS.contains(&&*config.key));
-    let by_controller = misplaced.filter_map(|config| {
+    let controller_overrides = controller_only_configs.filter_map(|config| {
         let controller_value = active_controller?
             .get(&config.key)
             .cloned()
@@ -122,7 +122,7 @@ fn overrides(settings: &Settings, active_controller: Option<&ControllerSettings>
             },
         })
     });
-    by_dynamic_config.chain(by_controller).collect()
+    dynamic_overrides.chain(controller_overrides).collect()
 }
 
 /// Reports the properties in the brokers' `server.properties` that have no effect, because a
@@ -135,17 +135,20 @@ fn overridden_config_findings(subject: &Subject<'_>) -> Vec<Finding> {
         .and_then(|id| facts.controller_settings.get(&id.0));
     let mut brokers_by_override = BTreeMap::<_, BTreeSet<i32>>::new();
     for (id, settings) in facts.broker_settings(subject.image()) {
-        for overridden in overrides(settings, active_controller) {
-            if overridden.written.normalized_value() != overridden.effective.normalized_value() {
+        for config_override in overrides(settings, active_controller) {
+            if config_override.written.normalized_value()
+                != config_override.effective.normalized_value()
+            {
                 brokers_by_override
-                    .entry(overridden)
+                    .entry(config_override)
                     .or_default()
                     .insert(id);
             }
         }
     }
 
-    // Only the metadata log shows all topics.
+    // Without the metadata log, ACLs may hide topics, so it is unknown whether all partitions are
+    // in sync.
     let all_in_sync = !subject.lacks(Need::Log)
         && Condition::ALL
             .into_iter()
@@ -153,28 +156,30 @@ fn overridden_config_findings(subject: &Subject<'_>) -> Vec<Finding> {
 
     brokers_by_override
         .into_iter()
-        .map(|(overridden, ids)| override_finding(&overridden, Vec::from_iter(ids), all_in_sync))
+        .map(|(config_override, ids)| {
+            override_finding(&config_override, Vec::from_iter(ids), all_in_sync)
+        })
         .collect()
 }
 
-fn override_finding(overridden: &Override, brokers: Vec<i32>, all_in_sync: bool) -> Finding {
-    let (check, source) = match overridden.source {
+fn override_finding(config_override: &Override, brokers: Vec<i32>, all_in_sync: bool) -> Finding {
+    let (check, source) = match config_override.source {
         OverrideSource::Broker => (Check::SettingOverridden, "a dynamic config of the broker"),
         OverrideSource::Cluster => (Check::SettingOverridden, "a cluster-wide dynamic default"),
         OverrideSource::Controller => (Check::SettingMisplaced, "the active controller's value"),
     };
-    let effective = if overridden.effective.value.is_empty() {
+    let effective_text = if config_override.effective.value.is_empty() {
         "none".to_owned()
     } else {
-        overridden.effective.quoted()
+        config_override.effective.quoted()
     };
     let text = format!(
-        "{} {} in server.properties, but {source} overrides it: {effective}.",
+        "{} {} in server.properties, but {source} overrides it: {effective_text}.",
         brokers_have(&brokers),
-        overridden.written.quoted()
+        config_override.written.quoted()
     );
 
-    let (advice, action) = advice_for_override(overridden, all_in_sync);
+    let (advice, action) = advice_for_override(config_override, all_in_sync);
     Finding {
         brokers,
         remedies: Vec::from_iter(action.map(Into::into)),
@@ -184,19 +189,23 @@ fn override_finding(overridden: &Override, brokers: Vec<i32>, all_in_sync: bool)
 
 /// Whether this broker config decides which messages are deleted.
 fn decides_deletion(key: &str) -> bool {
-    let parts = ["retention", "cleanup.policy", "compaction.lag"];
-    parts.iter().any(|part| key.contains(part))
+    let key_fragments = ["retention", "cleanup.policy", "compaction.lag"];
+    key_fragments.iter().any(|fragment| key.contains(fragment))
 }
 
-/// The advice for an overridden property, and a command if one is safe. A change of
-/// `min.insync.replicas` can stop writes and clears the eligible leader replicas, so it gets a
-/// command only if all partitions are in sync.
-fn advice_for_override(overridden: &Override, all_in_sync: bool) -> (&'static str, Option<Action>) {
-    let Property { key, value } = &overridden.written;
-    let is_lower = value.parse::<u32>().ok() < overridden.effective.value.parse().ok();
+/// Returns the advice for an overridden property, and a command if there is a safe one. A change of
+/// `min.insync.replicas` can stop writes and clears the eligible leader replicas, so that command
+/// is suggested only if all partitions are in sync.
+fn advice_for_override(
+    config_override: &Override,
+    all_in_sync: bool,
+) -> (&'static str, Option<Action>) {
+    let Property { key, value } = &config_override.written;
+    let is_written_value_lower =
+        value.parse::<u32>().ok() < config_override.effective.value.parse().ok();
 
-    let advice = match overridden.source {
-        _ if key == MIN_ISR && is_lower => {
+    let advice = match config_override.source {
+        _ if key == MIN_ISR && is_written_value_lower => {
             "Correct server.properties. With the lower minimum, acks=all writes would need fewer \
              replicas."
         }
@@ -233,7 +242,7 @@ fn advice_for_override(overridden: &Override, all_in_sync: bool) -> (&'static st
             "Correct server.properties or, if it is right, remove the dynamic config with \
              kafka-configs.sh --delete-config."
         }
-        OverrideSource::Controller if key == DEFAULT_REPLICAS && is_lower => {
+        OverrideSource::Controller if key == DEFAULT_REPLICAS && is_written_value_lower => {
             "A broker uses this config only for topics that it creates automatically. Raise it in \
              the brokers' server.properties: with fewer replicas, fewer broker failures take a \
              partition offline or lose its messages."
@@ -330,21 +339,21 @@ fn read_only_config_finding(image: &Image) -> Option<Finding> {
 /// changing other defaults.
 fn configs_tool_blocked_finding(image: &Image) -> Option<Finding> {
     let defaults = image.config(&ConfigResource::all_brokers())?.iter();
-    let hidden = Vec::from_iter(defaults.filter(|(key, _)| key.starts_with(own::PREFIX)));
-    if hidden.is_empty() || !has_kafka_3(image) {
+    let hidden_configs = Vec::from_iter(defaults.filter(|(key, _)| key.starts_with(own::PREFIX)));
+    if hidden_configs.is_empty() || !has_kafka_3(image) {
         return None;
     }
 
     let text = format!(
         "Brokers hide the value of {}, so kafka-configs.sh of Kafka 3.9 cannot change any other \
          cluster-wide default through them.",
-        list(hidden.iter().map(|(key, _)| *key))
+        list(hidden_configs.iter().map(|(key, _)| *key))
     );
 
-    let movable = hidden.iter().filter(|(key, value)| {
+    let movable_configs = hidden_configs.iter().filter(|(key, value)| {
         own::uses_placeholder_broker(image, key) && why_unreadable(image, key, value).is_none()
     });
-    let remedies = Vec::from_iter(movable.map(|&(key, value)| {
+    let remedies = Vec::from_iter(movable_configs.map(|&(key, value)| {
         Action::SetConfig(
             own::PLACEHOLDER_BROKER.clone(),
             key.to_owned(),

@@ -1,5 +1,5 @@
-//! Brokers that send heartbeats, but do not work: the evidence, the affected partitions and the
-//! fix.
+//! Reports sick brokers, which send heartbeats but do not work, for example because a disk hangs.
+//! Each finding has the evidence, the affected partitions and the fix.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,44 +20,46 @@ use crate::finding::{Effect, Finding, Severity};
 use crate::remedies::{Action, Remedy};
 use crate::stop::StopCost;
 
-/// Reports the brokers with a diagnosis, those that the controller still lists as sick, and a stall
-/// that has no diagnosis yet.
+/// Reports the brokers that are diagnosed as sick, the brokers that the controller still lists as
+/// sick without a current diagnosis, and stalled replication that has no diagnosis yet.
 pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let diagnoses = subject.quorum().diagnoses();
-    let with_diagnosis = diagnoses
+    let diagnosis_findings = diagnoses
         .values()
         .map(|diagnosis| diagnosis_finding(subject, diagnosis));
 
-    let listed = subject.quorum().listed_as_sick(subject.image());
-    let only_listed = listed
+    let listed_sick_ids = subject.quorum().listed_as_sick(subject.image());
+    let probation_findings = listed_sick_ids
         .filter(|id| !diagnoses.contains_key(id))
         .map(|id| probation_finding(subject, id));
 
-    // The effects of a finding have only partitions in the scope.
+    // A finding's `effects` list only partitions of the requested topic or broker, so a finding
+    // with any effect is relevant.
     let is_in_scope = |finding: &Finding| match subject.scope {
         Scope::Cluster => true,
         Scope::Broker(id) if finding.brokers == [id] => true,
         _ => !finding.effects.is_empty(),
     };
-    with_diagnosis
-        .chain(only_listed)
+    diagnosis_findings
+        .chain(probation_findings)
         .filter(is_in_scope)
         .chain(undiagnosed_stall_finding(subject, &diagnoses))
         .collect()
 }
 
-/// Reports stalled brokers for which a command has stopped sampling before it had a diagnosis. A
-/// running node instead goes on sampling until the stall has ended or has a diagnosis.
+/// Reports brokers whose replication has stalled, if a command stopped sampling their progress
+/// before it could diagnose the cause. A running node keeps sampling until the stall ends or has a
+/// diagnosis.
 fn undiagnosed_stall_finding(
     subject: &Subject<'_>,
     diagnoses: &BTreeMap<i32, Diagnosis>,
 ) -> Option<Finding> {
-    let suspects = subject
+    let ended_sampling = subject
         .facts
         .sampling
         .value()
         .filter(|sampling| sampling.has_ended)?;
-    let ids = suspects.brokers.iter().copied();
+    let ids = ended_sampling.brokers.iter().copied();
     let brokers = Vec::from_iter(ids.filter(|id| is_active(subject, NodeId(*id))));
     if !diagnoses.is_empty() || brokers.is_empty() || !subject.concerns(&brokers) {
         return None;
@@ -75,23 +77,24 @@ fn undiagnosed_stall_finding(
     })
 }
 
-/// Whether the finding of a sick broker replaces the finding of `cause`, whose advice would be to
-/// wait or to start the broker.
+/// Whether a sick broker explains `cause`, the apparent reason why the partitions in `lists` are
+/// unhealthy. If so, `cause` gets no finding of its own, whose advice would wrongly be to wait or
+/// to start the broker.
 pub(super) fn explains_cause(
     subject: &Subject<'_>,
     diagnoses: &BTreeMap<i32, Diagnosis>,
     cause: Cause,
     lists: &ListsByCondition,
 ) -> bool {
-    let illness = |id: i32| diagnoses.get(&id).map(|diagnosis| diagnosis.illness);
+    let illness_of = |id: i32| diagnoses.get(&id).map(|diagnosis| diagnosis.illness);
     let is_stalled_follower = |id| {
         !matches!(
-            illness(id),
+            illness_of(id),
             None | Some(Illness::Outdated | Illness::Unreachable)
         )
     };
     let has_sick_leader =
-        |state: Partition<'_>| illness(state.leader()).is_some_and(Illness::is_grave);
+        |state: Partition<'_>| illness_of(state.leader()).is_some_and(Illness::is_grave);
     let mut partitions = lists
         .iter()
         .flat_map(|listed| subject.partitions(listed))
@@ -99,17 +102,18 @@ pub(super) fn explains_cause(
 
     match cause {
         Cause::Down(id) => {
-            illness(id) == Some(Illness::Hung) && lists[Condition::Offline as usize].count == 0
+            illness_of(id) == Some(Illness::Hung) && lists[Condition::Offline as usize].count == 0
         }
         Cause::Lagging(id) => {
-            // The probation of a sick broker can take a healthy follower out of one ISR.
-            let listed_as_sick = Vec::from_iter(subject.quorum().listed_as_sick(subject.image()));
-            let is_probation = |state: Partition<'_>| {
-                listed_as_sick.contains(&state.leader())
+            // A sick broker on probation leads one partition as a test. If that broker is still
+            // sick, a healthy follower can drop out of that partition's ISR.
+            let listed_sick_ids = Vec::from_iter(subject.quorum().listed_as_sick(subject.image()));
+            let is_probation_partition = |state: Partition<'_>| {
+                listed_sick_ids.contains(&state.leader())
                     && lists[Condition::UnderMinIsr as usize].count == 0
             };
             is_stalled_follower(id)
-                || partitions.all(|state| has_sick_leader(state) || is_probation(state))
+                || partitions.all(|state| has_sick_leader(state) || is_probation_partition(state))
         }
         Cause::Unfollowed(leader) => partitions.all(|state| {
             has_sick_leader(state)
@@ -131,8 +135,9 @@ fn diagnosis_finding(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Finding {
     let effects = effects(subject, diagnosis);
     let is_active = is_active(subject, diagnosis.broker);
 
-    // A hung or unreachable broker affects all its partitions. Any other illness may concern only
-    // some, so an effect then sets the severity only if an ISR confirms it.
+    // A hung or unreachable broker affects all of its partitions. With any other diagnosis, the
+    // listed partitions may still work, so they raise the severity only if a partition's ISR
+    // confirms the condition.
     let is_proven = |effect: &&Effect| {
         diagnosis.illness.is_grave()
             || subject.partitions(&effect.partitions).any(|partition| {
@@ -173,27 +178,33 @@ fn diagnosis_finding(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Finding {
 fn describe_illness(diagnosis: &Diagnosis, is_active: bool) -> String {
     let id = diagnosis.broker;
     let peer_count = diagnosis.peers.len();
-    let peers = format!(
+    let peer_names = format!(
         "{} {}",
         form(peer_count, "broker", "brokers"),
         examples(&diagnosis.peers, peer_count)
     );
 
-    let predicate = match diagnosis.illness {
+    let illness_text = match diagnosis.illness {
         Illness::Hung if !is_active || peer_count == 0 => {
             "is hung: it is running, but applies no metadata, so it stays out of service".to_owned()
         }
         Illness::Hung => {
             format!(
-                "is hung: it is running, but replicates nothing from {peers}, and applies no \
-                metadata"
+                "is hung: it is running, but replicates nothing from {peer_names}, and applies no \
+                 metadata"
             )
         }
         Illness::Unreachable => {
-            format!("is unreachable for its followers: {peers} work, but replicate nothing from it")
+            format!(
+                "is unreachable for its followers: {peer_names} work, but replicate nothing from \
+                 it"
+            )
         }
         Illness::Lagging => {
-            format!("is lagging: it has stopped replicating from {peers}, unlike other followers")
+            format!(
+                "is lagging: it has stopped replicating from {peer_names}, unlike other \
+                 followers"
+            )
         }
         Illness::Outdated => "is outdated: it is running, but applies no metadata".to_owned(),
         Illness::Unknown if peer_count == 0 => {
@@ -201,16 +212,16 @@ fn describe_illness(diagnosis: &Diagnosis, is_active: bool) -> String {
         }
         Illness::Unknown => {
             format!(
-                "replicates nothing from {peers}; the cause may be on either side or in the \
+                "replicates nothing from {peer_names}; the cause may be on either side or in the \
                 network"
             )
         }
     };
-    format!("Broker {id} {predicate}.")
+    format!("Broker {id} {illness_text}.")
 }
 
-/// Lists the partitions that take no writes or are under-replicated because of a sick broker. The
-/// ISRs do not show most of the former: a hung leader never shrinks an ISR.
+/// Lists the partitions that take no writes or are under-replicated because of a sick broker. Most
+/// blocked partitions still have a full ISR, because a hung leader never shrinks an ISR.
 fn effects(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Vec<Effect> {
     let id = diagnosis.broker.0;
     let is_relevant = |state: Partition<'_>| {
@@ -224,10 +235,10 @@ fn effects(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Vec<Effect> {
     };
     let topics = subject.image().topics_unordered();
     let topics =
-        topics.filter(|topic| !matches!(subject.scope, Scope::Topic(only) if only != topic.name()));
+        topics.filter(|topic| !matches!(subject.scope, Scope::Topic(name) if name != topic.name()));
 
-    let mut blocked = PartitionList::default();
-    let mut under_replicated = PartitionList::default();
+    let mut blocked_partitions = PartitionList::default();
+    let mut under_replicated_partitions = PartitionList::default();
     for topic in topics {
         let min_isr = subject.counts.default_min_isr.with_config(topic.config());
         for (index, state) in topic.partitions().filter(|(_, state)| is_relevant(*state)) {
@@ -237,49 +248,50 @@ fn effects(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Vec<Effect> {
                 state,
             };
             if blocks_writes(diagnosis, state, min_isr) {
-                blocked.add(subject.listed_max(), partition);
+                blocked_partitions.add(subject.listed_max(), partition);
             } else if explains_shrunk_isr(state)
                 && Condition::UnderReplicated.applies(state, min_isr)
             {
-                under_replicated.add(subject.listed_max(), partition);
+                under_replicated_partitions.add(subject.listed_max(), partition);
             }
         }
     }
 
     let verb = if diagnosis.illness.is_grave() {
-        form(blocked.count, "takes", "take")
+        form(blocked_partitions.count, "takes", "take")
     } else {
         "may take"
     };
     let blocked_text = format!(
         "{} {verb} no acks=all writes",
-        count(blocked.count, "partition")
+        count(blocked_partitions.count, "partition")
     );
 
-    // A blocked partition can be under-replicated too.
-    let noun = if blocked.count > 0 {
+    // A blocked partition can be under-replicated too, but is counted only as blocked. So the text
+    // says "more partitions".
+    let noun = if blocked_partitions.count > 0 {
         "more partition"
     } else {
         "partition"
     };
     let under_replicated_text = format!(
         "{} {} under-replicated",
-        count(under_replicated.count, noun),
-        form(under_replicated.count, "is", "are")
+        count(under_replicated_partitions.count, noun),
+        form(under_replicated_partitions.count, "is", "are")
     );
 
-    let candidates = [
-        (Condition::UnderMinIsr, blocked, blocked_text),
+    let possible_effects = [
+        (Condition::UnderMinIsr, blocked_partitions, blocked_text),
         (
             Condition::UnderReplicated,
-            under_replicated,
+            under_replicated_partitions,
             under_replicated_text,
         ),
     ];
-    let affected = candidates
+    let nonempty_effects = possible_effects
         .into_iter()
-        .filter(|(_, listed, _)| listed.count > 0);
-    Vec::from_iter(affected.map(|(condition, partitions, count_text)| {
+        .filter(|(_, partitions, _)| partitions.count > 0);
+    Vec::from_iter(nonempty_effects.map(|(condition, partitions, count_text)| {
         let effect = Effect {
             condition,
             text: format!("{count_text}: {}.", partitions.examples()),
@@ -295,8 +307,8 @@ fn effects(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Vec<Effect> {
     }))
 }
 
-/// Advises a repair, and a stop of the broker only if it blocks writes and the stop harms no other
-/// partition.
+/// Returns the advice to repair a sick broker, with its remedies. Advises stopping the broker only
+/// if it blocks writes and the stop harms no other partition.
 fn advice_and_remedies(
     subject: &Subject<'_>,
     diagnosis: &Diagnosis,
@@ -305,7 +317,7 @@ fn advice_and_remedies(
     let id = diagnosis.broker.0;
     let with_inspection = |advice| (advice, vec![Action::Inspect(id).into()]);
 
-    let repair = match diagnosis.illness {
+    let repair_advice = match diagnosis.illness {
         Illness::Hung if !is_active(subject, diagnosis.broker) => {
             return with_inspection(format!(
                 "Repair the disk of broker {id}. Once the disk works, a fenced broker returns by \
@@ -320,14 +332,14 @@ fn advice_and_remedies(
             ));
         }
         Illness::Unknown => {
-            let named = [id]
+            let named_brokers = [id]
                 .into_iter()
                 .chain(diagnosis.peers.iter().map(|peer| peer.0));
             return (
                 "Check the disks and the logs of the named brokers, and the network between them. \
                  Run `kraftd status` again after a minute: an ISR change can reveal the cause."
                     .to_owned(),
-                named.map(|id| Action::Inspect(id).into()).collect(),
+                named_brokers.map(|id| Action::Inspect(id).into()).collect(),
             );
         }
         Illness::Hung => format!("Repair the disk of broker {id}."),
@@ -356,13 +368,13 @@ fn advice_and_remedies(
 
     // Only blocked writes, which make the finding Critical, justify a stop.
     if severity != Severity::Critical {
-        return with_inspection(repair);
+        return with_inspection(repair_advice);
     }
-    let cost = StopCost::of_broker(subject, id);
-    if cost.harms_working_partitions {
+    let stop_cost = StopCost::of_broker(subject, id);
+    if stop_cost.harms_working_partitions {
         return with_inspection(format!(
-            "{repair} Stopping the broker would fail over some partitions, but would harm others \
-             or lose messages: `kraftd can-stop --node {id}` lists them."
+            "{repair_advice} Stopping the broker would fail over some partitions, but would harm \
+             others or lose messages: `kraftd can-stop --node {id}` lists them."
         ));
     }
 
@@ -376,26 +388,26 @@ fn advice_and_remedies(
     );
     let mut remedies = vec![Remedy::stop_sick_broker(id)];
 
-    if let Some(sentence) = cost.election_advice {
-        advice += &format!(" {sentence}");
+    if let Some(election_advice) = stop_cost.election_advice {
+        advice += &format!(" {election_advice}");
         remedies.push(Action::CompareReplicas.into());
     }
     (
-        format!("{advice} {repair} Then start the broker."),
+        format!("{advice} {repair_advice} Then start the broker."),
         remedies,
     )
 }
 
-/// A further sentence of the advice: what the controller's automatic failover could do, or has
-/// done, about this broker.
+/// Returns text to append to the advice: whether the controller's automatic failover is off, has
+/// acted on this sick broker, or has not acted yet.
 fn failover_sentence(subject: &Subject<'_>, id: i32) -> String {
-    let mut listed = subject.quorum().listed_as_sick(subject.image());
+    let mut listed_sick_ids = subject.quorum().listed_as_sick(subject.image());
     if subject.quorum().is_led_by_java() || !subject.has_sick_broker_failover() {
         format!(
             " With {SICK_ACTION}=failover, a kraftd controller moves leadership off such a \
             broker automatically."
         )
-    } else if listed.any(|listed_id| listed_id == id) {
+    } else if listed_sick_ids.any(|listed_id| listed_id == id) {
         " Failover applies only to partitions that have another safe replica on a healthy broker."
             .to_owned()
     } else {
@@ -406,8 +418,8 @@ fn failover_sentence(subject: &Subject<'_>, id: i32) -> String {
     }
 }
 
-/// Builds the finding for a broker that has no current diagnosis, but is listed as sick until it
-/// passes its probation.
+/// Builds the finding for a broker that has no current diagnosis, but stays listed as sick until it
+/// passes its probation, in which it leads one partition as a test.
 fn probation_finding(subject: &Subject<'_>, id: i32) -> Finding {
     let leadership_sentence = match subject
         .counts
@@ -433,8 +445,8 @@ fn probation_finding(subject: &Subject<'_>, id: i32) -> Finding {
          {SICK_BROKERS}:"
     );
 
-    let place = own::resource_for_default(subject.image(), SICK_BROKERS);
-    let removal = Action::DeleteConfigs(place, vec![SICK_BROKERS.to_owned()]);
+    let resource = own::resource_for_default(subject.image(), SICK_BROKERS);
+    let removal = Action::DeleteConfigs(resource, vec![SICK_BROKERS.to_owned()]);
     Finding {
         brokers: vec![id],
         remedies: vec![Action::Inspect(id).into(), removal.into()],

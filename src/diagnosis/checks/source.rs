@@ -55,26 +55,28 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     findings
 }
 
-/// Reports what limits a view of the cluster that comes only from the brokers.
+/// Reports why the metadata may be outdated or incomplete when it was collected from the brokers,
+/// and not from the metadata log.
 fn broker_view_findings(subject: &Subject<'_>, view: &BrokerView) -> Vec<Finding> {
     let mut findings = Vec::from_iter(isolated_broker_finding(subject, view));
     findings.extend(no_broker_finding(view));
     findings.extend(lost_metadata_finding(view));
 
-    // Each of the three findings above says more than a general doubt about the view.
+    // Add the general warning about outdated or hidden metadata only if none of the three specific
+    // causes above applies.
     let has_specific_cause = view.is_isolated() || view.is_unanswered || view.is_ahead;
     if !has_specific_cause {
-        let doubt = match subject.scope {
+        let limitation = match subject.scope {
             Scope::Cluster => view.limitation(subject.image()),
-            // No hidden topic changes the state of a topic that the user has named.
+            // If the user asked about one topic, it does not matter whether ACLs hide other topics.
             Scope::Topic(_) => view.why_outdated(),
             Scope::Broker(id) => view
                 .why_outdated()
                 .or_else(|| view.why_topics_hidden_on(id)),
         };
-        findings.extend(
-            doubt.map(|doubt| unknown_finding(Check::PartialView, doubt.text, doubt.advice)),
-        );
+        findings.extend(limitation.map(|limitation| {
+            unknown_finding(Check::PartialView, limitation.text, limitation.advice)
+        }));
     }
 
     // An unknown feature level already has a `newer-kafka` finding.
@@ -125,21 +127,23 @@ pub fn finding_for_read_failure(failure: &Failure) -> Option<Finding> {
     ))
 }
 
-/// Reports a leader that has committed nothing since its election. Every new leader has no high
-/// watermark for a moment, so this counts only after a wait for the log has failed.
+/// Reports a quorum leader that has committed nothing since its election. Every new leader briefly
+/// has no high watermark, so this is reported only if the attempt to fetch the metadata log has
+/// also failed.
 fn no_first_commit_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let has_waited = subject.facts.source.obstacle.as_ref()?.kind == FailureKind::Unreachable;
+    let has_log_fetch_failed =
+        subject.facts.source.obstacle.as_ref()?.kind == FailureKind::Unreachable;
     let report = subject.facts.controllers().leader()?.replication.as_ref()?;
 
     let text = "The leader has committed nothing since its election.";
     let advice = "A majority of the voters must fetch its log. Start any missing voter, and \
                   check the logs and the connections of those that lag.";
-    (has_waited && report.high_watermark < 0)
+    (has_log_fetch_failed && report.high_watermark < 0)
         .then(|| Finding::new(Check::CommitsStalled, Severity::Critical, text, advice))
 }
 
-/// Reports a broker with metadata that the quorum lacks. A broker ignores the leader of a quorum
-/// that has started anew, and keeps its old metadata.
+/// Reports a broker with metadata that the quorum lacks. If the controllers restart with empty
+/// logs, a running broker ignores their new leader and keeps its old metadata.
 fn lost_metadata_finding(view: &BrokerView) -> Option<Finding> {
     let text = format!(
         "The broker at {} has metadata that the quorum lacks: the controllers have lost their log.",
@@ -152,7 +156,7 @@ fn lost_metadata_finding(view: &BrokerView) -> Option<Finding> {
         .then(|| Finding::new(Check::MetadataLost, Severity::Critical, text, advice))
 }
 
-/// Reports that no broker responded to the last attempt to refresh the view.
+/// Reports that no broker responded to the last attempt to refresh the metadata.
 fn no_broker_finding(view: &BrokerView) -> Option<Finding> {
     if !view.is_unanswered {
         return None;

@@ -12,7 +12,8 @@ use crate::finding::Finding;
 const STRAY_ADVICE: &str = "The broker does not serve the messages in a stray folder, and never \
     deletes the folder. See docs/guide/emergencies.md#stray-partitions";
 
-/// How a stray folder relates to the metadata. The most alarming kind is first.
+/// How a stray partition folder relates to the metadata. The variants are ordered from most to
+/// least alarming.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum StrayKind {
     /// The metadata has a replica of this partition on this broker.
@@ -78,8 +79,11 @@ pub fn findings(strays: &[Stray], image: Option<&Image>, examples_max: usize) ->
         } else {
             examples(&folders, folders.len())
         };
-        let total = count(folders.len(), "stray folder");
-        let text = format!("The directory has {total}: {names}. {}", kind.explanation());
+        let count_text = count(folders.len(), "stray folder");
+        let text = format!(
+            "The directory has {count_text}: {names}. {}",
+            kind.explanation()
+        );
         Finding::advice(Check::StrayPartitions, text, STRAY_ADVICE)
     }))
 }

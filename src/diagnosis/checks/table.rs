@@ -1,42 +1,46 @@
-//! The table of all checks. Output, metrics, alerts and the manual follow from its rows.
+//! The table of all checks. The command output, the metrics, the alerts and the manual are all
+//! derived from this table.
 //!
-//! A row is `Variant "name" Rule [the facts that it needs] +Trait => ItsOwnAlert;`. Traits and
-//! alert are optional. If one of the facts is missing, the verdict lists the check as unchecked.
-//! The comment of a row is its text in the manual.
+//! An entry has the form `Variant "name" Rule [needed facts] +Trait => DedicatedAlert;`. Traits and
+//! alert are optional. If a needed fact could not be collected, the result lists the check as
+//! skipped. The doc comment of an entry is the check's description in the manual.
 
 use std::fmt;
 
 use crate::facts::needs::Need;
 
-/// The Prometheus alert for the problems without an alert of their own. `KraftOutage` replaces it
-/// for a Critical problem.
+/// The Prometheus alert for problems whose check has no dedicated alert. For a Critical problem,
+/// `KraftOutage` fires instead.
 pub const GENERAL_ALERT: &str = "KraftProblem";
 
 /// How other code treats the findings of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CheckTrait {
-    /// The finding is a cause that kraftd has observed. It precedes the other findings about its
-    /// brokers.
+    /// The finding reports an observed root cause, and is listed before the other findings about
+    /// the same brokers.
     Cause,
-    /// The finding is a cause that also replaces the advice of each `Guess` about its brokers.
+    /// The finding reports a root cause, and replaces the advice of each finding about the same
+    /// brokers that has the trait `Guess`.
     Explains,
-    /// The finding's cause is only inferred from the ISRs, so the finding comes last.
+    /// The finding's cause is only inferred from the ISRs, so the finding is listed last.
     Guess,
-    /// The finding can have many causes. Beside a more specific finding about the same node, the
-    /// text output and the status page leave its advice out.
+    /// The finding can have many causes. If the same node also has a more specific finding, the
+    /// text output and the status page omit this finding's advice.
     Symptom,
     /// The load of a reassignment can cause the finding.
     Overload,
-    /// The finding says that messages may be lost. Such advice stands above all other advice, in
-    /// the order of the table.
+    /// The finding says that messages may be lost. It is listed before all other advice; several
+    /// such findings follow the order of the table of checks.
     Loss,
-    /// The advice can be to stop or to restart the brokers of the finding.
+    /// The finding's advice may be to stop or to restart the brokers that it names.
     Restarts,
-    /// The finding lists topics with one weakness, and the user can accept each of them.
+    /// The finding lists the topics that share a weakness, such as a single replica. The user can
+    /// accept (silence) the finding for each topic separately.
     OfTopics,
 }
 
-/// A function that adds findings. `run.rs` has the functions and their order.
+/// Identifies a function that adds findings. `run.rs` maps each variant to its function, and
+/// defines the order in which they run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rule {
     Quorum,
@@ -61,7 +65,7 @@ pub(crate) enum Rule {
     SecondProcess,
 }
 
-/// One row of the table: all that is declared about one check.
+/// Everything that the table of checks declares about one check.
 struct Row {
     name: &'static str,
     /// The description of the check in the manual.
@@ -408,7 +412,8 @@ impl Check {
         Some(Self::ALL[ROWS.iter().position(|row| row.name == name)?])
     }
 
-    /// Whether the findings of this check are only advice, and so leave the verdict as it is.
+    /// Whether the findings of this check are only advice, and so do not affect the cluster's
+    /// health verdict.
     pub const fn is_advice(self) -> bool {
         ROWS[self as usize].is_advice
     }
@@ -418,13 +423,14 @@ impl Check {
         ROWS[self as usize].rules
     }
 
-    /// The facts without which the verdict lists this check as unchecked.
+    /// The facts that this check needs. If one of them could not be collected, the check is
+    /// reported as skipped.
     pub const fn needs(self) -> &'static [Need] {
         ROWS[self as usize].needs
     }
 
-    pub fn has(self, wanted: CheckTrait) -> bool {
-        ROWS[self as usize].traits.contains(&wanted)
+    pub fn has(self, check_trait: CheckTrait) -> bool {
+        ROWS[self as usize].traits.contains(&check_trait)
     }
 
     /// The alert in `docs/monitoring/alerts.yml` that fires for the findings of this check.
@@ -441,7 +447,8 @@ impl Check {
         self.has(CheckTrait::Loss)
     }
 
-    /// Whether this check reports a newer metadata.version.
+    /// Whether this check is about upgrading: the nodes support a newer `metadata.version`, or the
+    /// cluster uses a feature level or records that this release of kraftd does not know.
     pub const fn is_upgrade(self) -> bool {
         matches!(
             self,

@@ -1,4 +1,5 @@
-//! The configs and the replica placement of topics: one finding for each weakness.
+//! Reports weaknesses in the configs and the replica placement of topics, such as a single replica.
+//! Each kind of weakness gets one finding that lists its topics.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -108,16 +109,18 @@ const fn check_and_wording(weakness: Weakness) -> (Check, &'static str, &'static
 fn config_fix(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<Action> {
     let resource = ConfigResource::topic(topic);
     Some(match weakness {
-        // The topic has an unhealthy or reassigning partition. The change could stop writes, or
-        // clear the eligible leader replicas of an offline partition.
+        // If the topic has an unhealthy or reassigning partition, raising `min.insync.replicas`
+        // could stop writes, or clear the eligible leader replicas of an offline partition.
         Weakness::WeakMinIsr if subject.counts.of_topic_named(topic).is_some() => return None,
-        // The topic can have a higher minimum that kraftd may not read.
+        // If kraftd cannot read the topic's configs, the topic may already have a higher
+        // `min.insync.replicas`, which the command would lower.
         Weakness::WeakMinIsr if subject.lacks(Need::TopicSettings) => return None,
         Weakness::WeakMinIsr => Action::SetConfig(resource, MIN_ISR.into(), "2".into()),
         Weakness::UncleanElection => {
             Action::SetConfig(resource, UNCLEAN_ELECTION_CONFIG.into(), "false".into())
         }
-        // Any application can use the name `_schemas`.
+        // Compact only Kafka's internal topics: `_schemas` may belong to an application other than
+        // a schema registry.
         Weakness::NotCompacted if !INTERNAL_TOPICS.contains(&topic) => return None,
         Weakness::NotCompacted => Action::SetConfig(resource, CLEANUP.into(), "compact".into()),
         Weakness::RefusedValue => {
@@ -140,8 +143,8 @@ fn config_fix(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<
     })
 }
 
-/// Whether the active controller is known to fence crashed brokers early even if their topics allow
-/// unclean elections.
+/// Whether the active controller is known to fence a crashed broker before its session expires,
+/// even if the broker has topics that allow unclean elections.
 fn fences_early(subject: &Subject<'_>) -> bool {
     let quorum = subject.quorum();
     quorum.leader.is_some()
@@ -149,8 +152,8 @@ fn fences_early(subject: &Subject<'_>) -> bool {
         && subject.safeguard_policy().detects_all_crashes()
 }
 
-/// Returns one finding for each weakness. The topics for which the user has accepted a weakness get
-/// a separate finding.
+/// Returns one finding for each kind of topic weakness. The topics for which the user has accepted
+/// (silenced) the weakness get a separate finding.
 pub(crate) fn findings(
     subject: &Subject<'_>,
     survey: &PartitionSurvey,
@@ -170,17 +173,22 @@ pub(crate) fn findings(
 
         let (check, ..) = check_and_wording(weakness);
         if acceptance.accepts_only_some_topics(check, subject.now) {
-            let accepted = topics.to_mut().extract_if(.., |name| {
+            let accepted_topics = topics.to_mut().extract_if(.., |name| {
                 acceptance.accepts_topic(check, name, subject.now)
             });
-            findings.extend(finding_for_weakness(subject, weakness, &accepted.collect()));
+            findings.extend(finding_for_weakness(
+                subject,
+                weakness,
+                &accepted_topics.collect(),
+            ));
         }
         findings.extend(finding_for_weakness(subject, weakness, &topics));
     }
     findings
 }
 
-/// Builds the finding for those of `weak_topics` that are in the scope.
+/// Builds the finding for the `weak_topics`. If the user asked about one topic, only that topic is
+/// listed; if about one broker, there is no finding.
 fn finding_for_weakness(
     subject: &Subject<'_>,
     weakness: Weakness,
@@ -192,19 +200,21 @@ fn finding_for_weakness(
         return None;
     }
 
-    let (topics, total): (Vec<Arc<str>>, usize) = match subject.scope {
+    let (topics, topic_count): (Vec<Arc<str>>, usize) = match subject.scope {
         Scope::Topic(name) if weak_topics.contains(name) => (vec![name.into()], 1),
         Scope::Topic(_) | Scope::Broker(_) => return None,
         Scope::Cluster => {
-            // The list is cut, so the internal topics go first.
-            let internal = INTERNAL_TOPICS
+            // The list is truncated, so put the internal topics first.
+            let internal_topics = INTERNAL_TOPICS
                 .into_iter()
                 .filter_map(|name| weak_topics.get(name));
-            let others = weak_topics
+            let other_topics = weak_topics
                 .iter()
                 .filter(|name| !INTERNAL_TOPICS.contains(&&***name));
-            let listed = internal.chain(others).take(subject.listed_max());
-            (listed.cloned().collect(), weak_topics.len())
+            let listed_topics = internal_topics
+                .chain(other_topics)
+                .take(subject.listed_max());
+            (listed_topics.cloned().collect(), weak_topics.len())
         }
     };
 
@@ -222,9 +232,9 @@ fn finding_for_weakness(
     };
     let text = format!(
         "{} {} {description}: {}.",
-        count(total, "topic"),
-        form(total, "has", "have"),
-        examples(&topics, total)
+        count(topic_count, "topic"),
+        form(topic_count, "has", "have"),
+        examples(&topics, topic_count)
     );
 
     let example_topics = topics.iter().take(subject.examples_max());
@@ -244,11 +254,11 @@ fn assumed_min_isr_finding(subject: &Subject<'_>, survey: &PartitionSurvey) -> O
         return None;
     }
 
-    let value = defaults.assumed()?;
+    let assumed_min_isr = defaults.assumed()?;
     let text = format!(
-        "The metadata has no default for {MIN_ISR}, so kraftd assumes {value} for topics without \
-         their own value. If the brokers' server.properties has a higher value, more partitions \
-         may reject acks=all."
+        "The metadata has no default for {MIN_ISR}, so kraftd assumes {assumed_min_isr} for topics \
+         without their own value. If the brokers' server.properties has a higher value, more \
+         partitions may reject acks=all."
     );
     Some(Finding::advice(
         Check::MinIsrAssumed,

@@ -28,8 +28,8 @@ use crate::remedies::explain::{earliest_onset, isr_shortage, would_lead_with_emp
 use crate::remedies::premise::Premise;
 use crate::remedies::{Action, Remedy};
 
-/// Returns one finding for each cause of unhealthy partitions, and those for sick and silent
-/// brokers.
+/// Returns one finding for each cause of unhealthy partitions, and the findings for brokers that
+/// are sick or have stopped fetching metadata.
 pub(crate) fn findings(subject: &Subject<'_>, survey: &PartitionSurvey) -> Vec<Finding> {
     let mut findings = sick::findings(subject);
     let diagnoses = subject.quorum().diagnoses();
@@ -51,8 +51,13 @@ pub(crate) fn findings(subject: &Subject<'_>, survey: &PartitionSurvey) -> Vec<F
             cut_off_finding.unwrap_or_else(|| finding_with_evidence(subject, cause, lists));
 
         add_effects(subject, &mut finding, lists);
-        let offline = &lists[Condition::Offline as usize];
-        mention_election(subject, &mut finding, offline, &mut has_elect_command);
+        let offline_partitions = &lists[Condition::Offline as usize];
+        mention_election(
+            subject,
+            &mut finding,
+            offline_partitions,
+            &mut has_elect_command,
+        );
         findings.push(finding);
     }
 
@@ -61,8 +66,8 @@ pub(crate) fn findings(subject: &Subject<'_>, survey: &PartitionSurvey) -> Vec<F
     findings
 }
 
-/// The causes that the survey has found at partitions, and the fenced brokers and offline log
-/// directories, which count even if no partition is listed under them.
+/// Returns the causes of the unhealthy partitions in `survey`. Adds each fenced broker and each
+/// broker with an offline log directory, even if no partition is attributed to that broker.
 fn causes_in_scope(subject: &Subject<'_>, survey: &PartitionSurvey) -> BTreeSet<Cause> {
     let mut causes: BTreeSet<Cause> = survey.causes.keys().copied().collect();
     for broker in subject.image().brokers().values() {
@@ -87,28 +92,28 @@ fn finding_with_evidence(subject: &Subject<'_>, cause: Cause, lists: &ListsByCon
     add_progress(subject, &mut finding, cause, lists);
 
     if let Cause::Down(id) | Cause::Directory(id) = cause {
-        let sentences = describe_possible_causes(subject, id, cause == Cause::Down(id));
-        finding.advice.insert_str(0, &sentences);
+        let possible_causes = describe_possible_causes(subject, id, cause == Cause::Down(id));
+        finding.advice.insert_str(0, &possible_causes);
     }
 
     warn_of_empty_disk(subject, &mut finding, &lists[Condition::Offline as usize]);
     finding
 }
 
-/// Adds how the `offline` partitions can get a leader: through the comparison that the controller
-/// is running, or with `kraftd elect`.
+/// Adds to the advice how the `offline` partitions can get a leader: through the comparison of the
+/// replicas' logs that the controller is running, or with `kraftd elect`.
 fn mention_election(
     subject: &Subject<'_>,
     finding: &mut Finding,
-    offline: &PartitionList,
+    offline_partitions: &PartitionList,
     has_elect_command: &mut bool,
 ) {
-    let (compared, not_compared): (Vec<_>, Vec<_>) = subject
-        .partitions(offline)
+    let (compared_partitions, other_partitions): (Vec<_>, Vec<_>) = subject
+        .partitions(offline_partitions)
         .partition(|partition| is_being_compared(subject, *partition));
 
-    if !compared.is_empty()
-        && let Some(noted) = subject.notes(NoteKind::Comparing).next()
+    if !compared_partitions.is_empty()
+        && let Some(note) = subject.notes(NoteKind::Comparing).next()
     {
         if let Some(advice) = comparisons::advice_for_loading_broker(subject, finding) {
             finding.advice = advice;
@@ -116,7 +121,7 @@ fn mention_election(
         finding.advice += &format!(
             " The controller is comparing the replicas' logs, and will then elect a leader. For \
              {}.",
-            noted.note
+            note.note
         );
         finding.advice += &comparisons::describe_awaited_brokers(subject);
         finding.remedies.push(Action::AwaitComparison.into());
@@ -126,12 +131,12 @@ fn mention_election(
         let mut replicas = partition.replicas().iter();
         replicas.any(|id| subject.image().may_lead(partition, *id))
     };
-    let can_elect = not_compared
+    let can_elect = other_partitions
         .iter()
         .any(|partition| has_running_replica(partition.state));
 
-    // One command covers all partitions, so only the first finding gets it. If the scope is a
-    // topic, the explanations of its partitions have the commands.
+    // One `kraftd elect` command covers all partitions, so only the first finding suggests it. If
+    // the user asked about one topic, the command is printed with each partition instead.
     if can_elect && !matches!(subject.scope, Scope::Topic(_)) && !*has_elect_command {
         *has_elect_command = true;
         finding.advice += " `kraftd elect` shows the best running replica of each offline \
@@ -146,10 +151,12 @@ const REPLACED_DISK_ADVICE: &str = "Such a replica is refilled from its leader. 
     partition needs the old disk or `kraftd elect`: do not enable unclean elections. See \
     docs/guide/emergencies.md#a-disk-was-replaced.";
 
-/// Builds the basic finding for a cause. `lists` has the partitions that it affects.
+/// Builds the finding for a cause of unhealthy partitions, without measurements or partition lists.
+/// `lists` has the affected partitions, by condition.
 fn finding_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByCondition) -> Finding {
-    let mut offline = subject.partitions(&lists[Condition::Offline as usize]);
-    let awaits_comparison = offline.all(|partition| is_being_compared(subject, partition));
+    let mut offline_partitions = subject.partitions(&lists[Condition::Offline as usize]);
+    let awaits_comparison =
+        offline_partitions.all(|partition| is_being_compared(subject, partition));
 
     let (check, broker, statement, advice) = match cause {
         Cause::Down(id) => return broker_down::finding(subject, id, lists),
@@ -247,8 +254,8 @@ fn offline_directory_advice(subject: &Subject<'_>, id: i32) -> String {
     )
 }
 
-/// Adds the measured progress of the followers that are out of sync. If none of them advances, the
-/// advice to wait is replaced.
+/// Adds the measured progress of the out-of-sync followers to the advice. If all measured followers
+/// are stuck, replaces the advice to wait with the advice to check their fetchers.
 fn add_progress(
     subject: &Subject<'_>,
     finding: &mut Finding,
@@ -287,20 +294,21 @@ fn add_progress(
         }
     }
 
-    let sentences = String::from_iter(
+    let progress_text = String::from_iter(
         measurements
             .into_iter()
             .map(|measurement| progress::describe_progress(measurement) + " "),
     );
-    finding.advice.insert_str(0, &sentences);
+    finding.advice.insert_str(0, &progress_text);
 
     if !is_reassignment {
         add_throttle_removal(subject, finding, lists);
     }
 }
 
-/// The actions that can remove a cause, in the order of their likelihood. Both ends of the
-/// replication are inspected: the metadata does not show which end of a connection fails.
+/// Returns the actions that may fix a cause, the most promising first. Both the leader and the
+/// follower are to be inspected, because the metadata does not show which side of the replication
+/// fails.
 fn actions_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByCondition) -> Vec<Action> {
     let (id, peers) = match cause {
         Cause::Directory(id) => return vec![Action::RepairDirectory(id)],
@@ -313,26 +321,29 @@ fn actions_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByConditi
             other_brokers(subject, lists, id, |state| state.replicas().to_vec()),
         ),
         Cause::Reassignment => {
-            let added = other_brokers(subject, lists, -1, |state| state.adding().to_vec());
-            return added.into_iter().map(Action::WaitFor).collect();
+            let adding_brokers = other_brokers(subject, lists, -1, |state| state.adding().to_vec());
+            return adding_brokers.into_iter().map(Action::WaitFor).collect();
         }
         Cause::Down(_) | Cause::NoCandidate => return Vec::new(),
     };
 
-    let suspects = [id].into_iter().chain(peers).map(Action::Inspect);
-    [Action::WaitFor(id)].into_iter().chain(suspects).collect()
+    let inspections = [id].into_iter().chain(peers).map(Action::Inspect);
+    [Action::WaitFor(id)]
+        .into_iter()
+        .chain(inspections)
+        .collect()
 }
 
-/// The first few brokers that `select` finds in the listed partitions, without `excluded_id`.
-/// Callers that exclude no broker pass -1, which is also the leader of an offline partition.
+/// Returns the first few broker ids that `select` yields for the listed partitions, except
+/// `excluded_id`. Pass -1 to exclude only the "no leader" id of an offline partition.
 fn other_brokers(
     subject: &Subject<'_>,
     lists: &ListsByCondition,
     excluded_id: i32,
-    select: fn(Partition<'_>) -> Vec<i32>,
+    select_brokers: fn(Partition<'_>) -> Vec<i32>,
 ) -> Vec<i32> {
     let partitions = lists.iter().flat_map(|listed| subject.partitions(listed));
-    let ids = BTreeSet::from_iter(partitions.flat_map(|partition| select(partition.state)));
+    let ids = BTreeSet::from_iter(partitions.flat_map(|partition| select_brokers(partition.state)));
     ids.into_iter()
         .filter(|id| *id != excluded_id)
         .take(EXAMPLES_MAX)
@@ -351,12 +362,12 @@ fn add_throttle_removal(subject: &Subject<'_>, finding: &mut Finding, lists: &Li
     });
 
     if has_throttled_replicas
-        && let Some(throttle) =
+        && let Some(throttle_finding) =
             moves::leftover_throttle_finding(subject, &moves::INTER_BROKER_RATES)
-        && !throttle.remedies.is_empty()
+        && !throttle_finding.remedies.is_empty()
     {
         finding.advice += " First remove the replication throttle, which no reassignment needs:";
-        finding.remedies.splice(..0, throttle.remedies);
+        finding.remedies.splice(..0, throttle_finding.remedies);
     }
 }
 
@@ -367,8 +378,9 @@ fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Pa
         return;
     };
 
-    // Only a partition with several replicas has others to erase. The replicas on a disk that is
-    // known to be new are already kept from leading.
+    // The warning is needed only if a partition has other replicas that could be truncated. It is
+    // not needed if the controller knows that the disk is new, because the controller then keeps
+    // its replicas from leading.
     let replicated_partitions = || {
         let states = subject.partitions(offline).map(|partition| partition.state);
         states.filter(|state| state.replicas().len() > 1)
@@ -395,54 +407,60 @@ fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Pa
     };
 }
 
-/// Returns a text such as ` (1 in sync, 2 needed)` if it is true of all listed partitions, and
-/// otherwise an empty string.
-fn common_shortage(subject: &Subject<'_>, listed: &PartitionList) -> String {
-    let partitions = subject.partitions(listed);
+/// Returns a text such as ` (1 in sync, 2 needed)` if all partitions in the list have the same ISR
+/// size and minimum ISR, and the list is not truncated. Otherwise returns an empty string.
+fn common_shortage(subject: &Subject<'_>, partition_list: &PartitionList) -> String {
+    let partitions = subject.partitions(partition_list);
     let shortages =
         BTreeSet::from_iter(partitions.map(|partition| isr_shortage(subject, partition)));
     match shortages.first() {
-        Some(only) if shortages.len() == 1 && !listed.is_cut() => format!(" ({only})"),
+        Some(shortage) if shortages.len() == 1 && !partition_list.is_cut() => {
+            format!(" ({shortage})")
+        }
         _ => String::new(),
     }
 }
 
-/// Adds the affected partitions and their topics to the finding, and raises its severity to that of
-/// their worst condition.
+/// Adds the affected partitions and their topics to the finding. Raises the finding's severity to
+/// match the worst condition among those partitions, such as offline.
 fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &ListsByCondition) {
-    for (condition, listed) in Condition::ALL.into_iter().zip(lists) {
-        let total = listed.count;
-        if total == 0 {
+    for (condition, partition_list) in Condition::ALL.into_iter().zip(lists) {
+        let partition_count = partition_list.count;
+        if partition_count == 0 {
             continue;
         }
 
         let mut detail = String::new();
         let count_text = if condition == Condition::UnderMinIsr {
-            detail = common_shortage(subject, listed);
-            let verb = form(total, "rejects", "reject");
-            format!("{} {verb} acks=all", count(total, "partition"))
+            detail = common_shortage(subject, partition_list);
+            let verb = form(partition_count, "rejects", "reject");
+            format!("{} {verb} acks=all", count(partition_count, "partition"))
         } else {
-            let more = if finding.effects.is_empty() {
+            let more_prefix = if finding.effects.is_empty() {
                 ""
             } else {
                 "more "
             };
-            let noun = form(total, "partition is", "partitions are");
-            format!("{} {more}{noun} {}", number(total), condition.label())
+            let noun = form(partition_count, "partition is", "partitions are");
+            format!(
+                "{} {more_prefix}{noun} {}",
+                number(partition_count),
+                condition.label()
+            )
         };
 
         finding.severity = finding.severity.min(Severity::of(condition));
         let effect = Effect {
             condition,
-            partitions: listed.clone(),
-            text: format!("{count_text}: {}{detail}.", listed.examples()),
+            partitions: partition_list.clone(),
+            text: format!("{count_text}: {}{detail}.", partition_list.examples()),
             count_text,
         };
         finding.effects.push(effect.with_applications());
     }
 
-    // The advice for an offline partition can end in an election, so name what that can cost if the
-    // partition belongs to a coordinator.
+    // Following the advice for an offline partition can lead to an unclean election. For the topic
+    // of a group or transaction coordinator, say what such an election can lose.
     for (topic, _) in lists[Condition::Offline as usize].coordinator_topics() {
         finding.advice += &format!(" {}", topic.election_risk());
     }
@@ -464,19 +482,21 @@ fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &ListsByCond
 /// stays in every ISR until its session ends.
 fn silent_broker_findings(subject: &Subject<'_>) -> Vec<Finding> {
     let fetch_ages = subject.quorum().fetch_ages_ms.iter();
-    let silent = fetch_ages.filter(|(id, age_ms)| {
-        let is_active = subject
+    let silent_brokers = fetch_ages.filter(|(id, age_ms)| {
+        let is_unfenced = subject
             .image()
             .broker(**id)
             .is_some_and(|broker| !broker.fenced);
-        is_active && **age_ms > BROKER_SILENT_MS && !subject.quorum().has_note(**id, NoteKind::Sick)
+        is_unfenced
+            && **age_ms > BROKER_SILENT_MS
+            && !subject.quorum().has_note(**id, NoteKind::Sick)
     });
 
-    let findings = silent.map(|(id, age_ms)| {
+    let findings = silent_brokers.map(|(id, age_ms)| {
         let time = Timestamp(subject.now.0.saturating_sub_unsigned(*age_ms));
         let since = Some(Since::exactly(time));
-        let clause = Since::clause(since, subject.now);
-        let text = format!("Broker {id} is not fenced, but has fetched no metadata{clause}.");
+        let since_text = Since::clause(since, subject.now);
+        let text = format!("Broker {id} is not fenced, but has fetched no metadata{since_text}.");
         let advice = "Check that it is running. Its partitions may be in a worse state than shown.";
         Finding {
             since,
@@ -489,8 +509,8 @@ fn silent_broker_findings(subject: &Subject<'_>) -> Vec<Finding> {
     findings.collect()
 }
 
-/// Reports the unfenced brokers that have not fetched from the quorum's new leader. That leader
-/// gives every active broker a whole session, also those that have died.
+/// Reports the unfenced brokers that have not fetched from the quorum's new leader. A new leader
+/// starts a full session for every active broker, so even a dead broker stays unfenced for a while.
 fn unconfirmed_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
     // Only a complete list of the leader's observers shows that a broker has not fetched.
     let quorum = subject.quorum();
@@ -499,17 +519,19 @@ fn unconfirmed_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
     }
 
     let has_fetched = |id: &NodeId| quorum.fetch_ages_ms.contains_key(id) || quorum.has_voter(*id);
-    let registered = subject.image().brokers().iter();
-    let missing = registered
+    let registered_brokers = subject.image().brokers().iter();
+    let unconfirmed_ids = registered_brokers
         .filter(|(id, broker)| {
             !broker.fenced && !has_fetched(id) && !quorum.has_note(**id, NoteKind::Sick)
         })
         .map(|(id, _)| id.0);
 
-    // Only the log shows that a broker has become active under this leader.
+    // Skip a broker that has become active under the current leader. Only the metadata log shows
+    // that, so without the log, report all of these brokers.
     let lacks_log = subject.lacks(Need::Log);
     let brokers = Vec::from_iter(
-        missing.filter(|id| lacks_log || subject.timeline.has_election_since_last_event(*id)),
+        unconfirmed_ids
+            .filter(|id| lacks_log || subject.timeline.has_election_since_last_event(*id)),
     );
 
     let text = format!(

@@ -16,8 +16,8 @@ use crate::finding::Finding;
 use crate::remedies::Action;
 
 fn level_name(level: i16) -> String {
-    let known = MetadataVersion::from_level(level);
-    known.map_or_else(
+    let known_version = MetadataVersion::from_level(level);
+    known_version.map_or_else(
         || format!("level {level}"),
         |version| version.name().to_owned(),
     )
@@ -42,9 +42,9 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
         .chain(feature_level_findings(subject))
 }
 
-/// Reports a `min.insync.replicas` that only the brokers' static config has. When eligible leader
-/// replicas are turned on, the controller stores its own minimum as the cluster's default, and
-/// removes the values of single brokers.
+/// Reports a `min.insync.replicas` that is set only in the brokers' static config. That value is
+/// lost when eligible leader replicas are turned on: the controller then stores its own
+/// `min.insync.replicas` as the cluster-wide default, and removes the per-broker values.
 fn static_min_isr_finding(subject: &Subject<'_>) -> Option<Finding> {
     let image = subject.image();
     let would_be_replaced = image.features().level(ELR_VERSION) == 0
@@ -61,13 +61,13 @@ fn static_min_isr_finding(subject: &Subject<'_>) -> Option<Finding> {
          server.properties sets another."
     );
 
-    // Offer a command only if all registered brokers are known to have this value. A stopped broker
-    // can have a higher one, which the command would lower.
+    // Suggest a command only if all registered brokers are known to have this value. A stopped
+    // broker may have a higher value, which the command would lower.
     let broker_configs = subject.facts.broker_settings(image);
-    let agreeing =
+    let agreeing_brokers =
         broker_configs.filter(|(_, configs)| configs.get(MIN_ISR) == Some(&value.to_string()));
-    let all_agree = agreeing.count() == image.brokers().len();
-    let advice = if all_agree {
+    let all_brokers_agree = agreeing_brokers.count() == image.brokers().len();
+    let advice = if all_brokers_agree {
         "Before you turn that feature on, set the value as the cluster-wide default:"
     } else {
         "Before you turn that feature on, choose one value, and set it as the cluster-wide \
@@ -81,7 +81,7 @@ fn static_min_isr_finding(subject: &Subject<'_>) -> Option<Finding> {
         value.to_string(),
     );
     Some(Finding {
-        remedies: Vec::from_iter(all_agree.then(|| action.into())),
+        remedies: Vec::from_iter(all_brokers_agree.then(|| action.into())),
         ..Finding::advice(Check::MinIsrInFiles, text, advice)
     })
 }
@@ -113,7 +113,7 @@ impl NodeSupport {
 /// that.
 fn feature_level_findings(subject: &Subject<'_>) -> Vec<Finding> {
     let image = subject.image();
-    let Some(current) = image.features().metadata_version() else {
+    let Some(current_version) = image.features().metadata_version() else {
         return Vec::new();
     };
     if subject.facts.source.unknown_level.is_some() {
@@ -128,7 +128,8 @@ fn feature_level_findings(subject: &Subject<'_>) -> Vec<Finding> {
         .map(|controller| NodeSupport::new("controller", controller.id, &controller.features));
     let nodes = Vec::from_iter(brokers.chain(controllers));
 
-    // Only a broker shows that an upgrade has begun: kraftd supports every level from the start.
+    // Take the newest level from the brokers only. A kraftd controller supports all known levels,
+    // so its level does not show that the operator has begun a Kafka upgrade.
     let broker_levels = nodes
         .iter()
         .filter(|node| node.is_broker())
@@ -141,27 +142,31 @@ fn feature_level_findings(subject: &Subject<'_>) -> Vec<Finding> {
     };
 
     let mut voters = subject.quorum().voter_ids();
-    let all_voters_registered =
-        current.controller_registration() && voters.all(|id| image.controllers().contains_key(&id));
+    let all_voters_registered = current_version.controller_registration()
+        && voters.all(|id| image.controllers().contains_key(&id));
 
     let mut findings = Vec::new();
-    if common_level > current.level() {
+    if common_level > current_version.level() {
         findings.push(available_upgrade_finding(
             subject,
             &nodes,
-            current,
+            current_version,
             common_level,
             all_voters_registered,
         ));
     } else {
         findings.extend(features_behind_finding(
             subject,
-            current,
+            current_version,
             all_voters_registered,
         ));
     }
-    if newest_level > common_level.max(current.level()) {
-        findings.push(blocked_upgrade_finding(&nodes, current, newest_level));
+    if newest_level > common_level.max(current_version.level()) {
+        findings.push(blocked_upgrade_finding(
+            &nodes,
+            current_version,
+            newest_level,
+        ));
     }
     findings
 }
@@ -170,11 +175,11 @@ fn feature_level_findings(subject: &Subject<'_>) -> Vec<Finding> {
 fn available_upgrade_finding(
     subject: &Subject<'_>,
     nodes: &[NodeSupport],
-    current: MetadataVersion,
+    current_version: MetadataVersion,
     level: i16,
     all_voters_registered: bool,
 ) -> Finding {
-    let (check, who, advice) = if all_voters_registered {
+    let (check, node_noun, advice) = if all_voters_registered {
         (
             Check::UpgradeAvailable,
             "nodes",
@@ -192,9 +197,9 @@ fn available_upgrade_finding(
     // A combined node is registered twice, as a broker and as a controller.
     let node_count = BTreeSet::from_iter(nodes.iter().map(|node| node.id)).len();
     let text = format!(
-        "All {node_count} {who} support {METADATA_VERSION} {}; the cluster uses {}.",
+        "All {node_count} {node_noun} support {METADATA_VERSION} {}; the cluster uses {}.",
         level_name(level),
-        current.name()
+        current_version.name()
     );
 
     let mut brokers = subject.image().brokers().values();
@@ -209,7 +214,11 @@ fn available_upgrade_finding(
 }
 
 /// The finding for a `level` of `metadata.version` that a broker supports, but other nodes do not.
-fn blocked_upgrade_finding(nodes: &[NodeSupport], current: MetadataVersion, level: i16) -> Finding {
+fn blocked_upgrade_finding(
+    nodes: &[NodeSupport],
+    current_version: MetadataVersion,
+    level: i16,
+) -> Finding {
     let older_nodes = nodes.iter().filter(|node| node.max_level < level);
     let names = Vec::from_iter(
         older_nodes
@@ -218,7 +227,7 @@ fn blocked_upgrade_finding(nodes: &[NodeSupport], current: MetadataVersion, leve
     );
     let text = format!(
         "The upgrade of {METADATA_VERSION} from {} to {} is blocked by {}.",
-        current.name(),
+        current_version.name(),
         level_name(level),
         examples(&names, names.len())
     );
@@ -235,11 +244,12 @@ fn blocked_upgrade_finding(nodes: &[NodeSupport], current: MetadataVersion, leve
     }
 }
 
-/// Reports the features that are below their default for the `current` `metadata.version`, although
-/// all nodes support that default. An upgrade of `metadata.version` raises no other feature.
+/// Reports the features that are below their default for the `current_version` `metadata.version`,
+/// although all nodes support that default. An upgrade of `metadata.version` raises no other
+/// feature.
 fn features_behind_finding(
     subject: &Subject<'_>,
-    current: MetadataVersion,
+    current_version: MetadataVersion,
     all_voters_registered: bool,
 ) -> Option<Finding> {
     let image = subject.image();
@@ -250,31 +260,38 @@ fn features_behind_finding(
         .map(|controller| &controller.features);
     let node_features = broker_features.chain(controller_features);
 
-    // `kraft.version` changes the kind of the quorum, which is a decision of its own.
+    // Skip `kraft.version`: raising it turns a static quorum into a dynamic one, which is a
+    // separate decision.
     let features = FEATURES
         .iter()
         .filter(|feature| feature.name != KRAFT_VERSION);
-    let defaults = features.map(|feature| (feature.name, feature.default_level(current)));
-    let behind = Vec::from_iter(defaults.filter(|(name, level)| {
+    let default_levels =
+        features.map(|feature| (feature.name, feature.default_level(current_version)));
+    let lagging_features = Vec::from_iter(default_levels.filter(|(name, level)| {
         let mut ranges = node_features.clone().map(|supported| supported.get(*name));
         image.features().level(name) < *level
             && ranges.all(|range| range.is_some_and(|(_, max)| *max >= *level))
     }));
-    if behind.is_empty() {
+    if lagging_features.is_empty() {
         return None;
     }
 
     let text = format!(
         "A new cluster with {METADATA_VERSION} {} would also have {}.",
-        current.name(),
-        list(behind.iter().map(|(name, level)| format!("{name}={level}")))
+        current_version.name(),
+        list(
+            lagging_features
+                .iter()
+                .map(|(name, level)| format!("{name}={level}"))
+        )
     );
 
-    // With eligible leader replicas, the controller would store its own min.insync.replicas as the
-    // default, which overrides the brokers' static config.
+    // Enabling eligible leader replicas is risky while the cluster has no default
+    // `min.insync.replicas`. The controller would store its own value as that default, which
+    // overrides the brokers' static config.
     let is_risky = |name| name == ELR_VERSION && subject.counts.default_min_isr.assumed().is_some();
     let mut advice = "Upgrade the features that you want while all nodes are running.".to_owned();
-    if behind.iter().any(|(name, _)| is_risky(*name)) {
+    if lagging_features.iter().any(|(name, _)| is_risky(*name)) {
         advice += &format!(
             " Before you enable {ELR_VERSION}, set a cluster-wide default for min.insync.replicas."
         );
@@ -283,7 +300,7 @@ fn features_behind_finding(
     // A controller refuses a level unless it knows that all voters support it.
     let can_upgrade =
         all_voters_registered && image.brokers().values().all(|broker| broker.is_active());
-    let safe_upgrades = behind
+    let safe_upgrades = lagging_features
         .iter()
         .filter(|(name, _)| can_upgrade && !is_risky(*name));
     Some(Finding {

@@ -1,9 +1,10 @@
 //! Brokers whose `controller.quorum.voters` lacks a voter of a static quorum.
 //!
-//! Such a broker follows any leader's log, because a Fetch response has the leader's address. But
-//! it looks up the address for its heartbeats in its own list, and never in
-//! `controller.quorum.bootstrap.servers`. So it works until the missing voter leads. In a dynamic
-//! quorum, the voters in the metadata log replace the list.
+//! Such a broker can fetch the metadata log from any leader, because a Fetch response has the
+//! leader's address. But it looks up the address for its heartbeats only in
+//! `controller.quorum.voters`, never in `controller.quorum.bootstrap.servers`. So the broker works
+//! until the missing voter becomes leader. A dynamic quorum is not affected: its voters are in the
+//! metadata log.
 
 use std::collections::BTreeSet;
 
@@ -20,24 +21,24 @@ use crate::finding::Finding;
 /// The voters to which a broker with these configs cannot send heartbeats.
 pub(super) fn missing_voters(quorum: &QuorumView, settings: &Settings) -> Vec<NodeId> {
     match listed_voters(settings) {
-        Some(listed) if quorum.is_static() => {
+        Some(listed_ids) if quorum.is_static() => {
             let voters = quorum.voter_ids();
-            voters.filter(|id| !listed.contains(id)).collect()
+            voters.filter(|id| !listed_ids.contains(id)).collect()
         }
         _ => Vec::new(),
     }
 }
 
-/// Reports the active brokers with an incomplete list. `cut_off.rs` reports those that are fenced
-/// already.
+/// Reports the active brokers whose `controller.quorum.voters` lacks a voter. `cut_off.rs` reports
+/// such brokers once they are fenced.
 pub(crate) fn finding(subject: &Subject<'_>) -> Option<Finding> {
     let mut brokers = Vec::new();
-    let mut voters = BTreeSet::new();
+    let mut all_missing_voters = BTreeSet::new();
     for (id, settings) in subject.facts.broker_settings(subject.image()) {
-        let missing = missing_voters(subject.quorum(), settings);
-        if !missing.is_empty() && subject.concerns(&[id]) {
+        let missing_ids = missing_voters(subject.quorum(), settings);
+        if !missing_ids.is_empty() && subject.concerns(&[id]) {
             brokers.push(id);
-            voters.extend(missing);
+            all_missing_voters.extend(missing_ids);
         }
     }
     if brokers.is_empty() {
@@ -48,8 +49,8 @@ pub(crate) fn finding(subject: &Subject<'_>) -> Option<Finding> {
         "{} an incomplete {VOTERS}, without {} {}. A broker is fenced, and cannot start, while a \
          voter that it does not list leads the quorum.",
         brokers_have(&brokers),
-        form(voters.len(), "voter", "voters"),
-        list(&voters)
+        form(all_missing_voters.len(), "voter", "voters"),
+        list(&all_missing_voters)
     );
     let advice = format!(
         "Copy {VOTERS} from a controller's server.properties to these brokers, and restart them \

@@ -19,8 +19,8 @@ use crate::facts::subject::Subject;
 use crate::finding::{Finding, Severity};
 use crate::remedies::Action;
 
-/// Reports the active brokers whose certificate expires soon or has expired. Brokers often share a
-/// certificate, and then share the finding.
+/// Reports the active brokers whose certificate expires soon or has expired. Brokers with the same
+/// expiry, which often share one certificate, get one finding together.
 pub(super) fn broker_certificate_findings(subject: &Subject<'_>) -> Vec<Finding> {
     let mut brokers_by_validity = BTreeMap::<Validity, Vec<i32>>::new();
     for (id, broker) in &subject.facts.brokers {
@@ -63,12 +63,13 @@ pub(super) fn broker_certificate_findings(subject: &Subject<'_>) -> Vec<Finding>
     }))
 }
 
-/// Returns one finding for each broker that has stalled partitions of the kind that `select` reads.
-/// `describe` builds it from the broker's id, its first stall and the names of the partitions.
+/// Returns one finding for each broker that leads stalled partitions. `select` picks the kind of
+/// stall from the broker's facts, such as hanging transactions. `describe` builds the finding from
+/// the broker's id, its first stall and the names of the partitions.
 fn findings_for_stalls(
     subject: &Subject<'_>,
-    select: fn(&BrokerFacts) -> &Fact<Vec<Stall>>,
-    describe: impl Fn(i32, &Stall, &str) -> Finding,
+    select_stalls: fn(&BrokerFacts) -> &Fact<Vec<Stall>>,
+    build_finding: impl Fn(i32, &Stall, &str) -> Finding,
 ) -> Vec<Finding> {
     Vec::from_iter(subject.facts.brokers.iter().filter_map(|(&id, broker)| {
         // A stall counts only if the broker has led the partition ever since the measurement.
@@ -79,14 +80,14 @@ fn findings_for_stalls(
                 state.leader() == id && state.leader_epoch() == stall.leader_epoch
             })
         };
-        let stalls = Vec::from_iter(select(broker).value()?.iter().filter(is_current));
+        let stalls = Vec::from_iter(select_stalls(broker).value()?.iter().filter(is_current));
         let first_stall = stalls.first()?;
 
         let partitions = Vec::from_iter(stalls.iter().map(|stall| PartitionName {
             topic: stall.topic.as_str().into(),
             index: stall.index,
         }));
-        let finding = describe(id, first_stall, &examples(&partitions, partitions.len()));
+        let finding = build_finding(id, first_stall, &examples(&partitions, partitions.len()));
 
         let topics = BTreeSet::from_iter(partitions.iter().map(|name| name.topic.clone()));
         Some(Finding {
@@ -99,23 +100,24 @@ fn findings_for_stalls(
 }
 
 /// Reports that `__consumer_offsets` has more partitions than a broker uses. A broker keeps the
-/// partition count from its start, and serves no group in the further partitions.
+/// partition count that it read at startup, and serves no group in partitions that were added
+/// later.
 fn grown_offsets_topic_finding(
     subject: &Subject<'_>,
     id: i32,
     first_stall: &Stall,
-    names: &str,
+    partition_names: &str,
 ) -> Option<Finding> {
     let settings = subject.facts.brokers.get(&id)?.settings.value()?;
-    let configured: i32 = settings.get(OFFSETS_PARTITIONS)?.parse().ok()?;
-    let total = subject
+    let configured_count: i32 = settings.get(OFFSETS_PARTITIONS)?.parse().ok()?;
+    let actual_count = subject
         .image()
         .topic_by_name(&first_stall.topic)?
         .partition_count();
 
     let text = format!(
-        "{} has {total} partitions, but broker {id} has {OFFSETS_PARTITIONS}={configured}, and \
-         serves no group in {names}.",
+        "{} has {actual_count} partitions, but broker {id} has \
+         {OFFSETS_PARTITIONS}={configured_count}, and serves no group in {partition_names}.",
         first_stall.topic
     );
     let advice = "If the partitions were added while the brokers were running, groups work until a \
@@ -123,7 +125,7 @@ fn grown_offsets_topic_finding(
                   groups lose their offsets: save the offsets with kafka-consumer-groups.sh first. \
                   If all brokers have restarted since, search this broker's log for \"Failed to \
                   load\".";
-    (first_stall.index >= configured)
+    (first_stall.index >= configured_count)
         .then(|| Finding::degraded_or_advice(Check::SettingConflict, text, advice))
 }
 
@@ -132,14 +134,17 @@ pub(super) fn coordinator_findings(subject: &Subject<'_>) -> Vec<Finding> {
     findings_for_stalls(
         subject,
         |broker| &broker.stalled_coordinators,
-        |id, first_stall, names| {
-            // The stalls are sorted by partition. If the first is beyond the broker's partition
-            // count, so are all others.
-            if let Some(finding) = grown_offsets_topic_finding(subject, id, first_stall, names) {
+        |id, first_stall, partition_names| {
+            // The stalls are sorted by partition index. If the first stalled partition is beyond
+            // the partition count that the broker uses, so are all others.
+            if let Some(finding) =
+                grown_offsets_topic_finding(subject, id, first_stall, partition_names)
+            {
                 return finding;
             }
 
-            let text = format!("The group coordinator of broker {id} has not loaded {names}.");
+            let text =
+                format!("The group coordinator of broker {id} has not loaded {partition_names}.");
             let advice = "The consumer groups of those partitions cannot join or commit. The \
                           broker's log says why: search for \"Failed to load\". If there is no \
                           such line, compare offsets.topic.num.partitions on all brokers with the \
@@ -154,7 +159,8 @@ pub(super) fn coordinator_findings(subject: &Subject<'_>) -> Vec<Finding> {
 
 /// Reports the open transactions that block consumers for longer than the transaction timeout.
 pub(super) fn hanging_transaction_findings(subject: &Subject<'_>) -> Vec<Finding> {
-    // A coordinator that cannot write ends no transaction, not even one that it has committed.
+    // A transaction coordinator that cannot write to `__transaction_state` cannot complete any
+    // transaction, even one that it has decided to commit.
     let coordinators_are_blocked =
         subject
             .counts
@@ -162,7 +168,7 @@ pub(super) fn hanging_transaction_findings(subject: &Subject<'_>) -> Vec<Finding
             .is_some_and(|counts| {
                 counts[Condition::Offline as usize] + counts[Condition::UnderMinIsr as usize] > 0
             });
-    let next_step = if coordinators_are_blocked {
+    let abort_advice = if coordinators_are_blocked {
         "Do not abort the transaction yet: its coordinator may be waiting for a partition of \
          __transaction_state that rejects writes. Repair that topic first."
     } else {
@@ -173,12 +179,13 @@ pub(super) fn hanging_transaction_findings(subject: &Subject<'_>) -> Vec<Finding
     let mut findings = findings_for_stalls(
         subject,
         |broker| &broker.hanging_transactions,
-        |_, first_stall, names| {
-            let text =
-                format!("An open transaction blocks consumers with read_committed in {names}.");
+        |_, first_stall, partition_names| {
+            let text = format!(
+                "An open transaction blocks consumers with read_committed in {partition_names}."
+            );
             let advice = format!(
                 "In {}-{}, the transaction has been stuck at offset {} for at least {}, longer \
-                 than transaction.max.timeout.ms, and holds back up to {}. {next_step}",
+                 than transaction.max.timeout.ms, and holds back up to {}. {abort_advice}",
                 first_stall.topic,
                 first_stall.index,
                 number(first_stall.offset),
@@ -189,8 +196,8 @@ pub(super) fn hanging_transaction_findings(subject: &Subject<'_>) -> Vec<Finding
         },
     );
 
-    // No transaction can end in a topic that is below its minimum ISR, so it does not count as
-    // hanging there.
+    // A partition below its minimum ISR rejects the markers that end a transaction. So drop a
+    // finding if each of its topics has such a partition: the transaction is only waiting.
     let rejects_writes = |name: &str| {
         subject
             .counts

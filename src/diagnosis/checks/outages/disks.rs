@@ -1,5 +1,6 @@
-//! A volume that is nearly full, or will be. kraftd cannot know what messages are worth, so the
-//! finding has facts and the remedies that lose nothing, but no command that deletes.
+//! Reports volumes that are nearly full or are filling up. kraftd cannot know which messages are
+//! dispensable, so a finding suggests only remedies that lose no messages, and no command that
+//! deletes any.
 
 use std::cmp::Reverse;
 
@@ -15,12 +16,14 @@ use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::finding::{Finding, Severity};
 
-/// An urgent volume is Critical if it will be full within this time. A volume is urgent if it
-/// has reached the warning level, or if its lasting growth will soon fill it.
+/// A volume that has reached the warning level, or keeps growing fast, is Critical if it will be
+/// full within this time.
 const CRITICAL_MS: u64 = 15 * 60_000;
-/// An urgent volume is Degraded if it will be full within this time.
+/// A volume that has reached the warning level, or keeps growing fast, is Degraded if it will be
+/// full within this time.
 const DEGRADED_MS: u64 = 24 * 3_600_000;
-/// An urgent volume is also Degraded if it has fewer free bytes than this.
+/// A volume that has reached the warning level, or keeps growing fast, is also Degraded if it has
+/// fewer free bytes than this.
 const BROKER_FREE_BYTES_MIN: i64 = 10 << 30;
 
 /// A controller's volume is reported only with fewer free bytes than this. A controller needs space
@@ -54,8 +57,9 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
 }
 
 fn finding(subject: &Subject<'_>, disk: &Disk, warn_percent: i64) -> Finding {
-    // For an urgent disk, prefer the forecast, which ignores a short burst while the disk is
-    // below the warning level. Otherwise extrapolate the present rate.
+    // A disk is urgent if it has reached the warning level, or if sustained growth will soon fill
+    // it. For such a disk, prefer `forecast_ms`, which ignores short bursts below the warning
+    // level. Otherwise extrapolate the present rate.
     let is_urgent = disk.is_urgent(warn_percent);
     let forecast_ms = if is_urgent {
         disk.forecast_ms(warn_percent)
@@ -75,12 +79,13 @@ fn finding(subject: &Subject<'_>, disk: &Disk, warn_percent: i64) -> Finding {
         (Check::DiskHigh, Severity::Advice)
     };
 
-    let condition = if check == Check::DiskGrowing {
+    let forecast_assumption = if check == Check::DiskGrowing {
         "If a recent burst goes on"
     } else {
         "At the present rate"
     };
-    let forecast = full_in_ms.map(|ms| format!(" {condition}, it will be full in {}.", span(ms)));
+    let forecast =
+        full_in_ms.map(|ms| format!(" {forecast_assumption}, it will be full in {}.", span(ms)));
     let text = format!(
         "The disk of broker {} with {} is {} % full: {} of {} are free.{}",
         disk.broker,
@@ -102,17 +107,17 @@ fn finding(subject: &Subject<'_>, disk: &Disk, warn_percent: i64) -> Finding {
     }
     advice.extend(remedies(subject.image(), disk, &topics));
 
-    // An alert names the first of the finding's topics as the cause. So name none if a move between
-    // log directories or other files fill the disk.
+    // An alert names the finding's first topic as the cause. So list no topics if the disk is being
+    // filled by a move between log directories, or by files that are not replicas.
     let are_topics_the_cause = disk.copies.is_empty() && !is_filled_by_other_files(disk);
-    let causes = if are_topics_the_cause {
+    let causing_topics = if are_topics_the_cause {
         &topics[..]
     } else {
         &[]
     };
     Finding {
         brokers: vec![disk.broker],
-        topics: causes
+        topics: causing_topics
             .iter()
             .map(|topic| topic.name.as_str().into())
             .collect(),
@@ -120,18 +125,18 @@ fn finding(subject: &Subject<'_>, disk: &Disk, warn_percent: i64) -> Finding {
     }
 }
 
-/// Returns `rate` if it is more than a tenth of the volume's growth, and otherwise 0.
+/// Returns `rate` if it is more than a tenth of the whole volume's growth rate, and otherwise 0.
 fn relevant_rate(disk: &Disk, rate: i64) -> i64 {
-    let growth = disk.rate.max(disk.lasting_rate);
-    if growth > 0 && rate > growth / 10 {
+    let volume_growth_rate = disk.rate.max(disk.lasting_rate);
+    if volume_growth_rate > 0 && rate > volume_growth_rate / 10 {
         rate
     } else {
         0
     }
 }
 
-/// Whether data of this size and growth rate is worth naming: it takes more than 2 % of the used
-/// space, or has a relevant rate.
+/// Whether data of this size and growth rate is worth naming in the advice: it takes more than 2 %
+/// of the used space, or causes more than a tenth of the volume's growth.
 fn is_relevant(disk: &Disk, size: i64, rate: i64) -> bool {
     size > disk.used() / 50 || relevant_rate(disk, rate) > 0
 }
@@ -145,7 +150,8 @@ fn relevant_topics(disk: &Disk) -> Vec<&TopicSize> {
     topics
 }
 
-/// Whether most of the bytes or of the growth are outside the replicas.
+/// Whether files other than Kafka's replicas account for more than half of the used space or of the
+/// growth.
 fn is_filled_by_other_files(disk: &Disk) -> bool {
     disk.other_bytes > disk.used() / 2 || relevant_rate(disk, disk.other_rate) > disk.rate / 2
 }
@@ -168,7 +174,7 @@ fn describe_topic_sizes<'a>(topics: impl IntoIterator<Item = &'a TopicSize>) -> 
     }))
 }
 
-/// Sentences that say what takes the space on the disk.
+/// Describes for the user what takes the space on the disk, as a list of sentences.
 fn describe_usage(disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
     let mut sentences = Vec::new();
     if is_relevant(disk, disk.other_bytes, disk.other_rate) {
@@ -198,7 +204,8 @@ fn describe_usage(disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
     sentences
 }
 
-/// Sentences that say how to get space, the cheapest way first. None of the ways loses a message.
+/// Returns the advice on how to get more space, one sentence for each option, the cheapest first.
+/// No option loses messages.
 fn remedies(image: &Image, disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
     let broker = disk.broker;
     let mut remedies = Vec::new();
@@ -209,10 +216,10 @@ fn remedies(image: &Image, disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
         remedies.push(OTHER_FILES_ADVICE.to_owned());
     }
 
-    let active_brokers = image
+    let active_broker_count = image
         .brokers()
         .values()
-        .filter(|registered| registered.is_active())
+        .filter(|registration| registration.is_active())
         .count();
     let mut can_reassign = false;
     for topic in topics
@@ -224,20 +231,24 @@ fn remedies(image: &Image, disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
         let stays_on_broker = |state: &Partition<'_>| {
             state.has_replica(broker) && !state.removing().contains(&broker)
         };
-        let remaining = Vec::from_iter(states.filter(stays_on_broker));
-        if remaining.is_empty() {
+        let remaining_partitions = Vec::from_iter(states.filter(stays_on_broker));
+        if remaining_partitions.is_empty() {
             remedies.push(format!(
                 "Topic {name} is being reassigned to other brokers; its space is freed a minute \
                  after that ends."
             ));
-        } else if remaining.iter().any(|state| !state.isr().contains(&broker)) {
+        } else if remaining_partitions
+            .iter()
+            .any(|state| !state.isr().contains(&broker))
+        {
             remedies.push(format!("The broker has not copied all of {name} yet."));
         }
 
-        // A replica can be reassigned only if some active broker has none of that partition.
-        can_reassign |= remaining
+        // A replica can be reassigned only if some active broker has no replica of that partition
+        // yet.
+        can_reassign |= remaining_partitions
             .iter()
-            .any(|state| state.replicas().len() < active_brokers);
+            .any(|state| state.replicas().len() < active_broker_count);
     }
 
     if !disk.spares.is_empty() && !disk.topics.is_empty() {

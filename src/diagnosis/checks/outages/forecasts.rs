@@ -1,4 +1,5 @@
-//! The failures that are about to happen. These rules read no partitions, so `can-stop` runs them.
+//! Reports imminent failures: filling disks and expiring certificates. These rules need no survey
+//! of all partitions, so `kraftd can-stop` runs them too.
 
 use super::{clients, disks};
 use crate::facts::subject::Subject;

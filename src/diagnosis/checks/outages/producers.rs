@@ -6,11 +6,12 @@ use crate::checks::table::Check;
 use crate::facts::subject::Subject;
 use crate::finding::{Finding, Severity};
 
-/// Reports a lasting rate of new producer ids that reaches the configured limit.
+/// Reports that new producer ids are being allocated at a sustained rate that reaches the
+/// configured warning rate.
 pub(crate) fn producer_flood_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let limit = subject.safeguard_policy().producers_warn_rate();
+    let warn_rate = subject.safeguard_policy().producers_warn_rate();
     let mut rates = subject.timeline.producers.rates(subject.as_of);
-    let rate = rates.find(|rate| rate.is_lasting && rate.per_second >= limit)?;
+    let rate = rates.find(|rate| rate.is_lasting && rate.per_second >= warn_rate)?;
 
     let text = format!(
         "About {} new producers have started each second for {}, at {} {}.",

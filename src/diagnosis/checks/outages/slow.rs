@@ -17,7 +17,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     replications.filter_map(|replication| finding(subject, replication.slowness.as_ref()?))
 }
 
-/// Reports a slow follower, unless it is inactive or has the finding of a sick broker.
+/// Reports a slow follower, unless the broker is inactive or is already reported as sick.
 fn finding(subject: &Subject<'_>, slowness: &Slowness) -> Option<Finding> {
     let id = slowness.broker;
     let broker = subject
@@ -63,7 +63,8 @@ fn finding(subject: &Subject<'_>, slowness: &Slowness) -> Option<Finding> {
     };
     finding.brokers = vec![id];
 
-    // If the scope is a topic, the finding is kept only if it names that topic.
+    // If the user asked about one topic, only findings that name the topic are kept. So name it if
+    // the slow broker is in one of its ISRs.
     if let Scope::Topic(name) = subject.scope {
         let mut partitions = subject.image().topic_by_name(name)?.partitions();
         if partitions.any(|(_, state)| state.isr().contains(&id)) {
@@ -73,23 +74,25 @@ fn finding(subject: &Subject<'_>, slowness: &Slowness) -> Option<Finding> {
     Some(finding)
 }
 
-/// Suggests to stop the slow broker, unless it is only busy catching up or a stop would harm
-/// partitions.
+/// Returns the advice and the action for a slow broker. Suggests stopping the broker, unless it is
+/// busy catching up on other replicas or a stop would harm partitions.
 fn next_step(subject: &Subject<'_>, id: i32) -> (String, Action) {
     let is_copying = [false, true].into_iter().any(|is_reassignment| {
         let progress = subject.facts.progress(subject.image(), id, is_reassignment);
         progress.is_some_and(|progress| progress.copied > 0)
     });
 
-    let can_stop = format!("`kraftd can-stop --node {id}`");
+    let can_stop_command = format!("`kraftd can-stop --node {id}`");
     if is_copying {
         let text = "The broker is also catching up on other replicas, which can cause the delay.";
         (text.to_owned(), Action::Inspect(id))
     } else if StopCost::of_broker(subject, id).harms_working_partitions {
-        let text = format!("Stopping it would affect the partitions that {can_stop} lists.");
+        let text =
+            format!("Stopping it would affect the partitions that {can_stop_command} lists.");
         (text, Action::Inspect(id))
     } else {
-        let text = format!("If the delay hurts, stop broker {id} once {can_stop} allows it.");
+        let text =
+            format!("If the delay hurts, stop broker {id} once {can_stop_command} allows it.");
         (text, Action::StopBroker(id))
     }
 }

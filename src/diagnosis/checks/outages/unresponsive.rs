@@ -1,4 +1,4 @@
-//! A broker that keeps its session, but lets its clients wait for seconds.
+//! Reports a broker that still sends heartbeats, but takes seconds to respond to clients.
 
 use kraftd_core::types::format::span;
 use kraftd_core::types::{NodeId, NoteKind};
@@ -14,9 +14,9 @@ const ADVICE: &str = "Check its garbage collection log, heap, CPU and disks, and
 
 pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     subject.facts.brokers.iter().filter_map(|(&id, broker)| {
-        let slow = broker.slow_response.value().copied().flatten()?;
+        let slow_response = broker.slow_response.value().copied().flatten()?;
         let is_reported = subject.concerns(&[id]) && !is_explained(subject, id);
-        is_reported.then(|| finding(id, slow))
+        is_reported.then(|| finding(id, slow_response))
     })
 }
 
@@ -27,12 +27,12 @@ fn is_explained(subject: &Subject<'_>, id: i32) -> bool {
     !is_active || subject.quorum().has_note(NodeId(id), NoteKind::Sick)
 }
 
-fn finding(id: i32, slow: SlowResponse) -> Finding {
+fn finding(id: i32, slow_response: SlowResponse) -> Finding {
     let text = format!(
         "Broker {id} is slow to respond, so its clients wait: a request took {} or more, compared \
          with {} at the other brokers.",
-        span(slow.response_ms),
-        span(slow.peers_ms)
+        span(slow_response.response_ms),
+        span(slow_response.peers_ms)
     );
     Finding {
         brokers: vec![id],

@@ -7,8 +7,9 @@ use crate::facts::members::Quorum;
 use crate::facts::voter::{Answer, AnswerRoute};
 use crate::{Check, Finding};
 
-/// Whether nothing listens at an address that the user has given, and the leader shows that no
-/// voter is missing there.
+/// Whether nothing listens at an address that the user has given, while the quorum has a leader and
+/// this process can reach the advertised addresses. The caller has checked that no voter has this
+/// address.
 fn is_outdated_address(quorum: &Quorum<'_>, answer: &Answer) -> bool {
     let step = answer.failure().map(|failure| failure.step);
     matches!(step, Some(CallStep::Name | CallStep::Connect))
@@ -16,8 +17,8 @@ fn is_outdated_address(quorum: &Quorum<'_>, answer: &Answer) -> bool {
         && !quorum.is_outside_network
 }
 
-/// Builds the finding for an outdated address: the cluster is in order, and only the operator's
-/// list of addresses is not.
+/// Builds the finding for an outdated address in the operator's list of controllers. The cluster
+/// itself has no problem.
 fn outdated_address_finding(answer: &Answer) -> Finding {
     let address = &answer.address;
     let text = format!("No controller listens at {address}, and no voter has that address.");
@@ -26,8 +27,8 @@ fn outdated_address_finding(answer: &Answer) -> Finding {
     Finding::degraded_or_advice(Check::GhostRegistration, text, advice)
 }
 
-/// Reports the problems at addresses that belong to no member. Without a voter set, any of these
-/// addresses may be a voter's.
+/// Reports the failed queries and foreign clusters at addresses that belong to no known controller.
+/// If the voter set is unknown, any of these addresses may belong to a voter.
 pub(super) fn other_address_findings(quorum: &Quorum<'_>) -> Vec<Finding> {
     let answers = quorum.answers.iter().filter(|answer| {
         let mut member_addresses = quorum.members.iter().flat_map(|member| &member.address);

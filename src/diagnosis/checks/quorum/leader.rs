@@ -1,4 +1,4 @@
-//! Why the quorum has no leader, or none that commits.
+//! Reports why the quorum has no leader, or why its leader cannot commit.
 
 use kraftd_common::reason::PortSymptom;
 use kraftd_core::node::Status;
@@ -16,7 +16,8 @@ use crate::facts::since::Since;
 use crate::facts::voter::VoterFacts;
 use crate::{Check, Finding, health};
 
-/// Reports conflicting metadata logs for which a voter waits for the operator's choice.
+/// Reports that a voter has halted because of conflicting metadata logs, and waits for the operator
+/// to choose which log to keep.
 pub(super) fn conflicting_logs_finding(quorum: &Quorum<'_>) -> Option<Finding> {
     let statuses = || {
         quorum
@@ -24,13 +25,13 @@ pub(super) fn conflicting_logs_finding(quorum: &Quorum<'_>) -> Option<Finding> {
             .iter()
             .filter_map(|(_, view)| view.local_status.as_ref())
     };
-    let awaiting_choice =
+    let halted_status =
         statuses().find(|status| status.conflict.is_some_and(HistoryConflict::awaits_choice))?;
-    let halted_id = awaiting_choice.key.id;
+    let halted_id = halted_status.key.id;
     let conflict = statuses().filter_map(|status| status.conflict).max()?;
 
-    // If the leader's epoch has jumped past that of the conflict, the other voters have already
-    // gone on.
+    // Resolving a conflict raises the epoch to at least `least_jump`. If the leader has such an
+    // epoch, the other voters have already continued without this node.
     let leader_epoch = quorum.leader().and_then(VoterFacts::epoch);
     let conflict_finding = if leader_epoch >= Some(conflict.epoch.least_jump().0) {
         let text = format!(
@@ -56,21 +57,21 @@ pub(super) fn conflicting_logs_finding(quorum: &Quorum<'_>) -> Option<Finding> {
     })
 }
 
-/// Reports that no controller responded as leader. This is for a command, which has only the
-/// controllers' responses.
+/// Reports that no controller responded as leader. Used by commands, which have only the
+/// controllers' responses and no Raft state of their own.
 pub(super) fn missing_leader_finding(quorum: &Quorum<'_>) -> Option<Finding> {
-    let newest = quorum
+    let most_current_view = quorum
         .most_current_view()
         .filter(|view| view.replication.is_none())?;
-    if newest.denied.contains(&"DESCRIBE") {
+    if most_current_view.denied.contains(&"DESCRIBE") {
         let text = "The controllers deny DescribeQuorum.".to_owned();
         let advice = "Use --command-config with a principal that has DESCRIBE on the cluster.";
         return Some(Finding::degraded_or_advice(Check::Denied, text, advice));
     }
 
     if quorum.is_outside_network {
-        return unreachable_majority_finding(quorum, newest)
-            .or_else(|| Some(leader_out_of_reach_finding(quorum, newest)));
+        return unreachable_majority_finding(quorum, most_current_view)
+            .or_else(|| Some(leader_out_of_reach_finding(quorum, most_current_view)));
     }
     Some(leaderless_quorum_finding(quorum))
 }
@@ -121,14 +122,14 @@ pub(super) fn leaderless_quorum_finding(quorum: &Quorum<'_>) -> Finding {
     let responding_voters = voters
         .clone()
         .filter(|member| member.view.is_some() || member.error.is_none());
-    let responding = responding_voters.clone().count();
+    let responding_count = responding_voters.clone().count();
     let voter_count = quorum.voters.len();
-    let needed = majority(voter_count);
+    let majority_size = majority(voter_count);
     let text = match voter_count {
         0 => "No leader responds, and no controller reports the voter set.".to_owned(),
         _ => format!(
-            "No leader responds. Responding voters: {responding} of {voter_count}; an election \
-             needs {needed}."
+            "No leader responds. Responding voters: {responding_count} of {voter_count}; an \
+             election needs {majority_size}."
         ),
     };
 
@@ -141,42 +142,43 @@ pub(super) fn leaderless_quorum_finding(quorum: &Quorum<'_>) -> Finding {
     };
     let has_other_directory =
         |member: &&Controller<'_>| other_directory_finding(quorum, member).is_some();
-    let in_recovery = responding_voters
+    let recovering_count = responding_voters
         .clone()
         .filter_map(recovering_finding)
         .count();
-    let halted = responding_voters.clone().filter(is_halted).count();
-    let with_other_directory = responding_voters.filter(has_other_directory).count();
+    let halted_count = responding_voters.clone().filter(is_halted).count();
+    let other_directory_count = responding_voters.filter(has_other_directory).count();
 
-    // Count the missing voters by what their address has shown.
-    let with_wrong_process = voters
+    // Count the missing voters at whose address a wrong process listens, and those whose port is
+    // closed.
+    let wrong_process_count = voters
         .clone()
         .filter_map(|member| advice_for_wrong_process(quorum, member))
         .count();
-    let with_closed_port = voters
+    let closed_port_count = voters
         .filter(|member| port_symptom(member) == Some(PortSymptom::Refuses))
         .count();
 
-    let lacks_majority = responding < needed;
+    let lacks_majority = responding_count < majority_size;
     let advice = if lacks_majority
-        && with_wrong_process > 0
-        && responding + with_wrong_process >= needed
+        && wrong_process_count > 0
+        && responding_count + wrong_process_count >= majority_size
     {
         "Enough processes are running, but not as voters of this cluster: see the other findings."
-    } else if lacks_majority && responding + with_closed_port == voter_count {
+    } else if lacks_majority && responding_count + closed_port_count == voter_count {
         "Start the missing voters with their original metadata directories; do not format them. If \
          the disks of a majority are lost, see `kraftd help recover`."
     } else if lacks_majority {
         "Bring the missing voters back with their original metadata directories; do not format \
          them. If the disks of a majority are lost, see `kraftd help recover`."
-    } else if responding - with_other_directory < needed {
+    } else if responding_count - other_directory_count < majority_size {
         "Too few voters are running with their original metadata directories. Restart the others \
          with their original directories, or use `kraftd recover` with the directory of an intact \
          voter."
-    } else if responding - halted < needed {
+    } else if responding_count - halted_count < majority_size {
         "A voter with a conflicting metadata log does not vote. Start any missing voter, and keep \
          all logs."
-    } else if responding - in_recovery < needed {
+    } else if responding_count - recovering_count < majority_size {
         "Too few voters have an intact log to elect a leader by themselves. Start any missing \
          voter, or follow the advice in the log of a voter that is recovering from a data loss."
     } else {
@@ -185,19 +187,22 @@ pub(super) fn leaderless_quorum_finding(quorum: &Quorum<'_>) -> Finding {
     Finding::degraded_or_advice(Check::NoLeader, text, advice)
 }
 
-/// Reports that the controllers themselves cannot reach enough voters for an election. That holds
-/// wherever this command runs.
-fn unreachable_majority_finding(quorum: &Quorum<'_>, newest: &VoterFacts) -> Option<Finding> {
+/// Reports that the responding controllers cannot reach enough voters for an election. The evidence
+/// comes from the controllers, so it holds even if this command runs behind a port-forward.
+fn unreachable_majority_finding(
+    quorum: &Quorum<'_>,
+    most_current_view: &VoterFacts,
+) -> Option<Finding> {
     let members = quorum.members.iter();
-    let silent = members.filter(|member| is_silent_for_all(quorum, member.id));
-    let silent_voters = silent.filter_map(|member| {
+    let silent_members = members.filter(|member| is_silent_for_all(quorum, member.id));
+    let silent_voters = silent_members.filter_map(|member| {
         let address = member.voter.and(member.address.as_ref())?;
         Some(format!("voter {} at {address}", member.id))
     });
     let silent_voters = Vec::from_iter(silent_voters);
 
     let can_elect = quorum.voters.len() >= silent_voters.len() + majority(quorum.voters.len());
-    if newest.leader().is_some() || silent_voters.is_empty() || can_elect {
+    if most_current_view.leader().is_some() || silent_voters.is_empty() || can_elect {
         return None;
     }
 
@@ -211,27 +216,27 @@ fn unreachable_majority_finding(quorum: &Quorum<'_>, newest: &VoterFacts) -> Opt
     Some(Finding::degraded_or_advice(Check::NoLeader, text, advice))
 }
 
-/// The finding for a command behind a port-forward that has not reached the leader. Only the view
-/// of another controller can tell whether there is one.
-fn leader_out_of_reach_finding(quorum: &Quorum<'_>, newest: &VoterFacts) -> Finding {
+/// Builds the finding for a command that runs behind a port-forward and has not reached the leader.
+/// Only the response of another controller, `most_current_view`, can show whether a leader exists.
+fn leader_out_of_reach_finding(quorum: &Quorum<'_>, most_current_view: &VoterFacts) -> Finding {
     let advice = "Run this command where the advertised addresses work, or add a port-forward to \
                   each controller to --bootstrap-controller.";
 
     let leader = quorum
         .members
         .iter()
-        .find(|member| Some(member.id) == newest.leader());
+        .find(|member| Some(member.id) == most_current_view.leader());
     let failure =
         leader.and_then(|member| Some((member.address.as_ref()?, member.error.as_ref()?)));
 
-    let (check, text) = match (newest.leader(), failure) {
+    let (check, text) = match (most_current_view.leader(), failure) {
         (Some(id), Some((address, error))) => (
             Check::OutOfReach,
             format!(
                 "Node {id} is reported as the leader, but cannot be reached at {address}: {error}."
             ),
         ),
-        (None, _) if newest.hint.is_some() => (
+        (None, _) if most_current_view.hint.is_some() => (
             Check::NoLeader,
             "The controllers that can be reached from here have no leader.".to_owned(),
         ),
@@ -249,11 +254,12 @@ pub(super) fn leader_disk_stall_finding(quorum: &Quorum<'_>) -> Option<Finding> 
     let leader_status = quorum.leader()?.local_status.as_ref()?;
     let overdue_ms = leader_status.disk_overdue_ms?;
 
-    let others = quorum
+    let other_members = quorum
         .members
         .iter()
         .filter(|member| member.id != leader_status.key.id);
-    let fetch_ages = others.filter_map(|member| member.voter.and(member.progress)?.fetch_age_ms);
+    let fetch_ages =
+        other_members.filter_map(|member| member.voter.and(member.progress)?.fetch_age_ms);
     let fetching_count = fetch_ages
         .filter(|age_ms| *age_ms < TOLERATED_DELAY_MS)
         .count();

@@ -1,5 +1,5 @@
-//! The rules for the quorum. They compare the responses of the controllers, which a command has
-//! just collected or a running node keeps up to date.
+//! The diagnostic rules for the controller quorum. The rules compare the controllers' responses,
+//! which a command has just collected or which a running node refreshes continuously.
 
 mod addresses;
 mod leader;
@@ -18,18 +18,20 @@ use crate::finding::{Finding, Severity};
 use crate::health;
 use crate::remedies::Action;
 
-/// The findings of `kraftd quorum`. `local_status` is the status of the running node that has
-/// collected the responses; a command has none.
+/// Compares the controllers' responses, and returns the findings that `kraftd quorum` prints.
+/// `local_status` is the status of the running node that has collected the responses, or `None` in
+/// a command.
 pub fn compare_controllers(quorum: &Quorum<'_>, local_status: Option<&Status>) -> Vec<Finding> {
-    // Java controllers do not halt for conflicting logs. With a Java voter, the conflict is
-    // reported for each halted voter instead.
+    // Java controllers do not halt for conflicting metadata logs. So if any voter runs Java, the
+    // conflict is reported for each halted kraftd voter, and not for the whole quorum.
     let log_conflict = if quorum.java_voters().is_empty() {
         leader::conflicting_logs_finding(quorum)
     } else {
         None
     };
 
-    // The conflict explains the missing leader, and the usual advice for that would mislead.
+    // Conflicting logs explain why there is no leader, so omit the usual `no-leader` finding, whose
+    // advice would mislead.
     if log_conflict.is_some() && quorum.leader().is_none() {
         let mut findings = Vec::from_iter(log_conflict);
         if !quorum.is_outside_network {
@@ -43,7 +45,7 @@ pub fn compare_controllers(quorum: &Quorum<'_>, local_status: Option<&Status>) -
     }
 
     let phase = QuorumPhase::of(quorum, local_status);
-    let no_leader = match (phase, local_status) {
+    let no_leader_finding = match (phase, local_status) {
         (QuorumPhase::Forming, _) => Some(leader::first_election_finding(quorum)),
         (QuorumPhase::HandingOver, Some(status)) => Some(leader::handover_finding(status)),
         (QuorumPhase::Leaderless, Some(status)) => Some(lost_leader_finding(quorum, status)),
@@ -52,7 +54,7 @@ pub fn compare_controllers(quorum: &Quorum<'_>, local_status: Option<&Status>) -
     };
 
     let mut findings =
-        Vec::from_iter(no_leader.or_else(|| leader::leader_disk_stall_finding(quorum)));
+        Vec::from_iter(no_leader_finding.or_else(|| leader::leader_disk_stall_finding(quorum)));
     findings.extend(log_conflict);
     findings.extend(
         quorum
@@ -62,15 +64,16 @@ pub fn compare_controllers(quorum: &Quorum<'_>, local_status: Option<&Status>) -
     );
     findings.extend(addresses::other_address_findings(quorum));
 
-    // A voter of a new cluster has no log that its start could harm.
+    // In a new cluster, the voters have empty logs, so starting one cannot lose metadata and needs
+    // no warning.
     if phase != QuorumPhase::Forming {
         voters::warn_of_fatal_faults(quorum, local_status, &mut findings);
     }
     findings
 }
 
-/// The finding for a running node without a leader. Unlike a command, it knows since when it has
-/// had none.
+/// Builds the finding for a running node that has no leader. Unlike a command, the node knows since
+/// when the leader has been missing.
 fn lost_leader_finding(quorum: &Quorum<'_>, status: &Status) -> Finding {
     Finding {
         text: node::describe_missing_leader(status, status.at),
@@ -83,7 +86,8 @@ fn local_status_in(facts: &ClusterFacts) -> Option<&Status> {
     facts.node.as_ref().map(|node| &*node.status)
 }
 
-/// Whether no leader can serve the metadata log.
+/// Whether no controller responds or the quorum has no leader, so that the metadata log cannot be
+/// fetched.
 pub fn lacks_leader(facts: &ClusterFacts) -> bool {
     let quorum = facts.controllers();
     let no_controller_responds = quorum.views.is_empty() && !facts.answers.is_empty();
@@ -100,7 +104,8 @@ fn is_leaderless(quorum: &Quorum<'_>, findings: &[Finding]) -> bool {
         && checks.any(|check| matches!(check, Check::NoLeader | Check::TwoHistories))
 }
 
-/// Marks each voter that has a finding as doubted. A stop must not rely on such a voter, even if it
+/// Sets `is_doubted` on each voter that has a finding other than `shared-id`. When deciding whether
+/// another node can be stopped, such a voter does not count toward the majority, even if it
 /// fetches.
 pub fn mark_doubted_voters(facts: &mut ClusterFacts) {
     let mut findings = compare_controllers(&facts.controllers(), local_status_in(facts));
@@ -113,8 +118,8 @@ pub fn mark_doubted_voters(facts: &mut ClusterFacts) {
     }
 }
 
-/// The findings of [`compare_controllers`] with their final severities, and those that the kraftd
-/// controllers report themselves.
+/// Returns all findings about the quorum: the results of [`compare_controllers`] with their final
+/// severities, and the findings that the kraftd controllers report themselves.
 pub fn findings(facts: &ClusterFacts, now: Timestamp) -> Vec<Finding> {
     let quorum = facts.controllers();
     let local_status = local_status_in(facts);
@@ -134,34 +139,35 @@ pub fn findings(facts: &ClusterFacts, now: Timestamp) -> Vec<Finding> {
     );
 
     // Several nodes can report that the commits have stalled, but one such finding is enough.
-    let of_local_node = facts
+    let local_findings = facts
         .node
         .iter()
         .flat_map(|local_node| node::findings(local_node, now));
-    let reported = quorum.local_statuses().flat_map(|view| {
+    let reported_findings = quorum.local_statuses().flat_map(|view| {
         view.report
             .findings
             .iter()
             .map(|finding| node::finding_from_report(view.key.id, finding))
     });
     let is_stall = |finding: &Finding| finding.check == Check::CommitsStalled;
-    for finding in of_local_node.chain(reported) {
+    for finding in local_findings.chain(reported_findings) {
         let is_duplicate = is_stall(&finding) && findings.iter().any(is_stall);
         if !is_duplicate {
             findings.push(finding);
         }
     }
 
-    let refused = Vec::from_iter(
+    let reported_refusals = Vec::from_iter(
         quorum
             .local_statuses()
             .flat_map(|view| view.report.refusals.clone()),
     );
-    findings.extend(refusals::findings(&refused, &facts.quorum, now));
+    findings.extend(refusals::findings(&reported_refusals, &facts.quorum, now));
     findings
 }
 
-/// Makes all problems Unknown if a command cannot see the quorum, and Critical if it is down.
+/// Sets the severity of all problems to Unknown if a command cannot query the quorum, or to
+/// Critical if the quorum has unexpectedly lost its leader. Stalled commits are Critical too.
 fn adjust_severities(findings: &mut [Finding], quorum: &Quorum<'_>, local_status: Option<&Status>) {
     let hides_quorum =
         |finding: &Finding| matches!(finding.check, Check::OutOfReach | Check::Denied);
@@ -179,9 +185,9 @@ fn adjust_severities(findings: &mut [Finding], quorum: &Quorum<'_>, local_status
     }
 }
 
-/// Adds what only a running node knows: since when a voter is missing. The node's status page
-/// cannot show the table of `kraftd quorum`, so the first such finding without a remedy gets that
-/// command.
+/// Adds to the finding of each missing or lagging voter since when the fault exists, which only a
+/// running node knows. The first such finding without a remedy also gets `kraftd quorum` as its
+/// remedy, because the node's status page cannot show that command's table.
 fn add_local_details(findings: &mut [Finding], quorum: &Quorum<'_>, status: &Status) {
     // The command needs the address of a controller that has responded.
     let mut needs_command = !quorum.views.is_empty();

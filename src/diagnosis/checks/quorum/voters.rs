@@ -19,8 +19,8 @@ use crate::{Check, Finding, health};
 /// A replica counts as running if its last fetch is at most this old. A running replica fetches at
 /// least every 500 ms.
 const FETCH_AGE_MS_MAX: u64 = 1_500;
-/// A lag or a silence is reported from this duration on. Shorter ones occur in a healthy quorum
-/// under load.
+/// A voter is reported once it has lagged or has not responded for this long. Shorter delays occur
+/// in a healthy quorum under load.
 pub(super) const TOLERATED_DELAY_MS: u64 = 5_000;
 /// The level of metadata.version 4.4-IV2, which UnregisterController needs.
 const UNREGISTER_MIN_LEVEL: i16 = 33;
@@ -39,18 +39,19 @@ pub(super) fn member_findings(
     member: &Controller<'_>,
 ) -> impl Iterator<Item = Finding> + use<> {
     // Report only the first reason why a voter does not replicate.
-    let replication = log_conflict_finding(member, !quorum.java_voters().is_empty())
+    let replication_finding = log_conflict_finding(member, !quorum.java_voters().is_empty())
         .or_else(|| other_directory_finding(quorum, member))
         .or_else(|| slow_disk_finding(member))
         .or_else(|| recovering_finding(member))
         .or_else(|| not_following_finding(quorum, member))
         .or_else(|| not_voting_finding(quorum, member));
 
-    // A failed query proves nothing from behind a port-forward, and a running node queries only the
-    // voters. In both cases, rely on what the controllers report of this member.
+    // Behind a port-forward, a failed query proves nothing. And a running node does not query
+    // non-voters at all. In both cases, rely on what the other controllers report about this
+    // member.
     let cannot_query =
         quorum.is_outside_network || (quorum.is_from_running_node() && member.voter.is_none());
-    let contact = if cannot_query {
+    let reachability_finding = if cannot_query {
         wrong_address_finding(quorum, member).or_else(|| reported_silence_finding(quorum, member))
     } else {
         unreachable_member_finding(quorum, member)
@@ -58,8 +59,8 @@ pub(super) fn member_findings(
     };
 
     let findings = [
-        contact,
-        replication,
+        reachability_finding,
+        replication_finding,
         stale_voter_set_finding(quorum, member),
         differing_topics_finding(quorum, member),
         broken_link_finding(quorum, member),
@@ -72,21 +73,21 @@ pub(super) fn member_findings(
     })
 }
 
-/// Reports a controller that does not follow the leader. What the leader and the other voters know
-/// of a starting controller may be about its earlier process, so it only shows that the start has
-/// not ended.
+/// Reports a controller that does not follow the leader. If the controller is starting, the other
+/// voters may still report the lag or silence of its previous process. The finding then says only
+/// that the start has not finished.
 fn not_following_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
-    let behind_finding =
+    let lag_or_leader_finding =
         other_leader_finding(quorum, member).or_else(|| lag_finding(quorum, member));
 
     let state = match member.phase {
         NodePhase::Starting
-            if behind_finding.is_some() || is_silent_for_a_voter(quorum, member) =>
+            if lag_or_leader_finding.is_some() || is_silent_for_a_voter(quorum, member) =>
         {
             "has just started or reconnected, and has not fully joined the quorum yet"
         }
         NodePhase::Stopping => "is stopping",
-        _ => return behind_finding,
+        _ => return lag_or_leader_finding,
     };
 
     let noun = member.voter.map_or("Controller", |_| "Voter");
@@ -107,8 +108,8 @@ fn is_silent_for_a_voter(quorum: &Quorum<'_>, member: &Controller<'_>) -> bool {
     is_running(quorum, member) && entries.any(|entry| entry.key.id == member.id && is_silent(entry))
 }
 
-/// Whether the controller that reports this entry has had no response from that voter for
-/// [`TOLERATED_DELAY_MS`] or longer.
+/// Whether the voter in `entry` has not responded for at least [`TOLERATED_DELAY_MS`] to the
+/// controller that reported the entry.
 fn is_silent(entry: &VoterView) -> bool {
     entry.silent_ms.map(i64::unsigned_abs) >= Some(TOLERATED_DELAY_MS)
 }
@@ -121,14 +122,14 @@ fn log_conflict_finding(member: &Controller<'_>, has_java_voter: bool) -> Option
 
 /// The controller address to use in commands for Kafka's tools: the leader's, if there is one.
 pub(super) fn tool_address(quorum: &Quorum<'_>) -> String {
-    let first = quorum.views.first();
-    first
+    let most_current_view = quorum.views.first();
+    most_current_view
         .map(|(address, _)| address.to_string())
         .unwrap_or_default()
 }
 
-/// Whether a member is running. If it cannot be queried, its recent fetches at the leader show that
-/// too.
+/// Whether a controller is running: it has responded, or this process cannot query it but it has
+/// recently fetched from the leader.
 fn is_running(quorum: &Quorum<'_>, member: &Controller<'_>) -> bool {
     let fetch_age_ms = member.progress.and_then(|progress| progress.fetch_age_ms);
     member.view.is_some()
@@ -136,18 +137,20 @@ fn is_running(quorum: &Quorum<'_>, member: &Controller<'_>) -> bool {
             && fetch_age_ms.is_some_and(|ms| ms <= FETCH_AGE_MS_MAX))
 }
 
-/// Whether every other controller that responds reports a lasting silence of this member.
+/// Whether all other responding controllers that list voter `id` have had no response from it for
+/// at least [`TOLERATED_DELAY_MS`].
 pub(super) fn is_silent_for_all(quorum: &Quorum<'_>, id: NodeId) -> bool {
-    let others = quorum.views.iter().filter(|(_, view)| view.id != Some(id));
-    let entries = others.flat_map(|(_, view)| &view.voters);
+    let other_views = quorum.views.iter().filter(|(_, view)| view.id != Some(id));
+    let entries = other_views.flat_map(|(_, view)| &view.voters);
     let silences = entries
         .filter(|entry| entry.key.id == id)
         .map(|entry| entry.silent_ms.map(i64::unsigned_abs));
     silences.min().flatten() >= Some(TOLERATED_DELAY_MS)
 }
 
-/// Reports a voter that responds at an address that the user has given, but not at its recorded
-/// one. A port-forward does not explain that if the other controllers cannot reach it there either.
+/// Reports a voter that responds at an address that the user has given, but not at its address in
+/// the voter set. That is normal behind a port-forward, so it is reported only if the other
+/// controllers cannot reach the voter either.
 fn wrong_address_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let id = member.id;
     let voter = member.voter?;
@@ -182,7 +185,8 @@ fn wrong_address_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option
     ))
 }
 
-/// Reports a member that this process cannot query, if the controllers have no contact with it.
+/// Reports a controller that this process cannot query, if the other controllers have no contact
+/// with it either.
 fn reported_silence_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let has_evidence = quorum.leader().is_some() || member.silent_ms >= Some(TOLERATED_DELAY_MS);
     if !has_evidence || is_running(quorum, member) {
@@ -206,13 +210,14 @@ fn reported_silence_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Opt
     ))
 }
 
-/// What the failed query of this member has shown of its port.
+/// Returns how the member's port behaved when the query failed: it refused the connection, stayed
+/// silent, or was unreachable.
 pub(super) fn port_symptom(member: &Controller<'_>) -> Option<PortSymptom> {
     member.answer?.failure()?.symptom
 }
 
-/// The advice for an unreachable controller. Only a port that refuses connections shows that a
-/// start is needed.
+/// Returns the advice for an unreachable controller. The advice is to start the controller only if
+/// its port refuses connections, because otherwise the process may still be running.
 const fn advice_for_port(symptom: Option<PortSymptom>) -> &'static str {
     match symptom {
         Some(PortSymptom::Refuses) => "Nothing listens on its port: start it.",
@@ -254,11 +259,11 @@ pub(super) fn warn_of_fatal_faults(
     }
 }
 
-/// Whether the voter may be a Java controller. An unknown voter counts as kraftd only in a quorum
-/// that has a leader and no known Java voter.
+/// Whether the voter may be a Java controller. If its implementation is unknown, it is assumed to
+/// run kraftd only if the quorum has a leader and no known Java voter.
 fn may_run_java(quorum: &Quorum<'_>, local_status: Option<&Status>, id: NodeId) -> bool {
-    let seen_as_kraftd = local_status.and_then(|status| status.is_kraftd.get(&id).copied());
-    match seen_as_kraftd {
+    let known_is_kraftd = local_status.and_then(|status| status.is_kraftd.get(&id).copied());
+    match known_is_kraftd {
         Some(is_kraftd) => !is_kraftd,
         None if quorum.is_known_as_kraftd(id) => false,
         None => quorum.leader().is_none() || !quorum.java_voters().is_empty(),
@@ -272,23 +277,24 @@ pub(super) fn unreachable_member_finding(
 ) -> Option<Finding> {
     let id = member.id;
     let error = member.error.as_ref()?;
-    let at_address = member
+    let address_suffix = member
         .address
         .as_ref()
         .map(|address| format!(" at {address}"));
-    let failure = format!(
+    let failure_text = format!(
         "does not respond{}: {error}",
-        at_address.unwrap_or_default()
+        address_suffix.unwrap_or_default()
     );
 
-    // A node that responds elsewhere or still fetches has just stopped, or has a wrong address.
+    // If the node responds at another address or has fetched recently, it has either just stopped
+    // or has a wrong address.
     let fetch_age_ms = member.progress.and_then(|progress| progress.fetch_age_ms);
     if member.view.is_some() || fetch_age_ms.is_some_and(|ms| ms <= FETCH_AGE_MS_MAX) {
-        let text = format!("Node {id} was running a moment ago, but {failure}.");
+        let text = format!("Node {id} was running a moment ago, but {failure_text}.");
         let advice = "If it has stopped, start it. If it is running and the other controllers \
                       cannot connect either, correct its advertised.listeners (or \
                       controller.quorum.voters) and restart it.";
-        // The fetches of a node that is not a voter can be those of a broker.
+        // If the node is not a voter, the fetches may come from a broker with the same node id.
         let combined_node_advice = if member.voter.is_none() && member.view.is_none() {
             " If it is a former combined node and now only a broker, delete its registration as a \
              controller: see docs/guide/combined-nodes.md#move-without-downtime."
@@ -304,16 +310,16 @@ pub(super) fn unreachable_member_finding(
     }
 
     if member.voter.is_none() && !quorum.voters.is_empty() {
-        let text = format!("Controller {id} is registered, but is not a voter and {failure}.");
+        let text = format!("Controller {id} is registered, but is not a voter and {failure_text}.");
         return Some(ghost_registration_finding(quorum, id, text));
     }
 
     let noun = member.voter.map_or("Controller", |_| "Voter");
-    let silence = match member.silent_ms {
+    let silence_text = match member.silent_ms {
         Some(ms) => format!(" No contact for {}.", span(ms)),
         None => String::new(),
     };
-    let text = format!("{noun} {id} {failure}.{silence}");
+    let text = format!("{noun} {id} {failure_text}.{silence_text}");
     if let Some(advice) = advice_for_wrong_process(quorum, member) {
         return Some(Finding::degraded_or_advice(
             Check::Unreachable,
@@ -332,8 +338,8 @@ pub(super) fn unreachable_member_finding(
     })
 }
 
-/// The advice for an unreachable member if some process does listen at its address, so that
-/// starting the member would not help.
+/// Returns the advice for an unreachable controller if some process does listen at its address, so
+/// that starting the controller would not help. Otherwise returns `None`.
 pub(super) fn advice_for_wrong_process(
     quorum: &Quorum<'_>,
     member: &Controller<'_>,
@@ -404,7 +410,8 @@ fn ghost_registration_finding(quorum: &Quorum<'_>, id: NodeId, text: String) -> 
         let removal = Action::UnregisterController(tool_address(quorum), id);
         match quorum.leader() {
             Some(_) => finding.remedies.push(removal.into()),
-            // The voters that a follower knows can be outdated.
+            // Without a leader, the voter set may be outdated, so this controller may in fact be a
+            // voter.
             None => finding.advice = "Run this command again once the quorum has a leader.".into(),
         }
     }
@@ -417,9 +424,9 @@ fn ghost_registration_finding(quorum: &Quorum<'_>, id: NodeId, text: String) -> 
     finding
 }
 
-/// Reports a controller that has responded, and that the leader does not list as a voter. Its
-/// fetches alone would not be enough evidence: they can be those of a former combined node that is
-/// now a broker.
+/// Reports a controller that has responded, but that the leader does not list as a voter. A
+/// response is required because fetches alone may come from a former combined node that is now only
+/// a broker.
 fn not_voting_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     if member.voter.is_some() || member.view.is_none() || quorum.leader().is_none() {
         return None;
@@ -467,9 +474,9 @@ pub(super) fn other_directory_finding(
         return None;
     }
 
-    // A kraftd node reports its own directory id. For any other node, search the leader's
-    // observers. The leader lists a replaced directory there for five more minutes, so only an
-    // observer that has fetched after the voter counts.
+    // A kraftd node reports its own directory id. For any other node, look for its id among the
+    // leader's observers. The leader keeps listing an old directory as an observer for five
+    // minutes, so only an observer that has fetched more recently than the voter counts.
     let reported_key = member
         .view
         .and_then(|view| Some(view.local_status.as_ref()?.key));
@@ -490,11 +497,12 @@ pub(super) fn other_directory_finding(
         base64url(voter.directory)
     );
 
-    // A node with a quorum of its own never catches up, so the leader would refuse to add it.
-    let is_its_only_voter = member
+    // A node that was formatted as its own single-voter quorum never catches up, so the leader
+    // would refuse to add it as a voter.
+    let is_standalone = member
         .view
         .is_some_and(|view| matches!(&view.voters[..], [only] if only.key == running_key));
-    if is_its_only_voter {
+    if is_standalone {
         let advice = "Start it with the voter's original directory. If that is lost, follow the \
             advice for `stale-voter-set`.";
         return Some(Finding::degraded_or_advice(
@@ -504,7 +512,8 @@ pub(super) fn other_directory_finding(
         ));
     }
 
-    // Only a leader shows the current voter set, and that the other voters are a majority.
+    // Suggest replacing the voter only if there is a leader, which proves that the voter set is
+    // current and that the other voters form a majority.
     if quorum.leader().is_none() {
         let advice = "Start it with the voter's original directory. Only a quorum with a leader \
             can replace a voter.";
@@ -554,17 +563,18 @@ fn other_leader_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<
             (None, epoch) => format!("no leader in epoch {epoch}"),
         })
     };
-    let of_member = leader_and_epoch(member.view?)?;
-    let of_quorum = leader_and_epoch(quorum.leader()?)?;
+    let member_state = leader_and_epoch(member.view?)?;
+    let quorum_state = leader_and_epoch(quorum.leader()?)?;
 
     let text = format!(
-        "Node {} has {of_member}, but the quorum has {of_quorum}.",
+        "Node {} has {member_state}, but the quorum has {quorum_state}.",
         member.id
     );
     let advice = "This is normal during an election. If it lasts, check the network between both \
                   nodes, that both list the same voters, and that only one node was formatted with \
                   --standalone.";
-    (of_member != of_quorum).then(|| Finding::degraded_or_advice(Check::OtherLeader, text, advice))
+    (member_state != quorum_state)
+        .then(|| Finding::degraded_or_advice(Check::OtherLeader, text, advice))
 }
 
 /// Reports a running voter that is behind the leader.
@@ -574,8 +584,9 @@ fn lag_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
         return None;
     }
 
-    // The leader's figures can be those of the process before a quick restart. A kraftd follower
-    // without a high watermark has not fetched since its start, whatever the leader says.
+    // After a quick restart, the lag that the leader reports can belong to the voter's previous
+    // process. A kraftd follower without a high watermark has not fetched since its start, whatever
+    // the leader reports.
     let status = member.view.and_then(|view| view.local_status.as_ref());
     let has_not_fetched = status
         .is_some_and(|status| status.high_watermark < 0 && !status.is_recovering)
@@ -611,16 +622,16 @@ fn lag_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
 /// Reports a controller whose voter set differs from the quorum's.
 fn stale_voter_set_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let member_voters = &member.view?.voters;
-    let is_same = |a: ReplicaKey, b: ReplicaKey| a.names(b) || b.names(a);
+    let is_same_replica = |a: ReplicaKey, b: ReplicaKey| a.names(b) || b.names(a);
     let is_in_quorum = |voter: &VoterView| {
         quorum
             .voters
             .iter()
-            .any(|known| is_same(known.key, voter.key))
+            .any(|quorum_voter| is_same_replica(quorum_voter.key, voter.key))
     };
-    let agrees =
+    let has_same_voters =
         member_voters.len() == quorum.voters.len() && member_voters.iter().all(is_in_quorum);
-    if member_voters.is_empty() || agrees {
+    if member_voters.is_empty() || has_same_voters {
         return None;
     }
 
@@ -634,13 +645,14 @@ fn stale_voter_set_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Opti
     let has_static_voters = member_voters
         .iter()
         .all(|voter| voter.key.directory.is_nil());
-    // Compare the id too: a node that lags can still know the first voter as the only voter.
-    let is_its_only_voter = matches!(&member_voters[..], [only] if only.key.id == id);
+    // The only voter must be this node itself: a lagging node may still list just the cluster's
+    // first voter.
+    let is_standalone = matches!(&member_voters[..], [only] if only.key.id == id);
     let advice = if has_static_voters {
         "Set the same controller.quorum.voters, with all voters, on all nodes. Restart the changed \
          ones, and run this command again: a node that has been leader on its own has a \
          conflicting metadata log."
-    } else if is_its_only_voter {
+    } else if is_standalone {
         "The node gets the voter set from the leader: list the current voters in its \
          controller.quorum.bootstrap.servers. If it was formatted as a quorum of its own, compare \
          the logs with `kraftd diff DIR DIR`. If this node has the topics of the brokers, stop the \
@@ -670,7 +682,8 @@ fn list_voters(voters: &[VoterView]) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-/// Reports a voter whose topics differ from those of more controllers than they agree with.
+/// Reports a voter whose topics differ from another controller's at the same metadata offset, if
+/// more controllers disagree with the voter than agree with it.
 fn differing_topics_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let digest = member
         .voter
@@ -679,35 +692,35 @@ fn differing_topics_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Opt
         .as_ref()?
         .report
         .topics?;
-    let others = quorum
+    let other_statuses = quorum
         .local_statuses()
         .filter(|view| view.key.id != member.id);
-    let others = others.filter_map(|view| Some((view.key.id, view.report.topics?)));
+    let other_digests = other_statuses.filter_map(|view| Some((view.key.id, view.report.topics?)));
 
-    let differing = Vec::from_iter(
-        others
+    let differing_ids = Vec::from_iter(
+        other_digests
             .clone()
             .filter(|(_, other_digest)| digest.contradicts(*other_digest))
             .map(|(id, _)| id),
     );
-    let agreeing_count = others
+    let agreeing_count = other_digests
         .filter(|(_, other_digest)| digest.sum == other_digest.sum)
         .count();
 
     let text = format!(
         "Voter {} and node {} have different topics at the same metadata offset.",
         member.id,
-        differing.first()?
+        differing_ids.first()?
     );
     let advice = "A failover can change the topics of the cluster. Do not restart any broker or \
                   wipe any directory: the majority may have the wrong metadata. `kraftd diff DIR \
                   DIR` compares the metadata of two voters, or that of a voter and a broker.";
-    (differing.len() > agreeing_count)
+    (differing_ids.len() > agreeing_count)
         .then(|| Finding::degraded_or_advice(Check::OtherMetadata, text, advice))
 }
 
-/// Reports a running voter that gets no response from another running voter. Otherwise that would
-/// show only at the next election.
+/// Reports a running voter that gets no response from another running voter. Without this check,
+/// the broken connection would go unnoticed until the next election.
 fn broken_link_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let is_running_peer = |id| {
         let mut members = quorum.members.iter();
@@ -724,8 +737,9 @@ fn broken_link_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<F
         voters.filter(|voter| voter.key.id != member.id && is_running_peer(voter.key.id));
     let silent_peer = peers.clone().find(|peer| is_silent(peer))?;
 
-    // If the member reaches a third voter, it is probably intact, and the silent peer is at fault.
-    let suspect = if peers.all(is_silent) {
+    // If this member reaches a third voter, blame the silent peer. If it reaches none, blame the
+    // member itself.
+    let suspect_id = if peers.all(is_silent) {
         member.id
     } else {
         silent_peer.key.id
@@ -740,7 +754,7 @@ fn broken_link_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<F
     let advice = "The log of the voter that gets no response has the address and the error: check \
                   host names, firewalls, certificates and credentials.";
     Some(Finding {
-        controller: Some(suspect.0),
+        controller: Some(suspect_id.0),
         ..Finding::degraded_or_advice(Check::BrokenLink, text, advice)
     })
 }
