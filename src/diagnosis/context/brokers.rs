@@ -8,16 +8,18 @@ use crate::facts::phase::NodePhase;
 use crate::facts::subject::Subject;
 use crate::facts::timeline::BrokerEvent;
 
-/// For this long after a clean restart, a broker may catch up without that counting as a failure.
+/// For this long after a clean start, it is expected that a broker's replicas are still catching
+/// up.
 const CATCH_UP_MS: u64 = 120_000;
 
-/// Where one broker is in its life cycle, and whether an operator has intended that.
+/// Whether one broker is starting, running, stopping or down, and whether that state is planned.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BrokerContext {
-    /// A broker that was only fenced for a while also passes through [`NodePhase::Starting`].
+    /// A broker that was fenced and then unfenced without a restart also counts as
+    /// [`NodePhase::Starting`] for a while.
     pub(super) phase: NodePhase,
-    /// Whether the phase belongs to a controlled shutdown, to the start after one, or to the
-    /// broker's first start.
+    /// Whether the phase results from a controlled shutdown, from the start after such a shutdown,
+    /// or from the broker's first start.
     pub(super) is_planned: bool,
 }
 
@@ -25,8 +27,8 @@ impl BrokerContext {
     pub(super) fn of(subject: &Subject<'_>, broker: &Broker) -> Self {
         let id = broker.id.0;
         let last_event = subject.timeline.broker_state(id);
-        let unchanged_ms = last_event.map(|(time, _)| age_ms(time, subject.as_of));
-        let has_changed_within = |limit_ms| unchanged_ms.is_some_and(|ms| ms < limit_ms);
+        let last_event_age_ms = last_event.map(|(time, _)| age_ms(time, subject.as_of));
+        let has_changed_within = |limit_ms| last_event_age_ms.is_some_and(|ms| ms < limit_ms);
 
         let phase = match BrokerPhase::of(Some(broker)) {
             BrokerPhase::Active if has_changed_within(WARM_UP_MS) => NodePhase::Starting,
@@ -61,8 +63,8 @@ enum StartKind {
 /// broker has been fenced since.
 fn last_start(subject: &Subject<'_>, id: i32) -> Option<StartKind> {
     let history = subject.timeline.broker(id)?;
-    let newest_first = history.events.iter().rev().map(|(_, event)| *event);
-    let mut events = newest_first.filter(|event| *event != BrokerEvent::LostDirectory);
+    let events_newest_first = history.events.iter().rev().map(|(_, event)| *event);
+    let mut events = events_newest_first.filter(|event| *event != BrokerEvent::LostDirectory);
 
     let registration = match events.next()? {
         BrokerEvent::Unfenced => events.next()?,

@@ -1,5 +1,6 @@
 //! Without a quorum leader, the metadata is frozen: a broker that dies stays the leader of its
-//! partitions, and a member of their ISRs. Only its port shows what its clients notice.
+//! partitions, and stays in their ISRs. So dead brokers can be found only by connecting to their
+//! ports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,14 +20,14 @@ use crate::remedies::{Action, MayLose, Remedy};
 const QUORUM_FIRST: &str = "Restore the quorum first: without an active controller, no broker can \
     finish its start, no ISR changes, and no partition gets a new leader.";
 
-/// The brokers that the metadata still lists as active, each with the failure at its port.
+/// The unfenced brokers whose port does not respond, by broker id, each with the failed call.
 pub(crate) type LostBrokers = BTreeMap<i32, FailedCall>;
 
 /// Finds the unfenced brokers whose port does not respond.
 pub(super) fn find_lost_brokers(subject: &Subject<'_>) -> LostBrokers {
-    let registered = subject.image().brokers().values();
-    let unfenced = registered.filter(|broker| !broker.fenced);
-    let measured_brokers = Vec::from_iter(unfenced.filter_map(|broker| {
+    let registered_brokers = subject.image().brokers().values();
+    let unfenced_brokers = registered_brokers.filter(|broker| !broker.fenced);
+    let queried_brokers = Vec::from_iter(unfenced_brokers.filter_map(|broker| {
         let id = broker.id.0;
         Some((id, subject.facts.brokers.get(&id)?))
     }));
@@ -35,39 +36,44 @@ pub(super) fn find_lost_brokers(subject: &Subject<'_>) -> LostBrokers {
     let has_responded = |broker: &BrokerFacts| {
         broker.new_connection.value().is_some() || broker.settings.value().is_some()
     };
-    if !measured_brokers
+    if !queried_brokers
         .iter()
         .any(|(_, broker)| has_responded(broker))
     {
         return BTreeMap::new();
     }
 
-    measured_brokers
+    queried_brokers
         .into_iter()
         .filter_map(|(id, broker)| Some((id, port_failure(broker)?.clone())))
         .collect()
 }
 
-/// The latest query that got no response from any process at the broker's port.
+/// Returns a failed query which shows that no process responds at the broker's port, if there is
+/// such a query.
 fn port_failure(broker: &BrokerFacts) -> Option<&FailedCall> {
-    // A new connection outweighs the periodic queries, whose failures can be older.
+    // If a new connection has succeeded, ignore the failures of the periodic queries, which can be
+    // older.
     if broker.new_connection.value().is_some() {
         return None;
     }
 
-    let gaps = [
+    let failure_reasons = [
         broker.new_connection.gap(),
         broker.disks.gap(),
         broker.replication.gap(),
     ];
-    gaps.into_iter().flatten().find_map(|reason| match reason {
-        Reason::Failed(call) if call.symptom.is_some() => Some(call),
-        _ => None,
-    })
+    failure_reasons
+        .into_iter()
+        .flatten()
+        .find_map(|reason| match reason {
+            Reason::Failed(call) if call.symptom.is_some() => Some(call),
+            _ => None,
+        })
 }
 
-/// Returns one finding for each lost broker in the requested scope. [`defer_advice`] later makes
-/// its advice start with the repair of the quorum.
+/// Returns one finding for each unfenced broker in the requested scope whose port does not respond.
+/// [`defer_advice`] later prefixes the advice with the instruction to restore the quorum.
 pub(crate) fn findings(subject: &Subject<'_>, lost_brokers: &LostBrokers) -> Vec<Finding> {
     lost_brokers
         .iter()
@@ -111,12 +117,12 @@ fn lost_broker_finding(
     }
 }
 
-/// Lists the partitions that fail because of the lost broker `id`: those that it leads, and those
-/// with it in the ISR. A leader needs the controller to drop a dead follower from the ISR. Until
-/// then, it waits for that follower.
+/// Lists the partitions that fail because the unfenced broker `id` is down: the partitions that it
+/// leads, and those that have it in the ISR. A partition leader needs the controller to remove a
+/// dead follower from the ISR, so until then, acks=all writes wait for that follower.
 fn effects(subject: &Subject<'_>, lost_brokers: &LostBrokers, id: i32) -> Vec<Effect> {
-    let mut without_leader = PartitionList::default();
-    let mut blocked = PartitionList::default();
+    let mut leaderless_partitions = PartitionList::default();
+    let mut blocked_partitions = PartitionList::default();
     for partition in subject.image().partitions_possibly_on(&[id]) {
         if matches!(subject.scope, Scope::Topic(name) if name != partition.topic.name()) {
             continue;
@@ -125,40 +131,42 @@ fn effects(subject: &Subject<'_>, lost_brokers: &LostBrokers, id: i32) -> Vec<Ef
         let leader = partition.state.leader();
         let has_working_leader = leader >= 0 && !lost_brokers.contains_key(&leader);
         if leader == id {
-            without_leader.add(subject.listed_max(), partition);
+            leaderless_partitions.add(subject.listed_max(), partition);
         } else if has_working_leader && partition.state.isr().contains(&id) {
-            blocked.add(subject.listed_max(), partition);
+            blocked_partitions.add(subject.listed_max(), partition);
         }
     }
 
-    let have = form(without_leader.count, "has", "have");
-    let take = form(blocked.count, "takes", "take");
-    let candidates = [
+    let have_verb = form(leaderless_partitions.count, "has", "have");
+    let take_verb = form(blocked_partitions.count, "takes", "take");
+    let possible_effects = [
         (
             Condition::Offline,
-            without_leader,
-            format!("{have} no working leader"),
+            leaderless_partitions,
+            format!("{have_verb} no working leader"),
         ),
         (
             Condition::UnderMinIsr,
-            blocked,
-            format!("{take} no acks=all writes while this follower is down"),
+            blocked_partitions,
+            format!("{take_verb} no acks=all writes while this follower is down"),
         ),
     ];
 
-    let affected = candidates
+    let nonempty_effects = possible_effects
         .into_iter()
-        .filter(|(_, listed, _)| listed.count > 0);
-    Vec::from_iter(affected.map(|(condition, partitions, predicate)| {
-        let count_text = format!("{} {predicate}", count(partitions.count, "partition"));
-        let effect = Effect {
-            condition,
-            text: format!("{count_text}: {}.", partitions.examples()),
-            count_text,
-            partitions,
-        };
-        effect.with_applications()
-    }))
+        .filter(|(_, partitions, _)| partitions.count > 0);
+    Vec::from_iter(
+        nonempty_effects.map(|(condition, partitions, effect_text)| {
+            let count_text = format!("{} {effect_text}", count(partitions.count, "partition"));
+            let effect = Effect {
+                condition,
+                text: format!("{count_text}: {}.", partitions.examples()),
+                count_text,
+                partitions,
+            };
+            effect.with_applications()
+        }),
+    )
 }
 
 /// Whether the remedy works only through a decision of the active controller.
@@ -169,19 +177,23 @@ fn waits_for_controller(remedy: &Remedy) -> bool {
         | Action::WaitFor(_)
         | Action::AwaitComparison
         | Action::CompareReplicas => true,
-        // The stop of a sick broker aims at a failover.
+        // Stopping a sick broker, the only stop that may lose messages, helps only if the
+        // controller then elects new leaders.
         Action::StopBroker(_) => remedy.may_lose != MayLose::Nothing,
         _ => false,
     }
 }
 
-/// Replaces advice that would wait for the controller, or restart a broker that could not return.
+/// Adapts a finding to a quorum without a leader. Advice that needs the controller is replaced with
+/// "restore the quorum first". Advice to restart a broker gets that text as a prefix, because the
+/// broker could not finish its start.
 pub(super) fn defer_advice(finding: &mut Finding) {
     if finding.remedies.iter().any(waits_for_controller) {
-        // A stop that keeps a broker from erasing other replicas must precede the quorum's return.
+        // Keep advice to stop a broker that would erase other replicas: that stop must happen
+        // before the quorum returns.
         let is_stop = |remedy: &Remedy| matches!(remedy.action, Action::StopBroker(_));
-        let guards_data = |remedy: &Remedy| is_stop(remedy) && !waits_for_controller(remedy);
-        if !finding.remedies.iter().any(guards_data) {
+        let is_protective_stop = |remedy: &Remedy| is_stop(remedy) && !waits_for_controller(remedy);
+        if !finding.remedies.iter().any(is_protective_stop) {
             finding.advice = format!("{QUORUM_FIRST} Then run `kraftd status` again.");
             finding.remedies.clear();
         }
@@ -190,8 +202,8 @@ pub(super) fn defer_advice(finding: &mut Finding) {
     }
 }
 
-/// Does for the explanation of one partition what [`defer_advice`] does for a finding: it tells the
-/// operator to restore the quorum first, and drops the remedies that only wait.
+/// Adapts the explanation of one partition to a quorum without a leader: tells the operator to
+/// restore the quorum first, and drops the remedies that only wait.
 pub(crate) fn defer_remedies(explanation: &mut Explanation) {
     explanation.text += &format!(" {QUORUM_FIRST}");
     explanation

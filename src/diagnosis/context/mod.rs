@@ -1,6 +1,6 @@
-//! Which operation is under way. The same observation is a fault in a running cluster, and normal
-//! during a start or a handover. So the context is computed once for each verdict, and no check
-//! guesses it.
+//! Determines which operation is under way in the cluster, such as a restart or a leader handover.
+//! An observation that is a fault in a running cluster can be normal during such an operation. This
+//! context is computed once for each health verdict, and shared by all checks.
 //!
 //! | context | file | effect |
 //! |---|---|---|
@@ -11,8 +11,8 @@
 //! | the quorum has no leader | `frozen.rs` | ports show which brokers are down; no advice waits |
 //! | a reassignment loads a broker | `reassignments.rs` | the finding names the reassignment |
 //!
-//! "Starting" and "handing over" have time limits. Both only reword a finding about the quorum and
-//! do not remove it, so that `can-stop` stays as strict as without them.
+//! A start and a handover count as such only for a limited time. Both only reword a finding about
+//! the quorum and never remove it, so they do not make `kraftd can-stop` less strict.
 
 mod brokers;
 pub(crate) mod frozen;
@@ -31,7 +31,8 @@ use crate::facts::phase::NodePhase;
 use crate::facts::subject::Subject;
 use crate::finding::Finding;
 
-/// What is going on in a cluster at the time of one verdict.
+/// The operations under way in a cluster, such as restarts and elections, at the time of one health
+/// verdict.
 pub(crate) struct OperationContext {
     pub(crate) quorum: QuorumPhase,
     /// Whether this node has had its present leader for only a few seconds.
@@ -53,10 +54,11 @@ impl OperationContext {
 
         let members = quorum_answers.members.iter();
         let controllers = members.clone().map(|member| (member.id.0, member.phase));
-        let awaited =
+        let awaited_members =
             members.filter(|member| member.phase == NodePhase::Starting && member.view.is_none());
-        let registered = subject.image().brokers().values();
-        let brokers = registered.map(|broker| (broker.id.0, BrokerContext::of(subject, broker)));
+        let registered_brokers = subject.image().brokers().values();
+        let brokers =
+            registered_brokers.map(|broker| (broker.id.0, BrokerContext::of(subject, broker)));
 
         let lost_brokers = if quorum == QuorumPhase::Leaderless {
             frozen::find_lost_brokers(subject)
@@ -68,14 +70,14 @@ impl OperationContext {
             quorum,
             has_new_leader: quorum::has_new_leader(facts, subject.now),
             controllers: controllers.collect(),
-            awaited_controllers: awaited.map(|member| member.id.0).collect(),
+            awaited_controllers: awaited_members.map(|member| member.id.0).collect(),
             brokers: brokers.collect(),
             lost_brokers,
         }
     }
 
-    /// Returns the facts without those that prove nothing during the present operation, such as the
-    /// slowness of a broker that has just started.
+    /// Returns `facts` without the observations that are misleading during the current operation,
+    /// such as the slowness of a broker that has just started.
     pub(crate) fn valid_evidence<'a>(&self, facts: &'a ClusterFacts) -> Cow<'a, ClusterFacts> {
         let mut valid_facts = Cow::Borrowed(facts);
         for (id, broker_facts) in &facts.brokers {
@@ -86,8 +88,8 @@ impl OperationContext {
                 broker.forget_slowness();
             }
 
-            // The failed connection is the evidence that the broker is down, and so says nothing
-            // about the config of its listener.
+            // This broker is already reported as down because of the failed connection. Do not also
+            // report the failure as a misconfigured listener.
             if self.lost_brokers.contains_key(id) {
                 valid_facts
                     .to_mut()
@@ -97,7 +99,7 @@ impl OperationContext {
                     .new_connection = Fact::default();
             }
 
-            // No broker can reach an active controller that does not exist.
+            // Without an active controller, do not blame a broker for failing to reach it.
             if self.quorum == QuorumPhase::Leaderless && broker_facts.cut_off.is_some() {
                 valid_facts.to_mut().brokers.entry(*id).or_default().cut_off = None;
             }
@@ -111,14 +113,15 @@ impl OperationContext {
         if self.quorum == QuorumPhase::Leaderless {
             findings.iter_mut().for_each(frozen::defer_advice);
         } else {
-            // The lag of a broker that has just started needs no reassignment to explain it.
-            let mut unexplained = Vec::from_iter(findings);
-            unexplained.retain(|finding| !self.is_catch_up(finding));
-            reassignments::add_cause(subject, &mut unexplained);
+            // A broker that has just started lags anyway, so do not blame a reassignment for its
+            // lag.
+            let mut unexplained_findings = Vec::from_iter(findings);
+            unexplained_findings.retain(|finding| !self.is_catch_up(finding));
+            reassignments::add_cause(subject, &mut unexplained_findings);
         }
     }
 
-    /// Whether the finding is the lag of a broker that has just started.
+    /// Whether the finding reports the lagging replicas of a broker that has just started.
     fn is_catch_up(&self, finding: &Finding) -> bool {
         let [id] = finding.brokers[..] else {
             return false;
@@ -133,11 +136,13 @@ impl OperationContext {
         self.awaited_controllers.contains(&controller)
     }
 
-    /// Whether the finding is part of an ordinary operation, and so no failure of its node. A
-    /// rolling restart shows some findings twice: at a stop and at a start, or at each election.
+    /// Whether the finding is a normal part of a planned restart or an election, and not a failure
+    /// of its node. A rolling restart causes some findings repeatedly: at a stop and again at the
+    /// start, or at each election.
     pub(crate) fn is_expected(&self, finding: &Finding) -> bool {
         if let [id] = finding.brokers[..] {
-            // Once the broker runs, its restart explains only that it still catches up.
+            // Once the broker is running again, its restart explains only symptoms such as lagging
+            // replicas.
             return self.brokers.get(&id).is_some_and(|broker| {
                 let can_result_from_restart =
                     broker.phase != NodePhase::Running || finding.check.has(CheckTrait::Symptom);

@@ -9,12 +9,14 @@ use crate::facts::cluster::ClusterFacts;
 use crate::facts::members::Quorum;
 use crate::health;
 
-/// The time from the last commit of one leader to the first commit of the next. An observer is not
-/// told of a resignation, and needs a fetch timeout of 2 s to look for the new leader.
+/// The longest time from one leader's last commit to the next leader's first commit that still
+/// counts as a normal handover. It allows for an observer, which is not told of a resignation, and
+/// looks for the new leader only after a fetch timeout of 2 s.
 pub const HANDOVER_MS: u64 = 4_000;
 /// How long the first voter of a new cluster may wait for the other voters to start.
 const FIRST_START_MS: u64 = 60_000;
-/// For this long after an election, the voters' views of each other can differ.
+/// For this long after an election, the leader counts as new, and the voters may still report
+/// outdated states of each other.
 const NEW_LEADER_MS: u64 = 10_000;
 
 /// Whether the quorum has a leader and, if it has none, whether that is expected.
@@ -30,13 +32,13 @@ pub enum QuorumPhase {
     /// The quorum has no leader, so nothing changes the metadata: no broker is fenced, and no
     /// partition gets a new leader.
     Leaderless,
-    /// The source shows neither a leader nor that there is none.
+    /// The available data does not show whether the quorum has a leader.
     Unknown,
 }
 
 impl QuorumPhase {
     /// Derives the phase from the controllers' responses. `local_status` is the status of the
-    /// running node that has collected them; a command has none.
+    /// running node that has collected the responses, or `None` in a command.
     pub(crate) fn of(quorum: &Quorum<'_>, local_status: Option<&Status>) -> Self {
         if quorum.leader().is_some() || local_status.is_some_and(|status| status.leader.is_some()) {
             return Self::HasLeader;
@@ -79,16 +81,18 @@ fn shows_missing_leader(quorum: &Quorum<'_>, local_status: Option<&Status>) -> b
         return status.source.is_none() && status.disk_overdue_ms.is_none();
     }
 
-    let Some(newest) = quorum.most_current_view() else {
+    let Some(most_current_view) = quorum.most_current_view() else {
         return false;
     };
     // Behind a port-forward, the leader may only be out of this command's reach.
-    let reports_no_leader = newest.hint.is_some() && newest.leader().is_none();
-    !newest.denied.contains(&"DESCRIBE") && (!quorum.is_outside_network || reports_no_leader)
+    let reports_no_leader =
+        most_current_view.hint.is_some() && most_current_view.leader().is_none();
+    !most_current_view.denied.contains(&"DESCRIBE")
+        && (!quorum.is_outside_network || reports_no_leader)
 }
 
-/// Whether each kraftd voter that responds has just started with an empty log. A Java follower does
-/// not report its log.
+/// Whether at least one kraftd controller responds, and all that do have just started with an empty
+/// log. Java controllers are ignored, because a Java follower does not report its log.
 fn is_forming(quorum: &Quorum<'_>) -> bool {
     let is_new_voter = |status: &LocalStatus| {
         let has_just_started = status
@@ -97,31 +101,34 @@ fn is_forming(quorum: &Quorum<'_>) -> bool {
             .is_some_and(|uptime_ms| uptime_ms < FIRST_START_MS);
         has_just_started && status.log_end == 0 && !status.is_recovering
     };
-    let mut views = quorum.local_statuses().peekable();
-    views.peek().is_some() && views.all(is_new_voter)
+    let mut statuses = quorum.local_statuses().peekable();
+    statuses.peek().is_some() && statuses.all(is_new_voter)
 }
 
-/// Whether this node waits for the first commit of a leader, and has not waited for too long. The
-/// time runs from the last commit, so that leaders that commit nothing cannot extend it.
+/// Whether this node is waiting for a new leader's first commit, and the wait is still short enough
+/// to be normal. The wait is measured from the last commit, so a series of leaders that commit
+/// nothing cannot extend it.
 pub(crate) fn is_between_leaders(status: &Status) -> bool {
     if let Some((epoch, committed_at)) = status.last_progress {
         let has_lost_leader = status.leader.is_none() || epoch != status.epoch;
         return has_lost_leader && age_ms(committed_at, status.at) < HANDOVER_MS;
     }
 
-    // The first election of a cluster waits for the start of other voters.
+    // This node has seen no commit since its start. The first election of a new cluster can come
+    // late, because it waits for the other voters to start.
     let has_first_leader = status.leader.is_some()
         && age_ms(status.leader_since, status.at) < HANDOVER_MS
         && status.uptime_ms < FIRST_START_MS + HANDOVER_MS;
     has_first_leader || status.uptime_ms < HANDOVER_MS
 }
 
-/// Whether so many connections of this voter fail that no election can succeed. An observer keeps
-/// no connections to the voters, so its errors can be old.
+/// Whether this voter cannot reach enough other voters for an election. Always false for an
+/// observer, which keeps no connections to the voters, so that its connection errors can be
+/// outdated.
 fn lacks_majority(status: &Status) -> bool {
-    let voters = status.voters.len();
-    let missing = health::missing_voters(status).count();
-    status.is_voter() && voters - missing < majority(voters)
+    let voter_count = status.voters.len();
+    let missing_count = health::missing_voters(status).count();
+    status.is_voter() && voter_count - missing_count < majority(voter_count)
 }
 
 /// Whether this node has had its present leader for only a few seconds.
@@ -131,10 +138,11 @@ pub(super) fn has_new_leader(facts: &ClusterFacts, now: Timestamp) -> bool {
 }
 
 impl Quorum<'_> {
-    /// Whether a command should query the controllers again: there is no leader, but enough voters
-    /// respond to elect one. A Java follower in a dynamic quorum does not list the voters.
+    /// Whether an election may be under way, so that a command should query the controllers again:
+    /// there is no leader, but a majority responds. At least two responses are required, because
+    /// the voter set can be unknown: a Java follower in a dynamic quorum does not list it.
     pub fn may_be_electing(&self) -> bool {
-        let needed = majority(self.voters.len().max(2));
-        QuorumPhase::of(self, None) == QuorumPhase::Leaderless && self.views.len() >= needed
+        let majority_size = majority(self.voters.len().max(2));
+        QuorumPhase::of(self, None) == QuorumPhase::Leaderless && self.views.len() >= majority_size
     }
 }

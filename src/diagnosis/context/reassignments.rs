@@ -16,8 +16,8 @@ use crate::facts::subject::Subject;
 use crate::finding::Finding;
 use crate::remedies::{Action, Remedy};
 
-/// Over a saturated link, one fetch can take many seconds. A new replica that has not grown for
-/// this time receives nothing, and so loads no broker.
+/// A new replica that has not grown for this long is assumed to receive nothing, and so to cause no
+/// load. The limit is generous because one fetch can take many seconds over a saturated link.
 const IDLE_MS: i64 = 60_000;
 /// The suggested throttle in bytes/s. kraftd does not know the capacity of a link, so it starts
 /// with a rate that any link can carry.
@@ -37,9 +37,9 @@ struct ReassignmentLoad {
 fn copy_targets<'a>(
     image: &'a Image,
     facts: &'a ClusterFacts,
-    reassigning: FoundPartition<'a>,
+    found_partition: FoundPartition<'a>,
 ) -> impl Iterator<Item = i32> {
-    let partition = reassigning.state;
+    let partition = found_partition.state;
     partition.adding().iter().copied().filter(move |id| {
         let progress = facts.progress(image, *id, true);
         partition.leader() >= 0
@@ -50,8 +50,9 @@ fn copy_targets<'a>(
 }
 
 impl ClusterFacts {
-    /// Whether the diagnosis calls a leader unreachable while a reassignment copies from it. Its
-    /// followers would stall in the same way if the copy only saturated its link.
+    /// Whether a leader that is diagnosed as unreachable is also the source of a reassignment's
+    /// copy. That copy may just saturate the leader's network link, which stalls its followers in
+    /// the same way.
     pub fn may_be_saturated(&self, image: &Image, diagnosis: &Diagnosis) -> bool {
         let is_copied = |partition: FoundPartition<'_>| {
             partition.state.leader() == diagnosis.broker.0
@@ -82,8 +83,9 @@ fn loads_by_broker(subject: &Subject<'_>) -> BTreeMap<i32, ReassignmentLoad> {
     loads
 }
 
-/// Names the reassignment in each finding that its load can cause. All other findings are dropped
-/// from `findings`, which only borrows them.
+/// Adds a running reassignment or a throttle as a possible cause to each finding that it can
+/// explain. Findings that load cannot cause are removed from `findings`, which is only a list of
+/// references.
 pub(super) fn add_cause(subject: &Subject<'_>, findings: &mut Vec<&mut Finding>) {
     let diagnoses = subject.quorum().diagnoses();
     findings.retain(|finding| can_result_from_load(finding, &diagnoses));
@@ -133,8 +135,8 @@ fn add_cause_to_sick_broker(
 ) {
     let is_unreachable_leader = diagnosis.illness == Illness::Unreachable;
 
-    // A throttle comes first: the advice for a load is a low rate, which would make the stall of a
-    // throttled follower worse.
+    // Check for a throttle before checking for load. The advice for load is to set a low throttle,
+    // which would worsen the stall of a follower that is already throttled.
     if !is_unreachable_leader
         && let Some(rate) = throttle_on_in_sync_follower(subject.image(), diagnosis.broker.0)
     {
@@ -161,30 +163,34 @@ fn add_cause_to_sick_broker(
     add_load(subject, finding, loaded_broker, load);
 }
 
-/// Among the brokers involved in a finding, the one whose load explains it best, with that load.
+/// Among the brokers involved in a finding, picks the broker whose reassignment load most likely
+/// explains the finding. Returns its id and its load.
 fn likeliest_load<'a>(
     subject: &Subject<'_>,
     finding: &Finding,
     diagnosis: Option<&Diagnosis>,
     loads: &'a BTreeMap<i32, ReassignmentLoad>,
 ) -> Option<(i32, &'a ReassignmentLoad)> {
-    let involved = involved_brokers(subject, finding, diagnosis);
-    let loaded = involved.iter().filter_map(|id| Some((*id, loads.get(id)?)));
+    let involved_ids = involved_brokers(subject, finding, diagnosis);
+    let loaded_brokers = involved_ids
+        .iter()
+        .filter_map(|id| Some((*id, loads.get(id)?)));
 
-    // The load of a leader delays all its followers, so a source is preferred to a target.
-    loaded.min_by_key(|(_, load)| !load.is_source)
+    // Load on a leader delays all of its followers, so prefer a source of a copy to a target.
+    loaded_brokers.min_by_key(|(_, load)| !load.is_source)
 }
 
-/// The follower throttle of broker `id` in bytes/s, if it applies to a replica that is in the ISR.
-/// Kafka also throttles a new replica that has joined the ISR, whenever it lacks a message.
+/// Returns the follower throttle of broker `id` in bytes/s, if it applies to a replica that is in
+/// the ISR. Kafka throttles even a new replica that has joined the ISR, whenever that replica is
+/// behind the leader.
 fn throttle_on_in_sync_follower(image: &Image, id: i32) -> Option<u64> {
     let rate = image
         .configs_of(configs::BROKER)
         .find_map(|(name, config)| {
             // The cluster-wide default has an empty name.
-            let applies = name.is_empty() || name.parse() == Ok(id);
+            let applies_to_broker = name.is_empty() || name.parse() == Ok(id);
             let rate = config.get(FOLLOWER_RATE)?.trim().parse::<u64>().ok();
-            if applies { rate } else { None }
+            if applies_to_broker { rate } else { None }
         })?;
 
     let throttles_in_sync_replica = |(topic, config): (&str, &ConfigMap)| {
@@ -209,7 +215,8 @@ fn throttle_on_in_sync_follower(image: &Image, id: i32) -> Option<u64> {
         .then_some(rate)
 }
 
-/// Names a replication throttle of `rate` bytes/s as the cause, and advises to raise it.
+/// Edits the finding's text to name a replication throttle of `rate` bytes/s as the cause, and its
+/// advice to suggest raising the throttle.
 fn add_throttle(finding: &mut Finding, rate: u64) {
     finding.text += &format!(
         " A replication throttle of {} bytes/s applies to it, which also holds back a replica \
@@ -241,15 +248,16 @@ fn involved_brokers(
         .collect()
 }
 
-/// Reduces the finding of an unreachable leader to what was observed, and drops the advice to stop
-/// it. A stop of the leader would only move the load to the next leader.
+/// Rewords the finding of an unreachable leader to say only that its followers fall behind, and
+/// drops the advice to stop the leader. A stop would only move the reassignment's load to the next
+/// leader.
 fn restate_unreachable(finding: &mut Finding, diagnosis: &Diagnosis) {
     let id = diagnosis.broker;
-    let followers = diagnosis.peers.len();
+    let follower_count = diagnosis.peers.len();
     finding.text = format!(
         "New messages of broker {id} do not reach its followers in time ({} {}).",
-        form(followers, "broker", "brokers"),
-        examples(&diagnosis.peers, followers)
+        form(follower_count, "broker", "brokers"),
+        examples(&diagnosis.peers, follower_count)
     );
     finding.advice = format!(
         "Check the connections from the other brokers to the advertised.listeners of broker {id}."
@@ -260,13 +268,13 @@ fn restate_unreachable(finding: &mut Finding, diagnosis: &Diagnosis) {
 /// Rewords the finding of a stalled follower. Its usual text says that the broker replicates
 /// nothing, but the broker may be receiving the reassignment's copy all the time.
 fn restate_stalled_follower(finding: &mut Finding, diagnosis: &Diagnosis) {
-    let leaders = diagnosis.peers.len();
-    if leaders > 0 {
+    let leader_count = diagnosis.peers.len();
+    if leader_count > 0 {
         finding.text = format!(
             "Broker {} does not get the new messages of {} {} in time.",
             diagnosis.broker,
-            form(leaders, "broker", "brokers"),
-            examples(&diagnosis.peers, leaders)
+            form(leader_count, "broker", "brokers"),
+            examples(&diagnosis.peers, leader_count)
         );
     }
 }
@@ -282,8 +290,8 @@ fn add_load(subject: &Subject<'_>, finding: &mut Finding, id: i32, load: &Reassi
     );
     finding.ends_with_since = false;
 
-    let mut to_throttle = Vec::new();
-    let mut to_cancel = Vec::new();
+    let mut reassignments_to_throttle = Vec::new();
+    let mut reassignments_to_cancel = Vec::new();
     for FoundPartition {
         topic,
         index,
@@ -294,12 +302,13 @@ fn add_load(subject: &Subject<'_>, finding: &mut Finding, id: i32, load: &Reassi
 
         let mut target_replicas = partition.replicas().to_vec();
         target_replicas.retain(|id| !partition.removing().contains(id));
-        to_throttle.push((name.clone(), target_replicas));
+        reassignments_to_throttle.push((name.clone(), target_replicas));
 
-        // A cancellation deletes the new replicas, so an original one must have all messages.
-        let mut in_sync = partition.isr().iter();
-        if in_sync.any(|id| !partition.adding().contains(id)) {
-            to_cancel.push((name, partition.replicas().to_vec()));
+        // A cancellation deletes the new replicas, so suggest it only if an original replica is in
+        // sync.
+        let mut isr_members = partition.isr().iter();
+        if isr_members.any(|id| !partition.adding().contains(id)) {
+            reassignments_to_cancel.push((name, partition.replicas().to_vec()));
         }
     }
 
@@ -309,12 +318,12 @@ fn add_load(subject: &Subject<'_>, finding: &mut Finding, id: i32, load: &Reassi
         number(INITIAL_THROTTLE_RATE)
     );
     let mut remedies = vec![Remedy::from(Action::ThrottleReassignments(
-        to_throttle,
+        reassignments_to_throttle,
         INITIAL_THROTTLE_RATE,
     ))];
-    if !to_cancel.is_empty() {
+    if !reassignments_to_cancel.is_empty() {
         advice += " To cancel it instead, run the other commands.";
-        remedies.push(Action::CancelReassignments(to_cancel).into());
+        remedies.push(Action::CancelReassignments(reassignments_to_cancel).into());
     }
     if load.partitions.is_cut() {
         advice += " `kraftd status --all` prints the commands for all partitions.";
