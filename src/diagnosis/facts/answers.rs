@@ -1,4 +1,4 @@
-//! Turns the answers of the controllers and the brokers into the facts of their cluster.
+//! Builds [`ClusterFacts`] from the responses of the controllers and the brokers.
 
 use super::broker::Brokers;
 use super::cluster::ClusterFacts;
@@ -8,29 +8,33 @@ use super::voter::Answer;
 use super::{meter, report};
 
 impl ClusterFacts {
-    /// Builds the facts from the controllers' answers, including the leader's report on the
-    /// brokers.
+    /// Builds the facts from the controllers' responses. The leader's response includes what it has
+    /// measured at the brokers. `node` is `None` if this process is a command, not a running node.
     pub fn new(answers: Vec<Answer>, node: Option<LocalNode>) -> Self {
         let controllers = Quorum::new(&answers);
 
-        // A running node uses its local status, which also has its own diagnoses of sick brokers.
+        // A running node prefers its local status, which also has the diagnoses of sick brokers
+        // that the node has made itself.
         let quorum = match &node {
             Some(node) => quorum_view(&node.status),
             None => controllers.report(),
         };
 
-        let readings = controllers
+        let broker_report_bytes = controllers
             .leader()
             .and_then(|view| Some(&view.local_status.as_ref()?.readings[..]));
-        let replicas = quorum.voter_ids().chain(quorum.log_ends.keys().copied());
-        let settings = controllers
+        let replica_ids = quorum.voter_ids().chain(quorum.log_ends.keys().copied());
+        let controller_settings = controllers
             .members
             .iter()
             .filter_map(|member| Some((member.id.0, member.view?.settings.clone()?)));
 
         Self {
-            brokers: report::decode(readings.unwrap_or_default(), replicas.map(|id| id.0)),
-            controller_settings: settings.collect(),
+            brokers: report::decode(
+                broker_report_bytes.unwrap_or_default(),
+                replica_ids.map(|id| id.0),
+            ),
+            controller_settings: controller_settings.collect(),
             quorum,
             answers,
             node,
@@ -38,12 +42,13 @@ impl ClusterFacts {
         }
     }
 
-    /// Adds what this process has measured to what the leader has reported.
-    pub fn merge(&mut self, measured: Brokers) {
-        for (id, mut local) in measured {
-            let mut reported = self.brokers.remove(&id).unwrap_or_default();
-            meter::merge(&mut local, &mut reported);
-            self.brokers.insert(id, local);
+    /// Merges this process's measurements of the brokers with the measurements that the quorum's
+    /// leader has reported.
+    pub fn merge(&mut self, measured_brokers: Brokers) {
+        for (id, mut local_facts) in measured_brokers {
+            let mut reported_facts = self.brokers.remove(&id).unwrap_or_default();
+            meter::merge(&mut local_facts, &mut reported_facts);
+            self.brokers.insert(id, local_facts);
         }
     }
 }

@@ -1,7 +1,9 @@
-//! The state from a snapshot, which completes a history that does not begin at offset 0.
+//! Older state from a snapshot, for when the metadata records that were read do not begin at offset
+//! 0.
 //!
-//! A record has only the new value, so the log alone cannot tell a replaced disk from a restart, or
-//! the deletion of `__consumer_offsets` from that of any older topic.
+//! A record has only the new value, not the previous value. So the records alone do not show
+//! whether a broker has registered with a replaced disk, or whether a deleted topic id belonged to
+//! `__consumer_offsets`.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +23,8 @@ pub struct Baseline {
 }
 
 impl Baseline {
-    /// An empty baseline, for the records of the snapshot that ends at `end`.
+    /// Creates an empty baseline for the snapshot with the end offset `end`. The caller then passes
+    /// the snapshot's records to [`Self::add`].
     pub fn new(end: Offset) -> Self {
         Self {
             end,
@@ -30,13 +33,13 @@ impl Baseline {
         }
     }
 
-    /// A placeholder for a snapshot that is missing or corrupt. It precedes no record, so it proves
-    /// nothing.
+    /// A placeholder for a snapshot that is missing or corrupt. Its end offset is the highest
+    /// possible, so [`Self::precedes`] keeps it from being used as evidence about any record.
     pub fn unavailable() -> Self {
         Self::new(Offset(i64::MAX))
     }
 
-    /// Adds the next record of the snapshot.
+    /// Takes the log directories or the internal topic's id from a record of the snapshot.
     pub fn add(&mut self, record: &Record) {
         match record {
             Record::RegisterBroker(broker) => {
@@ -52,7 +55,7 @@ impl Baseline {
         }
     }
 
-    /// Whether the snapshot shows the state before the record at `offset`.
+    /// Whether the snapshot was taken before the record at `offset` was applied.
     pub(super) fn precedes(&self, offset: Offset) -> bool {
         self.end <= offset
     }

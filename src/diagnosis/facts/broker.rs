@@ -1,5 +1,5 @@
-//! The facts that only a query of the broker itself shows. Either this process or the active
-//! controller has measured them.
+//! The facts about a broker that are not in the metadata log, and are measured by querying the
+//! broker. Either this process or the active controller sends the queries.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use kraftd_core::records::readings::{Disk, Progress, Settings, Slowness, Stall};
 
 use super::fact::Fact;
 
-/// After measuring for this long, the rules for slow and stuck followers have enough evidence.
+/// How long the brokers must be measured before slow and stuck followers can be detected.
 pub const WATCH_MS: u64 = 14_000;
 
 /// The facts about each broker, by broker id.
@@ -26,53 +26,59 @@ pub struct ConfigDifference {
     pub effective_value: String,
     /// The value in the metadata log. Empty if the log has none.
     pub metadata_value: String,
-    /// The value that this broker applies without the dynamic config. `None` unless the broker has
-    /// reported it.
+    /// The value that this broker would apply if the dynamic config were deleted. `None` if the
+    /// broker has not reported that value.
     pub default: Option<String>,
-    /// Where the broker says that the effective value is set, if that is a dynamic config.
+    /// The level at which the effective value is set, according to the broker. `None` unless the
+    /// value comes from a dynamic config.
     pub source: Option<Place>,
-    /// The broker's metadata had reached this offset when the difference first showed.
+    /// The metadata offset that the broker had reached when the difference was first seen.
     pub offset: i64,
 }
 
-/// A broker has taken seconds for a cheap request, unlike its peers.
+/// The evidence that a broker has taken seconds to respond to a cheap request, while the other
+/// brokers have responded quickly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SlowResponse {
     /// The broker's response time. If the request timed out, this is the time until the timeout.
     pub response_ms: u64,
-    /// The median of the other brokers' slowest responses.
+    /// The median, over the other brokers, of each broker's longest response time.
     pub peers_ms: u64,
 }
 
-/// What queries of one broker have shown.
+/// The results of querying one broker.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct BrokerFacts {
-    /// The broker's volumes, the most urgent first. The leader's report has only the first one and
-    /// those that deserve a finding.
+    /// The broker's disk volumes, the most urgent first. If the facts come from the quorum's
+    /// leader, the list has only the most urgent volume and any others that need a warning.
     pub disks: Fact<Vec<Disk>>,
     /// The number of the broker's log directories, including failed ones.
     pub directory_count: Option<usize>,
     /// Whether this process could open a new connection to the listener that the user has named.
     pub new_connection: Fact<()>,
-    /// The validity of the certificate at the listener that the measuring process uses.
+    /// The validity period of the broker's TLS certificate, on the listener through which the
+    /// broker was queried.
     pub certificate: Fact<Validity>,
     /// The partitions of `__consumer_offsets` that the broker leads, but does not serve.
     pub stalled_coordinators: Fact<Vec<Stall>>,
-    /// The partitions that the broker leads, and that a transaction blocks.
+    /// The partitions that the broker leads and that are blocked by a hanging transaction.
     pub hanging_transactions: Fact<Vec<Stall>>,
     pub replication: Fact<Replication>,
     pub slow_response: Fact<Option<SlowResponse>>,
     pub settings: Fact<Settings>,
-    /// The configs whose effective value differs from the one in the metadata log.
+    /// The configs whose effective value at the broker differs from their value in the metadata
+    /// log.
     pub config_differences: Fact<Vec<ConfigDifference>>,
-    /// Whether the broker has an authorizer. A denied query also shows that it has one.
+    /// Whether the broker has an authorizer, or `None` if that is unknown. An authorization error
+    /// from the broker also counts as proof of an authorizer.
     pub has_authorizer: Option<bool>,
-    /// Set if the broker responds although it is fenced. The value is the property of its
-    /// `server.properties` that names the controllers, or empty if that is unknown.
+    /// Set if the broker is fenced but responds to queries, which suggests that it cannot reach the
+    /// controllers. The text is the `server.properties` entry with the controllers' addresses, or
+    /// empty if that entry is unknown.
     pub cut_off: Option<String>,
-    /// How the last connection to the port of a fenced broker has failed.
+    /// If the broker is fenced, the way in which the last attempt to connect to its port failed.
     pub port_symptom: Option<PortSymptom>,
-    /// The volumes that were about to be full in the broker's last answer.
+    /// The volumes that were about to be full when the broker last responded.
     pub nearly_full_disks: Vec<Disk>,
     /// For how long the process that gathered these facts has been measuring.
     pub watched_ms: u64,
@@ -87,7 +93,8 @@ pub struct Replication {
 }
 
 impl BrokerFacts {
-    /// Whether the replication has been measured for so long that more time would show nothing new.
+    /// Whether the replication facts are complete, and were measured for long enough to detect a
+    /// slow or stuck follower.
     pub const fn is_replication_measured(&self) -> bool {
         self.watched_ms >= WATCH_MS && self.replication.gap().is_none()
     }

@@ -1,5 +1,5 @@
-//! With broker access only, the image is built from what the brokers tell a client. This module
-//! says in which ways such an image can be outdated or incomplete.
+//! The ways in which a metadata image can be outdated or incomplete if kraftd can reach only the
+//! brokers. Such an image is built from responses to client requests, not from the metadata log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,22 +15,26 @@ use kraftd_core::types::{ErrorCode, HostPort};
 use super::fact::Fact;
 use super::voter::{Answer, VoterFacts};
 
-/// The origin and the limits of an image that was built from the responses of brokers.
+/// Describes a metadata image that was built from the responses of brokers: which broker it comes
+/// from, and what it may lack.
 #[derive(Clone, Debug, Default)]
 pub struct BrokerView {
-    /// The broker whose metadata the image shows.
+    /// The address of the broker whose metadata is in the image.
     pub address: HostPort,
     /// The DescribeQuorum response of the quorum's leader, which the broker has forwarded.
     pub report: Option<Arc<DescribeQuorumResponse>>,
-    /// The error with which the broker failed DescribeQuorum. Reassignments are then unknown, too.
+    /// The error that the broker has returned for DescribeQuorum. If it is set, the running
+    /// reassignments are unknown, too.
     pub describe_quorum_error: Option<ErrorCode>,
-    /// The broker had all records that the leader had committed at the time of `report`.
+    /// Whether the broker had all committed metadata records when the quorum's leader sent
+    /// `report`.
     pub is_current: bool,
-    /// The broker has applied records that the leader has not committed.
+    /// Whether the broker has applied metadata records that the quorum's leader has not committed.
     pub is_ahead: bool,
-    /// Why the image could not be refreshed from any broker, as a sentence without its full stop.
+    /// Why the image could not be refreshed from any broker. This is text for the user, without a
+    /// final full stop.
     pub error: Option<String>,
-    /// No known broker has responded to any request of the last refresh.
+    /// Whether all requests of the last refresh, to all known brokers, got no response.
     pub is_unanswered: bool,
     /// For each broker, the number of topics in its log directories that the image lacks.
     pub hidden_topics: BTreeMap<i32, Fact<usize>>,
@@ -41,13 +45,14 @@ pub struct BrokerView {
     pub may_describe_all: Option<bool>,
     /// The number of topics on which the principal lacks DESCRIBE_CONFIGS.
     pub topics_without_settings: usize,
-    /// The highest `min.insync.replicas` in the static configs of the active brokers. The dynamic
-    /// values of the brokers that have responded are in the image.
+    /// The highest `min.insync.replicas` in the static configs of the active brokers. Dynamic
+    /// values are not included: they are stored in the image, for each broker that has responded.
     pub min_isr: Fact<usize>,
     pub knows_acls: bool,
     pub has_zookeeper: bool,
     pub kraft_version: i16,
-    /// A clause that names a feature level that this release of kraftd does not know.
+    /// Set if the cluster uses a feature level that this release of kraftd does not know. The text
+    /// names that level for the user.
     pub unknown_level: Option<String>,
 }
 
@@ -89,8 +94,8 @@ impl ViewLimitation {
 }
 
 impl BrokerView {
-    /// Marks the view as outdated after a failed refresh. What describes the last image stays, and
-    /// what describes the quorum's present state is dropped.
+    /// Marks the image as outdated after a failed refresh. The fields about the quorum's current
+    /// state are cleared, and the fields about the last image's content are kept.
     pub fn mark_outdated(&mut self, error: String) {
         self.report = None;
         self.describe_quorum_error = None;
@@ -99,13 +104,14 @@ impl BrokerView {
         self.error = Some(error);
     }
 
-    /// The answer of the quorum's leader, if the broker has forwarded one.
+    /// The DescribeQuorum response of the quorum's leader as an [`Answer`], if the broker has
+    /// forwarded such a response.
     pub fn leader(&self) -> Option<Answer> {
         VoterFacts::forwarded(self.report.as_deref()?.clone(), &self.address)
     }
 
-    /// Whether DescribeQuorum is denied or unsupported, so that no other broker would forward it
-    /// either.
+    /// Whether DescribeQuorum has failed as unauthorized or unsupported. Retrying at another broker
+    /// would then fail in the same way.
     pub const fn is_quorum_hidden(&self) -> bool {
         matches!(
             self.describe_quorum_error,
@@ -118,7 +124,7 @@ impl BrokerView {
         self.describe_quorum_error.is_some() && !self.is_quorum_hidden()
     }
 
-    /// A clause that says why the broker has not forwarded a DescribeQuorum response.
+    /// Why the broker has failed DescribeQuorum, as text to insert into a message for the user.
     pub fn why_refused(&self) -> Option<String> {
         Some(match self.describe_quorum_error? {
             _ if self.has_zookeeper => "the cluster uses ZooKeeper, not KRaft".to_owned(),
@@ -143,14 +149,16 @@ impl BrokerView {
             return None;
         }
 
-        let difference = if self.is_ahead {
+        let log_mismatch = if self.is_ahead {
             "it has records that the quorum lacks"
         } else {
             "it lacks records that the quorum has committed"
         };
-        let why = self.why_refused().unwrap_or_else(|| difference.to_owned());
+        let reason = self
+            .why_refused()
+            .unwrap_or_else(|| log_mismatch.to_owned());
         let text = format!(
-            "The metadata of the broker at {} may be outdated: {why}.",
+            "The metadata of the broker at {} may be outdated: {reason}.",
             self.address
         );
 
@@ -168,38 +176,40 @@ impl BrokerView {
         })
     }
 
-    /// Why this broker may have replicas that the image lacks.
+    /// Why `broker` may host topics that are missing from the image. `None` if it hosts no such
+    /// topic.
     pub fn why_topics_hidden_on(&self, broker: i32) -> Option<ViewLimitation> {
-        // A broker's list of topics is not needed if no ACL can hide a topic from the principal.
-        let has_no_list = self.brokers_without_topic_list.contains(&broker);
-        if has_no_list && self.may_describe_all == Some(true) {
+        // If the principal may describe all topics, none is hidden, even on a broker that cannot
+        // list its topics.
+        let lacks_topic_list = self.brokers_without_topic_list.contains(&broker);
+        if lacks_topic_list && self.may_describe_all == Some(true) {
             return None;
         }
 
-        let unknown = Fact::Missing(Reason::Unanswered);
-        let topics = self.hidden_topics.get(&broker).unwrap_or(&unknown);
-        if let Some(hidden) = topics.value()
-            && *hidden > 0
+        let unanswered_fact = Fact::Missing(Reason::Unanswered);
+        let hidden_topics = self.hidden_topics.get(&broker).unwrap_or(&unanswered_fact);
+        if let Some(hidden_count) = hidden_topics.value()
+            && *hidden_count > 0
         {
             return Some(ViewLimitation::missing_permission(format!(
                 "Broker {broker} has {} that this principal cannot see.",
-                count(*hidden, "topic")
+                count(*hidden_count, "topic")
             )));
         }
 
-        let why = topics.gap()?;
+        let why = hidden_topics.gap()?;
         let text =
             format!("Broker {broker} has not listed its topics, so some may be hidden: {why}.");
 
         if matches!(why, Reason::Denied(_)) {
             return Some(ViewLimitation::missing_permission(text));
         }
-        if !has_no_list {
+        if !lacks_topic_list {
             return Some(ViewLimitation::transient(text));
         }
         Some(match self.may_describe_all {
             Some(_) => ViewLimitation {
-                // The broker may be about to return.
+                // The broker may soon be back and list its topics, so waiting can help.
                 is_permanent: false,
                 ..ViewLimitation::missing_permission(format!(
                     "{text} The principal lacks DESCRIBE on some topics."
@@ -212,8 +222,9 @@ impl BrokerView {
         })
     }
 
-    /// Why the effective `min.insync.replicas` is unknown. A partition's leader applies its own
-    /// static value, unless eligible leader replicas are enabled, which rule such a value out.
+    /// Why the effective `min.insync.replicas` is unknown. It can depend on the static config of
+    /// each partition's leader. With eligible leader replicas (ELR) enabled, static values do not
+    /// apply, so this returns `None`.
     pub fn why_min_isr_unknown(&self, image: &Image) -> Option<ViewLimitation> {
         let why = self.min_isr.gap().filter(|why| **why != Reason::NotAsked)?;
         let text = format!("The {MIN_ISR} of a broker is unknown: {why}.");
@@ -226,24 +237,25 @@ impl BrokerView {
 
     /// Why the configs of some topics are unknown.
     pub fn why_settings_unknown(&self) -> Option<ViewLimitation> {
-        let topics = count(self.topics_without_settings, "topic");
+        let topics_text = count(self.topics_without_settings, "topic");
         (self.topics_without_settings > 0).then(|| {
             ViewLimitation::missing_permission(format!(
-                "The principal lacks DESCRIBE_CONFIGS on {topics}, so {MIN_ISR} is unknown."
+                "The principal lacks DESCRIBE_CONFIGS on {topics_text}, so {MIN_ISR} is unknown."
             ))
         })
     }
 
-    /// Why the image may lack topics, or `None` if it has all of them. For a fenced broker, its
-    /// last list of topics counts.
+    /// Why the image may lack topics, or `None` if it has all of them. A fenced broker is ignored
+    /// if it had no hidden topic when it last listed its topics.
     pub fn why_topics_hidden(&self, image: &Image) -> Option<ViewLimitation> {
-        let had_none_hidden = |id| self.hidden_topics.get(&id).and_then(Fact::value) == Some(&0);
+        let had_no_hidden_topics =
+            |id| self.hidden_topics.get(&id).and_then(Fact::value) == Some(&0);
 
-        // A permanent limitation is reported in preference to one that waiting can end.
+        // A permanent limitation is reported in preference to a transient limitation.
         image
             .brokers()
             .values()
-            .filter(|broker| !(broker.fenced && had_none_hidden(broker.id.0)))
+            .filter(|broker| !(broker.fenced && had_no_hidden_topics(broker.id.0)))
             .filter_map(|broker| self.why_topics_hidden_on(broker.id.0))
             .min_by_key(|limitation| !limitation.is_permanent)
     }
@@ -254,7 +266,7 @@ impl BrokerView {
             .or_else(|| self.why_topics_hidden(image))
     }
 
-    /// The sentences that tell the user from which broker the image comes, and what it leaves out.
+    /// Text that tells the user which broker the image comes from, and which topics it omits.
     pub fn origin(&self, image: &Image) -> String {
         format!(
             "This output has only what the broker at {} shows to this principal: {}. Topics on \
@@ -264,15 +276,16 @@ impl BrokerView {
         )
     }
 
-    /// Sentences about the facts that a client could know but this one lacks, each with the cause.
+    /// Warnings for the user about outdated metadata, unknown topic configs and unknown
+    /// reassignments.
     pub fn gaps(&self) -> Vec<String> {
-        let doubts = [self.why_outdated(), self.why_settings_unknown()]
+        let limitations = [self.why_outdated(), self.why_settings_unknown()]
             .into_iter()
             .flatten();
         let unknown_reassignments = "Running reassignments are unknown. A replica that is not in \
              sync may be the target of one.";
-        doubts
-            .map(|doubt| doubt.text)
+        limitations
+            .map(|limitation| limitation.text)
             .chain(
                 self.describe_quorum_error
                     .map(|_| unknown_reassignments.to_owned()),

@@ -1,5 +1,6 @@
-//! A cache of a rule's results by the shape of a partition: its replicas, ISR, leader and so on. In
-//! a large cluster, most partitions have the same shape as many others.
+//! Caches a result that is computed from a partition's "shape": its replicas, ISR, leader and other
+//! state apart from the epochs. In a large cluster, many partitions have the same shape, so they
+//! can share one result.
 
 use std::hash::Hash;
 
@@ -7,11 +8,12 @@ use foldhash::fast::FixedState;
 use indexmap::IndexMap;
 use kraftd_core::image::Partition;
 
-/// The most shapes that are cached. With hundreds of brokers, nearly every partition has its own.
+/// The most distinct partition states ("shapes") that are cached. A limit is needed because, with
+/// hundreds of brokers, nearly every partition has a different replica list.
 pub(super) const SHAPES_MAX: usize = 20_000;
 
-/// A rule's results for the partitions of one image. `Settings` holds the topic configs that the
-/// rule reads.
+/// Caches a result for each distinct partition state in one image. `Settings` holds the topic
+/// configs on which the result also depends.
 pub struct ShapeCache<Settings, T>(IndexMap<([u32; 4], Settings), T, FixedState>);
 
 impl<Settings, T> Default for ShapeCache<Settings, T> {
@@ -21,19 +23,20 @@ impl<Settings, T> Default for ShapeCache<Settings, T> {
 }
 
 impl<Settings: Hash + Eq, T> ShapeCache<Settings, T> {
-    /// Returns the cached result for partitions like `state`, and runs `rule` if there is none.
+    /// Returns the result that is cached for this partition state and these `settings`. If there is
+    /// none, calls `compute` and caches its result.
     #[inline]
     pub fn get(
         &mut self,
-        state: Partition<'_>,
+        partition: Partition<'_>,
         settings: Settings,
-        rule: impl FnOnce() -> T,
+        compute: impl FnOnce() -> T,
     ) -> &T {
         if self.0.len() == SHAPES_MAX {
             self.0.clear();
         }
         self.0
-            .entry((state.state_key(), settings))
-            .or_insert_with(rule)
+            .entry((partition.state_key(), settings))
+            .or_insert_with(compute)
     }
 }

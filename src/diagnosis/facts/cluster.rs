@@ -1,4 +1,5 @@
-//! All that is known of a cluster beside its metadata. Commands and nodes fill the same type.
+//! Everything that is known about a cluster apart from its metadata. A CLI command and a running
+//! node both collect it in [`ClusterFacts`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,15 +21,16 @@ use super::settings::ControllerSettings;
 use super::source::Source;
 use super::voter::Answer;
 
-/// The followers that are in the ISR and have stopped replicating, but are not diagnosed as sick.
+/// The brokers that may be sick: they are in the ISR and have stopped replicating, but have no
+/// diagnosis yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Suspects {
     pub brokers: BTreeSet<i32>,
-    /// No further sample follows, so the suspicion stays open.
+    /// Whether sampling has ended, so that the suspicion will be neither confirmed nor cleared.
     pub has_ended: bool,
 }
 
-/// What a running node remembers of a finding.
+/// A problem that a check has reported earlier, as a running node remembers it.
 #[derive(Clone, Debug)]
 pub struct PastProblem {
     /// The name of the check.
@@ -41,36 +43,37 @@ pub struct PastProblem {
     pub topics: Vec<Arc<str>>,
 }
 
-/// What is known of a cluster beside its metadata.
+/// Everything that is known about a cluster apart from its metadata.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterFacts {
     pub source: Source,
     pub quorum: QuorumView,
-    /// The suspected brokers, if this process has sampled the brokers itself. Its diagnoses are in
-    /// `quorum`.
+    /// The brokers that this process suspects of being sick, if it has sampled their replication
+    /// itself. The brokers that it has diagnosed as sick are in `quorum`.
     pub sampling: Fact<Suspects>,
     /// The facts about each broker. A broker without an entry was not queried.
     pub brokers: Brokers,
-    /// What each controller has answered.
+    /// The result of querying each controller.
     pub answers: Vec<Answer>,
-    /// The running node that makes the diagnosis. `None` for a command.
+    /// The local node, if this process is a running node. `None` in a CLI command.
     pub node: Option<LocalNode>,
     /// The configs of each controller that has reported them, by node id.
     pub controller_settings: BTreeMap<i32, ControllerSettings>,
-    /// The problems that keep returning. Empty for a command.
+    /// The problems that have occurred repeatedly. Only a running node tracks them, so this is
+    /// empty in a CLI command.
     pub recurring: Vec<PastProblem>,
 }
 
 impl ClusterFacts {
-    /// The answers of the controllers, combined.
+    /// Combines the responses of all controllers into one description of the quorum.
     pub fn controllers(&self) -> Quorum<'_> {
         Quorum::new(&self.answers)
     }
 
-    /// Whether each active broker has facts that pass the test.
-    pub fn all_active(&self, image: &Image, test: fn(&BrokerFacts) -> bool) -> bool {
-        let mut active = image.brokers().values().filter(|broker| broker.is_active());
-        active.all(|broker| self.brokers.get(&broker.id.0).is_some_and(test))
+    /// Whether every active broker has an entry in `brokers` that satisfies `predicate`.
+    pub fn all_active(&self, image: &Image, predicate: fn(&BrokerFacts) -> bool) -> bool {
+        let mut active_brokers = image.brokers().values().filter(|broker| broker.is_active());
+        active_brokers.all(|broker| self.brokers.get(&broker.id.0).is_some_and(predicate))
     }
 
     /// The configs of each active broker that has reported them.
@@ -78,8 +81,8 @@ impl ClusterFacts {
         &'a self,
         image: &'a Image,
     ) -> impl Iterator<Item = (i32, &'a Settings)> {
-        let active = image.brokers().values().filter(|broker| broker.is_active());
-        active.filter_map(|broker| {
+        let active_brokers = image.brokers().values().filter(|broker| broker.is_active());
+        active_brokers.filter_map(|broker| {
             Some((
                 broker.id.0,
                 self.brokers.get(&broker.id.0)?.settings.value()?,
@@ -87,24 +90,24 @@ impl ClusterFacts {
         })
     }
 
-    /// The highest `min.insync.replicas` of the active brokers, if all of them have reported
-    /// theirs.
+    /// The highest `min.insync.replicas` of the active brokers. `None` unless every active broker
+    /// has reported its value.
     pub fn min_isr(&self, image: &Image) -> Option<usize> {
         // With broker access only, the value was read together with the metadata.
         if let Some(view) = self.source.broker_view()
-            && let Some(highest) = view.min_isr.value()
+            && let Some(highest_min_isr) = view.min_isr.value()
         {
-            return Some(*highest);
+            return Some(*highest_min_isr);
         }
 
         if !self.all_active(image, |broker| broker.settings.gap().is_none()) {
             return None;
         }
-        let values: Option<Vec<usize>> = self
+        let min_isr_values: Option<Vec<usize>> = self
             .broker_settings(image)
             .map(|(_, settings)| settings.get(MIN_ISR)?.parse().ok())
             .collect();
-        values?.into_iter().max()
+        min_isr_values?.into_iter().max()
     }
 
     /// The clients that kraftd controllers have refused lately.
@@ -125,12 +128,12 @@ impl ClusterFacts {
         brokers.filter_map(|broker| broker.replication.value())
     }
 
-    /// How the last connection to the port of a fenced broker has failed.
+    /// The way in which the last attempt to connect to this fenced broker's port failed.
     pub fn port_symptom(&self, id: i32) -> Option<PortSymptom> {
         self.brokers.get(&id)?.port_symptom
     }
 
-    /// A volume that was about to be full in the last answer of this broker.
+    /// A volume that was about to be full when this broker last responded.
     pub fn nearly_full_disk(&self, id: i32) -> Option<&Disk> {
         self.brokers.get(&id)?.nearly_full_disks.first()
     }

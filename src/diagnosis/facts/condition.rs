@@ -31,7 +31,7 @@ impl Condition {
         }
     }
 
-    /// The condition's name in text for people.
+    /// The condition's name in output for the user.
     pub const fn label(self) -> &'static str {
         match self {
             Self::Offline => "offline",
@@ -49,8 +49,9 @@ impl Condition {
         // As in the brokers' metrics, only a partition with a leader counts as lacking replicas.
         let is_isr_below = |size| leader >= 0 && partition.isr().len() < size;
 
-        // Replicas that a reassignment adds do not count as missing. But they can raise the min
-        // ISR, because its cap is the length of the whole replica list.
+        // Replicas that a reassignment is adding do not make a partition under-replicated. They can
+        // still raise the effective min ISR, which is capped at the length of the whole replica
+        // list.
         match self {
             Self::Offline => leader < 0,
             Self::UnderMinIsr => is_isr_below(min_isr.needed(partition)),

@@ -19,9 +19,9 @@ use super::listed::LISTED_MAX;
 use super::matches::TopicPatternCache;
 use super::survey::{PartitionSurvey, Scope};
 
-/// The sign with which a partition enters the counts.
+/// The `sign` argument that adds partitions to the counts.
 const ADD: isize = 1;
-/// The sign with which a partition leaves the counts.
+/// The `sign` argument that subtracts partitions from the counts.
 const SUBTRACT: isize = -1;
 
 /// The partition counts of one image.
@@ -30,15 +30,16 @@ pub struct Counts {
     image: Image,
     pub default_min_isr: MinIsrDefaults,
     total: ByCondition,
-    /// The counts of each topic that needs attention, by topic id.
+    /// For each topic with a partition in some [`Condition`], the number of its partitions in each
+    /// condition, by topic id.
     topics: IndexMap<Uuid, ByCondition, FixedState>,
     /// The load of each broker that has replicas, whether it is registered or not.
     pub brokers: BTreeMap<i32, BrokerLoad>,
     layout: Layout,
-    /// The topics with each weakness that occurs.
+    /// For each risk in replica assignments or topic configs, the names of the topics that have it.
     pub(crate) weaknesses: BTreeMap<Weakness, BTreeSet<Arc<str>>>,
-    /// The survey of the whole cluster. It is computed on demand, and kept until a broker or a
-    /// topic that needs attention changes.
+    /// The cached lists of all partitions that need attention. They are computed on demand, and
+    /// dropped when a broker changes or when a topic with such a partition changes.
     survey: OnceLock<PartitionSurvey>,
     pub(crate) matches: TopicPatternCache,
 }
@@ -49,8 +50,8 @@ pub struct BrokerLoad {
     pub leaders: usize,
     /// The number of partitions whose preferred leader is this broker.
     pub preferred: usize,
-    /// The number of its preferred partitions that another broker leads, although this one is in
-    /// the ISR.
+    /// The number of partitions that another broker leads, although this broker is their preferred
+    /// leader and is in their ISR.
     pub displaced: usize,
     /// The number of the broker's replicas that are not in the ISR.
     pub(crate) out_of_sync: usize,
@@ -63,8 +64,8 @@ impl BrokerLoad {
         self.by_directory.values().sum()
     }
 
-    /// Whether some replicas have no directory id. That holds for replicas from before
-    /// `metadata.version` 3.7-IV2, until their broker restarts.
+    /// Whether some of the broker's replicas have no directory id. Replicas that were created
+    /// before `metadata.version` 3.7-IV2 have none until their broker restarts.
     pub(crate) fn has_replicas_without_directory(&self) -> bool {
         self.by_directory.contains_key(&DIR_MIGRATING.as_u128())
     }
@@ -83,7 +84,7 @@ impl Counts {
         &self.image
     }
 
-    /// Counts that have only the image, for rules that read no partitions.
+    /// Wraps the image without counting anything, for checks that do not read partition counts.
     pub(crate) fn without_partitions(image: &Image) -> Self {
         Self {
             image: image.clone(),
@@ -115,8 +116,8 @@ impl Counts {
 
         let topics = match scope {
             Scope::Topic(name) => Vec::from_iter(image.topic_by_name(name)),
-            // Looking up a topic is slower than visiting it in a scan, so lookups pay off only if
-            // few topics need attention.
+            // Per topic, a lookup by id is slower than a scan of the image. So lookups are used
+            // only if few topics need attention.
             _ if self.topics.len() * 8 < image.topic_count() => self
                 .topics
                 .keys()
@@ -156,7 +157,7 @@ impl Counts {
         self.default_min_isr.of_topic(&self.image, topic)
     }
 
-    /// Updates the counts to those of `image`.
+    /// Updates the counts so that they describe `image`.
     pub fn update(&mut self, image: &Image, default_min_isr: MinIsrDefaults) {
         // A change of the default min ISR, of the default for unclean elections or of the racks can
         // affect every topic, so all are counted again.
@@ -190,8 +191,9 @@ impl Counts {
             .map(|key| key.name)
             .collect();
 
-        // The cached survey is stale if a changed topic needs attention before or after the change,
-        // so this check is repeated below.
+        // The cached partition lists (`survey`) are stale if a changed topic needs attention before
+        // or after the change. This checks the old image; the new image is checked after the
+        // recount.
         let changed_topics = diff.topics.iter().map(|change| change.name);
         let changed_topics =
             Vec::from_iter(changed_topics.chain(topics_to_recount.iter().copied()));
@@ -220,7 +222,8 @@ impl Counts {
         }
         self.invalidate_survey_for(image, &changed_topics);
 
-        // Without their empty entries, updated counts equal those of a fresh count.
+        // Remove the empty entries, so that updated counts compare equal to counts made from
+        // scratch.
         self.weaknesses.retain(|_, topics| !topics.is_empty());
         self.brokers.retain(|_, load| {
             load.by_directory.retain(|_, replicas| *replicas > 0);
@@ -228,17 +231,20 @@ impl Counts {
         });
     }
 
-    /// Drops the cached survey if one of the `changed` topics needs attention. Other topics are not
-    /// in the survey.
-    fn invalidate_survey_for(&mut self, image: &Image, changed: &[&str]) {
-        let mut topics = changed.iter().filter_map(|name| image.topic_by_name(name));
+    /// Drops the cached lists of partitions that need attention if one of `changed_topics` has such
+    /// a partition. A change of any other topic does not affect the lists.
+    fn invalidate_survey_for(&mut self, image: &Image, changed_topics: &[&str]) {
+        let mut topics = changed_topics
+            .iter()
+            .filter_map(|name| image.topic_by_name(name));
         if self.survey.get().is_some() && topics.any(|topic| self.of_topic(topic).is_some()) {
             self.survey.take();
         }
     }
 
     /// Recounts only the changed partitions of a topic. Returns false, and counts nothing, if the
-    /// topic's weaknesses can have changed too.
+    /// whole topic must be recounted: it was created or deleted, or its replica assignment or min
+    /// ISR has changed.
     fn recount_changed_partitions(&mut self, change: &TopicChange<'_>, loads: &mut Loads) -> bool {
         let Some(topic) = change.after else {
             return false;
@@ -249,25 +255,25 @@ impl Counts {
 
         let min_isr = self.default_min_isr.with_config(topic.config());
         let min_isr_of = |partition: Partition<'_>| min_isr.known_on_leader(partition.leader());
-        let keeps_layout = |(old, new): (Partition<'_>, Partition<'_>)| {
+        let has_same_assignment_and_min_isr = |(old, new): (Partition<'_>, Partition<'_>)| {
             old.replicas().iter().eq(new.replicas())
                 && old.directories() == new.directories()
                 && old.reassigning() == new.reassigning()
                 && min_isr_of(old) == min_isr_of(new)
         };
-        let old_and_new = change
+        let partition_pairs = change
             .partitions
             .iter()
             .map(|partition| partition.before.zip(partition.after));
-        if !old_and_new
+        if !partition_pairs
             .clone()
-            .all(|pair| pair.is_some_and(keeps_layout))
+            .all(|pair| pair.is_some_and(has_same_assignment_and_min_isr))
         {
             return false;
         }
 
         let topic_counts = self.topics.entry(topic.id()).or_default();
-        for (old, new) in old_and_new.flatten() {
+        for (old, new) in partition_pairs.flatten() {
             for (state, sign) in [(old, SUBTRACT), (new, ADD)] {
                 count_conditions(state, min_isr, topic_counts, &mut self.total, sign);
                 count_leader_and_isr(state, loads, sign);
@@ -282,15 +288,16 @@ impl Counts {
     /// Adds whole topics to the counts or subtracts them. `sign` is [`ADD`] or [`SUBTRACT`].
     fn count_topics<'a>(&mut self, topics: impl Iterator<Item = TopicRef<'a>>, sign: isize) {
         let mut loads = Loads::from_iter(std::mem::take(&mut self.brokers));
-        let mut shapes = Shapes::default();
+        let mut partition_groups = Shapes::default();
 
         let mut topics = topics.peekable();
         while let Some(topic) = topics.next() {
-            self.count_topic(topic, &mut shapes, sign);
+            self.count_topic(topic, &mut partition_groups, sign);
 
-            // The brokers' loads are updated once for each shape, not once for each partition.
-            if shapes.len() >= SHAPES_MAX || topics.peek().is_none() {
-                for (_, Shape { state, times, .. }) in shapes.drain(..) {
+            // Partitions with equal state are grouped, so that the brokers' loads are updated once
+            // per group and not once per partition.
+            if partition_groups.len() >= SHAPES_MAX || topics.peek().is_none() {
+                for (_, Shape { state, times, .. }) in partition_groups.drain(..) {
                     count_replicas(state, &mut loads, times);
                     count_leader_and_isr(state, &mut loads, times);
                 }
@@ -300,23 +307,29 @@ impl Counts {
         self.brokers = loads.into_iter().collect();
     }
 
-    /// Counts the conditions and weaknesses of one topic, and collects its partitions in `shapes`.
-    fn count_topic<'a>(&mut self, topic: TopicRef<'a>, shapes: &mut Shapes<'a>, sign: isize) {
+    /// Counts the conditions and weaknesses of one topic. It also adds each partition to its group
+    /// in `partition_groups`, from which the caller updates the brokers' loads.
+    fn count_topic<'a>(
+        &mut self,
+        topic: TopicRef<'a>,
+        partition_groups: &mut Shapes<'a>,
+        sign: isize,
+    ) {
         let min_isr = self.default_min_isr.with_config(topic.config());
         let mut topic_counts = ByCondition::default();
         let mut weaknesses = self.layout.config_weaknesses(topic);
 
         for (_, state) in topic.partitions() {
             count_conditions(state, min_isr, &mut topic_counts, &mut self.total, sign);
-            let shape = shapes
+            let group = partition_groups
                 .entry((state.state_key(), min_isr.topic_override))
                 .or_insert_with(|| Shape {
                     state,
                     times: 0,
                     weaknesses: self.layout.partition_weaknesses(state, min_isr),
                 });
-            shape.times += sign;
-            weaknesses.merge(&shape.weaknesses);
+            group.times += sign;
+            weaknesses.merge(&group.weaknesses);
         }
 
         for weakness in weaknesses.kinds {
@@ -336,7 +349,8 @@ impl Counts {
     }
 }
 
-/// A group of partitions that differ at most in their epochs, so that one stands for all.
+/// A group of partitions whose states are equal apart from their epochs, so that the first
+/// partition can represent the group.
 struct Shape<'a> {
     /// The first partition of the group.
     state: Partition<'a>,
@@ -345,36 +359,40 @@ struct Shape<'a> {
     weaknesses: Weaknesses,
 }
 
-/// Groups of partitions, by [`Partition::state_key`] and the topic's own `min.insync.replicas`.
+/// Groups of partitions, keyed by [`Partition::state_key`] and the topic-level
+/// `min.insync.replicas`.
 type Shapes<'a> = IndexMap<([u32; 4], Option<usize>), Shape<'a>, FixedState>;
 
-/// The loads by broker id during a count. This is a hash map because each replica needs a lookup.
+/// The load of each broker, by id, while partitions are being counted. It is a hash map for speed,
+/// because every replica causes a lookup.
 type Loads = IndexMap<i32, BrokerLoad, FixedState>;
 
-const fn add_signed(count: &mut usize, times: isize) {
-    *count = count.saturating_add_signed(times);
+const fn add_signed(count: &mut usize, delta: isize) {
+    *count = count.saturating_add_signed(delta);
 }
 
-/// Adds the partition's replicas to the loads `times` times. A negative number subtracts them.
-fn count_replicas(partition: Partition<'_>, loads: &mut Loads, times: isize) {
+/// Adds the partition to the replica and preferred-leader counts of its brokers. `weight` is the
+/// number of partitions that it represents, and is negative to subtract them.
+fn count_replicas(partition: Partition<'_>, loads: &mut Loads, weight: isize) {
     let replicas = partition.replicas().iter().zip(partition.directories());
     for (position, (broker, directory)) in replicas.enumerate() {
         let load = loads.entry(*broker).or_default();
         add_signed(
             load.by_directory.entry(directory.as_u128()).or_default(),
-            times,
+            weight,
         );
-        add_signed(&mut load.preferred, times * isize::from(position == 0));
+        add_signed(&mut load.preferred, weight * isize::from(position == 0));
     }
 }
 
-/// For each condition of the partition, adds `times` to the topic's count and to the total.
+/// For each condition that applies to the partition, adds `weight` to the topic's count and to the
+/// total.
 fn count_conditions(
     partition: Partition<'_>,
     min_isr: MinIsr<'_>,
     topic_counts: &mut ByCondition,
     total: &mut ByCondition,
-    times: isize,
+    weight: isize,
 ) {
     if partition.is_fully_in_sync() {
         return;
@@ -382,30 +400,34 @@ fn count_conditions(
 
     for condition in Condition::ALL {
         if condition.applies(partition, min_isr) {
-            add_signed(&mut topic_counts[condition as usize], times);
-            add_signed(&mut total[condition as usize], times);
+            add_signed(&mut topic_counts[condition as usize], weight);
+            add_signed(&mut total[condition as usize], weight);
         }
     }
 }
 
-/// Like [`count_replicas`], for the counts that depend on the leader and the ISR.
-fn count_leader_and_isr(partition: Partition<'_>, loads: &mut Loads, times: isize) {
+/// Adds `weight` to the brokers' counts that depend on the partition's leader and ISR. A negative
+/// `weight` subtracts the partition.
+fn count_leader_and_isr(partition: Partition<'_>, loads: &mut Loads, weight: isize) {
     let leader = partition.leader();
     let replicas = partition.replicas();
     if replicas.contains(&leader) {
-        add_signed(&mut loads.entry(leader).or_default().leaders, times);
+        add_signed(&mut loads.entry(leader).or_default().leaders, weight);
     }
 
     for id in replicas.iter().filter(|id| !partition.isr().contains(id)) {
-        add_signed(&mut loads.entry(*id).or_default().out_of_sync, times);
+        add_signed(&mut loads.entry(*id).or_default().out_of_sync, weight);
     }
 
-    if let Some(preferred) = replicas.first()
-        && *preferred != leader
+    if let Some(preferred_leader) = replicas.first()
+        && *preferred_leader != leader
         && leader >= 0
-        && partition.isr().contains(preferred)
+        && partition.isr().contains(preferred_leader)
     {
-        add_signed(&mut loads.entry(*preferred).or_default().displaced, times);
+        add_signed(
+            &mut loads.entry(*preferred_leader).or_default().displaced,
+            weight,
+        );
     }
 }
 

@@ -1,4 +1,5 @@
-//! Keeps the digest of a node's committed topics, with the offsets for which it holds.
+//! Maintains a digest of the topic ids in a node's committed metadata, and the range of offsets
+//! over which that digest has not changed.
 
 use kraftd_core::image::TopicSet;
 use kraftd_core::node::PublishedState;
@@ -11,8 +12,9 @@ pub struct TopicDigestTracker {
 }
 
 impl TopicDigestTracker {
-    /// Updates the digest for a published image, and returns the latest digest. Any change of the
-    /// topic set begins a new offset range, even a topic that came and went between two calls.
+    /// Updates the digest for a published image, and returns the latest digest. The digest's offset
+    /// range restarts whenever the set of topics has changed, even if a topic was only created and
+    /// deleted again between two calls.
     pub fn update(&mut self, published: &PublishedState) -> Option<TopicDigest> {
         if published.is_current && !published.has_open_transaction {
             self.advance(published);

@@ -1,8 +1,9 @@
 //! Whether a broker has registered without one of its log directories.
 //!
-//! A change of a replica's directory id is no evidence of a new disk. The old id, which the record
-//! lacks, can be a placeholder: MIGRATING from before `metadata.version` 3.7-IV2, or UNASSIGNED on
-//! a broker with several directories. Only the registrations show that a directory is gone.
+//! A new directory id of a replica does not prove that its disk was replaced. The record does not
+//! have the old id, which may have been a placeholder: MIGRATING before `metadata.version` 3.7-IV2,
+//! or UNASSIGNED on a broker with several directories. Only a comparison of the broker's
+//! registrations shows that a directory is gone.
 
 use kraftd_core::types::{Offset, Timestamp, Uuid};
 
@@ -11,10 +12,11 @@ use super::baseline::Baseline;
 /// The longest time that a broker's start is assumed to take. A starting broker can report the
 /// directory of a replica before it registers.
 const BROKER_START_MS_MAX: i64 = 3_600_000;
-/// By how long a registration can precede the records that take the broker's partitions offline.
+/// The longest assumed delay between a broker's new registration and the records that take its
+/// partitions offline.
 const FENCING_DELAY_MS_MAX: i64 = 30_000;
 
-/// The only replica of an offline partition has got another directory id.
+/// A change of the directory id of an offline partition's only replica.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DirectoryChange {
     pub partition: i32,
@@ -23,53 +25,61 @@ pub(crate) struct DirectoryChange {
 }
 
 impl DirectoryChange {
-    /// Whether a registration at this time belongs to the outage that the change has ended.
+    /// Whether a broker registration at `registered_at` belongs to the outage during which the
+    /// replica's directory id changed.
     fn is_in_outage(self, registered_at: Timestamp) -> bool {
-        let earliest = self.offline_since.0.saturating_sub(FENCING_DELAY_MS_MAX);
-        let latest = self.time.0.saturating_add(BROKER_START_MS_MAX);
-        (earliest..latest).contains(&registered_at.0)
+        let earliest_ms = self.offline_since.0.saturating_sub(FENCING_DELAY_MS_MAX);
+        let latest_ms = self.time.0.saturating_add(BROKER_START_MS_MAX);
+        (earliest_ms..latest_ms).contains(&registered_at.0)
     }
 }
 
-/// The evidence that a broker has lost a log directory, the strongest first.
+/// How certain it is that a broker has lost a log directory. The more certain variant sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum DirectoryLoss {
-    /// A registration lacks a directory of the previous one, or follows a failed directory.
+    /// The broker has registered without a directory of its previous registration, or has
+    /// registered after one of its directories failed.
     Observed,
-    /// Neither the log nor a snapshot has the previous registration.
+    /// The broker's previous registration is in neither the log nor a snapshot, so the directories
+    /// cannot be compared.
     Possible,
 }
 
-/// A registration whose predecessor is older than the history.
+/// A broker's first registration in the records that were read. An earlier registration may exist
+/// before those records.
 #[derive(Clone, Debug)]
 struct FirstRegistration {
     offset: Offset,
     time: Timestamp,
     directories: Vec<Uuid>,
-    /// Whether the history has an earlier unregistration of the broker.
+    /// Whether the records that were read have an earlier unregistration of the broker.
     follows_removal: bool,
 }
 
-/// What the history shows of the log directories of one broker.
+/// What the metadata records show about the log directories of one broker.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DirectoryHistory {
-    /// The directories of the last registration, if the history has one.
+    /// The directory ids in the broker's latest registration. `None` if they are unknown.
     registered: Option<Vec<Uuid>>,
     first_registration: Option<Box<FirstRegistration>>,
     has_failed_directory: bool,
     was_unregistered: bool,
-    /// The time of the last registration that lacked a directory.
+    /// When the broker last registered without one of its earlier directories.
     lost_at: Option<Timestamp>,
 }
 
-/// Whether `registered` lacks one of the `previous` directories. A registration without any
-/// directory says nothing about them.
-fn lacks_one_of(previous: &[Uuid], registered: &[Uuid]) -> bool {
-    !registered.is_empty() && previous.iter().any(|id| !registered.contains(id))
+/// Whether one of `previous_directories` is missing from `new_directories`. An empty new list means
+/// that the registration reports no directories, so it does not count as a loss.
+fn lacks_one_of(previous_directories: &[Uuid], new_directories: &[Uuid]) -> bool {
+    !new_directories.is_empty()
+        && previous_directories
+            .iter()
+            .any(|id| !new_directories.contains(id))
 }
 
 impl DirectoryHistory {
-    /// Notes that the history starts at offset 0, before which the broker had no directory.
+    /// Notes that the records were read from offset 0, so the broker had no directories before its
+    /// first registration.
     pub(super) fn begin_at_log_start(&mut self) {
         self.registered.get_or_insert_default();
     }
@@ -87,7 +97,8 @@ impl DirectoryHistory {
             Some(previous) if lacks_one_of(&previous, directories) => self.lost_at = Some(time),
             Some(_) => {}
             None if directories.is_empty() => {}
-            // A snapshot from after the failure no longer lists the failed directory.
+            // A failed directory counts as lost right away. A comparison with a snapshot could miss
+            // it, because a snapshot taken after the failure no longer lists the directory.
             None if self.has_failed_directory => self.lost_at = Some(time),
             None => {
                 self.first_registration = Some(Box::new(FirstRegistration {
@@ -100,7 +111,8 @@ impl DirectoryHistory {
         }
     }
 
-    /// The evidence that `broker` has lost a log directory in the outage that `change` has ended.
+    /// How certain it is that `broker` lost a log directory in the outage during which `change`
+    /// happened. `None` if nothing suggests a loss.
     pub(super) fn loss_in_outage(
         &self,
         broker: i32,
@@ -111,18 +123,24 @@ impl DirectoryHistory {
             return Some(DirectoryLoss::Observed);
         }
 
-        let first = self.first_registration.as_ref()?;
-        if !change.is_in_outage(first.time) {
+        let first_registration = self.first_registration.as_ref()?;
+        if !change.is_in_outage(first_registration.time) {
             return None;
         }
 
-        let Some(baseline) = baseline.filter(|baseline| baseline.precedes(first.offset)) else {
+        let Some(baseline) =
+            baseline.filter(|baseline| baseline.precedes(first_registration.offset))
+        else {
             return Some(DirectoryLoss::Possible);
         };
-        let Some(previous) = baseline.directories(broker) else {
-            // Unless it was unregistered, a broker that the snapshot lacks is new.
-            return first.follows_removal.then_some(DirectoryLoss::Possible);
+        let Some(previous_directories) = baseline.directories(broker) else {
+            // A broker that is not in the snapshot is new and has lost nothing, unless an
+            // unregistration explains its absence.
+            return first_registration
+                .follows_removal
+                .then_some(DirectoryLoss::Possible);
         };
-        lacks_one_of(previous, &first.directories).then_some(DirectoryLoss::Observed)
+        lacks_one_of(previous_directories, &first_registration.directories)
+            .then_some(DirectoryLoss::Observed)
     }
 }

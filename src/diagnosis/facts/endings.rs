@@ -1,11 +1,13 @@
-//! The outcomes of the replica comparisons that the metadata log records before elections.
+//! Before some elections, the controller compares the logs of a partition's replicas, and records
+//! the result in the metadata log. This module collects those results.
 
 use std::collections::BTreeMap;
 
 use kraftd_core::records::comparison::{Comparison, Doubt};
 use kraftd_core::types::{Timestamp, Uuid};
 
-/// The replica comparisons in one topic that have ended with the same doubt, or without one.
+/// The comparisons of replica logs in one topic that share a [`Doubt`], which is the reason why the
+/// election may have lost messages. Comparisons without such a reason form a group, too.
 #[derive(Clone, Debug)]
 pub(crate) struct ComparisonGroup {
     /// The latest of these comparisons.
@@ -14,20 +16,33 @@ pub(crate) struct ComparisonGroup {
     pub times: BTreeMap<i32, Timestamp>,
 }
 
-/// The replica comparisons in the log. They are grouped by doubt and then by topic, so that a later
-/// election of a partition does not hide an earlier loss. The number of partitions limits the size.
+/// The comparisons of replica logs that the metadata log has recorded. They are grouped by
+/// [`Doubt`] (why the election may have lost messages) and then by topic, so that a later safe
+/// election does not overwrite an earlier possible loss. A group has at most one entry per
+/// partition.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ComparisonOutcomes {
     pub by_doubt: BTreeMap<Option<Doubt>, BTreeMap<Uuid, (Timestamp, ComparisonGroup)>>,
 }
 
 impl ComparisonOutcomes {
-    pub(crate) fn add(&mut self, last: Comparison, time: Timestamp) {
-        let topics = self.by_doubt.entry(last.doubt()).or_default();
-        let earlier = topics.remove(&last.topic_id);
-        let mut times = earlier.map(|(_, group)| group.times).unwrap_or_default();
-        times.insert(last.partition, time);
-        topics.insert(last.topic_id, (time, ComparisonGroup { last, times }));
+    pub(crate) fn add(&mut self, comparison: Comparison, time: Timestamp) {
+        let topics = self.by_doubt.entry(comparison.doubt()).or_default();
+        let earlier_entry = topics.remove(&comparison.topic_id);
+        let mut times = earlier_entry
+            .map(|(_, group)| group.times)
+            .unwrap_or_default();
+        times.insert(comparison.partition, time);
+        topics.insert(
+            comparison.topic_id,
+            (
+                time,
+                ComparisonGroup {
+                    last: comparison,
+                    times,
+                },
+            ),
+        );
     }
 
     /// The outcome of the comparison that preceded the election of this partition at `time`.
@@ -40,10 +55,10 @@ impl ComparisonOutcomes {
         Some(group.last.outcome())
     }
 
-    /// The time of the topic's last comparison that left a doubt.
+    /// The time of the topic's last comparison after which the election may have lost messages.
     pub(crate) fn last_doubt(&self, topic_id: Uuid) -> Option<Timestamp> {
-        let doubted = self.by_doubt.iter().filter(|(doubt, _)| doubt.is_some());
-        let groups = doubted.filter_map(|(_, topics)| topics.get(&topic_id));
+        let entries_with_doubt = self.by_doubt.iter().filter(|(doubt, _)| doubt.is_some());
+        let groups = entries_with_doubt.filter_map(|(_, topics)| topics.get(&topic_id));
         groups.map(|(time, _)| *time).max()
     }
 

@@ -1,14 +1,15 @@
-//! Writes and reads the entry of one broker in a controller's report. Each kind of fact has its own
-//! part of the entry.
+//! Writes and reads one broker's entry in the report in which a controller sends its measurements
+//! of the brokers. An entry has a separate [`Part`] for each kind of fact.
 
 use kraftd_common::reason::{CallStep, FailedCall, Reason, Right};
 use kraftd_core::records::readings::{Coverage, Gap, Part, Readings, Row};
 
 use super::fact::Fact;
 
-/// Release 0.4.0 silently cuts its lists of gaps to this length.
+/// kraftd 0.4.0 silently truncates each list of [`Gap`]s (brokers for which a fact is missing) to
+/// this length.
 pub(super) const OLD_GAPS_MAX: usize = 10;
-/// How releases up to 0.5.0 report [`Reason::NotAsked`].
+/// The text with which kraftd 0.5.0 and older report [`Reason::NotAsked`].
 const OLD_NOT_ASKED: &str = "not queried";
 
 /// Writes the facts of one broker into the report.
@@ -17,14 +18,15 @@ pub(super) struct EntryWriter<'a> {
     pub(super) readings: &'a mut Readings,
     pub(super) coverage: Coverage,
     pub(super) broker: i32,
-    /// The report has no space for the lists of this broker.
+    /// Whether the report's size limit leaves no room for this broker's lists of facts.
     pub(super) is_cut: bool,
-    /// The report has no space for some volumes of this broker.
+    /// Whether some of this broker's volumes were dropped to meet the report's size limit.
     pub(super) lacks_disks: bool,
 }
 
 impl EntryWriter<'_> {
-    /// Writes the typed reason of a gap, and returns it as the clause that release 0.5.0 reads.
+    /// If the fact `name` is missing or partial, writes the reason `gap` to the entry as a code.
+    /// Returns the same reason as text, which is the form that kraftd 0.5.0 reads.
     pub(super) fn write_gap(&mut self, name: &str, gap: Option<&Reason>) -> String {
         if gap.is_some() {
             self.write_part(name, gap, Vec::new());
@@ -32,8 +34,8 @@ impl EntryWriter<'_> {
         clause(gap)
     }
 
-    /// The value of a fact and its gap. If the report has no space for this broker, there is no
-    /// value and the gap says so.
+    /// The value of a fact to write, and the reason why it is missing or partial. If the report has
+    /// no room for this broker, returns no value and [`Reason::Cut`].
     pub(super) fn value_and_gap<'f, T>(
         &self,
         fact: &'f Fact<T>,
@@ -45,16 +47,17 @@ impl EntryWriter<'_> {
         }
     }
 
-    /// Writes the fact `name` as rows of words, with the reason why it is missing or partial.
+    /// Writes the fact `name` to the entry. Each of `rows` is one item of the fact, as a list of
+    /// string fields. `gap` is the reason why the fact is missing or partial.
     pub(super) fn write_part(&mut self, name: &str, gap: Option<&Reason>, rows: Vec<Vec<String>>) {
-        let (gap, detail) = gap.map_or((0, ""), code_of);
+        let (gap_code, detail) = gap.map_or((0, ""), code_of);
         let rows = rows.into_iter().map(|words| Row {
             words,
             ..Row::default()
         });
         self.coverage.parts.push(Part {
             name: name.to_owned(),
-            gap,
+            gap: gap_code,
             detail: detail.to_owned(),
             rows: rows.collect(),
             ..Part::default()
@@ -62,7 +65,8 @@ impl EntryWriter<'_> {
     }
 }
 
-/// Adds a gap to one of the lists that release 0.4.0 reads.
+/// Appends the reason why a fact of `broker` is missing to `gaps`, a list in the format of kraftd
+/// 0.4.0. Does nothing if the broker was not queried or the list is full.
 pub(super) fn add_old_gap(gaps: &mut Vec<Gap>, broker: i32, reason: Option<&Reason>) {
     let reason = reason.filter(|why| **why != Reason::NotAsked && gaps.len() < OLD_GAPS_MAX);
     gaps.extend(reason.map(|why| Gap {
@@ -85,19 +89,19 @@ impl EntryReader<'_> {
         self.coverage.parts.iter().find(|part| part.name == name)
     }
 
-    /// Reads why the fact `name` is missing or partial. Releases up to 0.5.0 send only `clause`,
-    /// without a typed reason.
-    pub(super) fn read_gap(&self, name: &str, clause: &str) -> Option<Reason> {
-        match (self.find_part(name), clause) {
+    /// Reads why the fact `name` is missing or partial. kraftd 0.5.0 and older send no reason code,
+    /// so for their reports the reason is taken from `reason_text`.
+    pub(super) fn read_gap(&self, name: &str, reason_text: &str) -> Option<Reason> {
+        match (self.find_part(name), reason_text) {
             (Some(part), _) => reason_of(part),
             (None, "") => None,
             (None, OLD_NOT_ASKED) => Some(Reason::NotAsked),
-            (None, _) => Some(Reason::Other(clause.to_owned())),
+            (None, _) => Some(Reason::Other(reason_text.to_owned())),
         }
     }
 
-    /// Reads a fact that [`EntryWriter::write_part`] wrote. A row that `parse` rejects makes the
-    /// fact partial.
+    /// Reads a fact that [`EntryWriter::write_part`] wrote, and converts each of its items with
+    /// `parse`. If `parse` rejects an item, the fact is marked as incomplete.
     pub(super) fn read_part<T>(
         &self,
         name: &str,
@@ -117,12 +121,13 @@ impl EntryReader<'_> {
     }
 }
 
-/// The reason of a gap as text, or an empty string without a gap.
+/// The reason why a fact is missing, as text. Empty if `gap` is `None`.
 pub(super) fn clause(gap: Option<&Reason>) -> String {
     gap.map(Reason::to_string).unwrap_or_default()
 }
 
-/// The code and the detail with which the report stores a reason. The codes are part of its format.
+/// Encodes a reason as a numeric code and a detail text. The codes are part of the report's wire
+/// format, so they must not change.
 fn code_of(reason: &Reason) -> (i8, &str) {
     match reason {
         Reason::NotAsked => (1, ""),
@@ -131,14 +136,15 @@ fn code_of(reason: &Reason) -> (i8, &str) {
         Reason::Unsupported => (4, ""),
         Reason::Cut => (5, ""),
         Reason::NoListener(name) => (6, name),
-        Reason::Other(clause) => (7, clause),
-        Reason::Denied(right) => (20 + *right as i8, ""),
+        Reason::Other(text) => (7, text),
+        Reason::Denied(permission) => (20 + *permission as i8, ""),
         Reason::Failed(call) => (40 + call.step as i8, &call.error),
     }
 }
 
-/// Every reason that a report can express, with this `detail`. The report leaves out the address of
-/// a failed call, so that brokers can share an entry.
+/// Every reason that a report can encode, with `detail` as its text where it has any. A failed call
+/// has no address, because the report omits addresses so that brokers with the same error can share
+/// an entry.
 pub(super) fn all_reasons(detail: &str) -> impl Iterator<Item = Reason> {
     use CallStep::{Connect, Identity, Login, Name, Request, Tls};
 
@@ -149,7 +155,7 @@ pub(super) fn all_reasons(detail: &str) -> impl Iterator<Item = Reason> {
         Right::DescribeGroups,
         Right::DescribeTopicConfigs,
     ];
-    let calls = [Name, Connect, Tls, Login, Identity, Request].map(|step| FailedCall {
+    let failed_calls = [Name, Connect, Tls, Login, Identity, Request].map(|step| FailedCall {
         step,
         error: detail.to_owned(),
         address: String::new(),
@@ -157,7 +163,7 @@ pub(super) fn all_reasons(detail: &str) -> impl Iterator<Item = Reason> {
         is_rejection: false,
         symptom: None,
     });
-    let others = [
+    let other_reasons = [
         Reason::NotAsked,
         Reason::Unanswered,
         Reason::TurnedOff,
@@ -167,11 +173,13 @@ pub(super) fn all_reasons(detail: &str) -> impl Iterator<Item = Reason> {
         Reason::Other(detail.to_owned()),
     ];
 
-    let without_calls = others.into_iter().chain(permissions.map(Reason::Denied));
-    without_calls.chain(calls.map(Reason::Failed))
+    let non_call_reasons = other_reasons
+        .into_iter()
+        .chain(permissions.map(Reason::Denied));
+    non_call_reasons.chain(failed_calls.map(Reason::Failed))
 }
 
-/// Decodes the reason why a part is missing or partial. `None` if the part is complete.
+/// Decodes the reason why the fact in `part` is missing or partial. `None` if the fact is complete.
 fn reason_of(part: &Part) -> Option<Reason> {
     if part.gap == 0 {
         return None;

@@ -1,4 +1,5 @@
-//! A fact that can be missing. An empty list could not tell "nothing is wrong" from "not asked".
+//! [`Fact`] holds a measurement that can be missing. It lets a check distinguish "measured, and
+//! nothing is wrong" from "not measured", which an empty list could not.
 
 use std::cmp::Ordering;
 
@@ -26,7 +27,8 @@ impl<T> From<Result<T, Reason>> for Fact<T> {
 }
 
 impl<T> Fact<T> {
-    /// A known fact, or a partial one if there is a `gap`.
+    /// Wraps `value`. The fact is `Partial` if `gap` gives a reason why the value is incomplete,
+    /// and `Known` otherwise.
     pub fn new(value: T, gap: Option<Reason>) -> Self {
         match gap {
             Some(reason) => Self::Partial(value, reason),
@@ -41,10 +43,10 @@ impl<T> Fact<T> {
         }
     }
 
-    pub fn map<U>(&self, change: impl FnOnce(&T) -> U) -> Fact<U> {
+    pub fn map<U>(&self, convert: impl FnOnce(&T) -> U) -> Fact<U> {
         match self {
-            Self::Known(value) => Fact::Known(change(value)),
-            Self::Partial(value, reason) => Fact::Partial(change(value), reason.clone()),
+            Self::Known(value) => Fact::Known(convert(value)),
+            Self::Partial(value, reason) => Fact::Partial(convert(value), reason.clone()),
             Self::Missing(reason) => Fact::Missing(reason.clone()),
         }
     }
@@ -77,8 +79,9 @@ impl<T> Fact<T> {
 }
 
 impl<T> Fact<Vec<T>> {
-    /// Keeps the longer list, or the more complete one of two equally long lists. This suits items
-    /// that only a long measurement finds, where an empty list does not refute the other one.
+    /// Replaces this list with `other` if `other` is longer, or is equally long and more complete.
+    /// This is for problems that only a long measurement finds: a shorter list may just come from a
+    /// shorter measurement.
     pub(super) fn take_if_longer(&mut self, other: &mut Self) {
         let length = |fact: &Self| fact.value().map_or(0, Vec::len);
         match length(other).cmp(&length(self)) {

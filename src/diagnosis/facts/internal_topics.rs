@@ -1,6 +1,7 @@
-//! When `__consumer_offsets` and `__transaction_state` were created and deleted.
+//! Tracks when `__consumer_offsets` and `__transaction_state` were created and deleted.
 //!
-//! A RemoveTopicRecord has only the topic id, so the log cannot name a topic that is older than it.
+//! A RemoveTopicRecord has only the topic id. If the topic was created before the oldest record
+//! that was read, the name of the deleted topic is unknown, and it may have been an internal topic.
 
 use std::collections::BTreeSet;
 
@@ -10,13 +11,13 @@ use super::baseline::Baseline;
 use super::layout::INTERNAL_TOPICS;
 use super::since::Since;
 
-/// The most ids that are kept of other topics that the history has created.
+/// The most topic ids that are kept in [`InternalTopics::other_ids`].
 const TOPICS_MAX: usize = 10_000;
 
 #[derive(Clone, Debug, Default)]
 struct InternalTopic {
     id: Option<Uuid>,
-    /// The time of the topic's first creation in the history.
+    /// The time of the topic's first creation in the records that were read.
     created_at: Option<Timestamp>,
     /// Whether the first creation followed the deletion of a topic with an unknown name.
     may_be_recreated: bool,
@@ -27,9 +28,10 @@ struct InternalTopic {
 #[derive(Clone, Debug, Default)]
 pub(super) struct InternalTopics {
     topics: [InternalTopic; INTERNAL_TOPICS.len()],
-    /// The ids of the other topics that the history has created.
+    /// The ids of all other topics whose creation is in the records that were read.
     other_ids: BTreeSet<Uuid>,
-    /// The first deletion of a topic that may be older than the history.
+    /// The offset of the first deletion of a topic whose name is unknown, because its creation was
+    /// not seen.
     first_unnamed_deletion: Option<Offset>,
 }
 
@@ -54,14 +56,15 @@ impl InternalTopics {
                 topic.created_at = Some(time);
                 topic.may_be_recreated = self.first_unnamed_deletion.is_some();
             }
-            // Kafka never reuses a topic id, so an ACL has hidden the topic from an observer with
-            // broker access only.
-            Some(previous) if previous == id => topic.deleted_at = None,
+            // Kafka never reuses a topic id, so the topic was not really deleted. An ACL had only
+            // hidden it from an observer that gets its metadata from the brokers.
+            Some(previous_id) if previous_id == id => topic.deleted_at = None,
             Some(_) => {}
         }
     }
 
-    /// Records a deletion, and returns whether the history has created that topic.
+    /// Records the deletion of a topic. Returns whether the topic's creation was seen, so that it
+    /// is known whether the topic is internal.
     pub(super) fn delete(&mut self, id: Uuid, time: Timestamp) -> bool {
         let Some(topic) = self.topics.iter_mut().find(|topic| topic.id == Some(id)) else {
             return self.other_ids.remove(&id);
@@ -78,8 +81,8 @@ impl InternalTopics {
         self.topics.iter().any(|topic| topic.may_be_recreated)
     }
 
-    /// The last deletion of the topic. If the time is not exact, it is that of a creation that may
-    /// have followed a deletion.
+    /// When the internal topic `name` was last deleted. If a deletion is only suspected, the result
+    /// is marked as inexact and has the time at which the topic was created again.
     pub(super) fn deletion(&self, name: &str, baseline: Option<&Baseline>) -> Option<Since> {
         let index = index_of(name)?;
         let topic = &self.topics[index];
@@ -87,20 +90,23 @@ impl InternalTopics {
             return Some(Since::exactly(time));
         }
 
-        // Brokers create these topics at their first use, which can be long after the cluster's
-        // start. A topic that did not exist before the deletions was not among the deleted ones.
-        let first_deletion = self.first_unnamed_deletion?;
-        let is_refuted = baseline.is_some_and(|baseline| {
-            let previous = baseline.internal_ids[index];
-            baseline.precedes(first_deletion) && (previous.is_none() || previous == topic.id)
+        // A late creation alone does not prove a deletion, because brokers create these topics on
+        // first use. A snapshot from before the deletions rules a deletion out if it lacks the
+        // topic or has the topic's current id.
+        let first_deletion_offset = self.first_unnamed_deletion?;
+        let is_deletion_ruled_out = baseline.is_some_and(|baseline| {
+            let id_in_snapshot = baseline.internal_ids[index];
+            baseline.precedes(first_deletion_offset)
+                && (id_in_snapshot.is_none() || id_in_snapshot == topic.id)
         });
-        if is_refuted || !topic.may_be_recreated {
+        if is_deletion_ruled_out || !topic.may_be_recreated {
             return None;
         }
         topic.created_at.map(Since::at_least)
     }
 
-    /// When the topic was created, if the history shows that it did not exist before.
+    /// When the topic was created. `None` if its creation was not seen, or if it was or may have
+    /// been deleted.
     pub(super) fn first_creation(
         &self,
         name: &str,

@@ -2,20 +2,21 @@
 
 use smallvec::SmallVec;
 
-/// The most former ISR members that are kept. No usual partition has so many replicas.
+/// The most former ISR members that are kept. Partitions normally have far fewer replicas.
 const FORMER_MEMBERS_MAX: usize = 16;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct IsrOrder {
-    /// The members of the ISR, and then its former members, the last to leave first. Empty if
-    /// unknown.
+    /// The current ISR members, followed by the former members from the latest to the earliest
+    /// exit. Empty if the ISR is unknown.
     brokers: SmallVec<[i32; 4]>,
-    /// One bit for each position in `brokers`. It is set if that broker left the ISR earlier than
-    /// the preceding one, and clear if they are tied.
+    /// A bit mask with one bit for each position in `brokers`. A bit is set if its broker left the
+    /// ISR earlier than the broker at the previous position, and clear if both have the same rank.
     rank_steps: u64,
 }
 
-/// The bit of a position in `rank_steps`. Positions from 64 on have none, so they count as ties.
+/// The mask for one position in `rank_steps`. It is 0 from position 64 on, so those brokers share
+/// the rank of the broker before them.
 const fn bit(position: usize) -> u64 {
     if position < 64 { 1 << position } else { 0 }
 }
@@ -46,8 +47,8 @@ impl IsrOrder {
         &self.brokers
     }
 
-    /// The broker's rank: lower if it stayed in the ISR longer, and equal for brokers that left in
-    /// one change.
+    /// The broker's rank by how long it stayed in the ISR: 0 for current members, and higher for
+    /// brokers that left earlier. Brokers that left in the same ISR change have equal ranks.
     pub(crate) fn rank(&self, broker: i32) -> Option<u32> {
         self.ranks()
             .find_map(|(id, rank)| (id == broker).then_some(rank))
@@ -56,11 +57,11 @@ impl IsrOrder {
     /// Records a new ISR. Its members get rank 0, and all other brokers keep their order behind
     /// them.
     pub(crate) fn set_isr(&mut self, isr: &[i32]) {
-        let former = self.ranks().filter(|(id, _)| !isr.contains(id));
-        let former = former
+        let former_members = self.ranks().filter(|(id, _)| !isr.contains(id));
+        let former_members = former_members
             .take(FORMER_MEMBERS_MAX)
             .map(|(id, rank)| (id, rank + 1));
-        *self = Self::from_ranks(isr.iter().map(|id| (*id, 0)).chain(former));
+        *self = Self::from_ranks(isr.iter().map(|id| (*id, 0)).chain(former_members));
     }
 
     pub(crate) fn retain(&mut self, is_kept: impl Fn(&i32) -> bool) {

@@ -1,4 +1,5 @@
-//! The weaknesses of one topic: of its replicas, their racks, and its configuration.
+//! Finds the weaknesses of a topic, which are risks in its replica assignment, rack placement or
+//! configs.
 
 use std::collections::BTreeMap;
 
@@ -42,7 +43,7 @@ pub(crate) enum Weakness {
     /// The min ISR is 1, although there are at least three replicas.
     WeakMinIsr,
     UncleanElection,
-    /// The partitions of the topic differ in their number of replicas.
+    /// The topic's partitions do not all have the same number of replicas.
     UnevenReplicas,
     /// The replicas of a partition use fewer racks than they could.
     RackSpread,
@@ -51,7 +52,8 @@ pub(crate) enum Weakness {
     Throttled,
     /// A topic that must only be compacted has `delete` in its cleanup policy.
     NotCompacted,
-    /// A size limit is too small for a usual batch; see [`is_too_small`].
+    /// A size limit in the topic's configs is too small for a normal record batch; see
+    /// [`is_too_small`].
     SmallLimit,
     /// A config has a value that only older Kafka releases accept; see [`is_refused`].
     RefusedValue,
@@ -62,28 +64,30 @@ pub(crate) const TOPIC_SIZE_LIMITS: [&str; 2] = ["max.message.bytes", SEGMENT_BY
 pub(crate) const SEGMENT_BYTES: &str = "segment.bytes";
 
 /// Whether a size limit is implausibly small, probably because it was meant as kilobytes or
-/// megabytes. A batch has a header of 61 bytes, and the record of a consumer group takes several
-/// hundred.
+/// megabytes. For comparison, a batch header takes 61 bytes, and a consumer group's metadata record
+/// takes several hundred bytes.
 pub(crate) fn is_too_small(bytes: &str) -> bool {
     bytes.trim().parse::<i64>().is_ok_and(|bytes| bytes <= 512)
 }
 
-/// Whether Kafka 3.9 accepts a value that the reference release refuses.
-pub(crate) fn is_refused(kind: i8, key: &str, value: &str) -> bool {
-    let Some(old_definition) = keys::find_former(kind, key) else {
+/// Whether Kafka 3.9 accepts this config value, but the newer Kafka release that kraftd follows
+/// rejects it.
+pub(crate) fn is_refused(resource_type: i8, key: &str, value: &str) -> bool {
+    let Some(old_definition) = keys::find_former(resource_type, key) else {
         return false;
     };
-    let Some(new_definition) = keys::find_in(kind, key) else {
+    let Some(new_definition) = keys::find_in(resource_type, key) else {
         return false;
     };
     old_definition.read(value).is_ok() && new_definition.read(value).is_err()
 }
 
-/// The weaknesses of a topic, or only those of its configs or of one of its partitions.
+/// A set of weaknesses, found in a whole topic, in its configs or in one of its partitions.
 #[derive(Default)]
 pub(super) struct Weaknesses {
     pub(super) kinds: SmallVec<[Weakness; 10]>,
-    /// The number of replicas of the first partition.
+    /// The number of replicas of the first partition that was checked, for comparison with the
+    /// other partitions.
     replicas: Option<usize>,
 }
 
@@ -94,16 +98,17 @@ impl Weaknesses {
         }
     }
 
-    /// Adds the weaknesses of a partition, and checks that it has as many replicas as the first
-    /// one.
+    /// Adds the weaknesses of one partition to the topic's set. Also adds `UnevenReplicas` if the
+    /// partition's replica count differs from the first partition's.
     #[inline]
-    pub(super) fn merge(&mut self, part: &Self) {
-        self.replicas = self.replicas.or(part.replicas);
+    pub(super) fn merge(&mut self, partition_weaknesses: &Self) {
+        self.replicas = self.replicas.or(partition_weaknesses.replicas);
         self.add_if(
             Weakness::UnevenReplicas,
-            part.replicas.is_some() && part.replicas != self.replicas,
+            partition_weaknesses.replicas.is_some()
+                && partition_weaknesses.replicas != self.replicas,
         );
-        for weakness in &part.kinds {
+        for weakness in &partition_weaknesses.kinds {
             self.add_if(*weakness, true);
         }
     }
@@ -117,8 +122,8 @@ struct RackUsage {
     most_replicas_in_one_rack: usize,
 }
 
-/// The cluster-wide inputs to the weaknesses of topics: the racks, and the default for unclean
-/// elections.
+/// The cluster-wide state on which the weaknesses of a topic depend: the brokers' racks, and the
+/// default of `unclean.leader.election.enable`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Layout {
     /// The index of each broker's rack, by broker id. Empty unless there are several racks.
@@ -150,15 +155,16 @@ impl Layout {
         }
     }
 
-    /// Whether topics with replicas on the brokers `ids` have the same weaknesses in both layouts.
+    /// Whether `self` and `other` agree in everything that determines the weaknesses of topics on
+    /// the brokers `broker_ids`.
     pub(super) fn gives_same_weaknesses<'a>(
         &self,
         other: &Self,
-        mut ids: impl Iterator<Item = &'a i32>,
+        mut broker_ids: impl Iterator<Item = &'a i32>,
     ) -> bool {
         self.rack_count == other.rack_count
             && self.allows_unclean == other.allows_unclean
-            && ids.all(|id| self.racks.get(id) == other.racks.get(id))
+            && broker_ids.all(|id| self.racks.get(id) == other.racks.get(id))
     }
 
     /// The weaknesses in the configs of a topic.
@@ -175,8 +181,8 @@ impl Layout {
             THROTTLED_REPLICAS_KEYS.into_iter().any(is_set),
         );
 
-        let mut limits = TOPIC_SIZE_LIMITS.into_iter().filter_map(topic_config);
-        weaknesses.add_if(Weakness::SmallLimit, limits.any(is_too_small));
+        let mut size_limits = TOPIC_SIZE_LIMITS.into_iter().filter_map(topic_config);
+        weaknesses.add_if(Weakness::SmallLimit, size_limits.any(is_too_small));
 
         let mut configs = topic
             .config()
@@ -186,8 +192,8 @@ impl Layout {
         weaknesses.add_if(Weakness::RefusedValue, has_refused_value);
 
         let cleanup_policy = match topic.name() {
-            // A producer can create this topic, with the default policy, before the schema registry
-            // does.
+            // A producer can auto-create this topic before the schema registry creates it. The
+            // topic then has the default policy, `delete`.
             "_schemas" => topic_config(CLEANUP).or(Some("delete")),
             name if INTERNAL_TOPICS.contains(&name) => topic_config(CLEANUP),
             _ => None,
@@ -197,8 +203,9 @@ impl Layout {
         weaknesses
     }
 
-    /// The weaknesses in the replicas of a partition. It has none while it is being reassigned, and
-    /// a min ISR that is only assumed causes none.
+    /// The weaknesses in the replica assignment of a partition. None are reported during a
+    /// reassignment. Weaknesses of the min ISR are reported only if its value is known, not
+    /// assumed.
     pub(super) fn partition_weaknesses(
         &self,
         partition: Partition<'_>,
@@ -227,20 +234,20 @@ impl Layout {
         );
 
         if let Some(usage) = self.rack_usage(replicas) {
-            let usable_racks = replica_count.min(self.rack_count);
-            weaknesses.add_if(Weakness::RackSpread, usage.racks < usable_racks);
+            let usable_rack_count = replica_count.min(self.rack_count);
+            weaknesses.add_if(Weakness::RackSpread, usage.racks < usable_rack_count);
 
             let min_isr = min_isr.unwrap_or(1);
-            let survivors = replica_count - usage.most_replicas_in_one_rack;
+            let surviving_replica_count = replica_count - usage.most_replicas_in_one_rack;
             weaknesses.add_if(
                 Weakness::RackLoss,
-                min_isr < replica_count && survivors < min_isr,
+                min_isr < replica_count && surviving_replica_count < min_isr,
             );
         }
         weaknesses
     }
 
-    /// How the replicas are spread over the racks. `None` if the rack of one of them is unknown.
+    /// How the replicas are spread over the racks. `None` if any replica's rack is unknown.
     fn rack_usage(&self, replicas: &[i32]) -> Option<RackUsage> {
         let mut usage = RackUsage::default();
         let mut seen_racks: SmallVec<[usize; 8]> = SmallVec::new();

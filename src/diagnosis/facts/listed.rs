@@ -35,32 +35,35 @@ impl fmt::Display for PartitionName {
     }
 }
 
-/// Whether a topic belongs to Kafka or a tool. Lists have such topics after those of the users.
+/// Whether a topic is internal to Kafka or to a tool. Internal topics are listed after user topics.
 pub fn is_internal(topic: &str) -> bool {
     topic.starts_with("__")
 }
 
-/// Sorts topics by name, with the internal ones last.
+/// A sort key that orders topics by name, with the internal topics last.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct TopicKey {
     is_internal: bool,
     name: Arc<str>,
 }
 
-/// Counts partitions, and lists the first of them by topic name and index. Clones share the list.
+/// A count of partitions, with a list of the first few in the order of topic name and index. Clones
+/// share the list's memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartitionList {
     pub count: usize,
     is_cut: bool,
-    /// The number of partitions of each coordinator's topic. Internal topics are the first to be
-    /// cut from the list, so they need their own counts.
+    /// How many of the counted partitions belong to each coordinator topic, such as
+    /// `__consumer_offsets`. Internal topics sort last and are dropped first from a full list, so
+    /// they are counted separately.
     coordinator_partitions: [usize; CoordinatorTopic::ALL.len()],
     indexes: Arc<BTreeMap<TopicKey, SmallVec<[i32; 4]>>>,
 }
 
 impl PartitionList {
-    /// Counts a partition, and lists it if it is among the first `limit`. Partitions may come in
-    /// any order, because a scan in the image's order is several times faster than one by name.
+    /// Counts a partition, and lists it if it is among the first `limit` in sort order. Partitions
+    /// may be added in any order, so the caller can scan the image in storage order, which is
+    /// several times faster than by name.
     pub fn add(&mut self, limit: usize, partition: FoundPartition<'_>) {
         self.count += 1;
         self.is_cut = self.count > limit;
@@ -71,12 +74,15 @@ impl PartitionList {
             self.coordinator_partitions[topic as usize] += 1;
         }
 
-        // A full list takes no partition that sorts after its last entry.
+        // If the list is full, skip a partition that sorts after the list's last entry.
         let is_left_out = self.is_cut
-            && self.indexes.last_key_value().is_none_or(|(last, indexes)| {
-                (last.is_internal, &*last.name, indexes.last())
-                    < (is_internal(name), name, Some(&index))
-            });
+            && self
+                .indexes
+                .last_key_value()
+                .is_none_or(|(last_topic, indexes)| {
+                    (last_topic.is_internal, &*last_topic.name, indexes.last())
+                        < (is_internal(name), name, Some(&index))
+                });
         if is_left_out {
             return;
         }
@@ -89,13 +95,13 @@ impl PartitionList {
         let indexes = topics.entry(key).or_default();
         indexes.insert(indexes.partition_point(|listed| *listed < index), index);
 
-        // In a full list, the new entry displaces the last one.
+        // If the list was already full, drop its last entry to make room for the new entry.
         if self.is_cut
-            && let Some(mut last) = topics.last_entry()
+            && let Some(mut last_topic) = topics.last_entry()
         {
-            last.get_mut().pop();
-            if last.get().is_empty() {
-                last.remove();
+            last_topic.get_mut().pop();
+            if last_topic.get().is_empty() {
+                last_topic.remove();
             }
         }
     }
@@ -109,7 +115,7 @@ impl PartitionList {
         })
     }
 
-    /// The listed partitions that `image` has.
+    /// Looks up the listed partitions in `image`, and skips those that no longer exist.
     pub fn find_in<'a>(&self, image: &'a Image) -> impl Iterator<Item = FoundPartition<'a>> {
         self.indexes.iter().flat_map(|(key, indexes)| {
             let topic = image.topic_by_name(&key.name);
@@ -130,7 +136,8 @@ impl PartitionList {
         self.indexes.keys().map(|topic| &topic.name)
     }
 
-    /// The coordinators' topics with their numbers of partitions, listed or not.
+    /// Each coordinator topic that has partitions in the count, with the number of those
+    /// partitions. The number includes partitions that were dropped from the list.
     pub(crate) fn coordinator_topics(
         &self,
     ) -> impl Iterator<Item = (CoordinatorTopic, usize)> + use<> {
@@ -150,6 +157,6 @@ impl PartitionList {
 }
 
 /// The names of the listed partitions as a JSON array.
-pub(crate) fn names(listed: &PartitionList) -> Json<'_> {
-    Json::array(listed.names().map(|name| name.to_string()))
+pub(crate) fn names(partitions: &PartitionList) -> Json<'_> {
+    Json::array(partitions.names().map(|name| name.to_string()))
 }

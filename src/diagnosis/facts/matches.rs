@@ -1,4 +1,5 @@
-//! Finds the topic patterns in a config that match no topic. An update reads only the new topics.
+//! Finds the topic name patterns in a config that match no topic. The result is cached, and after a
+//! metadata change only the new topics are searched.
 
 use std::sync::{Arc, OnceLock};
 
@@ -6,7 +7,8 @@ use kraftd_core::image::diff::Diff;
 use kraftd_core::image::{Image, TopicRef, configs};
 use kraftd_core::keys;
 
-/// A valid topic pattern, with one of the topics that it matches, if there is any.
+/// A valid topic name pattern, and one topic that matches it. `topic` is `None` if no topic
+/// matches.
 #[derive(Clone, Debug, PartialEq)]
 struct PatternMatch {
     pattern: String,
@@ -16,8 +18,8 @@ struct PatternMatch {
 impl PatternMatch {
     /// Searches `topics` for the first match. `None` if the pattern is invalid.
     fn find<'a>(pattern: String, mut topics: impl Iterator<Item = TopicRef<'a>>) -> Option<Self> {
-        let compiled = keys::pattern::whole(&pattern).ok()?;
-        let topic = topics.find(|topic| compiled.is_match(topic.name()));
+        let regex = keys::pattern::whole(&pattern).ok()?;
+        let topic = topics.find(|topic| regex.is_match(topic.name()));
         Some(Self {
             pattern,
             topic: topic.map(TopicRef::shared_name),
@@ -25,29 +27,34 @@ impl PatternMatch {
     }
 }
 
-/// Caches the first list of patterns that was asked for, with a matching topic for each pattern.
+/// Caches a matching topic for each pattern in a config value. Only the first value that is passed
+/// to [`Self::unmatched_patterns`] is cached.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct TopicPatternCache(OnceLock<(String, Vec<PatternMatch>)>);
 
 impl TopicPatternCache {
-    /// The valid patterns in the list `setting` that match no topic. `image` must be the image of
-    /// the last update.
-    pub(crate) fn unmatched_patterns(&self, image: &Image, setting: &str) -> Vec<String> {
-        let search = || {
-            let patterns = keys::split_list(setting).into_iter();
+    /// The valid patterns in the config value `pattern_list` that match no topic. `image` must be
+    /// the image that the last [`Self::update`] led to.
+    pub(crate) fn unmatched_patterns(&self, image: &Image, pattern_list: &str) -> Vec<String> {
+        let find_matches = || {
+            let patterns = keys::split_list(pattern_list).into_iter();
             Vec::from_iter(
                 patterns.filter_map(|text| PatternMatch::find(text, image.topics_unordered())),
             )
         };
-        let (cached_setting, cached) = self.0.get_or_init(|| (setting.to_owned(), search()));
-        let matches = if cached_setting == setting {
-            cached
+        let (cached_pattern_list, cached_matches) = self
+            .0
+            .get_or_init(|| (pattern_list.to_owned(), find_matches()));
+        let matches = if cached_pattern_list == pattern_list {
+            cached_matches
         } else {
-            &search()
+            &find_matches()
         };
 
-        let unmatched = matches.iter().filter(|entry| entry.topic.is_none());
-        unmatched.map(|entry| entry.pattern.clone()).collect()
+        let unmatched_entries = matches.iter().filter(|entry| entry.topic.is_none());
+        unmatched_entries
+            .map(|entry| entry.pattern.clone())
+            .collect()
     }
 
     pub(super) fn update(&mut self, diff: &Diff<'_>) {
@@ -62,22 +69,23 @@ impl TopicPatternCache {
                 .iter()
                 .any(|entry| entry.topic.as_deref() == Some(name))
         };
-        let deleted = diff.topics.iter().filter(|change| change.after.is_none());
-        if deleted.map(|change| change.name).any(is_matched_topic)
+        let deletions = diff.topics.iter().filter(|change| change.after.is_none());
+        if deletions.map(|change| change.name).any(is_matched_topic)
             || (diff.configs.iter()).any(|change| change.key.kind == configs::BROKER)
         {
             self.0.take();
             return;
         }
 
-        let created = diff.topics.iter().filter(|change| change.before.is_none());
-        let created = Vec::from_iter(created.filter_map(|change| change.after));
-        if created.is_empty() {
+        let creations = diff.topics.iter().filter(|change| change.before.is_none());
+        let new_topics = Vec::from_iter(creations.filter_map(|change| change.after));
+        if new_topics.is_empty() {
             return;
         }
-        for unmatched in matches.iter_mut().filter(|entry| entry.topic.is_none()) {
-            let retried = PatternMatch::find(unmatched.pattern.clone(), created.iter().copied());
-            unmatched.topic = retried.and_then(|entry| entry.topic);
+        for unmatched_entry in matches.iter_mut().filter(|entry| entry.topic.is_none()) {
+            let new_match =
+                PatternMatch::find(unmatched_entry.pattern.clone(), new_topics.iter().copied());
+            unmatched_entry.topic = new_match.and_then(|entry| entry.topic);
         }
     }
 }

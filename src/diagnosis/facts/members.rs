@@ -1,5 +1,5 @@
-//! Combines the controllers' views of the quorum: who leads, which nodes belong to the quorum, and
-//! what is known of each.
+//! Combines what all queried controllers report about the quorum: which node leads, which nodes are
+//! members, and the state of each member.
 
 use std::collections::BTreeSet;
 
@@ -14,13 +14,13 @@ use super::phase::NodePhase;
 use super::quorum::{MetadataReplica, QuorumView};
 use super::voter::{Answer, AnswerRoute, Implementation, VoterFacts, address_of};
 
-/// The quorum, as the answers of all queried controllers show it together.
+/// The state of the quorum, combined from the responses of all queried controllers.
 pub struct Quorum<'a> {
     pub answers: &'a [Answer],
-    /// The cluster id of the first controller that reported one.
+    /// The first cluster id that any of the responses has.
     pub cluster_id: Option<&'a str>,
-    /// The views of the controllers of this cluster, the most current first: the leader's, and then
-    /// by epoch and high watermark.
+    /// What each controller of this cluster has reported, with the address at which it responded.
+    /// The leader comes first, and the others follow by descending epoch and high watermark.
     pub views: Vec<(&'a HostPort, &'a VoterFacts)>,
     /// The most current voter set; empty if no node reports one.
     pub voters: &'a [VoterView],
@@ -28,12 +28,14 @@ pub struct Quorum<'a> {
     pub members: Vec<Controller<'a>>,
     /// The observers that the leader lists, which include the brokers.
     pub observers: Vec<MetadataReplica>,
-    /// Whether nodes respond at the addresses that the user gave, but none at an advertised
-    /// address, as behind a port-forward. A missing response then says nothing about a node.
+    /// Whether controllers respond at the addresses that the user gave, but not at any advertised
+    /// address, for example behind a port-forward. A controller that does not respond may then
+    /// still be healthy.
     pub is_outside_network: bool,
 }
 
-/// What is known of one controller, from its own answer and from those of the others.
+/// What is known about one controller, from its own response and from the other controllers'
+/// responses.
 pub struct Controller<'a> {
     pub id: NodeId,
     pub voter: Option<&'a VoterView>,
@@ -52,7 +54,7 @@ pub struct Controller<'a> {
     pub phase: NodePhase,
 }
 
-/// The lag and the fetch ages of `replicas`, from the DescribeQuorum response of the leader.
+/// Computes the lag and the fetch ages of `replicas` from the leader's DescribeQuorum response.
 fn progress_of(replicas: &[ReplicaState], quorum: &DescribeQuorumResponse) -> Vec<MetadataReplica> {
     let mut all_replicas = quorum.voters.iter().chain(&quorum.observers);
     let Some(leader) = all_replicas.find(|replica| Some(replica.key.id) == quorum.hint.leader)
@@ -60,7 +62,8 @@ fn progress_of(replicas: &[ReplicaState], quorum: &DescribeQuorumResponse) -> Ve
         return Vec::new();
     };
 
-    // The leader reports the time of its response as its own last fetch.
+    // The leader's own `last_fetch` is the time at which it built the response, so it serves as the
+    // current time.
     let now = Timestamp(leader.last_fetch);
     let leader_end = Some(Offset(leader.log_end));
     replicas
@@ -82,8 +85,9 @@ impl<'a> Quorum<'a> {
             view.cluster_id.is_none() || view.cluster_id.as_deref() == cluster_id
         });
 
-        // The most current view comes first. A node that forms a quorum of its own comes last, even
-        // if it leads that quorum. The second sort is stable.
+        // Sort the most current response first. Then move any node that forms a separate
+        // single-voter quorum to the end, even if it is a leader. The second sort is stable, so it
+        // keeps the order of the rest.
         views.sort_by_key(|(_, view)| {
             std::cmp::Reverse((
                 view.replication.is_some(),
@@ -107,14 +111,14 @@ impl<'a> Quorum<'a> {
             observers: Vec::new(),
         };
 
-        let mut progress = Vec::new();
+        let mut replica_progress = Vec::new();
         if let Some(replication) = quorum.leader().and_then(|view| view.replication.as_ref()) {
-            progress = progress_of(&replication.voters, replication);
+            replica_progress = progress_of(&replication.voters, replication);
             quorum.observers = progress_of(&replication.observers, replication);
             quorum
                 .observers
                 .sort_by_key(|observer| (observer.key.id, observer.fetch_age_ms));
-            progress.extend(&quorum.observers);
+            replica_progress.extend(&quorum.observers);
         }
 
         let mut ids: BTreeSet<NodeId> = quorum.voters.iter().map(|voter| voter.key.id).collect();
@@ -127,28 +131,28 @@ impl<'a> Quorum<'a> {
         ids.extend(quorum.views.iter().filter_map(|(_, view)| view.id));
         let members = ids
             .into_iter()
-            .map(|id| quorum.describe_controller(id, &progress));
+            .map(|id| quorum.describe_controller(id, &replica_progress));
         quorum.members = members.collect();
         quorum
     }
 
-    /// Whether a running node has collected the answers. Unlike a command, a node queries only the
-    /// voters.
+    /// Whether a running node has sent the queries, and not a CLI command. A running node queries
+    /// only the voters.
     pub fn is_from_running_node(&self) -> bool {
         self.answers
             .iter()
             .any(|answer| matches!(answer.route, AnswerRoute::Watched(_)))
     }
 
-    /// The status that each kraftd controller has reported of itself.
+    /// The status that each kraftd controller has reported about itself.
     pub fn local_statuses(&self) -> impl Iterator<Item = &'a LocalStatus> + Clone {
         self.members
             .iter()
             .filter_map(|member| member.view?.local_status.as_ref())
     }
 
-    /// Builds the view of the quorum from the leader's response, and from what the other
-    /// controllers add.
+    /// Builds the [`QuorumView`] from the leader's response, and adds what the other controllers
+    /// have reported about themselves.
     pub(super) fn report(&self) -> QuorumView {
         let voters = self.voters.iter().map(|voter| {
             let controller = self.members.iter().find(|member| member.id == voter.key.id);
@@ -181,8 +185,8 @@ impl<'a> Quorum<'a> {
         }
     }
 
-    /// The address at which the leader has responded. `None` if a broker has forwarded its
-    /// response.
+    /// The address at which the leader has responded. `None` if no leader has responded, or if its
+    /// response came through a broker.
     pub fn leader_address(&self) -> Option<&'a HostPort> {
         self.leader()?;
         let (address, _) = self.views.first()?;
@@ -205,12 +209,13 @@ impl<'a> Quorum<'a> {
     }
 
     /// Whether the metadata log defines the voters (KIP-853), or `None` if the voters are unknown.
-    /// Only the voters of such a quorum have directory ids.
+    /// Only the voters of such a dynamic quorum have directory ids.
     pub fn is_dynamic(&self) -> Option<bool> {
         Some(!self.voters.first()?.key.directory.is_nil())
     }
 
-    /// Whether a node is a registered broker. Only a kraftd controller reports that.
+    /// Whether node `id` is a registered broker. `None` unless a kraftd controller has reported the
+    /// brokers, which a Java controller does not do.
     pub fn is_broker(&self, id: NodeId) -> Option<bool> {
         let mut statuses = self
             .views
@@ -220,12 +225,12 @@ impl<'a> Quorum<'a> {
         Some(brokers.contains(&id))
     }
 
-    /// The most current of the controllers' views.
+    /// What the most up-to-date controller has reported; see [`Self::views`] for the order.
     pub fn most_current_view(&self) -> Option<&'a VoterFacts> {
         self.views.first().map(|(_, view)| *view)
     }
 
-    /// The view of the leader, if it responded as such.
+    /// What the leader has reported. `None` if no controller has responded as the leader.
     pub fn leader(&self) -> Option<&'a VoterFacts> {
         self.most_current_view()
             .filter(|view| view.replication.is_some())
@@ -241,19 +246,21 @@ impl<'a> Quorum<'a> {
             .collect()
     }
 
-    /// Whether a controller that responds knows this voter to be kraftd.
+    /// Whether any responding controller reports that voter `id` runs kraftd.
     pub fn is_known_as_kraftd(&self, id: NodeId) -> bool {
         self.local_statuses()
             .any(|status| status.report.kraftd_voters.contains(&id))
     }
 
-    /// The cluster id in `view`, if it differs from the id of this cluster.
+    /// The cluster id that a controller has reported in `view`, if it differs from this cluster's
+    /// id.
     pub fn other_cluster<'v>(&self, view: &'v VoterFacts) -> Option<&'v str> {
         let id = view.cluster_id.as_deref()?;
         (Some(id) != self.cluster_id).then_some(id)
     }
 
-    /// Whether `metadata.version` allows to unregister a controller, or is unknown.
+    /// Whether `metadata.version` supports unregistering a controller. True if the version is
+    /// unknown.
     fn can_unregister(&self) -> bool {
         let level = self
             .most_current_view()
@@ -266,7 +273,8 @@ impl<'a> Quorum<'a> {
     /// there.
     fn error_at_address(&self, id: NodeId, answer: Option<&Answer>) -> Option<String> {
         let Some(answer) = answer else {
-            // A running node queries only the voters, so it has no answer for other controllers.
+            // A running node queries only the voters, so a missing query result for another
+            // controller is not an error.
             if self.is_from_running_node() {
                 return None;
             }
@@ -277,39 +285,45 @@ impl<'a> Quorum<'a> {
         };
 
         match (self.other_cluster(view), view.id) {
-            (Some(other), _) => Some(format!("a node of cluster {other} responds there")),
-            (_, Some(other)) if other != id => Some(format!("node {other} responds there")),
+            (Some(other_cluster), _) => {
+                Some(format!("a node of cluster {other_cluster} responds there"))
+            }
+            (_, Some(other_id)) if other_id != id => {
+                Some(format!("node {other_id} responds there"))
+            }
             _ => None,
         }
     }
 
-    /// Collects what is known of controller `id`. `replicas` are all those that the leader lists.
+    /// Collects what is known about controller `id`. `replicas` has the voters and observers that
+    /// the leader lists.
     fn describe_controller(&self, id: NodeId, replicas: &[MetadataReplica]) -> Controller<'a> {
         let voter = self.voters.iter().find(|voter| voter.key.id == id);
         let response = self.views.iter().find(|(_, view)| view.id == Some(id));
-        let watched = self
+        let periodic_answer = self
             .answers
             .iter()
             .find(|answer| answer.route == AnswerRoute::Watched(id));
 
-        let address = watched
+        let address = periodic_answer
             .map(|answer| answer.address.clone())
             .or_else(|| voter?.endpoint.as_ref().map(address_of))
             .or_else(|| self.most_current_view()?.registered.get(&id).cloned())
             .or_else(|| response.map(|(address, _)| (*address).clone()));
         let is_at_address = |answer: &&Answer| Some(&answer.address) == address.as_ref();
-        let answer = watched.or_else(|| self.answers.iter().find(is_at_address));
+        let answer = periodic_answer.or_else(|| self.answers.iter().find(is_at_address));
         let error = self.error_at_address(id, answer);
 
-        // A node may deny the requests that show its id, so a view at its address counts even
-        // without an id.
+        // A controller may deny the requests that would reveal its id. So a response from its
+        // address is attributed to it even if the response has no id.
         let view = match answer.map(|answer| &answer.view) {
             Some(Ok(view)) if error.is_none() => Some(view),
             _ => response.map(|(_, view)| *view),
         };
 
-        // A former combined node fetches as a broker, and may have to stay a registered controller.
-        // Its fetches then say nothing about a controller.
+        // A former combined node that is now only a broker stays registered as a controller if
+        // `metadata.version` cannot unregister it. Its fetches come from the broker, so they must
+        // not be shown as a controller's progress.
         let is_absent = voter.is_none() && response.is_none() && error.is_some();
         let is_retired = is_absent && !self.is_outside_network && !self.can_unregister();
         let progress = if is_retired {
@@ -321,7 +335,7 @@ impl<'a> Quorum<'a> {
                 .copied()
         };
 
-        let silences_ms = self
+        let silent_durations_ms = self
             .views
             .iter()
             .flat_map(|(_, view)| &view.voters)
@@ -338,7 +352,7 @@ impl<'a> Quorum<'a> {
             progress,
             silent_ms: progress
                 .and_then(|replica| replica.fetch_age_ms)
-                .or_else(|| silences_ms.max().map(i64::unsigned_abs)),
+                .or_else(|| silent_durations_ms.max().map(i64::unsigned_abs)),
         }
     }
 
@@ -357,7 +371,7 @@ impl<'a> Quorum<'a> {
     }
 }
 
-/// Whether the view is that of a leader from which an observer has fetched.
+/// Whether `view` comes from a leader that lists at least one observer.
 fn has_observers(view: &VoterFacts) -> bool {
     let response = view.replication.as_ref();
     response.is_some_and(|response| !response.observers.is_empty())
@@ -367,34 +381,36 @@ fn voter_ids(view: &VoterFacts) -> BTreeSet<NodeId> {
     view.voters.iter().map(|voter| voter.key.id).collect()
 }
 
-/// Whether a node is its own only voter beside a larger quorum that works without it. Its epoch
-/// then says nothing, unless it shows the jump of `kraftd recover`.
+/// Whether the controller that reported `view` is the only voter in its own voter set, while a
+/// larger quorum works without it. A higher epoch does not make that controller more current,
+/// unless the epoch is as far ahead as `kraftd recover` would set it.
 fn is_separate_quorum(view: &VoterFacts, all_views: &[(&HostPort, &VoterFacts)]) -> bool {
     if view.voters.len() != 1 {
         return false;
     }
 
-    // The fix for a dynamic voter is to format it again. That advice must not hit the controller
-    // that the brokers use.
+    // For a separate dynamic voter, the user is advised to format it again. That would be
+    // destructive if the brokers use this controller, so in that case the larger quorum counts only
+    // if it has observers, too.
     let is_dynamic = view
         .voters
         .iter()
         .any(|voter| !voter.key.directory.is_nil());
     let is_used_by_brokers = is_dynamic && has_observers(view);
 
-    let is_working_larger_quorum = |other: &VoterFacts| {
-        let voter_count = other.voters.len();
-        let agreeing = all_views
-            .iter()
-            .filter(|(_, third)| voter_ids(third) == voter_ids(other) && third.leader() != view.id);
+    let is_working_larger_quorum = |other_view: &VoterFacts| {
+        let voter_count = other_view.voters.len();
+        let agreeing_views = all_views.iter().filter(|(_, peer)| {
+            voter_ids(peer) == voter_ids(other_view) && peer.leader() != view.id
+        });
         voter_count > 1
-            && (has_observers(other) || !is_used_by_brokers)
-            && (other.replication.is_some() || agreeing.count() >= majority(voter_count))
-            && view.epoch() < other.epoch().map(|epoch| Epoch(epoch).least_jump().0)
+            && (has_observers(other_view) || !is_used_by_brokers)
+            && (other_view.replication.is_some() || agreeing_views.count() >= majority(voter_count))
+            && view.epoch() < other_view.epoch().map(|epoch| Epoch(epoch).least_jump().0)
     };
     all_views
         .iter()
-        .any(|(_, other)| is_working_larger_quorum(other))
+        .any(|(_, other_view)| is_working_larger_quorum(other_view))
 }
 
 /// Whether this process cannot reach the controllers at their advertised addresses; see
@@ -407,54 +423,59 @@ fn is_outside(answers: &[Answer], views: &[(&HostPort, &VoterFacts)]) -> bool {
         return true;
     }
 
-    // A target without a node id is a bootstrap server, not an advertised address.
+    // An address without a node id is a bootstrap server, so it does not count as advertised.
     let targets = views.iter().flat_map(|(_, view)| view.targets());
-    let advertised = Vec::from_iter(targets.filter_map(|(address, id)| id.and(Some(address))));
-    let is_given = |address: &HostPort| {
+    let advertised_addresses =
+        Vec::from_iter(targets.filter_map(|(address, id)| id.and(Some(address))));
+    let is_given_by_user = |address: &HostPort| {
         answers
             .iter()
             .any(|answer| answer.route == AnswerRoute::Given && answer.address == *address)
     };
 
-    // A wrong advertised address looks the same, unless other nodes do reach this one.
+    // An unreachable advertised address could also just be misconfigured. Other voters or observers
+    // suggest that the address works inside the cluster's network.
     let has_other_nodes = views
         .iter()
         .any(|(_, view)| view.voters.len() > 1 || has_observers(view));
-    // Any response at an advertised address shows that it is reachable, even one of another
-    // cluster.
-    let reaches_advertised = answers
+    // Any response at an advertised address shows that the address is reachable, even a response
+    // from another cluster.
+    let reaches_advertised_address = answers
         .iter()
-        .any(|answer| answer.view.is_ok() && advertised.contains(&answer.address));
+        .any(|answer| answer.view.is_ok() && advertised_addresses.contains(&answer.address));
 
-    let mut responding = views.iter().map(|(address, _)| *address);
+    let mut responding_addresses = views.iter().map(|(address, _)| *address);
     has_other_nodes
-        && !reaches_advertised
-        && !advertised.is_empty()
-        && responding.all(|address| is_given(address) && !advertised.contains(address))
+        && !reaches_advertised_address
+        && !advertised_addresses.is_empty()
+        && responding_addresses
+            .all(|address| is_given_by_user(address) && !advertised_addresses.contains(address))
 }
 
 impl Controller<'_> {
-    /// The directory id in the voter set, or else the one that the node reports.
+    /// The controller's directory id: from the voter set, or else from its own status, or else from
+    /// the leader's list of replicas.
     pub fn directory(&self) -> Option<Uuid> {
-        let self_reported = self
+        let self_reported_key = self
             .view
             .and_then(|view| Some(view.local_status.as_ref()?.key));
         let keys = [
             self.voter.map(|voter| voter.key),
-            self_reported,
+            self_reported_key,
             self.progress.map(|replica| replica.key),
         ];
         let mut directories = keys.into_iter().flatten().map(|key| key.directory);
         directories.find(|directory| !directory.is_nil())
     }
 
-    /// The controller's log end offset as the leader reports it, or else as it reports it itself.
+    /// The controller's log end offset according to the leader, or else according to the
+    /// controller's own status.
     pub fn log_end(&self) -> Option<i64> {
-        let self_reported = self
+        let self_reported_end = self
             .view
             .and_then(|view| Some(view.local_status.as_ref()?.log_end));
         self.progress
             .and_then(|replica| replica.log_end)
-            .or(self_reported)
+            .or(self_reported_end)
     }
 }

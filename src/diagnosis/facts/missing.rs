@@ -1,4 +1,4 @@
-//! Where the facts of one kind are missing, and why.
+//! Describes for which nodes a kind of fact could not be collected, and why.
 
 use std::collections::BTreeMap;
 
@@ -21,21 +21,22 @@ pub enum Place {
 /// The reasons why one kind of fact is missing, each with the nodes to which it applies.
 pub(super) type Missing = Vec<(Reason, Place)>;
 
-/// The fact is missing for the whole cluster, if there is a `reason`.
+/// Reports a fact as missing for the whole cluster. The result is empty if `reason` is `None`.
 pub(super) fn missing_everywhere(reason: Option<Reason>) -> Missing {
     Vec::from_iter(reason.map(|reason| (reason, Place::Cluster)))
 }
 
-/// If `is_missing`, the fact is missing for the whole cluster, with `clause` as the reason.
-pub(super) fn missing_if(is_missing: bool, clause: &str) -> Missing {
-    missing_everywhere(is_missing.then(|| Reason::Other(clause.to_owned())))
+/// Reports a fact as missing for the whole cluster because of `reason_text`. The result is empty
+/// unless `is_missing` is true.
+pub(super) fn missing_if(is_missing: bool, reason_text: &str) -> Missing {
+    missing_everywhere(is_missing.then(|| Reason::Other(reason_text.to_owned())))
 }
 
 /// Groups the nodes by their reason. Failures at different addresses form one group if their errors
 /// are equal.
 fn group_by_reason(
     nodes: impl Iterator<Item = (i32, Reason)>,
-    place: fn(Vec<i32>) -> Place,
+    to_place: fn(Vec<i32>) -> Place,
 ) -> Missing {
     let mut groups = BTreeMap::<String, (Reason, Vec<i32>)>::new();
     for (id, reason) in nodes {
@@ -47,26 +48,33 @@ fn group_by_reason(
 
     Vec::from_iter(groups.into_values().map(|(reason, ids)| match reason {
         Reason::NotAsked | Reason::TurnedOff => (reason, Place::Cluster),
-        _ => (reason, place(ids)),
+        _ => (reason, to_place(ids)),
     }))
 }
 
-/// Why the metadata log is missing, if this process has broker access only.
+/// Reports the metadata log as missing if this process can reach only the brokers, and says why it
+/// cannot read the log.
 pub(super) fn missing_metadata_log(subject: &Subject<'_>) -> Missing {
     let source = &subject.facts.source;
-    let obstacle = source.obstacle.as_ref();
-    let why = obstacle.map(|failure| format!(". {}", failure.text.trim_end_matches('.')));
-    let clause = format!("kraftd has broker access only{}", why.unwrap_or_default());
-    missing_if(source.broker_view().is_some(), &clause)
+    let read_failure = source.obstacle.as_ref();
+    let failure_text =
+        read_failure.map(|failure| format!(". {}", failure.text.trim_end_matches('.')));
+    let reason_text = format!(
+        "kraftd has broker access only{}",
+        failure_text.unwrap_or_default()
+    );
+    missing_if(source.broker_view().is_some(), &reason_text)
 }
 
 impl Subject<'_> {
-    /// Whether the cluster can have followers, which takes a partition and at least two brokers.
+    /// Whether any partition can have a follower. That requires at least one partition and two
+    /// brokers.
     pub(super) fn has_followers(&self) -> bool {
         self.image().partition_count() > 0 && self.image().brokers().len() > 1
     }
 
-    /// Turns "not asked" into "turned off" if a config forbids this node to query the brokers.
+    /// Replaces [`Reason::NotAsked`] with [`Reason::TurnedOff`] if a config has disabled this
+    /// node's queries of the brokers. Other reasons are returned unchanged.
     pub(super) fn refine_reason(&self, reason: &Reason) -> Reason {
         let policy = self.safeguard_policy();
         let are_queries_off = self.facts.node.as_ref().is_some_and(|node| {
@@ -79,36 +87,46 @@ impl Subject<'_> {
         }
     }
 
-    /// The active brokers in the scope for which `gap` returns a reason, or which were not queried.
-    pub(super) fn missing_at_brokers(&self, gap: fn(&BrokerFacts) -> Option<&Reason>) -> Missing {
-        let active = self.image().brokers().values().filter(|broker| {
+    /// Finds the active brokers in the checked scope for which a fact is missing, grouped by
+    /// reason. `why_missing` returns the reason for one broker. A broker that was not queried also
+    /// counts as missing.
+    pub(super) fn missing_at_brokers(
+        &self,
+        why_missing: fn(&BrokerFacts) -> Option<&Reason>,
+    ) -> Missing {
+        let active_brokers = self.image().brokers().values().filter(|broker| {
             broker.is_active() && !matches!(self.scope, Scope::Broker(id) if id != broker.id.0)
         });
 
-        let missing = active.filter_map(|broker| {
+        let reasons_by_broker = active_brokers.filter_map(|broker| {
             let reason = match self.facts.brokers.get(&broker.id.0) {
-                Some(facts) => gap(facts)?,
+                Some(facts) => why_missing(facts)?,
                 None => &Reason::NotAsked,
             };
             Some((broker.id.0, self.refine_reason(reason)))
         });
-        group_by_reason(missing, Place::Brokers)
+        group_by_reason(reasons_by_broker, Place::Brokers)
     }
 
-    /// The voters for which `gap` returns a reason, or which have not reported their view.
-    pub(super) fn missing_at_voters(&self, gap: fn(&VoterFacts) -> Option<Reason>) -> Missing {
+    /// Finds the voters for which a fact is missing, grouped by reason. `why_missing` returns the
+    /// reason for one voter. A voter that has not responded or has denied the query also counts as
+    /// missing.
+    pub(super) fn missing_at_voters(
+        &self,
+        why_missing: fn(&VoterFacts) -> Option<Reason>,
+    ) -> Missing {
         let quorum = self.facts.controllers();
         if self.facts.source.broker_view().is_some() && quorum.leader_address().is_none() {
             return missing_metadata_log(self);
         }
 
-        let missing = self.quorum().voter_ids().filter_map(|id| {
+        let reasons_by_voter = self.quorum().voter_ids().filter_map(|id| {
             let member = quorum.members.iter().find(|member| member.id == id);
             let reason = match member.and_then(|member| member.view) {
                 Some(view) if view.implementation().is_none() => {
                     Reason::Denied(Right::DescribeCluster)
                 }
-                Some(view) => gap(view)?,
+                Some(view) => why_missing(view)?,
                 None => {
                     let error = member.and_then(|member| member.answer?.view.as_ref().err());
                     error.cloned().unwrap_or(Reason::Unanswered)
@@ -116,6 +134,6 @@ impl Subject<'_> {
             };
             Some((id.0, reason))
         });
-        group_by_reason(missing, Place::Controllers)
+        group_by_reason(reasons_by_voter, Place::Controllers)
     }
 }

@@ -15,7 +15,7 @@ use super::subject::Subject;
 use super::voter::VoterFacts;
 
 macro_rules! needs {
-    ($(is_of_quorum = $is_of_quorum:literal {
+    ($(requires_quorum_leader = $requires_quorum_leader:literal {
         $($need:ident $title:literal $missing:expr;)*
     })*) => {
         /// A kind of fact that a check needs.
@@ -30,22 +30,24 @@ macro_rules! needs {
                 match self { $($(Self::$need => $title,)*)* }
             }
 
-            /// Whether these facts need the quorum's leader. All other facts need the metadata.
-            const fn is_of_quorum(self) -> bool {
-                match self { $($(Self::$need => $is_of_quorum,)*)* }
+            /// Whether these facts are available only if the quorum's leader has responded. All
+            /// other facts are available only if the metadata could be read.
+            const fn requires_quorum_leader(self) -> bool {
+                match self { $($(Self::$need => $requires_quorum_leader,)*)* }
             }
 
             /// The function that says where and why these facts are missing.
-            const fn gaps(self) -> fn(&Subject<'_>) -> Missing {
+            const fn missing_finder(self) -> fn(&Subject<'_>) -> Missing {
                 match self { $($(Self::$need => $missing,)*)* }
             }
         }
     };
 }
 
-// Each row has a need, its title, and the function that says where and why its facts are missing.
+// Each line has a `Need` variant, its title for the user, and the function that says where and why
+// its facts are missing.
 needs! {
-    is_of_quorum = false {
+    requires_quorum_leader = false {
         Metadata "partitions" |_| Vec::new();
         Log "the metadata log" missing_metadata_log;
         History "past events" missing_history;
@@ -53,7 +55,7 @@ needs! {
         Moves "reassignments" missing_reassignments;
         TopicSettings "topic configs" missing_topic_configs;
     }
-    is_of_quorum = true {
+    requires_quorum_leader = true {
         Leader "the quorum" |_| Vec::new();
         Voters "the voters' views" |subject| subject.missing_at_voters(|_| None);
         OwnViews "voter connections and refused clients" missing_local_statuses;
@@ -61,7 +63,7 @@ needs! {
             subject.missing_at_voters(VoterFacts::storage_gap);
         VoterSettings "static controller configs" missing_voter_configs;
     }
-    is_of_quorum = false {
+    requires_quorum_leader = false {
         Disks "disks" disks::missing;
         LogEnds "replica progress" replication::missing_log_ends;
         Delays "slow brokers" replication::missing_delays;
@@ -77,13 +79,13 @@ needs! {
 }
 
 impl Need {
-    /// Whether these facts come from the controllers, or are compared with their metadata log.
+    /// Whether collecting these facts requires access to the controllers or to their metadata log.
     pub(crate) const fn is_of_controllers(self) -> bool {
-        self.is_of_quorum() || matches!(self, Self::Log | Self::History | Self::InForce)
+        self.requires_quorum_leader() || matches!(self, Self::Log | Self::History | Self::InForce)
     }
 
-    /// Whether the lack of these facts looks like a default value in the image. A rule that needs
-    /// them could then report something that is not true.
+    /// Whether the image shows default values, such as "no reassignment", when these facts are
+    /// missing. A check that needs the facts could then report something false.
     pub const fn misleads_if_missing(self) -> bool {
         matches!(
             self,
@@ -101,20 +103,22 @@ pub struct Gap {
 }
 
 impl Gap {
-    /// Whether access, a config or a retry could bring the facts. Otherwise their checks cannot
-    /// apply to this cluster: the Java controller does not report them, too few brokers exist, or
-    /// no client has ever used a transaction.
+    /// Whether the user could obtain the missing facts by granting access, changing a config or
+    /// retrying. If not, their checks do not apply to this cluster: the Java controller does not
+    /// report the facts, there are too few brokers to compare, or no client has ever used a
+    /// transaction.
     pub(crate) fn can_close(&self, subject: &Subject<'_>) -> bool {
-        let is_unsupported = self.need.is_of_quorum() && self.reason == Reason::Unsupported;
+        let is_unsupported =
+            self.need.requires_quorum_leader() && self.reason == Reason::Unsupported;
         let lacks_brokers = self.need == Need::Delays && !replication::can_compare(subject);
-        let is_unused = self.need == Need::Transactions
+        let are_transactions_unused = self.need == Need::Transactions
             && subject.image().topic_by_name(TRANSACTIONS).is_none();
-        !is_unsupported && !lacks_brokers && !is_unused
+        !is_unsupported && !lacks_brokers && !are_transactions_unused
     }
 }
 
-/// Why past events are missing. With broker access only, an observer sees changes but not their
-/// causes.
+/// Why past events are unknown. They count as unknown without access to the metadata log, because
+/// polling the brokers shows changes but not their causes.
 fn missing_history(subject: &Subject<'_>) -> Missing {
     let missing_log = missing_metadata_log(subject);
     if !missing_log.is_empty() {
@@ -128,8 +132,12 @@ fn missing_history(subject: &Subject<'_>) -> Missing {
 
 fn missing_topics(subject: &Subject<'_>) -> Missing {
     let view = subject.facts.source.broker_view();
-    let may_hide = view.is_some_and(|view| view.why_topics_hidden(subject.image()).is_some());
-    missing_if(may_hide, "this principal may lack DESCRIBE on some topics")
+    let may_lack_topics =
+        view.is_some_and(|view| view.why_topics_hidden(subject.image()).is_some());
+    missing_if(
+        may_lack_topics,
+        "this principal may lack DESCRIBE on some topics",
+    )
 }
 
 fn missing_reassignments(subject: &Subject<'_>) -> Missing {
@@ -139,10 +147,10 @@ fn missing_reassignments(subject: &Subject<'_>) -> Missing {
 
 fn missing_topic_configs(subject: &Subject<'_>) -> Missing {
     let view = subject.facts.source.broker_view();
-    let hidden = view.map_or(0, |view| view.topics_without_settings);
-    let topics = count(hidden, "topic");
+    let unreadable_topic_count = view.map_or(0, |view| view.topics_without_settings);
+    let topics = count(unreadable_topic_count, "topic");
     missing_if(
-        hidden > 0,
+        unreadable_topic_count > 0,
         &format!("the principal lacks DESCRIBE_CONFIGS on {topics}"),
     )
 }
@@ -155,7 +163,8 @@ fn missing_voter_configs(subject: &Subject<'_>) -> Missing {
     subject.missing_at_voters(VoterFacts::settings_gap)
 }
 
-/// Why the samples that detect sick brokers are missing.
+/// Why the samples of the followers' replication, from which sick brokers are detected, are
+/// missing.
 fn missing_samples(subject: &Subject<'_>) -> Missing {
     if !subject.has_followers() {
         return Vec::new();
@@ -169,8 +178,8 @@ fn missing_samples(subject: &Subject<'_>) -> Missing {
     if quorum.leader.is_some() && !quorum.needs_local_sampling(subject.image()) {
         return Vec::new();
     }
-    let gap = subject.facts.sampling.gap();
-    missing_everywhere(gap.map(|reason| subject.refine_reason(reason)))
+    let sampling_gap = subject.facts.sampling.gap();
+    missing_everywhere(sampling_gap.map(|reason| subject.refine_reason(reason)))
 }
 
 impl Subject<'_> {
@@ -191,7 +200,7 @@ impl Subject<'_> {
     }
 
     fn missing(&self, need: Need) -> Missing {
-        if need.is_of_quorum() {
+        if need.requires_quorum_leader() {
             if self.quorum().leader.is_none() {
                 return missing_if(true, "no report from the quorum leader");
             }
@@ -199,7 +208,7 @@ impl Subject<'_> {
             return missing_if(true, "no metadata");
         }
 
-        let find_gaps = need.gaps();
-        find_gaps(self)
+        let find_missing = need.missing_finder();
+        find_missing(self)
     }
 }

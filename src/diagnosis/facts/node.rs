@@ -1,6 +1,6 @@
-//! A running node as the source of facts. The node converts its status and the last answers of the
-//! other voters into the types that a command gets from its own queries, so both can use the same
-//! rules.
+//! Collects the facts for the checks inside a running node. The node converts its own status and
+//! the other voters' last responses into the types that a CLI command gets from its queries, so
+//! both can run the same checks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use super::quorum::{Contact, QuorumView};
 use super::voter::{Answer, AnswerRoute, VoterFacts};
 use crate::health::{self, LastApplied};
 
-/// The node that makes the diagnosis.
+/// The state of the running node in which the checks are evaluated.
 #[derive(Clone, Debug)]
 pub struct LocalNode {
     pub status: Arc<Status>,
@@ -33,7 +33,8 @@ pub struct VoterQueryResult {
     /// The leader and epoch that this node knew when it sent the query.
     pub leadership_at_query: Option<(NodeId, Epoch)>,
     pub view: Result<VoterFacts, Reason>,
-    /// How long ago this node last saw the voter down, or saw a new process of it register.
+    /// The time since the voter was last known to be down or restarting: since this node last saw
+    /// it down, or saw it register with a new incarnation.
     pub returned_ms: Option<u64>,
 }
 
@@ -42,7 +43,8 @@ pub fn leadership(status: &Status) -> Option<(NodeId, Epoch)> {
     status.leader.map(|id| (id, status.epoch))
 }
 
-/// The view of the quorum in a node's status, which has what the leader reported last.
+/// Builds the [`QuorumView`] from a node's status, which has the leader's latest report on the
+/// replicas.
 pub fn quorum_view(status: &Status) -> QuorumView {
     let leader = health::leader_progress(status).map(|replica| replica.id);
     let voters = status
@@ -60,7 +62,8 @@ pub fn quorum_view(status: &Status) -> QuorumView {
     let is_java = |id: &NodeId| status.is_kraftd.get(id) == Some(&false);
 
     QuorumView {
-        // The brokers need a moment to find a new leader.
+        // Just after an election, the list is incomplete, because the brokers need time to find the
+        // new leader.
         lists_all_observers: leader.is_some()
             && age_ms(status.leader_since, status.at) > BROKER_SILENT_MS,
         is_dynamic: (!status.voters.is_empty()).then_some(status.kraft_version > 0),
@@ -81,13 +84,14 @@ pub fn quorum_view(status: &Status) -> QuorumView {
     }
 }
 
-/// One answer for each voter, and for each failing bootstrap server while there is no leader.
-/// `report` is what this node would tell a command.
+/// Builds the query results that a CLI command would get: one for each voter and, while there is no
+/// leader, one for each bootstrap server whose connection fails. `report` is what this node reports
+/// about itself.
 pub fn answers(
     status: &Status,
     image: &Image,
     report: NodeReport,
-    heard: &BTreeMap<NodeId, VoterQueryResult>,
+    last_queries: &BTreeMap<NodeId, VoterQueryResult>,
 ) -> Vec<Answer> {
     let mut answers = Vec::from_iter(local_answer(status, report));
 
@@ -97,7 +101,7 @@ pub fn answers(
         .filter(|voter| voter.id != status.node_id);
     answers.extend(other_voters.filter_map(|voter| {
         let address = HostPort::parse(voter.address.as_deref()?)?;
-        let last_query = heard.get(&voter.id);
+        let last_query = last_queries.get(&voter.id);
         let view = view_of_voter(status, voter, &address, last_query);
         Some(Answer {
             address,
@@ -112,27 +116,28 @@ pub fn answers(
         answers.extend(failing_servers);
     }
 
-    // A command gets the registered controllers and `metadata.version` from requests that need
-    // further permissions. A node has both in its image.
-    let registered = BTreeMap::from_iter(image.controllers().iter().filter_map(|(id, node)| {
-        let endpoint = node.endpoints.first()?;
-        let address = HostPort {
-            host: endpoint.host.clone(),
-            port: endpoint.port,
-        };
-        Some((*id, address))
-    }));
-    let level = image.features().level(METADATA_VERSION);
+    // A CLI command needs extra requests and permissions to get the registered controllers and
+    // `metadata.version`. A running node copies both from its image.
+    let controller_addresses =
+        BTreeMap::from_iter(image.controllers().iter().filter_map(|(id, node)| {
+            let endpoint = node.endpoints.first()?;
+            let address = HostPort {
+                host: endpoint.host.clone(),
+                port: endpoint.port,
+            };
+            Some((*id, address))
+        }));
+    let metadata_version_level = image.features().level(METADATA_VERSION);
     for view in answers.iter_mut().flat_map(|answer| &mut answer.view) {
-        view.registered.clone_from(&registered);
+        view.registered.clone_from(&controller_addresses);
         view.feature_levels
-            .insert(METADATA_VERSION.to_owned(), level);
+            .insert(METADATA_VERSION.to_owned(), metadata_version_level);
     }
     answers
 }
 
-/// An answer for each bootstrap server whose connection fails, unless one of `voter_answers` has
-/// its address.
+/// A failed query result for each bootstrap server whose connection fails. Addresses that are
+/// already in `voter_answers` are skipped.
 fn failing_bootstrap_servers(status: &Status, voter_answers: &[Answer]) -> Vec<Answer> {
     let servers = status.bootstrap_servers.iter();
     Vec::from_iter(servers.filter_map(|(address, connection)| {
@@ -148,7 +153,8 @@ fn failing_bootstrap_servers(status: &Status, voter_answers: &[Answer]) -> Vec<A
     }))
 }
 
-/// The answer that this node would give to a command. `None` for a node that only observes.
+/// The result that a CLI command would get by querying this node. `None` if this node is only an
+/// observer.
 fn local_answer(status: &Status, report: NodeReport) -> Option<Answer> {
     if status.is_observer {
         return None;
@@ -179,8 +185,8 @@ fn local_answer(status: &Status, report: NodeReport) -> Option<Answer> {
 
 /// Why the Raft connection from this node to a voter fails.
 fn raft_connection_failure(status: &Status, voter: &Replica, address: &HostPort) -> Option<Reason> {
-    // While there is a leader, only voters keep such connections. The last error of an observer can
-    // then be old.
+    // While there is a leader, only voters keep connections to the other voters. If this node is an
+    // observer, its last connection error may be outdated.
     if !status.is_voter() && status.leader.is_some() {
         return None;
     }
@@ -198,8 +204,8 @@ fn connection_failure(connection: &Connection, address: &HostPort) -> Option<Rea
     }))
 }
 
-/// The view of another voter, or why there is none. It combines the last query of that voter with
-/// what Raft knows.
+/// What another voter has reported, or why it could not be queried. This combines the last query of
+/// that voter with the local Raft state.
 fn view_of_voter(
     status: &Status,
     voter: &Replica,
@@ -211,13 +217,15 @@ fn view_of_voter(
     let precedes_election =
         last_query.is_some_and(|query| query.leadership_at_query != leadership(status));
     match &mut result {
-        // An answer from before an election would contradict the present leader.
+        // Drop the leader information in the response if the query preceded an election, or if the
+        // voter is the leader, whose latest report is added below. It could contradict the current
+        // leader.
         Ok(view) if is_leader || precedes_election => {
             view.hint = None;
             view.replication = None;
         }
-        // A failed connection from before an election is outdated. In a rolling restart, the voter
-        // has returned since, which allowed the leader to stop.
+        // Ignore a connection failure from before the last election. In a rolling restart, the old
+        // leader was stopped only after this voter had come back.
         Err(Reason::Failed(call)) if precedes_election && call.step <= CallStep::Connect => {
             result = Err(Reason::Unanswered);
         }
@@ -230,16 +238,16 @@ fn view_of_voter(
         return Ok(view);
     }
 
-    // Raft notices a failure first, but only a failed query tells at which step the connection
-    // fails.
+    // The Raft connection notices a failure sooner than the periodic query. But if the query has
+    // failed too, keep its error, which says at which stage the connection fails.
     if !matches!(result, Err(Reason::Failed(_)))
         && let Some(failure) = raft_connection_failure(status, voter, address)
     {
         result = Err(failure);
     }
 
-    // A voter that fetches from the leader is not down. A firewall may keep this node from reaching
-    // it.
+    // A voter that still fetches from the leader is not down, even if this node cannot reach it,
+    // for example because of a firewall. So its error is not reported as a failed call.
     let contact = health::replica_fault(status, voter).map(|fault| fault.state);
     let may_be_running = status.leader.is_some() && contact != Some(Contact::NotFetching);
     match result {

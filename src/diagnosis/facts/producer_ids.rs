@@ -1,6 +1,6 @@
 //! Estimates the rate of new producers from the blocks of producer ids that brokers allocate. It
-//! counts records, not ids, so that the jump of the ids after a loss of metadata counts as only one
-//! block.
+//! counts ProducerIdsRecords, not ids. After a loss of metadata, kraftd skips many ids in one
+//! record, and that must count as only one block.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -10,8 +10,9 @@ use kraftd_core::types::format::age_ms;
 
 const BLOCK_SIZE: u64 = 1_000;
 const BLOCKS_MAX: usize = 8_192;
-/// The time windows over which a rate is computed. With many brokers, each allocates a block only
-/// rarely, so a short window misses a moderate rate.
+/// The time windows over which a rate is computed. The longer windows are for clusters with many
+/// brokers: each broker allocates a block only rarely, so a short window would miss a moderate
+/// rate.
 const WINDOWS_MS: [u64; 3] = [60_000, 600_000, 3_600_000];
 
 /// The tolerated clock skew. A block whose timestamp is further in the future is ignored.
@@ -54,36 +55,38 @@ impl ProducerIdBlocks {
             .rev()
             .skip_while(|(time, _)| time.0 > now.0.saturating_add(CLOCK_SKEW_MS_MAX))
             .map(|(time, broker)| (age_ms(*time, now), *broker))
-            .take_while(|(age, _)| *age < window_ms);
+            .take_while(|(block_age_ms, _)| *block_age_ms < window_ms);
 
         let mut blocks_by_quarter = [0; 4];
         let mut blocks_by_broker = BTreeMap::<i32, u64>::new();
-        for (age, broker) in blocks_in_window {
-            blocks_by_quarter[(4 * age / window_ms) as usize] += 1;
+        for (block_age_ms, broker) in blocks_in_window {
+            blocks_by_quarter[(4 * block_age_ms / window_ms) as usize] += 1;
             *blocks_by_broker.entry(broker).or_default() += 1;
         }
         let block_count = blocks_by_quarter.iter().sum::<u64>();
         let broker_count = blocks_by_broker.len() as u64;
 
         // The next block is overdue after twice the mean interval between two blocks of one broker.
-        let overdue_ms = (2 * window_ms * broker_count / block_count.max(1)).max(WINDOWS_MS[0] / 2);
+        let overdue_after_ms =
+            (2 * window_ms * broker_count / block_count.max(1)).max(WINDOWS_MS[0] / 2);
         let is_ongoing = self
             .0
             .back()
-            .is_some_and(|(time, _)| age_ms(*time, now) < overdue_ms);
-        let is_even = blocks_by_quarter
+            .is_some_and(|(time, _)| age_ms(*time, now) < overdue_after_ms);
+        let is_evenly_spread = blocks_by_quarter
             .iter()
             .all(|blocks| 10 * blocks >= block_count);
 
         let mut brokers = Vec::from_iter(blocks_by_broker.keys().copied());
         brokers.sort_by_key(|id| Reverse(blocks_by_broker[id]));
 
-        // The last block of each broker may still be unused, as after the broker's start.
-        let used_blocks = block_count - broker_count;
+        // Do not count each broker's latest block. It may be almost unused, for example just after
+        // the broker has started.
+        let used_block_count = block_count - broker_count;
         ProducerIdRate {
-            per_second: used_blocks * BLOCK_SIZE * 1_000 / window_ms,
+            per_second: used_block_count * BLOCK_SIZE * 1_000 / window_ms,
             window_ms,
-            is_lasting: is_ongoing && is_even,
+            is_lasting: is_ongoing && is_evenly_spread,
             brokers,
         }
     }

@@ -1,4 +1,5 @@
-//! Describes how a follower catches up. `status`, `can-stop` and the status page share this text.
+//! Describes how a follower is catching up, in text that `kraftd status`, `kraftd can-stop` and the
+//! status page share.
 
 use kraftd_core::image::Image;
 use kraftd_core::records::readings::Progress;
@@ -9,8 +10,9 @@ use super::cluster::ClusterFacts;
 use super::meter::STUCK_MS;
 
 impl ClusterFacts {
-    /// The progress of a broker's lagging replicas or, with `is_move`, of the replicas that
-    /// reassignments add to it. Measurements from an earlier registration do not count.
+    /// The replication progress of broker `id`. If `is_move` is true, it covers the replicas that
+    /// reassignments add to the broker; otherwise it covers the broker's lagging replicas.
+    /// Measurements from an earlier broker epoch are ignored.
     pub fn progress(&self, image: &Image, id: i32, is_move: bool) -> Option<&Progress> {
         let epoch = image.broker(NodeId(id))?.epoch.0;
         let replication = self.brokers.get(&id)?.replication.value()?;
@@ -26,13 +28,14 @@ impl ClusterFacts {
     }
 }
 
-/// Says how far a follower is behind, how fast it replicates, and whether waiting helps.
+/// Text for the user that says how far a follower is behind, how fast it replicates, and whether
+/// waiting helps.
 pub(crate) fn describe_progress(progress: &Progress) -> String {
-    let idle = span(progress.idle_ms.unsigned_abs());
+    let idle_time = span(progress.idle_ms.unsigned_abs());
     if progress.lag == 0 && progress.is_stuck {
         return format!(
-            "Broker {} has been caught up for {idle} without joining the ISR, so waiting does not \
-             help. Its leaders may be failing to report the ISR to the controller.",
+            "Broker {} has been caught up for {idle_time} without joining the ISR, so waiting does \
+             not help. Its leaders may be failing to report the ISR to the controller.",
             progress.broker
         );
     }
@@ -40,36 +43,36 @@ pub(crate) fn describe_progress(progress: &Progress) -> String {
         return format!("Broker {} has all messages.", progress.broker);
     }
 
-    let start = format!(
+    let lag_text = format!(
         "Broker {} is about {} behind",
         progress.broker,
         count(progress.lag, "message")
     );
     if progress.is_stuck {
         return format!(
-            "{start}, and has replicated nothing for {idle}, so waiting does not help."
+            "{lag_text}, and has replicated nothing for {idle_time}, so waiting does not help."
         );
     }
     // Only a throttled follower can be idle for this long without counting as stuck.
     if progress.copied == 0 && progress.idle_ms.unsigned_abs() >= STUCK_MS {
         return format!(
-            "{start}, and has replicated nothing for {idle}, perhaps because of a throttle."
+            "{lag_text}, and has replicated nothing for {idle_time}, perhaps because of a throttle."
         );
     }
     if progress.copied == 0 {
-        return format!("{start}; its rate is not known yet.");
+        return format!("{lag_text}; its rate is not known yet.");
     }
 
-    let per_second = progress.copied.saturating_mul(1_000) / progress.span_ms.max(1);
-    let rate = format!(
+    let messages_per_second = progress.copied.saturating_mul(1_000) / progress.span_ms.max(1);
+    let rate_text = format!(
         "replicates {} a second",
-        count(per_second.max(1), "message")
+        count(messages_per_second.max(1), "message")
     );
     match progress.left_ms() {
-        Some(ms) => format!(
-            "{start}, and {rate}: it needs about {} more.",
-            span(ms.max(2_000))
+        Some(remaining_ms) => format!(
+            "{lag_text}, and {rate_text}: it needs about {} more.",
+            span(remaining_ms.max(2_000))
         ),
-        None => format!("{start}, and {rate}, but producers write as fast or faster."),
+        None => format!("{lag_text}, and {rate_text}, but producers write as fast or faster."),
     }
 }

@@ -1,4 +1,5 @@
-//! What the leader of the quorum knows of its replicas, from a node's status or from a response.
+//! What the quorum's leader knows about the replicas of the metadata log. It is taken from a
+//! running node's status or from a DescribeQuorum response.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -46,21 +47,22 @@ pub struct MetadataReplica {
     /// The time since the replica last had all of the leader's records.
     pub caught_up_age_ms: Option<u64>,
     pub fetch_age_ms: Option<u64>,
-    /// Whether there is evidence that the replica might not vote, although it fetches.
+    /// Whether there is evidence that the replica might not vote in an election, even though it
+    /// fetches from the leader.
     pub is_doubted: bool,
 }
 
 impl MetadataReplica {
     /// Computes the lag and the ages of a replica. `now` is the time of the leader's report.
     pub fn new(replica: &Replica, leader_end: Option<Offset>, now: Timestamp) -> Self {
-        let ends = replica.log_end.zip(leader_end);
+        let log_ends = replica.log_end.zip(leader_end);
         Self {
             key: ReplicaKey {
                 id: replica.id,
                 directory: replica.directory_id,
             },
             log_end: replica.log_end.map(|end| end.0),
-            lag: ends
+            lag: log_ends
                 .map(|(replica_end, leader_end)| leader_end.0.saturating_sub(replica_end.0).max(0)),
             caught_up_age_ms: replica.last_caught_up.map(|time| age_ms(time, now)),
             fetch_age_ms: replica.last_fetch.map(|time| age_ms(time, now)),
@@ -68,7 +70,7 @@ impl MetadataReplica {
         }
     }
 
-    /// A replica of which the leader reports nothing.
+    /// A placeholder for a replica about which the leader has reported nothing.
     pub fn unknown(id: NodeId) -> Self {
         let replica = Replica {
             id,
@@ -77,8 +79,8 @@ impl MetadataReplica {
         Self::new(&replica, None, Timestamp(0))
     }
 
-    /// Whether the replica has fetched and caught up within `limit_ms`. The readiness check,
-    /// `quorum` and `can-stop` use different limits.
+    /// Classifies the replica by whether it has fetched and caught up within the last `limit_ms`.
+    /// The readiness check, `kraftd quorum` and `kraftd can-stop` each pass a different limit.
     pub fn contact(&self, limit_ms: u64) -> Contact {
         let is_late = |age: Option<u64>| age.is_none_or(|ms| ms > limit_ms);
         if is_late(self.fetch_age_ms) {
@@ -97,24 +99,26 @@ pub struct QuorumView {
     /// The quorum's leader, if it has reported on the replicas.
     pub leader: Option<NodeId>,
     pub voters: Vec<MetadataReplica>,
-    /// Whether the metadata log has the voters (KIP-853); `None` if they are unknown.
+    /// Whether the metadata log defines the voter set (KIP-853). `None` if the voters are unknown.
     pub is_dynamic: Option<bool>,
     /// Milliseconds since each observer fetched the metadata log.
     pub fetch_ages_ms: BTreeMap<NodeId, u64>,
     /// The offset of each observer's last fetch.
     pub log_ends: BTreeMap<NodeId, i64>,
-    /// The notes of a kraftd leader about the brokers, and the diagnoses of this process.
+    /// What a kraftd leader has observed about the brokers beyond the metadata, such as crashes and
+    /// failed queries. It also has this process's own diagnoses of sick brokers.
     pub notes: Vec<BrokerNote>,
-    /// The nodes that a kraftd controller keeps refusing.
+    /// The nodes whose attempts to join the cluster a kraftd controller keeps rejecting.
     pub refused: BTreeSet<NodeId>,
     /// The voters that are known to run the Java controller.
     pub java_voters: Vec<NodeId>,
-    /// The state of the protections that each kraftd controller has reported of itself.
+    /// The state of each protection, as each kraftd controller has reported it, by controller id.
     pub protections: BTreeMap<NodeId, Arc<[Standing]>>,
-    /// The nodes that have not proved to be running since the user asked whether a node can stop;
+    /// For a `can-stop` request, the nodes that have shown no sign of life since the request began;
     /// see [`crate::stop::Proof`].
     pub unproven: BTreeSet<NodeId>,
-    /// Whether the leader has just listed all observers that have fetched from it.
+    /// Whether the leader's list of observers is current and complete, so that a broker that is not
+    /// in the list is not fetching.
     pub lists_all_observers: bool,
 }
 
@@ -131,7 +135,8 @@ impl QuorumView {
             ..Self::default()
         };
 
-        // The leader lists an observer once for each of its directory ids. The latest fetch counts.
+        // The leader lists an observer once for each of its directory ids. Keep the entry with the
+        // latest fetch.
         for observer in observers {
             let Some(fetch_age_ms) = observer.fetch_age_ms else {
                 continue;
@@ -167,8 +172,8 @@ impl QuorumView {
         self.leader.is_some_and(|id| self.java_voters.contains(&id))
     }
 
-    /// The diagnosis of each sick broker, by id. If the leader and this process both have one, the
-    /// more severe one counts.
+    /// The diagnosis of each sick broker, by broker id. If both the leader and this process have
+    /// diagnosed a broker, the more severe diagnosis is returned.
     pub fn diagnoses(&self) -> BTreeMap<i32, Diagnosis> {
         let mut diagnoses = Vec::from_iter(self.notes.iter().filter_map(Diagnosis::of_note));
         diagnoses.sort_by_key(|diagnosis| (diagnosis.broker, diagnosis.illness));
@@ -179,12 +184,13 @@ impl QuorumView {
             .collect()
     }
 
-    /// The active brokers that are listed as sick and wait for their probation. Empty while a Java
-    /// controller leads, which neither reads nor updates that list.
+    /// The active brokers that the metadata lists as sick, and that have yet to prove their
+    /// recovery. Empty while a Java controller leads, because it neither reads nor updates that
+    /// list.
     pub fn listed_as_sick<'a>(&self, image: &'a Image) -> impl Iterator<Item = i32> + use<'a> {
-        let list = (!self.is_led_by_java()).then(|| SafeguardPolicy::sick_brokers(image));
+        let sick_list = (!self.is_led_by_java()).then(|| SafeguardPolicy::sick_brokers(image));
         let is_active = |id: &i32| image.broker(NodeId(*id)).is_some_and(Broker::is_active);
-        list.unwrap_or_default().ids().filter(is_active)
+        sick_list.unwrap_or_default().ids().filter(is_active)
     }
 
     /// The brokers that have a diagnosis or are listed as sick.
@@ -195,11 +201,11 @@ impl QuorumView {
             .collect()
     }
 
-    /// Whether this process must sample the brokers because the leader does not: it is a Java
-    /// controller, or it lacks access to them.
+    /// Whether this process must sample the brokers' replication itself to detect sick brokers.
+    /// That is the case if the quorum's leader is a Java controller or cannot query the brokers.
     pub fn needs_local_sampling(&self, image: &Image) -> bool {
         use NoteKind::{NoListener, QueryDenied, QueryFailed, QueryRejected, Unidentified};
-        let obstacles = [
+        let query_failure_kinds = [
             NoListener,
             QueryRejected,
             QueryDenied,
@@ -213,7 +219,7 @@ impl QuorumView {
             || self
                 .notes
                 .iter()
-                .any(|note| obstacles.contains(&note.kind()));
+                .any(|note| query_failure_kinds.contains(&note.kind()));
         leader_cannot_sample
             && policy.sick_action() != SickBrokerAction::Off
             && image.brokers().len() > 1
@@ -246,24 +252,26 @@ impl QuorumView {
         self.voter_ids().any(|voter_id| voter_id == id)
     }
 
-    /// Whether too few voters are in sync for a commit. The leader resigns only seconds later.
+    /// Whether fewer than a majority of the voters are in sync, so that nothing can be committed.
+    /// This shows some seconds before the leader resigns.
     pub fn lacks_majority(&self) -> bool {
-        let proven = self
+        let live_voters = self
             .voters
             .iter()
             .filter(|voter| !self.unproven.contains(&voter.key.id));
-        let contacts = proven.map(|voter| voter.contact(STOP_EVIDENCE_MS));
-        let in_sync = contacts
+        let contacts = live_voters.map(|voter| voter.contact(STOP_EVIDENCE_MS));
+        let in_sync_count = contacts
             .filter(|contact| *contact == Contact::InSync)
             .count();
-        !self.voters.is_empty() && in_sync < majority(self.voters.len())
+        !self.voters.is_empty() && in_sync_count < majority(self.voters.len())
     }
 
-    /// Whether the stop of another node can rely on this voter: it runs, has caught up and would
-    /// vote.
+    /// Whether the quorum can rely on this voter while another node is stopped: the voter is
+    /// running, has caught up, and is expected to vote.
     pub fn is_ready(&self, id: NodeId) -> bool {
-        let mut entries = self.voters.iter().filter(|voter| voter.key.id == id);
-        entries.any(|voter| voter.contact(STOP_EVIDENCE_MS) == Contact::InSync && !voter.is_doubted)
+        let mut matching_voters = self.voters.iter().filter(|voter| voter.key.id == id);
+        matching_voters
+            .any(|voter| voter.contact(STOP_EVIDENCE_MS) == Contact::InSync && !voter.is_doubted)
             && !self.unproven.contains(&id)
     }
 }

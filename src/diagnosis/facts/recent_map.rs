@@ -1,4 +1,5 @@
-//! A map of limited size, for the histories that the timeline keeps by partition, topic or ACL.
+//! A map of limited size, in which [`super::timeline::Timeline`] keeps its entries per partition,
+//! topic or ACL.
 
 use std::hash::Hash;
 
@@ -6,11 +7,12 @@ use foldhash::quality::FixedState;
 use indexmap::IndexMap;
 use kraftd_core::types::Timestamp;
 
-/// A [`RecentMap`] keeps at least this many entries, and at most twice as many.
+/// The capacity of one generation of a [`RecentMap`]. A map that has filled up keeps at least this
+/// many entries, and at most twice as many.
 pub(super) const ENTRIES_MIN: usize = 100_000;
 
-/// A map that forgets the entries that were not written for the longest time. It has two
-/// generations, and drops the older one when the newer one is full.
+/// A map that evicts the least recently written entries. It keeps two generations of entries, and
+/// drops the whole older generation when the newer generation is full.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RecentMap<K, V> {
     newer: IndexMap<K, V, FixedState>,
@@ -25,7 +27,8 @@ impl<K: Hash + Eq, V: Clone + Default> RecentMap<K, V> {
         self.newer.get(key).or_else(|| self.older.get(key))
     }
 
-    /// Returns the entry for a write at `time`, and moves it to the newer generation.
+    /// Returns the value of `key` for a write at `time`. If the newer generation lacks the key, the
+    /// value is copied from the older generation or created as the default.
     pub(super) fn entry(&mut self, key: K, time: Timestamp) -> &mut V {
         if self.newer.len() >= ENTRIES_MIN {
             std::mem::swap(&mut self.older, &mut self.newer);
@@ -34,8 +37,8 @@ impl<K: Hash + Eq, V: Clone + Default> RecentMap<K, V> {
             self.horizon = self.horizon.max(dropped_until);
         }
 
-        // A large map gets its full capacity at once. Growing in steps would leave as much freed
-        // memory behind as the map finally needs.
+        // Once the map is large, reserve its full capacity at once. Repeated reallocation would
+        // leave behind as much freed memory as the full map needs.
         if self.newer.len() == ENTRIES_MIN / 20 {
             self.newer.reserve_exact(ENTRIES_MIN - self.newer.len());
         }
@@ -44,7 +47,8 @@ impl<K: Hash + Eq, V: Clone + Default> RecentMap<K, V> {
         entry.or_insert_with_key(|key| self.older.get(key).cloned().unwrap_or_default())
     }
 
-    /// Drops an entry that is outdated, because a write at `time` was skipped.
+    /// Removes the entry for `key`. The caller has skipped an update of the entry at `time`, so the
+    /// stored value would be outdated.
     pub(super) fn forget(&mut self, key: &K, time: Timestamp) {
         for map in [&mut self.newer, &mut self.older] {
             if !map.is_empty() {

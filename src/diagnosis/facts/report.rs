@@ -1,4 +1,5 @@
-//! The facts about brokers as a controller sends them to commands, followers and observers.
+//! Encodes and decodes the report in which a controller sends its facts about the brokers to CLI
+//! commands, followers and observers.
 
 use bytes::Bytes;
 use kraftd_common::reason::Reason;
@@ -9,26 +10,28 @@ use super::broker::{BrokerFacts, Brokers};
 use super::entry::{EntryReader, EntryWriter, OLD_GAPS_MAX, clause};
 use super::meter::{self, Urgency as _};
 
-/// The size limit of a report. It is half of the limit of the node's status, which contains the
-/// report.
+/// The size limit of a report. The report is sent inside the node's status, so it gets half of the
+/// size limit of that status.
 const BYTES_MAX: usize = 64 * 1024;
-/// Release 0.4.0 silently cuts its list of volumes to this length.
+/// kraftd 0.4.0 silently truncates its list of volumes to this length.
 const OLD_DISKS_MAX: usize = 20;
 
 /// Encodes the facts about the brokers in at most [`BYTES_MAX`] bytes. The result is empty if there
-/// is no broker. `open_controller` is the reporting controller, if it has no authorizer.
+/// is no broker. `open_controller` is the id of the reporting controller if that controller has no
+/// authorizer, and `None` otherwise.
 pub fn encode(brokers: &Brokers, warn_percent: i64, open_controller: Option<NodeId>) -> Bytes {
     let mut disks = Vec::from_iter(brokers.values().flat_map(|broker| {
-        let ranked = broker.disks.value().into_iter().flatten().enumerate();
-        ranked.filter(|(rank, disk)| *rank == 0 || disk.is_notable(warn_percent))
+        let ranked_disks = broker.disks.value().into_iter().flatten().enumerate();
+        ranked_disks.filter(|(rank, disk)| *rank == 0 || disk.is_notable(warn_percent))
     }));
 
-    // The worst volume of each broker comes before the second worst of any broker, so it is the
-    // last to be cut.
+    // Volumes are dropped from the end if the report is too large. So sort the most urgent volume
+    // of every broker before the second most urgent volume of any broker.
     disks.sort_by_key(|(rank, disk)| (*rank, !disk.is_urgent(warn_percent), -disk.percent()));
     let disks = Vec::from_iter(disks.into_iter().map(|(_, disk)| disk));
 
-    // Cut a quarter of the entries at a time until the report fits.
+    // Reduce the number of volumes and brokers by a quarter at a time, until the report fits into
+    // `BYTES_MAX`.
     let mut limit = disks.len().max(brokers.len());
     while limit > 0 {
         let mut readings = limited_report(brokers, &disks, limit);
@@ -46,9 +49,9 @@ pub fn encode(brokers: &Brokers, warn_percent: i64, open_controller: Option<Node
 
 /// A report with at most `limit` volumes, and with the other facts of at most `limit` brokers.
 fn limited_report(brokers: &Brokers, disks: &[&Disk], limit: usize) -> Readings {
-    let (kept, dropped) = disks.split_at(limit.min(disks.len()));
+    let (kept_disks, dropped_disks) = disks.split_at(limit.min(disks.len()));
     let mut readings = Readings {
-        disks: kept.iter().copied().cloned().collect(),
+        disks: kept_disks.iter().copied().cloned().collect(),
         ..Readings::default()
     };
 
@@ -59,7 +62,7 @@ fn limited_report(brokers: &Brokers, disks: &[&Disk], limit: usize) -> Readings 
             coverage: Coverage::default(),
             broker: id,
             is_cut: position >= limit,
-            lacks_disks: dropped.iter().any(|disk| disk.broker == id),
+            lacks_disks: dropped_disks.iter().any(|disk| disk.broker == id),
         };
         meter::encode(broker, &mut entry);
         let coverage = entry.coverage;
@@ -68,13 +71,14 @@ fn limited_report(brokers: &Brokers, disks: &[&Disk], limit: usize) -> Readings 
     readings
 }
 
-/// Adds the entry of broker `id`. Most brokers have equal entries, and then share one.
+/// Adds `coverage`, the entry with the facts of broker `id`, to the report. If an existing entry
+/// has the same facts, as is usual, only the broker's id is added to that entry.
 fn add_coverage(readings: &mut Readings, id: i32, mut coverage: Coverage) {
-    for existing in &mut readings.coverage {
-        // With the same broker ids in both entries, the comparison sees only the facts.
-        coverage.brokers.clone_from(&existing.brokers);
-        if *existing == coverage {
-            existing.brokers.push(id);
+    for existing_entry in &mut readings.coverage {
+        // Copy the broker ids first, so that `==` compares only the facts.
+        coverage.brokers.clone_from(&existing_entry.brokers);
+        if *existing_entry == coverage {
+            existing_entry.brokers.push(id);
             return;
         }
     }
@@ -83,20 +87,20 @@ fn add_coverage(readings: &mut Readings, id: i32, mut coverage: Coverage) {
     readings.coverage.push(coverage);
 }
 
-/// Decodes a report. `replicas` are the nodes that fetch from the reporting controller. They stand
-/// in for the list of brokers, which a report of release 0.4.0 lacks.
-pub(crate) fn decode(bytes: &[u8], replicas: impl Iterator<Item = i32>) -> Brokers {
+/// Decodes a report. `replica_ids` are the nodes that fetch from the reporting controller. They are
+/// used as the broker ids for a report of kraftd 0.4.0, which does not list the brokers.
+pub(crate) fn decode(bytes: &[u8], replica_ids: impl Iterator<Item = i32>) -> Brokers {
     let mut readings = Readings::of_bytes(bytes);
 
-    // Release 0.4.0 writes no entries, so they are derived from its lists.
+    // kraftd 0.4.0 writes no per-broker entries, so derive them from the report's shared lists.
     if readings.coverage.is_empty() && readings.watched_ms > 0 {
-        let with_disks = readings
+        let brokers_with_disks = readings
             .disks
             .iter()
             .chain(&readings.filled)
             .map(|disk| disk.broker);
-        let ids = replicas
-            .chain(with_disks)
+        let ids = replica_ids
+            .chain(brokers_with_disks)
             .chain(readings.cut_off.iter().map(|cut_off| cut_off.broker));
         readings.coverage = Vec::from_iter(ids.map(|id| old_coverage(&readings, id)));
     }
@@ -109,20 +113,20 @@ pub(crate) fn decode(bytes: &[u8], replicas: impl Iterator<Item = i32>) -> Broke
     brokers
 }
 
-/// Derives the entry of a broker from a report of release 0.4.0. If a list of that report has
-/// reached its limit, the broker's facts may have been cut from it.
+/// Derives a broker's entry from a report of kraftd 0.4.0. If a list in that report has its maximum
+/// length, it may have been truncated, so the broker's facts are marked as incomplete.
 fn old_coverage(readings: &Readings, id: i32) -> Coverage {
-    let gap = |gaps: &[Gap], is_full: bool| match gaps.iter().find(|gap| gap.broker == id) {
+    let gap_text = |gaps: &[Gap], is_full: bool| match gaps.iter().find(|gap| gap.broker == id) {
         Some(gap) => gap.reason.clone(),
         None => clause((is_full || gaps.len() >= OLD_GAPS_MAX).then_some(&Reason::Cut)),
     };
     Coverage {
         brokers: vec![id],
-        disks_gap: gap(
+        disks_gap: gap_text(
             &readings.without_disks,
             readings.disks.len() >= OLD_DISKS_MAX,
         ),
-        offsets_gap: gap(&readings.without_offsets, false),
+        offsets_gap: gap_text(&readings.without_offsets, false),
         settings_gap: Reason::Unsupported.to_string(),
         certificate_gap: Reason::Unsupported.to_string(),
         coordinators_gap: Reason::Unsupported.to_string(),

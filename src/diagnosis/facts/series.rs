@@ -15,17 +15,18 @@ use super::condition::Condition;
 use super::counts::Counts;
 
 const POINTS_MAX: usize = 4_096;
-/// The most ended outages that are kept, and also the most periods of silence.
+/// The most finished broker outages that are kept. The same limit applies to [`Series::silences`].
 const OUTAGES_MAX: usize = 4_096;
-/// By how much the clocks of two leaders may differ. If the timestamps step back further, the
-/// series begins anew.
+/// The tolerated clock skew between two quorum leaders. If the record timestamps go back by more
+/// than this, the series is restarted.
 const CLOCK_SKEW_MS_MAX: i64 = 300_000;
-/// A time without records before a new epoch counts as silence if it is longer than this, which is
-/// more than a usual election takes.
+/// If no record was written for longer than this before a new leader epoch, the period is added to
+/// [`Series::silences`]. A normal election takes less time.
 const SILENCE_MS: i64 = 10_000;
-/// Two incidents are separate if there was no trouble for this long between them.
+/// A healthy period longer than this separates two incidents.
 const INCIDENT_GAP_MS: i64 = 900_000;
-/// Trouble that has not changed for this long is not part of the next incident.
+/// If partitions or brokers are unhealthy but their numbers stay the same for longer than this, the
+/// next change begins a new incident.
 const UNCHANGED_TROUBLE_MS: i64 = 86_400_000;
 
 /// The index in [`Levels`] of the number of brokers that are down.
@@ -35,12 +36,14 @@ pub const BROKERS_DOWN_INDEX: usize = 3;
 /// down.
 pub type Levels = [usize; BROKERS_DOWN_INDEX + 1];
 
-/// The highest value of each of the [`Levels`] in a period, with an offset that has this value.
+/// For each count in [`Levels`], its highest value in a period and a metadata offset at which it
+/// had that value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Peaks(pub [(usize, Offset); BROKERS_DOWN_INDEX + 1]);
 
 impl Peaks {
-    /// The higher peak of each level. Of two equal peaks, the earlier one stays.
+    /// Takes the higher of the two peaks for each count. On a tie, keeps the peak of `self`, which
+    /// is the earlier peak.
     #[must_use]
     pub fn merged_with(mut self, later: Self) -> Self {
         for (peak, later_peak) in self.0.iter_mut().zip(later.0) {
@@ -57,14 +60,15 @@ impl Peaks {
         self.0.map(|(level, _)| level)
     }
 
-    /// The offset at which the most severe kind of trouble had its peak. `None` without trouble.
+    /// The offset at which the most severe nonzero count peaked, with offline partitions as the
+    /// most severe. `None` if all counts are zero.
     pub fn worst_offset(self) -> Option<Offset> {
         let (_, offset) = self.0.iter().find(|(level, _)| *level > 0)?;
         Some(*offset)
     }
 }
 
-/// A time from `from` to `until`, both inclusive.
+/// The time span from `from` to `until`, both inclusive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Period {
     pub from: Timestamp,
@@ -86,41 +90,47 @@ impl Period {
         (from <= until).then_some(Self { from, until })
     }
 
-    /// The columns of a chart that `part` touches, if this period is divided into `total` columns.
-    pub fn columns(self, part: Self, total: usize) -> std::ops::Range<usize> {
-        let column = |until| {
-            let ms = i128::from(Self { until, ..self }.ms());
-            usize::try_from(ms * total as i128 / (i128::from(self.ms()) + 1)).unwrap_or(0)
+    /// Divides this period into `column_count` equal chart columns, and returns the range of
+    /// columns that `part` overlaps.
+    pub fn columns(self, part: Self, column_count: usize) -> std::ops::Range<usize> {
+        let column_at = |until| {
+            let elapsed_ms = i128::from(Self { until, ..self }.ms());
+            usize::try_from(elapsed_ms * column_count as i128 / (i128::from(self.ms()) + 1))
+                .unwrap_or(0)
         };
         match self.overlap(part) {
-            Some(visible) => column(visible.from)..column(visible.until) + 1,
+            Some(overlap) => column_at(overlap.from)..column_at(overlap.until) + 1,
             None => 0..0,
         }
     }
 }
 
-/// One change of the levels, or several merged ones.
+/// A point of the time series: one change of the counts in [`Levels`], or several consecutive
+/// changes that were merged to save memory.
 #[derive(Clone, Copy, Debug)]
 struct Point {
     period: Period,
     peaks: Peaks,
-    /// The levels after the last change. They hold until the next point.
+    /// The counts after the last change in `period`. They stay valid until the next point.
     last: Peaks,
 }
 
-/// The levels and the outages of brokers over a part of the log that has no gap.
+/// The numbers of unhealthy partitions and brokers over time, and the outages of each broker. It
+/// covers a contiguous range of the metadata log.
 #[derive(Clone, Debug, Default)]
 pub struct Series {
     /// The times of the first and of the last record; `None` before the first record.
     pub period: Option<Period>,
     /// The end offset of the records in the series, exclusive.
     pub end: Offset,
-    /// The time up to which points have been merged, and the longest span of a merged point in
-    /// milliseconds. Merging keeps the peaks.
+    /// Set once old points have been merged to save memory. It has the time up to which points were
+    /// merged, and the most milliseconds that one merged point may span. Merging loses detail, but
+    /// not the peaks.
     pub merged: Option<(Timestamp, i64)>,
     /// Outages that ended up to this time may be missing.
     pub forgotten_until: Option<Timestamp>,
-    /// The latest periods without any record that ended with the election of a quorum leader.
+    /// The latest periods in which no metadata record was written, and which ended with the
+    /// election of a new quorum leader.
     pub silences: VecDeque<Period>,
     epoch: Option<Epoch>,
     points: Vec<Point>,
@@ -130,10 +140,12 @@ pub struct Series {
 }
 
 impl Series {
-    /// Extends the series to a record with this `time` that ends at `end`. Returns the record's
-    /// time in the series, which never goes back.
+    /// Extends the series to include a record with timestamp `time` and end offset `end`. Returns
+    /// the time to use for the record, which is never before the time of an earlier record in the
+    /// series.
     fn advance(&mut self, time: Timestamp, end: Offset) -> Timestamp {
-        // After a large step back of the clock, only the open outages carry over.
+        // If the clock has jumped far back, restart the series. Keep only which brokers are still
+        // down.
         if let Some(period) = self.period
             && period.until.0.saturating_sub(time.0) > CLOCK_SKEW_MS_MAX
         {
@@ -153,18 +165,19 @@ impl Series {
         period.until
     }
 
-    /// Notes the epoch of the next record, and the silence before it if the epoch is new.
+    /// Notes the leader epoch of the next record. If the epoch is new and no record was written for
+    /// a long time before it, adds that period to `silences`.
     fn set_epoch(&mut self, epoch: Epoch, time: Timestamp) {
         let previous_epoch = self.epoch.replace(epoch);
         if previous_epoch.is_some_and(|previous| previous != epoch)
             && let Some(period) = self.period
         {
-            let without_records = Period {
+            let silent_period = Period {
                 from: period.until,
                 until: time,
             };
-            if without_records.ms() > SILENCE_MS {
-                self.silences.push_back(without_records);
+            if silent_period.ms() > SILENCE_MS {
+                self.silences.push_back(silent_period);
             }
         }
 
@@ -179,15 +192,16 @@ impl Series {
             self.down_since.entry(id).or_insert(time);
         } else if let Some(from) = self.down_since.remove(&id) {
             if self.ended_outages.len() == OUTAGES_MAX {
-                let oldest = self.ended_outages.pop_front();
-                self.forgotten_until = oldest.map(|(_, outage)| outage.until);
+                let oldest_outage = self.ended_outages.pop_front();
+                self.forgotten_until = oldest_outage.map(|(_, outage)| outage.until);
             }
             self.ended_outages
                 .push_back((id, Period { from, until: time }));
         }
     }
 
-    /// Adds a point if the levels have changed.
+    /// Adds a point to the series if the counts differ from the previous point's. The number of
+    /// down brokers in `levels` is filled in here.
     fn set_levels(&mut self, mut levels: Levels, time: Timestamp) {
         levels[BROKERS_DOWN_INDEX] = self.down_since.len();
         let previous_levels = self.points.last().map(|point| point.last.levels());
@@ -211,9 +225,10 @@ impl Series {
         });
     }
 
-    /// Merges old points to free at least a quarter of the space. The newest quarter stays exact.
+    /// Merges neighboring old points to free at least a quarter of `POINTS_MAX`. The newest quarter
+    /// of the points is left unchanged.
     fn merge_older(&mut self) {
-        let newest = self.points.split_off(POINTS_MAX * 3 / 4);
+        let newest_points = self.points.split_off(POINTS_MAX * 3 / 4);
 
         // Double the span that one point may cover until few enough points remain.
         let mut span_ms = 1_i64;
@@ -241,24 +256,28 @@ impl Series {
             .points
             .last()
             .map(|point| (point.period.until, span_ms));
-        self.points.extend(newest);
+        self.points.extend(newest_points);
     }
 
-    /// Divides `period` into `total` equal columns, and returns the peaks in each. So even the
-    /// shortest trouble fills a column.
-    pub fn columns(&self, period: Period, total: usize) -> Vec<Peaks> {
-        let mut columns = vec![Peaks::default(); total];
+    /// Divides `period` into `column_count` equal chart columns, and returns the peaks in each
+    /// column. Using peaks keeps even the shortest outage visible in the chart.
+    pub fn columns(&self, period: Period, column_count: usize) -> Vec<Peaks> {
+        let mut columns = vec![Peaks::default(); column_count];
 
-        // The last levels of a point hold until the next point, or until the end of the series.
+        // A point's final counts stay valid until the next point, or until the end of the series.
         let next_starts = self.points.iter().skip(1).map(|point| point.period.from);
-        let ends = next_starts.chain(self.period.map(|whole| whole.until));
-        for (point, until) in self.points.iter().zip(ends) {
-            let after = Period {
+        let valid_until_times =
+            next_starts.chain(self.period.map(|series_period| series_period.until));
+        for (point, until) in self.points.iter().zip(valid_until_times) {
+            let period_after_point = Period {
                 from: point.period.until,
                 until,
             };
-            for (part, peaks) in [(point.period, point.peaks), (after, point.last)] {
-                for column in &mut columns[period.columns(part, total)] {
+            for (part, peaks) in [
+                (point.period, point.peaks),
+                (period_after_point, point.last),
+            ] {
+                for column in &mut columns[period.columns(part, column_count)] {
                     *column = column.merged_with(peaks);
                 }
             }
@@ -268,11 +287,16 @@ impl Series {
 
     /// When each broker was down within `period`.
     pub fn outages(&self, period: Period) -> BTreeMap<NodeId, Vec<Period>> {
-        let whole = self.period.unwrap_or_default();
-        let open_outages = self
-            .down_since
-            .iter()
-            .map(|(&id, &from)| (id, Period { from, ..whole }));
+        let series_period = self.period.unwrap_or_default();
+        let open_outages = self.down_since.iter().map(|(&id, &from)| {
+            (
+                id,
+                Period {
+                    from,
+                    ..series_period
+                },
+            )
+        });
 
         let mut outages = BTreeMap::<_, Vec<_>>::new();
         for (id, outage) in self.ended_outages.iter().copied().chain(open_outages) {
@@ -283,7 +307,8 @@ impl Series {
         outages
     }
 
-    /// The period from the first to the last change of the latest incident.
+    /// The period of the latest incident, from its first to its last change of the counts. An
+    /// incident is a sequence of changes without a long pause between them.
     pub fn last_incident(&self) -> Option<Period> {
         let mut incident = self.points.last()?.period;
         for point in self.points.iter().rev() {
@@ -302,13 +327,15 @@ impl Series {
     }
 }
 
-/// Keeps the levels of an image up to date during a replay. Most records cost two lookups of one
-/// partition.
+/// Keeps the numbers of offline, below-min-ISR and under-replicated partitions up to date while
+/// records are replayed. For most records, it only looks up one partition before and after the
+/// change.
 #[derive(Debug)]
 struct LevelCounter {
     defaults: MinIsrDefaults,
     levels: Levels,
-    /// The levels of the partitions that the current record changes, before the change.
+    /// The counts for only those partitions that the current record changes, taken before the
+    /// record is applied.
     levels_before_record: Levels,
     has_changed_brokers: bool,
 }
@@ -327,17 +354,19 @@ impl LevelCounter {
     }
 
     fn count_topics<'a>(&self, topics: impl IntoIterator<Item = TopicRef<'a>>) -> Levels {
-        let partitions =
+        let partitions_of =
             |topic: TopicRef<'a>| topic.partitions().map(move |(_, state)| (topic, state));
-        self.count(topics.into_iter().flat_map(partitions))
+        self.count(topics.into_iter().flat_map(partitions_of))
     }
 
-    /// The levels of the partitions that `record` changes.
+    /// Counts the offline, below-min-ISR and under-replicated partitions among the partitions that
+    /// `record` changes.
     fn count_affected(&self, image: &Image, record: &Record) -> Levels {
         let count_partition = |topic_id, index| {
             let partition = image.partition(topic_id, PartitionId(index));
-            let with_topic = partition.map(|FoundPartition { topic, state, .. }| (topic, state));
-            self.count(with_topic.into_iter())
+            let topic_and_partition =
+                partition.map(|FoundPartition { topic, state, .. }| (topic, state));
+            self.count(topic_and_partition.into_iter())
         };
 
         match record {
@@ -365,9 +394,9 @@ impl Visitor for LevelCounter {
     }
 
     fn after(&mut self, image: &Image, record: &Record, _: Offset) {
-        for (index, after) in self.count_affected(image, record).into_iter().enumerate() {
+        for (index, count_after) in self.count_affected(image, record).into_iter().enumerate() {
             self.levels[index] =
-                (self.levels[index] + after).saturating_sub(self.levels_before_record[index]);
+                (self.levels[index] + count_after).saturating_sub(self.levels_before_record[index]);
         }
 
         match record {
@@ -394,14 +423,15 @@ pub struct SeriesRecorder {
     pub series: Series,
     replayer: Replayer,
     counter: LevelCounter,
-    /// Whether each broker was fenced at the last sample. A new broker registers as fenced, which
-    /// is no outage.
+    /// Whether each broker was fenced when the series was last updated. An outage begins only when
+    /// a known broker becomes fenced, because a new broker always registers as fenced.
     fenced: BTreeMap<NodeId, bool>,
 }
 
 impl SeriesRecorder {
-    /// A recorder that continues after `image`, whose last record has `time` and precedes `end`.
-    /// `min_isr` is the value in the brokers' static configs, if it is known.
+    /// Creates a recorder that starts from `image`. `end` is the image's end offset, and `time` is
+    /// the timestamp of its last record. `min_isr` is the `min.insync.replicas` in the brokers'
+    /// static configs, if it is known.
     pub fn new(image: Image, end: Offset, time: Timestamp, min_isr: Option<usize>) -> Self {
         let mut counter = LevelCounter {
             defaults: MinIsrDefaults::new(&image, min_isr),
@@ -424,7 +454,8 @@ impl SeriesRecorder {
     }
 
     pub fn add_batch(&mut self, batch: &Batch) {
-        // The result is not needed here, because the verdict reports skipped records.
+        // Errors are ignored here, because the health checks already report records that could not
+        // be replayed.
         let _ = self.replayer.replay_batch(batch, &mut self.counter);
         self.series.set_epoch(batch.epoch(), batch.max_timestamp());
         self.sample(batch.max_timestamp());
@@ -435,8 +466,9 @@ impl SeriesRecorder {
         self.replayer = Replayer::empty(OnFault::Skip);
     }
 
-    /// Continues after the image of `counts`, with their levels instead of a replay. Its last
-    /// record has `epoch` and `time`, and precedes `end`.
+    /// Jumps ahead to the image in `counts`, and takes the partition counts from there instead of
+    /// replaying the records in between. `end` is the image's end offset, and `epoch` and `time`
+    /// belong to its last record.
     pub fn skip_to(&mut self, counts: &Counts, end: Offset, epoch: Epoch, time: Timestamp) {
         self.replayer = Replayer::new(counts.image().clone(), end, OnFault::Skip);
         self.counter.defaults = counts.default_min_isr.clone();
@@ -452,7 +484,8 @@ impl SeriesRecorder {
         self.sample(time);
     }
 
-    /// Adopts the node's image if it has the same records, so that both share their memory.
+    /// Replaces the replayed image with a clone of the node's `image` if both end at the same
+    /// offset, so that the two share their memory.
     pub fn share_image(&mut self, image: &Image, end: Offset) {
         if end == self.replayer.end() && self.replayer.image().open_transaction().is_none() {
             self.replayer = Replayer::new(image.clone(), end, OnFault::Skip);
@@ -478,12 +511,13 @@ impl SeriesRecorder {
                 counter.levels = counter.count_topics(image.topics_unordered());
             }
 
-            let fenced = image
+            let fenced_states = image
                 .brokers()
                 .iter()
                 .map(|(id, broker)| (*id, broker.fenced));
-            let previously_fenced = std::mem::replace(&mut self.fenced, fenced.collect());
-            for (id, was_fenced) in previously_fenced {
+            let previous_fenced_states =
+                std::mem::replace(&mut self.fenced, fenced_states.collect());
+            for (id, was_fenced) in previous_fenced_states {
                 let is_fenced = self.fenced.get(&id) == Some(&true);
                 if is_fenced != was_fenced {
                     self.series.set_down(id, is_fenced, time);

@@ -1,5 +1,5 @@
-//! The configs of brokers and controllers that checks compare. The metadata log has only the
-//! dynamic ones, so the nodes must report the rest.
+//! The configs of brokers and controllers that the checks compare. The metadata log has only
+//! dynamic configs, so the static configs must be queried from the nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,17 +28,18 @@ const INTER_BROKER_LISTENER_KEYS: [&str; 2] = [
 /// The configs with which a broker finds the controllers.
 pub const CONTROLLERS: [&str; 2] = ["controller.quorum.bootstrap.servers", VOTERS];
 pub const VOTERS: &str = "controller.quorum.voters";
-/// A pseudo config that has only the ids in [`VOTERS`]. With its host names, that list could be
-/// truncated in a report, and would then seem to lack a voter.
+/// A pseudo config with only the node ids from [`VOTERS`]. The full value with its host names could
+/// be truncated in a report, and would then seem to lack a voter.
 const VOTER_IDS: &str = "controller.quorum.voters.ids";
-/// Values are truncated to this length, because another node chooses them and they appear in
-/// reports.
+/// Config values are truncated to this length. They come from other nodes and are copied into
+/// reports, so their size must be bounded.
 const VALUE_CHARS_MAX: usize = 500;
 const OVERRIDDEN_MAX: usize = 50;
 
-/// The configs that brokers and controllers both apply to one request, each with the consequence of
-/// a mismatch. Kafka hides `super.users`, `allow.everyone.if.no.acl.found` and the secret of the
-/// tokens.
+/// The configs that must agree between brokers and controllers, because both apply them to the same
+/// request. Each comes with the consequence of a mismatch. `super.users`,
+/// `allow.everyone.if.no.acl.found` and the delegation token secret cannot be compared, because
+/// DescribeConfigs hides them.
 pub const SHARED_CONFIGS: [(&str, &str); 4] = [
     (
         AUTHORIZER,
@@ -59,7 +60,8 @@ pub const SHARED_CONFIGS: [(&str, &str); 4] = [
     ),
 ];
 
-/// The configs that only the active controller reads. Brokers also read `NEW_TOPIC_CONFIGS`.
+/// The configs that take effect at the active controller. Brokers ignore them, except for the two
+/// in `NEW_TOPIC_CONFIGS`.
 pub const CONTROLLER_CONFIGS: [&str; 9] = [
     NEW_TOPIC_CONFIGS[0],
     NEW_TOPIC_CONFIGS[1],
@@ -86,17 +88,17 @@ pub fn compared_keys() -> impl Iterator<Item = &'static str> {
         .chain(CONTROLLER_CONFIGS)
 }
 
-/// What DescribeConfigs would show for a controller. `static_value` looks a config up in its
-/// `server.properties`.
+/// The values of [`compared_keys`] that DescribeConfigs would return for a controller.
+/// `static_value` looks up a config in the controller's `server.properties`.
 pub fn of_controller<'a>(static_value: impl Fn(&str) -> Option<&'a str>) -> ControllerSettings {
-    let default = |key| {
+    let default_value = |key| {
         keys::find(key)
             .filter(|definition| !definition.internal)?
             .default
     };
-    let value = |key| static_value(key).or_else(|| default(key));
+    let effective_value = |key| static_value(key).or_else(|| default_value(key));
     compared_keys()
-        .filter_map(|key| Some((key.to_owned(), truncated(value(key)?))))
+        .filter_map(|key| Some((key.to_owned(), truncated(effective_value(key)?))))
         .collect()
 }
 
@@ -104,8 +106,8 @@ fn truncated(value: &str) -> String {
     value.trim().chars().take(VALUE_CHARS_MAX).collect()
 }
 
-/// Extracts the configs that checks read from a broker's DescribeConfigs response.
-pub fn of_broker(described: &Layers) -> Settings {
+/// Extracts, from a broker's DescribeConfigs response, the configs that the checks need.
+pub fn of_broker(described_configs: &Layers) -> Settings {
     let broker_keys = [
         MIN_ISR,
         HEARTBEAT,
@@ -118,29 +120,31 @@ pub fn of_broker(described: &Layers) -> Settings {
     .chain(INTER_BROKER_LISTENER_KEYS);
 
     let values = compared_keys().chain(broker_keys).filter_map(|key| {
-        let effective = described.get(key)?.first();
+        let effective_layer = described_configs.get(key)?.first();
         Some(Setting {
             key: key.to_owned(),
-            value: effective
+            value: effective_layer
                 .map(|layer| truncated(&layer.value))
                 .unwrap_or_default(),
-            is_in_file: effective.is_some_and(|layer| layer.place == Place::File),
+            is_in_file: effective_layer.is_some_and(|layer| layer.place == Place::File),
             ..Setting::default()
         })
     });
 
-    let overridden_properties = described.values().filter_map(|layers| overridden(layers));
+    let overridden_properties = described_configs
+        .values()
+        .filter_map(|layers| overridden(layers));
     Settings {
-        values: values.chain(voter_ids(described)).collect(),
+        values: values.chain(voter_ids(described_configs)).collect(),
         overridden: overridden_properties.take(OVERRIDDEN_MAX).collect(),
         ..Settings::default()
     }
 }
 
-/// The pseudo config [`VOTER_IDS`]. `None` if the broker has no list of voters, or one that Kafka
-/// would not have accepted.
-fn voter_ids(described: &Layers) -> Option<Setting> {
-    let property = described.get(VOTERS)?.first()?;
+/// Builds the pseudo config [`VOTER_IDS`] from the broker's `controller.quorum.voters`. `None` if
+/// that config is unset or malformed, or if the list of ids is too long.
+fn voter_ids(described_configs: &Layers) -> Option<Setting> {
+    let property = described_configs.get(VOTERS)?.first()?;
 
     let mut ids = BTreeSet::new();
     for entry in property.value.split(',') {
@@ -157,7 +161,8 @@ fn voter_ids(described: &Layers) -> Option<Setting> {
     })
 }
 
-/// The ids in a broker's `controller.quorum.voters`. Releases up to 0.7.0 do not report them.
+/// The ids in a broker's `controller.quorum.voters`. `None` if they were not reported, as by kraftd
+/// 0.7.0 and older.
 pub(crate) fn listed_voters(settings: &Settings) -> Option<BTreeSet<NodeId>> {
     let ids = settings.get(VOTER_IDS)?.split(',');
     ids.map(|id| id.parse().ok().map(NodeId)).collect()
@@ -172,28 +177,29 @@ pub fn replication_listener(settings: &Settings) -> Option<&str> {
 }
 
 /// The config with which a broker finds the controllers, with its value.
-pub fn controllers(described: &Layers) -> Option<&Layer> {
+pub fn controllers(described_configs: &Layers) -> Option<&Layer> {
     let mut configs = CONTROLLERS
         .iter()
-        .filter_map(|key| described.get(*key)?.first());
+        .filter_map(|key| described_configs.get(*key)?.first());
     configs.find(|config| !config.value.is_empty())
 }
 
-/// The property of `server.properties` that a dynamic config overrides, if `layers` has both.
+/// If a dynamic config overrides a property in `server.properties`, returns both values. `layers`
+/// has all values of one config, with the effective value first.
 fn overridden(layers: &[Layer]) -> Option<Overridden> {
-    let winner = layers
+    let dynamic_config = layers
         .first()
         .filter(|first| matches!(first.place, Place::Broker | Place::Cluster))?;
     let property = layers.iter().find(|layer| layer.place == Place::File)?;
 
     // A dynamic value for one listener does not replace a property for the whole broker.
-    let is_of_listener = |layer: &Layer| layer.key.starts_with("listener.name.");
-    (is_of_listener(property) || !is_of_listener(winner)).then(|| Overridden {
+    let is_listener_specific = |layer: &Layer| layer.key.starts_with("listener.name.");
+    (is_listener_specific(property) || !is_listener_specific(dynamic_config)).then(|| Overridden {
         key: truncated(&property.key),
         value: truncated(&property.value),
-        winning_key: truncated(&winner.key),
-        winning_value: truncated(&winner.value),
-        is_of_cluster: winner.place == Place::Cluster,
+        winning_key: truncated(&dynamic_config.key),
+        winning_value: truncated(&dynamic_config.value),
+        is_of_cluster: dynamic_config.place == Place::Cluster,
         ..Overridden::default()
     })
 }

@@ -1,4 +1,5 @@
-//! The start of a state, as far as the log shows it.
+//! The time at which a state, such as an outage, began. The metadata log may show only that it
+//! began no later than some time.
 
 use kraftd_core::types::Timestamp;
 use kraftd_core::types::format::clock;
@@ -26,12 +27,12 @@ impl Since {
         }
     }
 
-    /// A clause such as ` since 21:55:10 UTC`, or an empty string if the time is unknown.
+    /// Text such as ` since 21:55:10 UTC` to append to a message. Empty if `since` is `None`.
     pub fn clause(since: Option<Self>, now: Timestamp) -> String {
         let Some(since) = since else {
             return String::new();
         };
-        let bound = if since.is_exact { "" } else { "at least " };
-        format!(" since {bound}{}", clock(since.time, now))
+        let qualifier = if since.is_exact { "" } else { "at least " };
+        format!(" since {qualifier}{}", clock(since.time, now))
     }
 }

@@ -1,4 +1,4 @@
-//! Where the metadata of a diagnosis comes from.
+//! Where the metadata that the checks read comes from.
 
 use kraftd_common::Failure;
 use kraftd_common::stray::Stray;
@@ -13,14 +13,15 @@ use crate::health::LastApplied;
 #[derive(Clone, Debug, Default)]
 pub struct Source {
     pub kind: SourceKind,
-    /// Why the log of the running cluster could not be read.
+    /// Why the metadata log of the running cluster could not be read.
     pub obstacle: Option<Failure>,
     pub lacks_records: bool,
-    /// The last offset of the metadata log that the image has.
+    /// The offset of the last metadata record that was applied to the image.
     pub offset: Option<Offset>,
-    /// A clause that names a feature level that this release of kraftd does not know.
+    /// Set if the cluster uses a feature level that this release of kraftd does not know. The text
+    /// names that level for the user.
     pub unknown_level: Option<String>,
-    /// Why no broker at the addresses that the user has named could be queried.
+    /// Why none of the broker addresses that the user gave could be queried.
     pub broker_failure: Option<Failure>,
 }
 
@@ -29,15 +30,15 @@ pub enum SourceKind {
     /// The metadata log of a running cluster.
     #[default]
     Log,
-    /// A metadata log directory or a backup, which shows nothing of the running cluster.
+    /// A metadata log directory or a backup on disk. No running node was queried.
     Files {
         end: LastApplied,
         strays: Vec<Stray>,
-        /// The volume of the log directory. `None` for a backup, whose volume says nothing about a
-        /// node.
+        /// The disk volume that holds the log directory. `None` for a backup, because a backup's
+        /// free space does not affect any node.
         volume: Option<Volume>,
     },
-    /// The responses of brokers, with broker access only.
+    /// The brokers' responses to client requests, used if the metadata log is not accessible.
     Brokers(BrokerView),
     /// No metadata could be read, so the image is empty.
     Nothing,
@@ -64,7 +65,7 @@ impl Source {
     }
 }
 
-/// A sentence such as `The metadata log ends at 21:55:10 UTC (offset 7)`, without a full stop.
+/// Text such as `The metadata log ends at 21:55:10 UTC (offset 7)`, without a final full stop.
 pub fn describe_log_end(end: LastApplied, now: Timestamp) -> String {
     if end.time.0 <= 0 {
         return "The metadata log has no timestamp".to_owned();

@@ -1,4 +1,4 @@
-//! The input of the checks, and the wording that they share.
+//! [`Subject`], the input of all checks, and helpers for text that several checks print.
 
 use std::borrow::Cow;
 
@@ -15,8 +15,8 @@ use super::timeline::{BrokerEvent, Timeline};
 
 /// A broker that is fenced for this long was probably retired.
 const RETIRED_MS: u64 = 3_600_000;
-/// A broker that is still fenced so long after its registration needs a look, even if it only
-/// recovers large logs.
+/// A broker that is still fenced this long after its registration is reported to the user, even
+/// though it may only be recovering large logs.
 const START_OVERDUE_MS: u64 = 300_000;
 /// This many starts within `RESTARTS_WINDOW_MS` count as a restart loop.
 const RESTARTS_MIN: usize = 4;
@@ -30,10 +30,10 @@ pub struct Subject<'a> {
     /// The history up to the offset of the image. It is empty if no history was read.
     pub timeline: &'a Timeline,
     pub facts: &'a ClusterFacts,
-    /// The wall-clock time, which decides how other times are worded.
+    /// The wall-clock time. Timestamps in messages are formatted relative to it.
     pub now: Timestamp,
-    /// The time until which the state is known to hold: `now`, or the time of the last record if
-    /// the metadata comes from files.
+    /// The latest time at which the state is known to be valid. It equals `now` for a running
+    /// cluster, and is the time of the last record if the metadata comes from files.
     pub as_of: Timestamp,
     pub scope: Scope<'a>,
     /// Whether lists and suggested commands are printed in full, and not truncated.
@@ -49,7 +49,7 @@ impl<'a> Subject<'a> {
         &self.facts.quorum
     }
 
-    /// A sentence for the user if the scope names a topic or a broker that does not exist.
+    /// An error message for the user if `scope` names a topic or a broker that does not exist.
     pub fn why_scope_invalid(&self) -> Option<String> {
         if !self.facts.source.has_metadata() {
             return None;
@@ -57,27 +57,28 @@ impl<'a> Subject<'a> {
 
         let is_known_broker =
             |id| self.image().broker(NodeId(id)).is_some() || self.counts.brokers.contains_key(&id);
-        let (what, sentence) = match self.scope {
+        let (resource_kind, message) = match self.scope {
             Scope::Topic(name) if self.image().topic_by_name(name).is_none() => {
-                let sentence = format!(
+                let message = format!(
                     "There is no topic '{}'; `kraftd history` shows whether it was deleted.",
                     kraftd_core::types::quote(name)
                 );
-                ("topic", sentence)
+                ("topic", message)
             }
             Scope::Broker(id) if !is_known_broker(id) => {
-                let sentence = format!("Broker {id} is not registered and has no replicas.");
-                ("broker", sentence)
+                let message = format!("Broker {id} is not registered and has no replicas.");
+                ("broker", message)
             }
             _ => return None,
         };
 
-        // With broker access only, the image can be incomplete, so it does not prove an absence.
+        // An image built from the brokers' responses can be incomplete, so say only that the topic
+        // or broker is not visible.
         let Some(view) = self.facts.source.broker_view() else {
-            return Some(sentence);
+            return Some(message);
         };
-        let origin = view.origin(self.image());
-        Some(format!("No such {what} is visible. {origin}"))
+        let origin_text = view.origin(self.image());
+        Some(format!("No such {resource_kind} is visible. {origin_text}"))
     }
 
     pub(crate) const fn listed_max(&self) -> usize {
@@ -88,7 +89,8 @@ impl<'a> Subject<'a> {
         }
     }
 
-    /// Whether the scope includes one of these brokers, or a replica on one of them.
+    /// Whether any of `brokers` is relevant to the checked scope: always for the whole cluster, and
+    /// otherwise if it is the checked broker or has a replica of the checked topic.
     pub(crate) fn concerns(&self, brokers: &[i32]) -> bool {
         match self.scope {
             Scope::Cluster => true,
@@ -101,7 +103,7 @@ impl<'a> Subject<'a> {
         }
     }
 
-    /// The most examples that a text for people lists.
+    /// The most examples to list in a message for the user.
     pub const fn examples_max(&self) -> usize {
         if self.lists_all {
             usize::MAX
@@ -110,8 +112,8 @@ impl<'a> Subject<'a> {
         }
     }
 
-    /// The partitions in the scope that need attention. Only the default survey of the whole
-    /// cluster is cached.
+    /// The partitions in the checked scope that need attention. The result comes from a cache if
+    /// the scope is the whole cluster and the lists have their default length limit.
     pub(crate) fn survey(&self) -> Cow<'a, PartitionSurvey> {
         match (self.scope, self.lists_all) {
             (Scope::Cluster, false) => Cow::Borrowed(self.counts.cached_survey()),
@@ -135,8 +137,9 @@ impl<'a> Subject<'a> {
         )
     }
 
-    /// The words that describe the last event of a broker. Only the active controller knows whether
-    /// the broker has crashed.
+    /// The verb phrase for a broker's event, such as "was fenced". A fencing is described as
+    /// "crashed" if the active controller has reported a crash, which the metadata log does not
+    /// show.
     pub fn describe_event(&self, id: i32, event: BrokerEvent) -> &'static str {
         let has_crashed = self.quorum().has_note(NodeId(id), NoteKind::Crashed);
         match event {
@@ -145,8 +148,8 @@ impl<'a> Subject<'a> {
         }
     }
 
-    /// The time since which the broker is known to have had its present state. It may have had it
-    /// for longer.
+    /// The time of the broker's last change of state. If no change was seen, returns the time of
+    /// the oldest record that was read, so the state may be older.
     pub(crate) fn unchanged_since(&self, id: i32) -> Option<Timestamp> {
         match self.timeline.broker_state(id) {
             Some((time, _)) => Some(time),
@@ -154,48 +157,52 @@ impl<'a> Subject<'a> {
         }
     }
 
-    /// Whether the broker is not registered, or has been fenced for an hour.
+    /// Whether the broker is not registered, or has been fenced for at least an hour.
     pub(crate) fn may_be_retired(&self, id: i32) -> bool {
         let since = self.unchanged_since(id);
-        let is_long = since.is_some_and(|time| age_ms(time, self.as_of) >= RETIRED_MS);
+        let is_long_unchanged = since.is_some_and(|time| age_ms(time, self.as_of) >= RETIRED_MS);
         self.image()
             .broker(NodeId(id))
-            .is_none_or(|broker| broker.fenced && is_long)
+            .is_none_or(|broker| broker.fenced && is_long_unchanged)
     }
 
     /// If the broker is in a restart loop, returns the number of its recent starts and the time of
-    /// the first.
+    /// the earliest of those starts.
     pub(crate) fn restart_loop(&self, id: i32) -> Option<(usize, Timestamp)> {
         let events = self.timeline.broker(id)?.events.iter();
-        let recent = events.filter(|(time, _)| age_ms(*time, self.as_of) < RESTARTS_WINDOW_MS);
+        let recent_events =
+            events.filter(|(time, _)| age_ms(*time, self.as_of) < RESTARTS_WINDOW_MS);
 
         // A start after a controlled shutdown does not count, because an operator has caused it.
-        let mut starts = Vec::new();
+        let mut start_times = Vec::new();
         let mut follows_controlled_shutdown = false;
-        for (time, event) in recent {
+        for (time, event) in recent_events {
             match event {
                 BrokerEvent::BeganShutdown => follows_controlled_shutdown = true,
                 BrokerEvent::Registered if follows_controlled_shutdown => {
                     follows_controlled_shutdown = false
                 }
-                BrokerEvent::Registered => starts.push(*time),
+                BrokerEvent::Registered => start_times.push(*time),
                 _ => {}
             }
         }
 
-        (starts.len() >= RESTARTS_MIN).then(|| (starts.len(), starts[0]))
+        (start_times.len() >= RESTARTS_MIN).then(|| (start_times.len(), start_times[0]))
     }
 
-    pub fn partitions(&self, listed: &PartitionList) -> impl Iterator<Item = FoundPartition<'a>> {
-        listed.find_in(self.image())
+    pub fn partitions(
+        &self,
+        partition_list: &PartitionList,
+    ) -> impl Iterator<Item = FoundPartition<'a>> {
+        partition_list.find_in(self.image())
     }
 }
 
-/// The start of a sentence: `Broker 1 has` or `Brokers 1, 2 have`.
+/// The opening words of a message about these brokers: `Broker 1 has` or `Brokers 1, 2 have`.
 pub(crate) fn brokers_have(ids: &[i32]) -> String {
-    let names = examples(ids, ids.len());
+    let id_list = examples(ids, ids.len());
     match ids {
-        [_] => format!("Broker {names} has"),
-        _ => format!("Brokers {names} have"),
+        [_] => format!("Broker {id_list} has"),
+        _ => format!("Brokers {id_list} have"),
     }
 }

@@ -1,4 +1,5 @@
-//! The partitions that need attention, by cause.
+//! Lists the partitions that are offline, lack in-sync replicas or are being reassigned, and finds
+//! the cause for each.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ pub enum Scope<'a> {
     #[default]
     Cluster,
     Topic(&'a str),
-    /// A broker, and the partitions of which it has a replica.
+    /// One broker, and the partitions that have a replica on it.
     Broker(i32),
 }
 
@@ -26,13 +27,14 @@ pub enum Scope<'a> {
 pub(crate) enum Cause {
     /// The broker is fenced, shutting down or not registered.
     Down(i32),
-    /// The broker runs, but the directory of the replica is offline.
+    /// The broker is running, but the replica's log directory is offline.
     Directory(i32),
-    /// The partition is offline although all its replicas run, because none of them may lead.
+    /// The partition is offline because none of its replicas may be elected, although all of them
+    /// are running.
     NoCandidate,
-    /// The replica on this broker runs, but is not in the ISR.
+    /// This broker is running, but its replica is not in the ISR.
     Lagging(i32),
-    /// Several followers run, but none is in sync with this leader.
+    /// This broker leads the partition, and none of its several running followers is in the ISR.
     Unfollowed(i32),
     /// Only replicas that a reassignment adds are missing.
     Reassignment,
@@ -48,15 +50,17 @@ pub(crate) struct PartitionSurvey {
     /// The partitions by cause. A partition is listed under each of its causes, but only with its
     /// worst condition.
     pub(crate) causes: BTreeMap<Cause, ListsByCondition>,
-    /// The partitions whose reassignment is stuck: they have no leader, or a replica that it needs
-    /// does not run.
+    /// The partitions whose reassignment cannot finish, because the partition has no leader or a
+    /// replica that the reassignment needs is down.
     pub(crate) stuck: PartitionList,
-    /// Whether a partition lacks a replica, and its `min.insync.replicas` is only assumed.
+    /// Whether some partition is under-replicated or being reassigned while its
+    /// `min.insync.replicas` is unknown. Such a partition might also be below its min ISR.
     pub(crate) depends_on_assumed_min_isr: bool,
 }
 
 impl PartitionSurvey {
-    /// Surveys those of `partitions` that are in `scope`. Each list has at most `limit` entries.
+    /// Lists the partitions among `partitions` that are in `scope` and need attention. Each list
+    /// has at most `limit` entries.
     pub(crate) fn of<'a>(
         image: &'a Image,
         partitions: impl Iterator<Item = FoundPartition<'a>>,
@@ -65,14 +69,14 @@ impl PartitionSurvey {
         limit: usize,
     ) -> Self {
         let mut survey = Self::default();
-        let mut troubles = ShapeCache::default();
+        let mut trouble_cache = ShapeCache::default();
 
         partitions
             .filter(|partition| !partition.state.is_fully_in_sync())
             .for_each(|partition| {
                 let min_isr = defaults.with_config(partition.topic.config());
                 let trouble =
-                    troubles.get(partition.state, min_isr.topic_override, || match scope {
+                    trouble_cache.get(partition.state, min_isr.topic_override, || match scope {
                         Scope::Broker(id) if !partition.state.has_replica(id) => {
                             PartitionTrouble::default()
                         }
@@ -132,13 +136,14 @@ impl PartitionTrouble {
         let is_needed = |id: &&i32| {
             adding.contains(id) || (adding.len() < removing.len() && !removing.contains(id))
         };
-        let mut needed = partition.replicas().iter().filter(is_needed);
+        let mut needed_replicas = partition.replicas().iter().filter(is_needed);
         let is_down = |id: &i32| !image.may_lead(partition, *id);
 
         Self {
             causes,
             conditions,
-            is_stuck: partition.reassigning() && (partition.leader() < 0 || needed.any(is_down)),
+            is_stuck: partition.reassigning()
+                && (partition.leader() < 0 || needed_replicas.any(is_down)),
         }
     }
 }
@@ -146,34 +151,39 @@ impl PartitionTrouble {
 /// Why a partition is offline, or lacks replicas in its ISR.
 fn causes(image: &Image, partition: Partition<'_>) -> SmallVec<[Cause; 4]> {
     let is_offline = partition.leader() < 0;
-    let missing = partition.replicas().iter().copied().filter(|id| {
+    let missing_replicas = partition.replicas().iter().copied().filter(|id| {
         is_offline || !(partition.isr().contains(id) || partition.adding().contains(id))
     });
-    let (running, mut down): (SmallVec<[i32; 4]>, SmallVec<[i32; 4]>) =
-        missing.partition(|id| image.may_lead(partition, *id));
+    let (running_replicas, mut down_replicas): (SmallVec<[i32; 4]>, SmallVec<[i32; 4]>) =
+        missing_replicas.partition(|id| image.may_lead(partition, *id));
 
-    // An offline partition waits only for the replicas that could be elected, if one of those is
-    // down.
-    let candidates = [partition.isr(), partition.elr(), partition.last_known_elr()];
-    let is_candidate = |id: &i32| candidates.iter().any(|list| list.contains(id));
-    if is_offline && down.iter().any(is_candidate) {
-        down.retain(|id| is_candidate(id));
+    // If a replica that could be elected is down, the offline partition is waiting for such a
+    // replica. Other replicas that are down are then not a cause.
+    let candidate_lists = [partition.isr(), partition.elr(), partition.last_known_elr()];
+    let is_candidate = |id: &i32| candidate_lists.iter().any(|list| list.contains(id));
+    if is_offline && down_replicas.iter().any(is_candidate) {
+        down_replicas.retain(|id| is_candidate(id));
     }
 
-    // If several followers run and none of them is in sync, the likely cause is their leader.
-    if !is_offline && partition.isr().len() == 1 && down.is_empty() && running.len() > 1 {
+    // If several followers are running and none of them is in sync, the likely cause is their
+    // leader.
+    if !is_offline
+        && partition.isr().len() == 1
+        && down_replicas.is_empty()
+        && running_replicas.len() > 1
+    {
         return smallvec![Cause::Unfollowed(partition.leader())];
     }
 
-    let cause_at = |id| match ReplicaPhase::of(image, partition, id) {
+    let cause_for_replica = |id| match ReplicaPhase::of(image, partition, id) {
         ReplicaPhase::Down(_) => Cause::Down(id),
         ReplicaPhase::DirectoryOffline => Cause::Directory(id),
         _ => Cause::Lagging(id),
     };
-    let mut causes = SmallVec::from_iter(down.into_iter().map(cause_at));
+    let mut causes = SmallVec::from_iter(down_replicas.into_iter().map(cause_for_replica));
     // A running replica can lag only if there is a leader.
     if !is_offline {
-        causes.extend(running.into_iter().map(cause_at));
+        causes.extend(running_replicas.into_iter().map(cause_for_replica));
     }
 
     if causes.is_empty() {

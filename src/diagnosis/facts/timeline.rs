@@ -1,5 +1,5 @@
-//! The history of brokers, partitions and ACLs that findings need, built from the records of the
-//! metadata log. Its size is limited.
+//! The history of brokers, partitions and ACLs, from which the checks tell when and why a problem
+//! began. It is built from the records of the metadata log, and its size is limited.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -26,11 +26,12 @@ use super::producer_ids::ProducerIdBlocks;
 use super::recent_map::{ENTRIES_MIN, RecentMap};
 use super::since::Since;
 
-/// The most entries in each map by broker or by topic id.
+/// The most entries in each of the timeline's maps that are keyed by broker id or topic id.
 const ENTRIES_MAX: usize = ENTRIES_MIN;
 /// The most events, and the most ISR exits, that are kept for one broker.
 const EVENTS_MAX: usize = 16;
-/// A follower that falls behind leaves its ISRs one by one. Exits within this time count as one.
+/// A follower that falls behind leaves the ISRs of its partitions one by one. ISR exits within this
+/// time of the first are counted as a single event.
 const SAME_EXIT_MS: i64 = 30_000;
 
 // The values of `leader_recovery_state` in a `PartitionChangeRecord` that change the state.
@@ -48,10 +49,11 @@ pub enum BrokerEvent {
     BeganShutdown,
     /// The broker was fenced after a controlled shutdown.
     ShutDown,
-    /// The broker was fenced while it led partitions, so its heartbeats had stopped.
+    /// The broker was fenced while it still led partitions. That means that its heartbeats had
+    /// stopped, because a controlled shutdown moves the leaders first.
     FellSilent,
-    /// The broker was fenced while it led nothing. A shutdown and missing heartbeats then write the
-    /// same records.
+    /// The broker was fenced while it led no partition. The cause is unknown, because in that case
+    /// a shutdown and a session timeout produce the same records.
     Fenced,
     LostDirectory,
     Unregistered,
@@ -77,8 +79,8 @@ impl BrokerEvent {
 #[derive(Clone, Debug, Default)]
 pub struct BrokerEventHistory {
     pub events: VecDeque<(Timestamp, BrokerEvent)>,
-    /// Each time that the broker fell out of sync since its registration, with the first partition
-    /// whose ISR it left.
+    /// Each time that the broker fell out of sync since its latest registration, with the partition
+    /// whose ISR it left first.
     pub isr_exits: VecDeque<(Timestamp, PartitionKey)>,
     directories: DirectoryHistory,
 }
@@ -86,8 +88,8 @@ pub struct BrokerEventHistory {
 #[derive(Clone, Debug, Default)]
 struct PartitionHistory {
     members: IsrOrder,
-    /// The present size of the ISR and the larger sizes from which it has shrunk, the largest
-    /// first.
+    /// The sizes through which the ISR has shrunk, each with its start time. The largest size is
+    /// first, and the current size is last.
     sizes: SmallVec<[IsrSize; 1]>,
     unusual: Option<Box<UnusualStates>>,
 }
@@ -96,13 +98,14 @@ struct PartitionHistory {
 #[derive(Clone, Copy, Debug)]
 struct IsrSize {
     size: u16,
-    /// If false, the ISR may have been this small before `time`. A [`Since`] in place of these two
-    /// fields would need more memory.
+    /// If false, the ISR may have been this small before `time`. This field and `time` are not
+    /// combined into a [`Since`], because its padding would take more memory.
     is_exact: bool,
     time: Timestamp,
 }
 
-/// The states that few partitions are ever in, each with the time at which it began.
+/// The rare states of a partition. `offline` and `reassigning` have the time at which the state
+/// began.
 #[derive(Clone, Debug, Default)]
 struct UnusualStates {
     offline: Option<Timestamp>,
@@ -117,92 +120,105 @@ impl PartitionHistory {
         &self.members.brokers()[..size]
     }
 
-    /// Tracks the partition's recovery from an unclean election, and returns whether `change` is
-    /// such an election. The record marks one only if the partition has recovered from the previous
-    /// one.
+    /// Tracks the partition's leader recovery state, and returns whether `change` is an unclean
+    /// election. The record itself shows an unclean election only by a change to RECOVERING, so a
+    /// second unclean election during a recovery must be inferred.
     fn follow_recovery(&mut self, change: &PartitionChangeRecord) -> bool {
         // During a recovery, an election is unclean if the new leader was neither in the ISR nor an
         // eligible leader replica.
-        let eligible = self
+        let eligible_replicas = self
             .unusual
             .as_mut()
             .and_then(|states| states.recovering.take());
-        let is_ineligible_leader = eligible.as_ref().is_some_and(|eligible| {
-            !eligible.contains(&change.leader) && !self.isr().contains(&change.leader)
+        let is_ineligible_leader = eligible_replicas.as_ref().is_some_and(|eligible_replicas| {
+            !eligible_replicas.contains(&change.leader) && !self.isr().contains(&change.leader)
         });
 
-        let eligible = match change.leader_recovery_state {
+        let eligible_replicas = match change.leader_recovery_state {
             RECOVERED => return false,
             RECOVERING => Some(Vec::new()),
-            _ => eligible,
+            _ => eligible_replicas,
         };
-        if let Some(unchanged) = eligible {
-            self.unusual.get_or_insert_default().recovering =
-                change.eligible_leader_replicas.clone().or(Some(unchanged));
+        if let Some(previous_eligible_replicas) = eligible_replicas {
+            self.unusual.get_or_insert_default().recovering = change
+                .eligible_leader_replicas
+                .clone()
+                .or(Some(previous_eligible_replicas));
         }
         change.leader >= 0 && (change.leader_recovery_state == RECOVERING || is_ineligible_leader)
     }
 
-    /// Records a new ISR. `has_full_history` says that no change of the ISR was missed, so it was
-    /// complete until the first recorded one.
+    /// Records a new ISR. If `has_full_history` is true, no earlier ISR change of the partition was
+    /// missed, so `time` is exact even for the first recorded size.
     fn set_isr(&mut self, isr: &[i32], time: Timestamp, has_full_history: bool) {
         let size = u16::try_from(isr.len()).unwrap_or(u16::MAX);
-        let larger_sizes = self.sizes.partition_point(|earlier| earlier.size > size);
+        let larger_size_count = self
+            .sizes
+            .partition_point(|earlier_entry| earlier_entry.size > size);
 
-        let entry = match self.sizes.get(larger_sizes) {
-            // The ISR has not shrunk, so it has had at most this size since the earlier entry.
-            Some(&earlier) => IsrSize { size, ..earlier },
+        let entry = match self.sizes.get(larger_size_count) {
+            // The ISR has grown or kept its size. So it has had at most `size` members since the
+            // earlier entry's time.
+            Some(&earlier_entry) => IsrSize {
+                size,
+                ..earlier_entry
+            },
             None => IsrSize {
                 size,
                 is_exact: has_full_history || !self.sizes.is_empty(),
                 time,
             },
         };
-        self.sizes.truncate(larger_sizes);
+        self.sizes.truncate(larger_size_count);
         self.sizes.push(entry);
         self.members.set_isr(isr);
     }
 }
 
-/// When brokers, partitions and ACLs got into their state.
+/// The history of brokers, partitions and ACLs: when each of them entered its current state.
 #[derive(Clone, Debug, Default)]
 pub struct Timeline {
-    /// The offset and the time of the first record after the last gap.
+    /// The offset and the time of the record from which the history is contiguous.
     start: Option<(Offset, Timestamp)>,
     end: Offset,
     brokers: BTreeMap<i32, BrokerEventHistory>,
     /// The history of the partitions, which takes up to 25 MB. A clone of the timeline shares it
     /// until a partition changes.
     partitions: Arc<RecentMap<PartitionKey, PartitionHistory>>,
-    /// The time of the last change of `min.insync.replicas`, by topic name. The empty name stands
-    /// for the brokers' config.
+    /// The time of the last change of `min.insync.replicas`, by topic name. A change of the
+    /// broker-level config is stored under the empty name.
     min_isr: RecentMap<String, Timestamp>,
     /// The time at which each ACL was added, by its id.
     acls: RecentMap<Uuid, Timestamp>,
     /// The last unclean election of each topic, with its partition.
     pub(crate) unclean_elections: BTreeMap<Uuid, (Timestamp, i32)>,
-    /// The last rescue of each topic. Its election is not in `unclean`.
+    /// For each topic, the last election in which kraftd chose a more complete replica than Kafka
+    /// would have elected. Such an election is not also in `unclean_elections`.
     pub(crate) rescues: BTreeMap<Uuid, (Timestamp, Rescue)>,
-    /// The last partition of each topic whose only replica got a directory id while it was offline.
+    /// For each topic, the last time that the only replica of an offline partition got a new
+    /// directory id.
     pub(crate) directory_changes: BTreeMap<Uuid, (Timestamp, DirectoryChange)>,
-    /// The outcomes of replica comparisons, except those of rescues that left no doubt.
+    /// The results of comparing replica logs before elections. A comparison is omitted if its
+    /// election is in `rescues` and cannot have lost messages.
     pub(crate) comparison_outcomes: ComparisonOutcomes,
     pub producers: ProducerIdBlocks,
-    /// The rescue that the previous record has announced.
+    /// Set if the previous record has announced that kraftd elects a more complete replica than
+    /// Kafka would elect.
     announced_rescue: Option<Rescue>,
-    /// The replica comparison that the previous record has announced.
+    /// Set if the previous record has the result of comparing replica logs for the election that
+    /// follows it.
     announced_comparison: Option<Comparison>,
     internal: InternalTopics,
     /// The state from a snapshot, which is read on demand; see [`Self::wanted_baseline`].
     baseline: Option<Baseline>,
-    /// The time of the last change of a partition's leader, as long as only partition changes have
-    /// followed it.
+    /// The time of the last change of a partition's leader. It is cleared by the next record that
+    /// is not a PartitionChangeRecord.
     leader_changed_at: Option<Timestamp>,
-    /// The epoch of the quorum's leader, and when it began.
+    /// The current leader epoch of the quorum, and the time at which that epoch began.
     election: Option<(Epoch, Timestamp)>,
 }
 
-/// Appends an item, and drops the oldest one if the list is full.
+/// Appends an item, and drops the oldest item if the list already has `EVENTS_MAX` items.
 fn push_bounded<T>(list: &mut VecDeque<T>, item: T) {
     if list.len() == EVENTS_MAX {
         list.pop_front();
@@ -211,8 +227,8 @@ fn push_bounded<T>(list: &mut VecDeque<T>, item: T) {
 }
 
 impl Timeline {
-    /// Adds the records of a batch that are below `until`. A record that cannot be decoded counts
-    /// as a gap.
+    /// Adds the batch's records with offsets below `until`. A record that cannot be decoded is
+    /// skipped, which restarts the history at the next record.
     pub fn add_batch(&mut self, batch: &Batch, until: Offset) {
         let time = batch.max_timestamp();
         if batch.is_control() {
@@ -231,9 +247,10 @@ impl Timeline {
         }
     }
 
-    /// A faster [`Self::add_batch`] for old records, most of which newer ones have superseded. It
-    /// forgets each partition that has a routine change, which is many times faster than tracking
-    /// it. Broker events, outages, unclean elections and everything else are kept.
+    /// A faster [`Self::add_batch`] for old records, which newer records have mostly superseded. On
+    /// an ordinary ISR or leader change, it drops the partition's history instead of updating it,
+    /// which is many times faster. Broker events, outages, unclean elections and all other events
+    /// are still recorded.
     pub fn skim_batch(&mut self, batch: &Batch) {
         let time = batch.max_timestamp();
         batch.records().visit_values(|offset, value| {
@@ -247,8 +264,9 @@ impl Timeline {
         });
     }
 
-    /// Whether a routine change can be skipped. It cannot if it may end an outage or a recovery, or
-    /// be an announced election.
+    /// Whether an ordinary ISR or leader change can be skipped. It cannot be skipped if the
+    /// partition has been offline, reassigning or recovering, or if the previous record has
+    /// announced an election.
     fn can_skip(&self, change: RoutineChange) -> bool {
         let history = self.partitions.get(&(change.topic_id, change.partition_id));
         let is_announced = self.announced_rescue.is_some() || self.announced_comparison.is_some();
@@ -286,12 +304,13 @@ impl Timeline {
         last_event.is_none_or(|(time, _)| *time < elected_at)
     }
 
-    /// Adds the next record. After a gap in the offsets, the history begins anew.
+    /// Adds the next record. If `offset` does not follow the previous record's offset, the history
+    /// restarts at this record.
     pub fn add(&mut self, record: &Record, offset: Offset, time: Timestamp) {
         self.advance(offset, offset.next(), time);
 
-        // A leader change, a rescue or a comparison in the preceding records applies only to the
-        // record that directly follows.
+        // What the previous record has left behind (a leader change, or details of a coming
+        // election) applies only to this record, so take it out of `self`.
         let follows_leader_change = self.leader_changed_at.take() == Some(time);
         let rescue = std::mem::replace(&mut self.announced_rescue, Rescue::of(record));
         let comparison = std::mem::replace(&mut self.announced_comparison, Comparison::of(record));
@@ -301,7 +320,8 @@ impl Timeline {
                 let has_new_leader = follows_leader_change || change.leader != NO_LEADER_CHANGE;
                 self.leader_changed_at = has_new_leader.then_some(time);
 
-                // This needs the start of the partition's outage, which the same record can end.
+                // Call this before `change_partition`: it needs the time at which the partition
+                // went offline, and this same record may clear that time.
                 self.note_directory_change(change, time);
                 if let Some(comparison) = comparison
                     && comparison.announces(change.topic_id, change.partition_id, change.leader)
@@ -317,10 +337,10 @@ impl Timeline {
                 history.set_isr(&partition.isr, time, true);
             }
             Record::Topic(topic) => self.internal.create(&topic.name, topic.topic_id, time),
-            Record::RemoveTopic(removed) => {
-                self.comparison_outcomes.forget(removed.topic_id);
-                let is_named = self.internal.delete(removed.topic_id, time);
-                if !is_named && !self.starts_at_offset_zero() {
+            Record::RemoveTopic(removal) => {
+                self.comparison_outcomes.forget(removal.topic_id);
+                let is_known_topic = self.internal.delete(removal.topic_id, time);
+                if !is_known_topic && !self.starts_at_offset_zero() {
                     self.internal.note_unnamed_deletion(offset);
                 }
             }
@@ -357,15 +377,16 @@ impl Timeline {
     }
 
     fn starts_at_offset_zero(&self) -> bool {
-        self.start.is_some_and(|(first, _)| first == Offset::ZERO)
+        self.start
+            .is_some_and(|(first_offset, _)| first_offset == Offset::ZERO)
     }
 
-    /// Extends the history by the offsets from `first` to `end`. After a gap it begins anew, and
-    /// keeps only the times of the ACLs.
-    fn advance(&mut self, first: Offset, end: Offset, time: Timestamp) {
-        if self.start.is_none() || first != self.end {
+    /// Extends the history by the offsets from `first_offset` to `end`. If they do not continue the
+    /// previous offsets, the history restarts, and only the creation times of the ACLs are kept.
+    fn advance(&mut self, first_offset: Offset, end: Offset, time: Timestamp) {
+        if self.start.is_none() || first_offset != self.end {
             *self = Self {
-                start: Some((first, time)),
+                start: Some((first_offset, time)),
                 acls: std::mem::take(&mut self.acls),
                 ..Self::default()
             };
@@ -388,8 +409,9 @@ impl Timeline {
         self.brokers.entry(id).or_default()
     }
 
-    /// Records the events of a changed registration. If `follows_leader_change` is set, partition
-    /// leaders have changed just before, so a broker that is fenced here was still leading.
+    /// Records the broker events in a BrokerRegistrationChangeRecord. `follows_leader_change` says
+    /// that the preceding records have changed partition leaders. If the broker is fenced here,
+    /// that shows that it was still leading partitions.
     fn change_broker(
         &mut self,
         change: &BrokerRegistrationChangeRecord,
@@ -408,7 +430,8 @@ impl Timeline {
         // In the record, `fenced` is 1 for a fencing, -1 for an unfencing, and 0 for no change.
         let event = match (change.fenced, self.broker_state(id)) {
             (1, Some((_, BrokerEvent::BeganShutdown))) => BrokerEvent::ShutDown,
-            // The Java controller fences such a broker again when its session ends.
+            // The Java controller fences a broker that has shut down a second time when its session
+            // expires. That is not a new event.
             (1, Some((_, BrokerEvent::ShutDown))) => return,
             (1, _) if follows_leader_change => BrokerEvent::FellSilent,
             (1, _) => BrokerEvent::Fenced,
@@ -418,8 +441,8 @@ impl Timeline {
         self.note_event(id, time, event);
     }
 
-    /// Records the election, the outage, the reassignment and the ISR that a partition change
-    /// shows.
+    /// Updates a partition's history from a PartitionChangeRecord: its elections, whether it is
+    /// offline or being reassigned, and its ISR.
     fn change_partition(
         &mut self,
         change: &PartitionChangeRecord,
@@ -430,7 +453,8 @@ impl Timeline {
         let has_full_history = self.starts_at_offset_zero() && self.partitions.horizon.is_none();
         let history = Arc::make_mut(&mut self.partitions).entry(key, time);
 
-        // The election of a rescue is recorded as a rescue, even if its record looks unclean.
+        // If kraftd has elected a more complete replica than Kafka would (a `Rescue`), the election
+        // is not listed as unclean, even if its record looks unclean.
         let is_unclean = history.follow_recovery(change);
         if let Some(rescue) = announced_rescue
             && rescue.announces(change.topic_id, change.partition_id, change.leader)
@@ -456,9 +480,9 @@ impl Timeline {
             states.offline = None;
         }
 
-        let reassignment = [&change.adding_replicas, &change.removing_replicas];
-        if reassignment.iter().any(|list| list.is_some()) {
-            let is_reassigning = reassignment
+        let reassignment_lists = [&change.adding_replicas, &change.removing_replicas];
+        if reassignment_lists.iter().any(|list| list.is_some()) {
+            let is_reassigning = reassignment_lists
                 .into_iter()
                 .flatten()
                 .any(|list| !list.is_empty());
@@ -474,7 +498,8 @@ impl Timeline {
         let Some(isr) = &change.isr else { return };
         history.set_isr(isr, time, has_full_history);
 
-        // A reassignment removes replicas from the ISR on purpose, so they have not fallen behind.
+        // A change of the replica list comes from a reassignment. Replicas that it removes from the
+        // ISR have not fallen behind, so their exits are not recorded.
         if change.replicas.is_none() {
             for broker in old_isr.into_iter().filter(|id| !isr.contains(id)) {
                 self.note_isr_exit(broker, key, time);
@@ -482,12 +507,13 @@ impl Timeline {
         }
     }
 
-    /// Records that a broker has left the ISR of a partition, unless that continues its previous
-    /// exit.
+    /// Records that a broker has left the ISR of a partition. The exit is ignored if the broker has
+    /// just left another partition's ISR, because both exits then count as one event.
     fn note_isr_exit(&mut self, broker: i32, key: PartitionKey, time: Timestamp) {
         let exits = &mut self.broker_mut(broker).isr_exits;
 
-        // To leave the same ISR again, the broker must have caught up in between.
+        // Leaving the same partition's ISR again is always a new event, because the broker must
+        // have caught up in between.
         let is_new_exit = exits.back().is_none_or(|&(last_time, last_key)| {
             last_key == key || time.0.saturating_sub(last_time.0) > SAME_EXIT_MS
         });
@@ -496,8 +522,9 @@ impl Timeline {
         }
     }
 
-    /// Notes a new directory id of the only replica of an offline partition. A broker creates the
-    /// replicas of a missing directory anew, and reports their new directory.
+    /// Notes if the only replica of an offline partition gets a new directory id. That can mean
+    /// data loss: a broker that has lost a log directory recreates its replicas empty in another
+    /// directory, and reports that directory's id.
     fn note_directory_change(&mut self, change: &PartitionChangeRecord, time: Timestamp) {
         let Some(&[directory]) = change.directories.as_deref() else {
             return;
@@ -506,14 +533,14 @@ impl Timeline {
             return;
         }
 
-        let offline = self.offline_since((change.topic_id, change.partition_id));
-        if let Some(offline) = offline
-            && offline.is_exact
+        let outage_start = self.offline_since((change.topic_id, change.partition_id));
+        if let Some(outage_start) = outage_start
+            && outage_start.is_exact
             && self.directory_changes.len() < ENTRIES_MAX
         {
             let directory_change = DirectoryChange {
                 partition: change.partition_id,
-                offline_since: offline.time,
+                offline_since: outage_start.time,
                 time,
             };
             self.directory_changes
@@ -521,7 +548,8 @@ impl Timeline {
         }
     }
 
-    /// The evidence that `broker` has lost a log directory in the outage that `change` has ended.
+    /// How certain it is that `broker` lost a log directory in the outage during which `change`
+    /// happened. `None` if nothing suggests a loss.
     pub(crate) fn directory_loss(
         &self,
         broker: i32,
@@ -531,26 +559,28 @@ impl Timeline {
         directories.loss_in_outage(broker, change, self.baseline.as_ref())
     }
 
-    /// The last deletion of an internal topic. If the time is not exact, it is that of a creation
-    /// that may have followed a deletion.
+    /// When the internal topic `name` was last deleted. If a deletion is only suspected, the result
+    /// is marked as inexact and has the time at which the topic was created again.
     pub(crate) fn internal_topic_deletion(&self, name: &str) -> Option<Since> {
         self.internal.deletion(name, self.baseline.as_ref())
     }
 
-    /// When an internal topic was created, if the history shows that it did not exist before.
+    /// When the internal topic `name` was created. `None` if its creation was not seen, or if it
+    /// was or may have been deleted.
     pub(crate) fn internal_topic_creation(&self, name: &str) -> Option<Timestamp> {
         self.internal.first_creation(name, self.baseline.as_ref())
     }
 
-    /// Asks for a snapshot if only that can tell a loss from a harmless change, and returns the
-    /// lowest end offset that the snapshot may have.
+    /// If a snapshot is needed to decide whether a log directory or an internal topic was lost,
+    /// returns the lowest end offset that the snapshot may have.
     ///
-    /// The oldest such snapshot explains most records. Reading one is expensive, so a history
-    /// without such a change asks for none.
+    /// The caller should read the oldest such snapshot, because a snapshot is evidence only about
+    /// the records after it. Reading a snapshot is expensive, so this returns `None` unless a loss
+    /// is suspected.
     pub fn wanted_baseline(&self) -> Option<Offset> {
-        let has_suspicion =
+        let suspects_loss =
             !self.directory_changes.is_empty() || self.internal.has_suspected_deletion();
-        if !has_suspicion || self.starts_at_offset_zero() || self.baseline.is_some() {
+        if !suspects_loss || self.starts_at_offset_zero() || self.baseline.is_some() {
             return None;
         }
         self.start.map(|(offset, _)| offset)
@@ -561,7 +591,7 @@ impl Timeline {
         self.baseline = Some(baseline);
     }
 
-    /// The offset and time from which the history has no gap.
+    /// The offset and the time of the record from which the history is contiguous.
     pub const fn start(&self) -> Option<(Offset, Timestamp)> {
         self.start
     }
@@ -571,7 +601,8 @@ impl Timeline {
         self.end
     }
 
-    /// Since when a state has held at least, if no record of the history began it.
+    /// The time of the history's first record, marked as inexact. It is the start time to report
+    /// for a state that began before that record.
     pub fn before_start(&self) -> Option<Since> {
         self.start.map(|(_, time)| Since::at_least(time))
     }
@@ -590,16 +621,19 @@ impl Timeline {
         events.rfind(|(_, event)| *event != BrokerEvent::LostDirectory)
     }
 
-    /// The start of a partition's state as `read` finds it. Without a record of it, the state is at
-    /// least as old as the part of the history that is remembered.
+    /// When a state of the partition began, as `find_start` reads it from the partition's history.
+    /// If that gives nothing, the state began before the retained history, so the start of the
+    /// retained history is returned as an inexact time.
     fn partition_state_since(
         &self,
         key: PartitionKey,
-        read: impl FnOnce(&PartitionHistory) -> Option<Since>,
+        find_start: impl FnOnce(&PartitionHistory) -> Option<Since>,
     ) -> Option<Since> {
-        let recorded = self.partitions.get(&key).and_then(read);
-        let forgotten = self.partitions.horizon.map(Since::at_least);
-        recorded.or(forgotten).or_else(|| self.before_start())
+        let recorded_start = self.partitions.get(&key).and_then(find_start);
+        let retention_start = self.partitions.horizon.map(Since::at_least);
+        recorded_start
+            .or(retention_start)
+            .or_else(|| self.before_start())
     }
 
     /// The order in which the replicas of a partition have left its ISR, as far as the history
@@ -610,29 +644,30 @@ impl Timeline {
 
     /// The last election in the topic whose leader may have lacked committed messages.
     pub(crate) fn last_lossy_election(&self, topic_id: Uuid) -> Option<Timestamp> {
-        let unclean = self.unclean_elections.get(&topic_id).map(|(time, _)| *time);
-        let rescued = self.rescues.get(&topic_id).map(|(time, _)| *time);
-        unclean
-            .max(rescued)
+        let unclean_election_time = self.unclean_elections.get(&topic_id).map(|(time, _)| *time);
+        let rescue_time = self.rescues.get(&topic_id).map(|(time, _)| *time);
+        unclean_election_time
+            .max(rescue_time)
             .max(self.comparison_outcomes.last_doubt(topic_id))
     }
 
-    /// Since when a partition has been offline. The caller must know that it is.
+    /// Since when a partition has been offline. Call this only for a partition that is offline now.
     pub fn offline_since(&self, key: PartitionKey) -> Option<Since> {
         self.partition_state_since(key, |history| {
             history.unusual.as_ref()?.offline.map(Since::exactly)
         })
     }
 
-    /// Since when a partition has been in a reassignment. The caller must know that it is.
+    /// Since when a partition has been in a reassignment. Call this only for a partition that is
+    /// being reassigned now.
     pub fn reassigning_since(&self, key: PartitionKey) -> Option<Since> {
         self.partition_state_since(key, |history| {
             history.unusual.as_ref()?.reassigning.map(Since::exactly)
         })
     }
 
-    /// Since when a partition has had fewer than `size` replicas in its ISR. The caller must know
-    /// that it has.
+    /// Since when a partition has had fewer than `size` replicas in its ISR. Call this only for a
+    /// partition whose ISR is that small now.
     pub fn isr_below_since(&self, key: PartitionKey, size: usize) -> Option<Since> {
         self.partition_state_since(key, |history| {
             let entry = history
@@ -646,7 +681,7 @@ impl Timeline {
         })
     }
 
-    /// The last change of a `min.insync.replicas` that may apply to the topic.
+    /// When `min.insync.replicas` was last changed, either for this topic or at the broker level.
     pub fn min_isr_changed(&self, topic: &str) -> Option<Timestamp> {
         let times = [topic, ""].map(|name| self.min_isr.get(&name.to_owned()).copied());
         times.into_iter().flatten().max()

@@ -1,5 +1,6 @@
-//! What one controller has reported of itself and of the quorum. A field stays empty if the
-//! controller has denied the request, or is a Java controller that does not report it.
+//! What one controller has reported about itself and the quorum. A field stays empty if the
+//! controller has denied the request for it, or if it is a Java controller that does not report the
+//! field.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +16,8 @@ pub struct Answer {
     pub address: HostPort,
     pub route: AnswerRoute,
     pub view: Result<VoterFacts, Reason>,
-    /// How long ago this node saw the controller come back; see
-    /// [`super::node::VoterQueryResult::returned_ms`]. Always `None` for a command.
+    /// How long ago this node saw the controller come back after an outage or restart; see
+    /// [`super::node::VoterQueryResult::returned_ms`]. Always `None` in a CLI command.
     pub returned_ms: Option<u64>,
 }
 
@@ -34,8 +35,8 @@ pub enum AnswerRoute {
 }
 
 impl Answer {
-    /// The failed call, if that is why there is no view. Other reasons say nothing about the node's
-    /// health.
+    /// The failed network call, if the query has failed for that reason. Other errors, such as a
+    /// denied request, do not indicate that the controller is down.
     pub const fn failure(&self) -> Option<&FailedCall> {
         match &self.view {
             Err(Reason::Failed(call)) => Some(call),
@@ -44,7 +45,7 @@ impl Answer {
     }
 }
 
-/// An address, and the node that is expected there.
+/// A controller address to query, with the node id that is expected there if it is known.
 pub type Target = (HostPort, Option<NodeId>);
 
 /// The software that a controller runs.
@@ -64,7 +65,7 @@ impl Implementation {
     }
 }
 
-/// One controller's view of itself and of the quorum.
+/// What one controller has reported about itself and the quorum.
 #[derive(Clone, Debug, Default)]
 pub struct VoterFacts {
     pub id: Option<NodeId>,
@@ -82,7 +83,7 @@ pub struct VoterFacts {
     pub settings: Option<ControllerSettings>,
     /// The DescribeQuorum response with the progress of all replicas. Only the leader has one.
     pub replication: Option<DescribeQuorumResponse>,
-    /// The status that a kraftd controller reports of itself. A Java controller has none.
+    /// The status that a kraftd controller reports about itself. `None` for a Java controller.
     pub local_status: Option<LocalStatus>,
     /// The ACL operations on the cluster that the controller has denied to this principal.
     pub denied: Vec<&'static str>,
@@ -94,7 +95,7 @@ pub fn address_of(endpoint: &(String, u16)) -> HostPort {
 }
 
 impl VoterFacts {
-    /// Adds the status that a kraftd controller has reported of itself.
+    /// Adds the status that a kraftd controller has reported about itself.
     pub fn add_local_status(&mut self, status: LocalStatus) {
         self.id = Some(status.key.id);
         self.cluster_id = Some(status.cluster_id.clone());
@@ -116,31 +117,35 @@ impl VoterFacts {
         }
     }
 
-    /// The leader's answer, from a response that `broker` has forwarded. `None` if the response has
-    /// an error or no leader.
-    pub fn forwarded(response: DescribeQuorumResponse, broker: &HostPort) -> Option<Answer> {
+    /// Builds the leader's [`Answer`] from a DescribeQuorum response that the broker at
+    /// `broker_address` has forwarded. `None` if the response has an error or names no leader.
+    pub fn forwarded(
+        response: DescribeQuorumResponse,
+        broker_address: &HostPort,
+    ) -> Option<Answer> {
         if response.error != RaftError::None {
             return None;
         }
         let leader = response.hint.leader?;
 
         let mut view = Self::default();
-        view.add_response(response, broker);
+        view.add_response(response, broker_address);
         let leader_target = view
             .targets()
             .into_iter()
             .find(|(_, id)| *id == Some(leader));
         Some(Answer {
-            address: leader_target.map_or_else(|| broker.clone(), |(address, _)| address),
+            address: leader_target.map_or_else(|| broker_address.clone(), |(address, _)| address),
             route: AnswerRoute::Forwarded,
             view: Ok(view),
             returned_ms: None,
         })
     }
 
-    /// Adds the response of a leader at `address`.
+    /// Adds a successful DescribeQuorum response, which only the leader gives. `address` is where
+    /// the request was sent.
     fn add_replication(&mut self, quorum: DescribeQuorumResponse, address: &HostPort) {
-        // The status of a kraftd controller has already provided these fields.
+        // For a kraftd controller, `add_local_status` has already set these fields.
         if self.local_status.is_none() {
             self.voters = self.voters_in(&quorum, address);
             self.id = quorum.hint.leader;
@@ -152,17 +157,18 @@ impl VoterFacts {
     /// The voters in the response of the leader at `address`, with their endpoints on the listener
     /// that this process uses.
     fn voters_in(&self, quorum: &DescribeQuorumResponse, address: &HostPort) -> Vec<VoterView> {
-        // The leader's own endpoint shows which listener this is.
+        // Find the listener by looking for the endpoint that matches the leader's address.
         let leader_endpoint = self.hint.as_ref().and_then(|hint| hint.endpoint.as_ref());
-        let leader = leader_endpoint.map_or_else(|| address.clone(), address_of);
+        let leader_address = leader_endpoint.map_or_else(|| address.clone(), address_of);
         let endpoints = || quorum.nodes.iter().flat_map(|node| &node.endpoints);
-        let mut listener =
-            endpoints().find(|(_, host, port)| *host == leader.host && *port == leader.port);
+        let mut listener = endpoints()
+            .find(|(_, host, port)| *host == leader_address.host && *port == leader_address.port);
 
-        // Static voters have endpoints only on the first listener.
-        let may_use_first =
+        // If no endpoint matches, the first listener may serve as a fallback, because a static
+        // voter set has endpoints only for the first listener.
+        let may_use_first_listener =
             self.hint.is_none() || self.voters.iter().any(|voter| voter.endpoint.is_some());
-        if listener.is_none() && may_use_first {
+        if listener.is_none() && may_use_first_listener {
             listener = endpoints().next();
         }
 
@@ -189,8 +195,9 @@ impl VoterFacts {
         }
     }
 
-    /// The addresses of all controllers that this one names: the voters, the leader and the
-    /// registered controllers. Its bootstrap servers count only if it knows no voters.
+    /// The addresses of all controllers that this controller has reported: the voters, the leader
+    /// and the registered controllers. Its bootstrap servers are included only if it knows no
+    /// voters.
     pub fn targets(&self) -> Vec<Target> {
         let voters = self
             .voters
@@ -202,8 +209,8 @@ impl VoterFacts {
             .filter_map(|(endpoint, id)| Some((address_of(endpoint.as_ref()?), id)))
             .collect();
 
-        let registered = self.registered.iter();
-        targets.extend(registered.map(|(id, address)| (address.clone(), Some(*id))));
+        let registered_controllers = self.registered.iter();
+        targets.extend(registered_controllers.map(|(id, address)| (address.clone(), Some(*id))));
 
         if self.voters.is_empty() {
             targets.extend(
@@ -215,8 +222,8 @@ impl VoterFacts {
         targets
     }
 
-    /// The software that the controller runs. Only kraftd adds its status to a DescribeQuorum
-    /// response, so the result is `None` if that request was denied.
+    /// The software that the controller runs. kraftd is recognized by the status that it adds to a
+    /// DescribeQuorum response, so the result is `None` if that request was denied.
     pub fn implementation(&self) -> Option<Implementation> {
         if self.local_status.is_some() {
             Some(Implementation::Kraftd)
@@ -227,7 +234,8 @@ impl VoterFacts {
         }
     }
 
-    /// Why the controller's volume or topic digest is unknown. `None` if both are known.
+    /// Why the controller's disk usage or the digest of its topic ids is unknown. `None` if both
+    /// are known.
     pub(super) fn storage_gap(&self) -> Option<Reason> {
         let report = match &self.local_status {
             Some(status) if !status.report.settings.is_empty() => &status.report,
@@ -263,14 +271,16 @@ impl VoterFacts {
 
     /// The controller's high watermark. A Java controller reports it only while it leads.
     pub fn high_watermark(&self) -> Option<i64> {
-        let from_status = self
+        let status_watermark = self
             .local_status
             .as_ref()
             .map(|status| status.high_watermark);
-        let from_response = self
+        let response_watermark = self
             .replication
             .as_ref()
             .map(|response| response.high_watermark);
-        from_status.or(from_response).filter(|offset| *offset >= 0)
+        status_watermark
+            .or(response_watermark)
+            .filter(|offset| *offset >= 0)
     }
 }
