@@ -16,7 +16,7 @@ use kraftd_core::types::Diagnosis;
 use crate::facts::by_shape::ShapeCache;
 use crate::facts::listed::PartitionList;
 
-/// All outcomes in the order of their enum, the worst first, each with its JSON key.
+/// Every [`StopOutcome`] with its JSON key, in the order of the enum: the worst outcome first.
 pub(super) const OUTCOMES: [(StopOutcome, &str); 5] = [
     (StopOutcome::LosesData, "losesData"),
     (StopOutcome::GoesOffline, "goesOffline"),
@@ -40,11 +40,12 @@ pub(super) struct BrokerStates<'a> {
 pub(super) struct Forecast {
     /// The affected partitions for each of the [`OUTCOMES`].
     pub(super) outcomes: [PartitionList; OUTCOMES.len()],
-    /// The partitions that would have the same outage with all their replicas in sync.
+    /// The partitions that would have the same outage even if all their replicas were in sync.
     pub(super) unavoidable: PartitionList,
     /// Whether a partition would risk an unclean election even with all its replicas in sync.
     pub(super) always_risks_data: bool,
-    /// The number of partitions that would be worse off than with all their replicas in sync.
+    /// The number of partitions that the stop harms more than it would if all their replicas were
+    /// in sync.
     pub(super) avoidable_count: usize,
     /// The brokers that must return or catch up to prevent the avoidable outages.
     pub(super) wait_for: BTreeSet<i32>,
@@ -70,38 +71,38 @@ impl Forecast {
     /// Forecasts the stop of `nodes`. Each list of partitions gets at most `list_limit` names.
     pub(super) fn new(
         rules: ElectionRules<'_>,
-        defaults: &MinIsrDefaults,
+        min_isr_defaults: &MinIsrDefaults,
         nodes: &BTreeSet<i32>,
         brokers: BrokerStates<'_>,
         list_limit: usize,
     ) -> Self {
         let ids = Vec::from_iter(nodes.iter().copied());
         let allows_unclean = allows_unclean(rules.image);
-        let stops = |id| ids.contains(&id);
+        let is_stopping = |id| ids.contains(&id);
         let is_silent = |id| brokers.silent.contains(&id);
         let is_starting = |id| brokers.starting.contains(&id);
-        let stop_for_topic = |topic: TopicRef<'_>| StopForecast {
+        let forecast_for_topic = |topic: TopicRef<'_>| StopForecast {
             rules,
-            is_stopping: &stops,
+            is_stopping: &is_stopping,
             is_silent: &is_silent,
             is_starting: &is_starting,
             sick: brokers.sick,
-            min_isr: defaults.with_config(topic.config()),
+            min_isr: min_isr_defaults.with_config(topic.config()),
             allows_unclean: allows_unclean(topic.config()),
         };
 
         let mut forecast = Self::default();
         let mut cache = ShapeCache::default();
         for partition in rules.image.partitions_possibly_on(&ids) {
-            let stop = stop_for_topic(partition.topic);
-            let impact = PartitionImpact::cached(&mut cache, &stop, partition);
+            let topic_forecast = forecast_for_topic(partition.topic);
+            let impact = PartitionImpact::cached(&mut cache, &topic_forecast, partition);
             forecast.add(impact, partition, list_limit);
         }
 
-        // Only the partitions that are listed by name need their new leader and ISR.
+        // Record the new leader and ISR, but only for the partitions that `changed` lists by name.
         for partition in forecast.changed.find_in(rules.image) {
-            let stop = stop_for_topic(partition.topic);
-            let impact = PartitionImpact::cached(&mut cache, &stop, partition);
+            let topic_forecast = forecast_for_topic(partition.topic);
+            let impact = PartitionImpact::cached(&mut cache, &topic_forecast, partition);
             let effect = impact.effect.as_ref().expect("only an effect is a change");
             let (index, _) = forecast.states_after.insert_full(effect.after.clone());
             forecast.state_indexes.push(index as u32);
@@ -109,7 +110,8 @@ impl Forecast {
         forecast
     }
 
-    /// Adds one partition to the totals, and so decides whether it stands against the stop.
+    /// Adds one partition to the totals, and classifies it as exempt, harmed avoidably, unharmed,
+    /// or harmed unavoidably.
     fn add(&mut self, impact: &PartitionImpact, partition: FoundPartition<'_>, list_limit: usize) {
         self.replica_count += impact.stopping_replicas;
         let Some(effect) = &impact.effect else {
@@ -118,23 +120,25 @@ impl Forecast {
         self.leader_changes += usize::from(impact.gets_new_leader);
 
         match (effect.outcome, &effect.out_of_sync_replicas) {
-            // Only sick brokers stop, which the partition cannot use anyway. That is no objection.
+            // The stopping replicas are all on sick brokers that the partition cannot use anyway,
+            // so the partition does not prevent the stop.
             (outcome, _) if effect.stops_only_sick_brokers => {
                 let goes_offline = outcome == Some(StopOutcome::GoesOffline);
                 self.unclean_election_count +=
                     usize::from(goes_offline && impact.has_remaining_replica);
             }
             // The harm comes from replicas that are down or out of sync, so waiting can help.
-            (_, Some(missing)) => {
+            (_, Some(out_of_sync_replicas)) => {
                 self.avoidable_count += 1;
-                self.wait_for.extend(missing);
+                self.wait_for.extend(out_of_sync_replicas);
             }
-            // The partition stays writable, provided that its min ISR is what we assume.
+            // The partition stays writable, provided that we know or rightly guess its
+            // `min.insync.replicas`.
             (None | Some(StopOutcome::AtMinIsr), _) => {
                 self.unknown_min_isr_count += usize::from(impact.is_min_isr_unknown);
             }
-            // The rest would also happen with all replicas in sync. `--allow-unavoidable` accepts
-            // an outage, but no loss of data.
+            // The remaining outcomes would happen even with all replicas in sync.
+            // `--allow-unavoidable` accepts such an outage, but not a loss of data.
             (Some(StopOutcome::LosesData), _) => self.always_risks_data = true,
             (Some(_), _) => self.unavoidable.add(list_limit, partition),
         }
@@ -150,7 +154,7 @@ impl Forecast {
 
 /// What the stop does to one partition.
 struct PartitionImpact {
-    /// The result of the controller's rule. `None` if none of the stopping replicas runs.
+    /// The result of [`StopForecast::effect`]. `None` if none of the stopping replicas runs.
     effect: Option<StopEffect>,
     /// The number of the partition's replicas that are on the stopping nodes.
     stopping_replicas: usize,
@@ -167,31 +171,39 @@ impl PartitionImpact {
     /// Computes the impact only once for partitions with the same state and the same topic configs.
     fn cached<'a>(
         cache: &'a mut ShapeCache<(Option<usize>, bool), Self>,
-        stop: &StopForecast<'_>,
+        topic_forecast: &StopForecast<'_>,
         partition: FoundPartition<'_>,
     ) -> &'a Self {
-        let topic_configs = (stop.min_isr.topic_override, stop.allows_unclean);
+        let topic_configs = (
+            topic_forecast.min_isr.topic_override,
+            topic_forecast.allows_unclean,
+        );
         cache.get(partition.state, topic_configs, || {
-            Self::compute(stop, partition)
+            Self::compute(topic_forecast, partition)
         })
     }
 
-    fn compute(stop: &StopForecast<'_>, partition: FoundPartition<'_>) -> Self {
-        let before = partition.state;
-        let effect = stop.effect(partition);
+    fn compute(topic_forecast: &StopForecast<'_>, partition: FoundPartition<'_>) -> Self {
+        let state_before = partition.state;
+        let effect = topic_forecast.effect(partition);
         let (leader, isr) = match &effect {
             Some(StopEffect { after, .. }) => (after.leader, &after.isr[..]),
-            None => (before.leader(), before.isr()),
+            None => (state_before.leader(), state_before.isr()),
         };
 
-        let stops = stop.is_stopping;
-        let keeps_running = |id: &i32| !stops(*id) && stop.rules.image.may_lead(before, *id);
+        let is_stopping = topic_forecast.is_stopping;
+        let keeps_running =
+            |id: &i32| !is_stopping(*id) && topic_forecast.rules.image.may_lead(state_before, *id);
         Self {
-            stopping_replicas: before.replicas().iter().filter(|id| stops(**id)).count(),
-            gets_new_leader: stops(before.leader()) && leader >= 0,
-            has_remaining_replica: before.replicas().iter().any(keeps_running),
-            is_min_isr_unknown: stop.min_isr.known_on_leader(leader).is_none(),
-            changes_leader_or_isr: leader != before.leader() || isr != before.isr(),
+            stopping_replicas: state_before
+                .replicas()
+                .iter()
+                .filter(|id| is_stopping(**id))
+                .count(),
+            gets_new_leader: is_stopping(state_before.leader()) && leader >= 0,
+            has_remaining_replica: state_before.replicas().iter().any(keeps_running),
+            is_min_isr_unknown: topic_forecast.min_isr.known_on_leader(leader).is_none(),
+            changes_leader_or_isr: leader != state_before.leader() || isr != state_before.isr(),
             effect,
         }
     }

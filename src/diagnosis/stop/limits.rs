@@ -1,5 +1,5 @@
-//! The additional conditions for a yes with broker access only. The metadata then comes from the
-//! brokers, which hide the topics and configs that the principal may not describe.
+//! The additional conditions that `can-stop` checks if it has broker access only. The metadata then
+//! comes from the brokers, which hide the topics and configs that the principal may not describe.
 
 use std::collections::BTreeSet;
 
@@ -8,14 +8,15 @@ use kraftd_core::types::NodeId;
 use super::question::{Evidence, Reply};
 use super::text::Objection;
 
-/// Answers "unknown" if the forecast may have missed a replica on one of the `nodes`, or a
-/// `min.insync.replicas`. `has_min_isr` says whether the user has stated the brokers' value.
+/// Answers "unknown" if the brokers may have hidden a replica on one of the `nodes`, or a
+/// `min.insync.replicas` config. `has_min_isr` says whether the user has stated the brokers' static
+/// value of that config.
 pub(super) fn incomplete_metadata_objection(
     evidence: Evidence<'_>,
     nodes: &BTreeSet<i32>,
     has_min_isr: bool,
 ) -> Option<Objection> {
-    let view = evidence.facts.source.broker_view()?;
+    let broker_view = evidence.facts.source.broker_view()?;
 
     // A node that is only a controller has no replicas, so the topics do not matter for it.
     let is_broker = |id: &&i32| evidence.image.broker(NodeId(**id)).is_some();
@@ -28,24 +29,24 @@ pub(super) fn incomplete_metadata_objection(
         if has_min_isr {
             None
         } else {
-            view.why_min_isr_unknown(evidence.image)
+            broker_view.why_min_isr_unknown(evidence.image)
         }
     };
-    let doubt = brokers
+    let missing_fact = brokers
         .iter()
-        .find_map(|id| view.why_topics_hidden_on(**id))
-        .or_else(|| view.why_settings_unknown())
+        .find_map(|id| broker_view.why_topics_hidden_on(**id))
+        .or_else(|| broker_view.why_settings_unknown())
         .or_else(why_broker_config_unknown)?;
     Some(Objection {
         reply: Reply::Unknown,
-        is_final: doubt.is_permanent,
-        lines: vec![doubt.text, doubt.advice.to_owned()],
+        is_final: missing_fact.is_permanent,
+        lines: vec![missing_fact.text, missing_fact.advice.to_owned()],
     })
 }
 
 /// The active brokers outside `nodes` that have not answered the query for their log directories.
 pub(super) fn unanswered_brokers(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<i32> {
-    let Some(view) = evidence.facts.source.broker_view() else {
+    let Some(broker_view) = evidence.facts.source.broker_view() else {
         return Vec::new();
     };
     let is_active = |id| {
@@ -53,7 +54,8 @@ pub(super) fn unanswered_brokers(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) 
         broker.is_some_and(|broker| broker.is_active())
     };
 
-    view.hidden_topics
+    broker_view
+        .hidden_topics
         .iter()
         .filter(|(_, hidden_count)| hidden_count.gap().is_some())
         .map(|(id, _)| *id)
@@ -61,7 +63,7 @@ pub(super) fn unanswered_brokers(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) 
         .collect()
 }
 
-/// The warning that a yes carries if it is based on broker access only.
+/// The warning to add to a yes if `can-stop` has broker access only, else `None`.
 pub(super) fn broker_access_warning(evidence: Evidence<'_>) -> Option<String> {
     let line =
         "Not checked: the connections between voters. This answer is based on broker access only.";

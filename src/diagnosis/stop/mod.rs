@@ -8,17 +8,30 @@
 //!    * the nodes leave permanently, but still have replicas or are still voters;
 //!    * a voter stops, and the voters that stay and are caught up are no majority;
 //!    * a partition would go offline, reject `acks=all`, recover later, or risk an unclean
-//!      election. A partition that a sick broker already blocks can be exempt.
+//!      election. A partition can be exempt if each of its replicas that stop is either on a hung
+//!      broker, or is an unreachable leader that already blocks writes. `StopForecast::effect` has
+//!      the further conditions.
 //! 2. Otherwise it is **unknown** if:
 //!    * the metadata comes from the brokers, and may lack topics or configs;
 //!    * a partition depends on a `min.insync.replicas` that kraftd does not know;
 //!    * a partition depends on another broker that may have died or stalled.
 //! 3. Otherwise it is **yes**.
-//! 4. Finally, any answer becomes **unknown** if the metadata may be outdated. So does a yes if the
-//!    quorum has no majority in sync.
+//! 4. Finally, any answer, even a no, becomes **unknown** if the caller passes a reason why the
+//!    facts may be outdated or incomplete. So does a yes if the quorum has no majority in sync.
 //!
 //! `--allow-unavoidable` accepts the outages that would also happen with all replicas and voters in
 //! sync. It never accepts the risk of an unclean election.
+//!
+//! This file has the order of the rules. Most of the rules themselves are in `text.rs`, each next
+//! to its message.
+//!
+//! The callers have further reasons for **unknown**:
+//!
+//! * `Doubt::against_stop` in `src/observer/source/observation.rs` gives the reason for rule 4. For
+//!   example, the source is a log directory, lacks records, or has no report from the leader.
+//! * `src/cli/can_stop.rs` answers "unknown" without a forecast if it has no current metadata. It
+//!   replaces a yes by "unknown" if it has to check the brokers itself, but cannot. It also treats
+//!   a broker whose listeners refuse connections as possibly dead, and applies the rules again.
 
 mod forecast;
 mod limits;
@@ -53,8 +66,8 @@ pub struct Answer {
     pub reply: Reply,
     /// Whether waiting cannot turn the answer into a yes.
     pub is_final: bool,
-    /// Whether the answer waits only for followers that make no progress, or for topics or configs
-    /// that the brokers have not reported. `--wait` gives up if that lasts.
+    /// Whether the stop waits only for followers that make no progress, or for topics or configs
+    /// that the brokers have not reported. `--wait` gives up if this flag stays set.
     pub is_stuck: bool,
     /// The text of the answer, with the reason first. Names from the cluster are not escaped.
     pub lines: Vec<String>,
@@ -69,9 +82,10 @@ pub struct Answer {
     forecast: Forecast,
 }
 
-/// What the stop of a sick broker costs, by the forecast of `can-stop`.
+/// The side effects of stopping a sick broker, as `can-stop` would forecast them.
 pub(super) struct StopCost {
-    /// Whether the stop would harm a partition that the sick broker does not already block.
+    /// Whether the stop would cause an outage or risk data in a partition that is not exempt
+    /// because of the broker's sickness.
     pub(super) harms_working_partitions: bool,
     /// The advice to run `kraftd elect`, if partitions need it after the stop.
     pub(super) election_advice: Option<String>,
@@ -80,19 +94,26 @@ pub(super) struct StopCost {
 impl StopCost {
     pub(super) fn of_broker(subject: &Subject<'_>, id: i32) -> Self {
         let nodes = BTreeSet::from([id]);
-        let (silent, _) = silent_and_unseen_brokers(subject.image(), subject.quorum(), &nodes);
-        let sick = Vec::from_iter(subject.quorum().diagnoses().into_values());
+        let (silent_brokers, _) =
+            silent_and_unseen_brokers(subject.image(), subject.quorum(), &nodes);
+        let sick_diagnoses = Vec::from_iter(subject.quorum().diagnoses().into_values());
         let states = BrokerStates {
-            silent: &silent,
+            silent: &silent_brokers,
             starting: &BTreeSet::new(),
-            sick: &sick,
+            sick: &sick_diagnoses,
         };
-        let defaults = &subject.counts.default_min_isr;
-        let forecast = Forecast::new(subject.election_rules(), defaults, &nodes, states, 0);
+        let min_isr_defaults = &subject.counts.default_min_isr;
+        let forecast = Forecast::new(
+            subject.election_rules(),
+            min_isr_defaults,
+            &nodes,
+            states,
+            0,
+        );
 
-        let outages = forecast.avoidable_count + forecast.unavoidable.count;
+        let outage_count = forecast.avoidable_count + forecast.unavoidable.count;
         Self {
-            harms_working_partitions: outages > 0 || forecast.always_risks_data,
+            harms_working_partitions: outage_count > 0 || forecast.always_risks_data,
             election_advice: text::election_advice(&forecast),
         }
     }
@@ -119,50 +140,61 @@ impl Question<'_> {
         Ok(self.answer_for(ids?, evidence))
     }
 
-    /// Answers for `nodes`, which all exist. The first objection decides between no and unknown.
+    /// Answers whether `nodes`, which all exist, can stop. If there are objections, the first
+    /// objection decides whether the reply is "no" or "unknown".
     fn answer_for(&self, nodes: BTreeSet<i32>, evidence: Evidence<'_>) -> Answer {
         let image = evidence.image;
         let quorum = evidence.quorum();
         let min_isr = self.min_isr.or_else(|| evidence.facts.min_isr(image));
-        let defaults = MinIsrDefaults::new(image, min_isr);
+        let min_isr_defaults = MinIsrDefaults::new(image, min_isr);
         let list_limit = if self.lists_all {
             usize::MAX
         } else {
             LISTED_MAX
         };
 
-        // Forecast the stop. Silent brokers count as down; unseen ones count as running, until they
-        // are examined below.
-        let (silent, mut unseen) = silent_and_unseen_brokers(image, quorum, &nodes);
-        unseen.extend(limits::unanswered_brokers(evidence, &nodes));
-        let starting = starting_brokers(evidence);
-        let sick = Vec::from_iter(quorum.diagnoses().into_values());
-        let forecast_without = |down: &BTreeSet<i32>, list_limit| {
+        // Forecast the stop. The silent brokers count as down. The unseen brokers, which have no
+        // proof that they run, count as running here, and are examined below.
+        let (silent_brokers, mut unseen_brokers) = silent_and_unseen_brokers(image, quorum, &nodes);
+        unseen_brokers.extend(limits::unanswered_brokers(evidence, &nodes));
+        let starting_ids = starting_brokers(evidence);
+        let sick_diagnoses = Vec::from_iter(quorum.diagnoses().into_values());
+        let forecast_without = |down_brokers: &BTreeSet<i32>, list_limit| {
             let states = BrokerStates {
-                silent: down,
-                starting: &starting,
-                sick: &sick,
+                silent: down_brokers,
+                starting: &starting_ids,
+                sick: &sick_diagnoses,
             };
-            Forecast::new(quorum.rules(image), &defaults, &nodes, states, list_limit)
+            Forecast::new(
+                quorum.rules(image),
+                &min_isr_defaults,
+                &nodes,
+                states,
+                list_limit,
+            )
         };
-        let forecast = forecast_without(&silent, list_limit);
+        let forecast = forecast_without(&silent_brokers, list_limit);
 
-        let (mut objections, mut wait_for) = self.reasons_for_no(evidence, &nodes, &forecast);
+        let (mut objections, mut awaited_nodes) = self.reasons_for_no(evidence, &nodes, &forecast);
 
-        // A no stands even if facts are missing. Only a yes needs all of them, so the reasons for
-        // "unknown" count only if there is no reason for a no.
+        // The objections in this block can only turn a yes into "unknown", so they are skipped if
+        // the reply is already no. `downgrade_if_in_doubt` below can still turn a no into
+        // "unknown".
         let mut lacks_metadata = false;
         if objections.is_empty() {
             let has_min_isr = self.min_isr.is_some();
-            let incomplete = limits::incomplete_metadata_objection(evidence, &nodes, has_min_isr);
-            lacks_metadata = incomplete.is_some();
-            objections.extend(incomplete.or_else(|| text::unknown_min_isr_objection(&forecast)));
+            let metadata_objection =
+                limits::incomplete_metadata_objection(evidence, &nodes, has_min_isr);
+            lacks_metadata = metadata_objection.is_some();
+            objections
+                .extend(metadata_objection.or_else(|| text::unknown_min_isr_objection(&forecast)));
 
-            // A doubt about a broker matters only if the stop would do harm without that broker.
-            for (ids, wording) in doubted_brokers(evidence, unseen, &nodes) {
-                let worst_case = forecast_without(&(&silent | &ids), 0);
+            // A broker that may have failed matters only if the stop is harmful when that broker is
+            // down.
+            for (ids, wording) in doubted_brokers(evidence, unseen_brokers, &nodes) {
+                let worst_case = forecast_without(&(&silent_brokers | &ids), 0);
                 objections.extend(text::doubted_brokers_objection(&worst_case, &ids, wording));
-                wait_for.extend(worst_case.wait_for.intersection(&ids));
+                awaited_nodes.extend(worst_case.wait_for.intersection(&ids));
             }
         }
 
@@ -171,16 +203,17 @@ impl Question<'_> {
         let mut answer = Answer {
             reply: objections.first().map_or(Reply::Yes, |first| first.reply),
             is_final: objections.iter().any(|objection| objection.is_final),
-            is_stuck: lacks_metadata || (!wait_for.is_empty() && wait_for.iter().all(is_stuck)),
+            is_stuck: lacks_metadata
+                || (!awaited_nodes.is_empty() && awaited_nodes.iter().all(is_stuck)),
             lines: Vec::from_iter(objections.into_iter().flat_map(|objection| objection.lines)),
             offset: has_metadata_log.then_some(evidence.offset),
             nodes,
-            silent,
-            wait_for,
+            silent: silent_brokers,
+            wait_for: awaited_nodes,
             forecast,
         };
         if answer.reply == Reply::Yes {
-            answer.lines = self.lines_for_yes(evidence, &answer, &starting);
+            answer.lines = self.lines_for_yes(evidence, &answer, &starting_ids);
         }
 
         answer.downgrade_if_in_doubt(evidence);
@@ -197,33 +230,36 @@ impl Question<'_> {
     ) -> (Vec<Objection>, BTreeSet<i32>) {
         let quorum = evidence.quorum();
         let mut objections = Vec::from_iter(text::second_process_objection(evidence, nodes));
-        let mut wait_for = BTreeSet::new();
+        let mut awaited_nodes = BTreeSet::new();
 
         if self.is_permanent {
-            // A node that leaves permanently must not be a voter, so the majority is not at stake.
+            // A node may leave permanently only if it is no longer a voter, so its stop cannot cost
+            // the quorum its majority.
             objections.extend(text::remaining_replicas_objection(forecast, nodes));
             objections.extend(text::remaining_voters_objection(quorum, nodes));
         } else {
             let (objection, unready_voters) =
                 text::quorum_objection(quorum, nodes, self.allows_unavoidable);
             objections.extend(objection);
-            wait_for = unready_voters;
+            awaited_nodes = unready_voters;
         }
 
         objections.extend(text::partitions_objection(evidence, forecast, self));
-        wait_for.extend(&forecast.wait_for);
-        (objections, wait_for)
+        awaited_nodes.extend(&forecast.wait_for);
+        (objections, awaited_nodes)
     }
 
-    /// The text of a yes: what the stop does, then the warnings.
+    /// The lines to print if the reply is yes: the effects of the stop, then the warnings.
     fn lines_for_yes(
         &self,
         evidence: Evidence<'_>,
         answer: &Answer,
-        starting: &BTreeSet<i32>,
+        starting_ids: &BTreeSet<i32>,
     ) -> Vec<String> {
         let mut lines = text::approval(evidence, &answer.nodes, &answer.forecast, self);
-        lines.extend(text::still_starting_warning(&(starting & &answer.nodes)));
+        lines.extend(text::still_starting_warning(
+            &(starting_ids & &answer.nodes),
+        ));
         lines.extend(text::warnings(evidence, &answer.nodes));
         lines.extend(limits::broker_access_warning(evidence));
         lines
@@ -250,8 +286,8 @@ impl Question<'_> {
                     ));
                 }
 
-                let in_rack = brokers.filter(|broker| broker.rack.as_deref() == Some(name));
-                Ok(in_rack.map(|broker| broker.id.0).collect())
+                let rack_brokers = brokers.filter(|broker| broker.rack.as_deref() == Some(name));
+                Ok(rack_brokers.map(|broker| broker.id.0).collect())
             }
             Nodes::Ids(ids) => {
                 let is_known = |id: NodeId| {
@@ -283,19 +319,20 @@ pub fn silent_and_unseen_brokers(
     quorum: &QuorumView,
     nodes: &BTreeSet<i32>,
 ) -> (BTreeSet<i32>, BTreeSet<i32>) {
-    let mut silent = BTreeSet::new();
-    let mut unseen = BTreeSet::new();
+    let mut silent_brokers = BTreeSet::new();
+    let mut unseen_brokers = BTreeSet::new();
 
     // Without a report from the quorum's leader, the answer is unknown anyway.
     if quorum.leader.is_none() {
-        return (silent, unseen);
+        return (silent_brokers, unseen_brokers);
     }
 
-    let sick = quorum.sick(image);
+    let sick_brokers = quorum.sick(image);
     let brokers = image.brokers().values();
-    let others = brokers.filter(|broker| broker.is_active() && !nodes.contains(&broker.id.0));
-    for id in others.map(|broker| broker.id) {
-        // This is `None` if the leader reports no fetch of the broker.
+    let other_brokers =
+        brokers.filter(|broker| broker.is_active() && !nodes.contains(&broker.id.0));
+    for id in other_brokers.map(|broker| broker.id) {
+        // `has_stopped_fetching` is `None` if the quorum's leader reports no fetch by this broker.
         let has_stopped_fetching = if quorum.has_voter(id) {
             Some(!quorum.is_ready(id))
         } else {
@@ -305,29 +342,30 @@ pub fn silent_and_unseen_brokers(
         let waits_to_stop = quorum.has_note(id, NoteKind::Delayed);
         let is_unproven = quorum.unproven.contains(&id) || quorum.has_note(id, NoteKind::Absent);
 
-        if has_stopped_fetching == Some(true) || waits_to_stop || sick.contains(&id.0) {
-            silent.insert(id.0);
+        if has_stopped_fetching == Some(true) || waits_to_stop || sick_brokers.contains(&id.0) {
+            silent_brokers.insert(id.0);
         } else if has_stopped_fetching.is_none() || is_unproven {
-            unseen.insert(id.0);
+            unseen_brokers.insert(id.0);
         }
     }
-    (silent, unseen)
+    (silent_brokers, unseen_brokers)
 }
 
-/// The groups of other brokers that may have failed: the `unseen` ones, and the followers that are
-/// in the ISR but have stopped replicating. Each group comes with the wording for its objection.
+/// Two groups of other brokers that may have failed: the `unseen_brokers`, which have no proof that
+/// they run, and the followers that are in the ISR but have stopped replicating. Each group comes
+/// with the wording for its objection. An empty group is left out.
 fn doubted_brokers(
     evidence: Evidence<'_>,
-    unseen: BTreeSet<i32>,
+    unseen_brokers: BTreeSet<i32>,
     nodes: &BTreeSet<i32>,
 ) -> impl Iterator<Item = (BTreeSet<i32>, DoubtWording)> + use<> {
     let suspects = evidence.facts.sampling.value();
-    let stalled = suspects
+    let stalled_followers = suspects
         .map(|suspects| &suspects.brokers - nodes)
         .unwrap_or_default();
     let groups = [
-        (unseen, text::UNSEEN_WORDING),
-        (stalled, text::STALLED_WORDING),
+        (unseen_brokers, text::UNSEEN_WORDING),
+        (stalled_followers, text::STALLED_WORDING),
     ];
     groups.into_iter().filter(|(ids, _)| !ids.is_empty())
 }
@@ -340,7 +378,7 @@ fn starting_brokers(evidence: Evidence<'_>) -> BTreeSet<i32> {
         fetch_age_ms.is_some_and(|age_ms| *age_ms <= STOP_EVIDENCE_MS) || quorum.is_ready(id)
     };
 
-    // A sick broker can be fenced and fetch too, because the controller keeps it fenced.
+    // A sick broker that the controller keeps fenced also fetches metadata, but is not starting.
     let brokers = evidence.image.brokers().values();
     brokers
         .filter(|broker| BrokerPhase::of(Some(broker)) == BrokerPhase::Fenced)
@@ -351,15 +389,16 @@ fn starting_brokers(evidence: Evidence<'_>) -> BTreeSet<i32> {
 }
 
 impl Answer {
-    /// Changes the reply to "unknown" if the metadata may be outdated, or if it is a yes while the
-    /// quorum cannot commit. The original text remains, as the last known state.
+    /// Changes any reply to "unknown" if the caller has given a reason to distrust the facts. Also
+    /// changes a yes to "unknown" if the quorum has no majority in sync. The original text remains,
+    /// labelled as the last known state.
     fn downgrade_if_in_doubt(&mut self, evidence: Evidence<'_>) {
-        const NO_MAJORITY: &str =
+        const NO_MAJORITY_MESSAGE: &str =
             "No majority of the voters is in sync, so no partition could get a new leader.";
 
         let is_yes_without_majority =
             self.reply == Reply::Yes && evidence.quorum().lacks_majority();
-        let quorum_doubt = is_yes_without_majority.then_some(NO_MAJORITY);
+        let quorum_doubt = is_yes_without_majority.then_some(NO_MAJORITY_MESSAGE);
         if let Some(doubt) = evidence.doubt.or(quorum_doubt) {
             self.lines[0].insert_str(0, "In the last known state: ");
             self.lines.insert(0, doubt.to_owned());
@@ -403,12 +442,13 @@ impl Answer {
         let lists = keys.zip(forecast.outcomes.iter().chain([&forecast.unavoidable]));
         let changes = forecast.changed.names().zip(&forecast.state_indexes);
         let changes = changes.map(|(name, state_index)| {
-            let after = &forecast.states_after[*state_index as usize];
-            let leader = (after.leader >= 0).then_some(after.leader);
-            json!({"partition": name.to_string(), "leader": leader, "isr": after.isr})
+            let state_after = &forecast.states_after[*state_index as usize];
+            let leader = (state_after.leader >= 0).then_some(state_after.leader);
+            json!({"partition": name.to_string(), "leader": leader, "isr": state_after.isr})
         });
 
-        // The values that can be long are streamed. A null stands in for each of them here.
+        // The values that can be long are null here. `with_streamed_values` fills them in while the
+        // JSON is written.
         let short_values = json!({
             "answer": self.reply.title().to_lowercase(),
             "text": null,
@@ -418,11 +458,11 @@ impl Answer {
             "silent": self.silent,
             "waitFor": self.wait_for,
             "outcomes": null,
-            "counts": Value::from_iter(lists.clone().map(|(key, listed)| (key, listed.count))),
+            "counts": Value::from_iter(lists.clone().map(|(key, list)| (key, list.count))),
             "changes": null,
         });
         let text = Json::array(self.lines.iter().map(|line| Json::Text(line)));
-        let outcomes = Json::object(lists.map(|(key, listed)| (key, names(listed))));
+        let outcomes = Json::object(lists.map(|(key, list)| (key, names(list))));
         let changes = Json::array(changes);
         Json::with_streamed_values(
             short_values,

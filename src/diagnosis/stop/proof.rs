@@ -1,8 +1,8 @@
-//! The proof that a node was alive after the question of `can-stop` was asked.
+//! Proves that a node was still alive after `can-stop` was called.
 //!
-//! A node that has just died still looks alive to the quorum's leader, which even updates its fetch
-//! time when its waiting fetch ends. But a dead node cannot fetch from the end of a record that was
-//! written after its death.
+//! A node that has just died still looks alive to the quorum's leader. The leader even updates the
+//! node's last fetch time when it answers a fetch that was waiting for new records. But a dead node
+//! cannot fetch past a record that was written after its death, so such a fetch is the proof.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -12,21 +12,22 @@ use kraftd_core::types::{NodeId, NoteKind};
 
 use crate::facts::quorum::QuorumView;
 
-/// How long to wait for the proof. A running replica fetches every 500 ms, but a restarted JVM
-/// needs about this long for its first fetch.
+/// How long to wait for the nodes to prove that they are alive. A running replica fetches every 500
+/// ms, but a restarted JVM needs about this long for its first fetch.
 const PROOF_TIMEOUT_MS: u64 = 1_800;
-/// If the log does not grow, a fetch is a proof only if it is this much later than the first
-/// report. By then, every fetch that was already waiting at the leader has ended.
+/// The longest time that a fetch can wait at the leader for new records. If the log does not grow,
+/// only a fetch time this long after the leader's first report proves that a node is alive.
 const WAITING_FETCH_MAX_MS: u64 = 1_200;
 
-/// Finds out which nodes are alive, by comparing each report of the quorum's leader with the first
-/// one after the question.
+/// Finds out which nodes are alive. It compares each report of the quorum's leader with the first
+/// report after `can-stop` was called.
 ///
 /// The caller must read the metadata for its answer after this proof, because a broker that fetches
 /// again may have restarted and registered again.
 #[derive(Clone, Debug, Default)]
 pub struct LivenessProof {
-    /// The nodes that looked alive in the first report. Only their proof is worth waiting for.
+    /// The nodes that looked alive in the first report. The check waits only for these nodes to
+    /// prove that they are alive.
     awaited: BTreeSet<NodeId>,
     baseline: Option<Baseline>,
 }
@@ -37,41 +38,42 @@ struct Baseline {
     leader: NodeId,
     /// The highest log end offset of any replica in the report.
     log_end: i64,
-    /// The latest time at which the leader can have made the report, counted from the question.
+    /// The latest time at which the leader can have made the report, in milliseconds since
+    /// `can-stop` was called.
     at_ms: u64,
 }
 
 impl LivenessProof {
-    /// Sets [`QuorumView::unproven`] in `report` to the nodes without a proof. The leader made the
-    /// report at some time within `times`, in milliseconds after the question. Returns whether the
-    /// caller can stop asking for reports.
+    /// Sets [`QuorumView::unproven`] in `report` to the nodes that have not proven to be alive. The
+    /// leader made the report at some time within `report_time_ms`, counted from the call of
+    /// `can-stop`. Returns whether the caller can stop asking for reports.
     pub fn mark_unproven_nodes(
         &mut self,
         report: &mut QuorumView,
-        times: RangeInclusive<u64>,
+        report_time_ms: RangeInclusive<u64>,
     ) -> bool {
         let nodes = report.voter_ids().chain(report.log_ends.keys().copied());
         let nodes = BTreeSet::from_iter(nodes);
         let log_end_of = |id: NodeId| report.last_fetch(id).map(|(log_end, _)| log_end);
         let leader_and_end = report.leader.and_then(|id| Some((id, log_end_of(id)?)));
-        let Some((leader, leader_end)) = leader_and_end else {
+        let Some((leader, leader_log_end)) = leader_and_end else {
             report.unproven = nodes;
             return true;
         };
 
-        // For itself, a leader reports only the records that it has fsynced, so a replica can be
-        // ahead of it. A new leader starts a new comparison.
-        let highest_end = nodes.iter().filter_map(|id| log_end_of(*id)).max();
-        let current = Baseline {
+        // The baseline takes the highest log end of any replica: the leader's own log end covers
+        // only fsynced records, so a follower can be ahead. A new leader gets a new baseline.
+        let highest_log_end = nodes.iter().filter_map(|id| log_end_of(*id)).max();
+        let new_baseline = Baseline {
             leader,
-            log_end: highest_end.unwrap_or(leader_end),
-            at_ms: *times.end(),
+            log_end: highest_log_end.unwrap_or(leader_log_end),
+            at_ms: *report_time_ms.end(),
         };
-        let previous = self.baseline.filter(|baseline| baseline.leader == leader);
-        let baseline = previous.unwrap_or(current);
+        let existing_baseline = self.baseline.filter(|baseline| baseline.leader == leader);
+        let baseline = existing_baseline.unwrap_or(new_baseline);
         self.baseline = Some(baseline);
 
-        let is_first_report = baseline.at_ms == current.at_ms;
+        let is_first_report = baseline.at_ms == new_baseline.at_ms;
         if is_first_report {
             let looks_alive = |id: &&NodeId| {
                 let last_fetch = report.last_fetch(**id);
@@ -80,10 +82,10 @@ impl LivenessProof {
             self.awaited = nodes.iter().filter(looks_alive).copied().collect();
         }
 
-        // A node is proven alive if it has fetched a record that is newer than the baseline. If
-        // there is no such record, the time of its last fetch must do.
-        let waited_ms = times.start().saturating_sub(baseline.at_ms);
-        let has_log_grown = leader_end > baseline.log_end;
+        // A node is proven alive if it has fetched a record that is newer than the baseline. If the
+        // log has no such record, the node's last fetch must be well after the baseline.
+        let waited_ms = report_time_ms.start().saturating_sub(baseline.at_ms);
+        let has_log_grown = leader_log_end > baseline.log_end;
         let is_proven = |id: &NodeId| {
             let Some((log_end, fetch_age_ms)) = report.last_fetch(*id) else {
                 return false;
@@ -95,12 +97,12 @@ impl LivenessProof {
             }
         };
 
-        // Waiting also helps a broker that fetches, but whose heartbeat is still missing.
+        // Also keep waiting for a broker that has fetched, but whose heartbeat is still missing.
         let is_pending = |id: &NodeId| !is_proven(id) || report.has_note(*id, NoteKind::Absent);
-        let has_ended = waited_ms > PROOF_TIMEOUT_MS || !self.awaited.iter().any(is_pending);
-        let unproven = nodes.iter().filter(|id| !is_proven(id));
-        report.unproven = unproven.copied().collect();
-        has_ended
+        let is_wait_over = waited_ms > PROOF_TIMEOUT_MS || !self.awaited.iter().any(is_pending);
+        let unproven_nodes = nodes.iter().filter(|id| !is_proven(id));
+        report.unproven = unproven_nodes.copied().collect();
+        is_wait_over
     }
 }
 

@@ -1,4 +1,4 @@
-//! The input of `can-stop`, and the first word of its answer.
+//! The input of `can-stop`, and its reply: yes, no or unknown.
 
 use kraftd_core::image::Image;
 use kraftd_core::types::Offset;
@@ -20,7 +20,7 @@ impl Reply {
     }
 }
 
-/// How a question names the nodes that are to stop.
+/// The nodes that are to stop, selected by id or by rack.
 #[derive(Clone, Copy, Debug)]
 pub enum Nodes<'a> {
     Ids(&'a [i32]),
@@ -49,7 +49,8 @@ pub struct Evidence<'a> {
     /// The offset in the metadata log at which `image` was taken.
     pub offset: Offset,
     pub facts: &'a ClusterFacts,
-    /// A sentence that says why the evidence may be outdated. It makes every answer "unknown".
+    /// The caller's reason why these facts may be outdated or incomplete, as text for the user. If
+    /// it is set, every answer becomes "unknown".
     pub doubt: Option<&'a str>,
 }
 

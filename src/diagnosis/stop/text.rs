@@ -1,4 +1,5 @@
-//! The rules that object to a stop, each with its text, and the text of a yes.
+//! Most of the rules by which `can-stop` answers no or unknown, each with its message. This file
+//! also has the text for a yes. `mod.rs` applies the rules in order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,7 +37,7 @@ pub(super) struct Objection {
 }
 
 impl Objection {
-    /// A no that can turn into a yes while the caller waits.
+    /// An objection with the reply no, which can go away while the caller waits.
     const fn not_yet(lines: Vec<String>) -> Self {
         Self {
             reply: Reply::No,
@@ -53,27 +54,30 @@ fn noun_with_ids(noun: &str, ids: &BTreeSet<i32>) -> String {
 }
 
 /// A sentence such as "2 partitions would go offline: a-0, a-1.", or `None` for an empty list.
-fn outcome_line(listed: &PartitionList, predicate: &str, lists_all: bool) -> Option<String> {
-    let mut line = format!("{} {predicate}: ", count(listed.count, "partition"));
+fn outcome_line(partitions: &PartitionList, outcome_text: &str, lists_all: bool) -> Option<String> {
+    let mut line = format!("{} {outcome_text}: ", count(partitions.count, "partition"));
     if lists_all {
-        // The line can be very long, and growing it in steps would take twice the memory.
-        line.reserve(listed.names().map(|name| name.topic.len() + 14).sum());
-        push_list(&mut line, listed.names());
+        // Reserve the whole length at once. The line can be very long, and repeated reallocation
+        // would take twice the memory.
+        line.reserve(partitions.names().map(|name| name.topic.len() + 14).sum());
+        push_list(&mut line, partitions.names());
     } else {
-        line += &listed.examples();
+        line += &partitions.examples();
     }
-    (listed.count > 0).then(|| line + ".")
+    (partitions.count > 0).then(|| line + ".")
 }
 
-/// One item for each of the [`OUTCOMES`]: its sentence, or `None` if no partition has it.
+/// For each of the [`OUTCOMES`], the line that lists the partitions with that outcome, or `None` if
+/// there are no such partitions.
 fn outcome_lines(forecast: &Forecast, lists_all: bool) -> impl Iterator<Item = Option<String>> {
     let outcomes = forecast.outcomes.iter().zip(OUTCOMES);
-    outcomes
-        .map(move |(listed, (outcome, _))| outcome_line(listed, outcome.description(), lists_all))
+    outcomes.map(move |(partitions, (outcome, _))| {
+        outcome_line(partitions, outcome.description(), lists_all)
+    })
 }
 
-/// Answers no if the stop harms a partition, unless the harm is an unavoidable outage and the user
-/// has accepted those.
+/// Answers no if the stop harms a partition. An unavoidable outage does not count if the user has
+/// passed `--allow-unavoidable`.
 pub(super) fn partitions_objection(
     evidence: Evidence<'_>,
     forecast: &Forecast,
@@ -85,13 +89,14 @@ pub(super) fn partitions_objection(
         return None;
     }
 
-    // All outcomes before `NoReserve` are harmful.
-    let harms = outcome_lines(forecast, question.lists_all).take(StopOutcome::AtMinIsr as usize);
-    let mut lines = Vec::from_iter(harms.flatten());
+    // `AtMinIsr` is the last outcome, and the only harmless one, so it is left out.
+    let harm_lines =
+        outcome_lines(forecast, question.lists_all).take(StopOutcome::AtMinIsr as usize);
+    let mut lines = Vec::from_iter(harm_lines.flatten());
 
     // Several followers of one sick leader get the same advice, which is printed once.
-    let awaited = forecast.wait_for.iter().take(EXAMPLES_MAX);
-    lines.extend(awaited.map(|id| advice_for_awaited_broker(evidence, *id)));
+    let awaited_brokers = forecast.wait_for.iter().take(EXAMPLES_MAX);
+    lines.extend(awaited_brokers.map(|id| advice_for_awaited_broker(evidence, *id)));
     lines.dedup();
     if forecast.avoidable_count > 0 && forecast.wait_for.is_empty() {
         lines.push("Wait until the reassignments have ended.".to_owned());
@@ -130,9 +135,11 @@ fn advice_for_awaited_broker(evidence: Evidence<'_>, id: i32) -> String {
     let unreachable_leader = diagnoses.find(|diagnosis| {
         diagnosis.illness == Illness::Unreachable && diagnosis.peers.contains(&NodeId(id))
     });
-    let cause = unreachable_leader.map_or(id, |diagnosis| diagnosis.broker.0);
-    if evidence.quorum().sick(evidence.image).contains(&cause) {
-        return format!("Repair broker {cause}, which is considered sick; see `kraftd status`.");
+    let culprit_id = unreachable_leader.map_or(id, |diagnosis| diagnosis.broker.0);
+    if evidence.quorum().sick(evidence.image).contains(&culprit_id) {
+        return format!(
+            "Repair broker {culprit_id}, which is considered sick; see `kraftd status`."
+        );
     }
 
     match BrokerPhase::of(evidence.image.broker(NodeId(id))) {
@@ -166,39 +173,44 @@ fn advice_for_awaited_broker(evidence: Evidence<'_>, id: i32) -> String {
         return format!("Repair the offline log directory of broker {id}; see `kraftd status`.");
     }
 
-    let mut in_sync = 0;
-    let mut total = 0;
+    let mut in_sync_count = 0;
+    let mut partition_count = 0;
     for partition in partitions() {
-        in_sync += usize::from(partition.isr().contains(&id));
-        total += 1;
+        in_sync_count += usize::from(partition.isr().contains(&id));
+        partition_count += 1;
     }
-    if in_sync == total {
+    if in_sync_count == partition_count {
         return format!(
             "Check broker {id}: it has stopped fetching metadata, and is treated as down."
         );
     }
 
-    let state = format!(
+    let sync_text = format!(
         "broker {id}, which is in sync on {} of {}.",
-        number(in_sync),
-        count(total, "partition")
+        number(in_sync_count),
+        count(partition_count, "partition")
     );
-    // The progress of lagging replicas comes before that of replicas that a reassignment adds.
+    // Report how the broker's lagging replicas catch up. If there is no such report, use the
+    // progress of the replicas that a reassignment adds to the broker.
     let catch_up = [false, true]
         .into_iter()
         .find_map(|is_reassignment| evidence.facts.progress(evidence.image, id, is_reassignment));
     match catch_up {
         Some(catch_up) if catch_up.is_stuck => format!(
-            "Check {state} {} See `kraftd status`.",
+            "Check {sync_text} {} See `kraftd status`.",
             progress::describe_progress(catch_up)
         ),
-        Some(catch_up) => format!("Wait for {state} {}", progress::describe_progress(catch_up)),
-        None => format!("Wait for {state}"),
+        Some(catch_up) => format!(
+            "Wait for {sync_text} {}",
+            progress::describe_progress(catch_up)
+        ),
+        None => format!("Wait for {sync_text}"),
     }
 }
 
-/// Answers no if a second process tries to register the id of one of the `nodes`: it would get the
-/// id after the stop. That is no objection if the second process may be the one with the data.
+/// Answers no if a second process tries to register with the id of one of the `nodes`, because that
+/// process would take over the id after the stop. There is no objection if the second process may
+/// have the broker's real data.
 pub(super) fn second_process_objection(
     evidence: Evidence<'_>,
     nodes: &BTreeSet<i32>,
@@ -261,38 +273,39 @@ pub(super) fn remaining_voters_objection(
     Some(Objection::not_yet(lines))
 }
 
-/// Answers no if the stop of a voter leaves no majority of voters that run and have caught up. With
-/// an objection, it also returns the voters to wait for.
+/// Answers no if a voter stops, and the remaining voters that run and have caught up are not a
+/// majority. If it objects, it also returns the voters to wait for.
 pub(super) fn quorum_objection(
     quorum: &QuorumView,
     nodes: &BTreeSet<i32>,
     allows_unavoidable: bool,
 ) -> (Option<Objection>, BTreeSet<i32>) {
-    let staying = quorum.voter_ids().filter(|id| !nodes.contains(&id.0));
-    let unready = staying.clone().filter(|id| !quorum.is_ready(*id));
-    let unready = BTreeSet::from_iter(unready.map(|id| id.0));
+    let staying_voters = quorum.voter_ids().filter(|id| !nodes.contains(&id.0));
+    let unready_voters = staying_voters.clone().filter(|id| !quorum.is_ready(*id));
+    let unready_voters = BTreeSet::from_iter(unready_voters.map(|id| id.0));
     let voter_count = quorum.voters.len();
-    let staying_count = staying.count();
-    let needed = majority(voter_count);
-    let ready = staying_count - unready.len();
+    let staying_count = staying_voters.count();
+    let needed_count = majority(voter_count);
+    let ready_count = staying_count - unready_voters.len();
 
     // With one or two voters, for example, every restart of a voter costs the majority. The user
     // can accept that, but only while all other voters are ready.
     let stops_no_voter = staying_count == voter_count;
-    let is_unavoidable = staying_count < needed;
-    let is_accepted = is_unavoidable && allows_unavoidable && unready.is_empty();
-    if stops_no_voter || ready >= needed || is_accepted {
+    let is_unavoidable = staying_count < needed_count;
+    let is_accepted = is_unavoidable && allows_unavoidable && unready_voters.is_empty();
+    if stops_no_voter || ready_count >= needed_count || is_accepted {
         return (None, BTreeSet::new());
     }
 
     let mut lines = vec![format!(
-        "The quorum would have no leader: it needs {needed} of {}, and would have {ready}.",
+        "The quorum would have no leader: it needs {needed_count} of {}, and would have \
+         {ready_count}.",
         count(voter_count, "voter")
     )];
-    if !unready.is_empty() {
+    if !unready_voters.is_empty() {
         lines.push(format!(
             "Wait for {}; see `kraftd quorum`.",
-            noun_with_ids("voter", &unready)
+            noun_with_ids("voter", &unready_voters)
         ));
     }
     let is_final = is_unavoidable && !allows_unavoidable;
@@ -306,10 +319,11 @@ pub(super) fn quorum_objection(
         is_final,
         lines,
     };
-    (Some(objection), unready)
+    (Some(objection), unready_voters)
 }
 
-/// Answers "unknown" if partitions stay writable only by an assumed `min.insync.replicas`.
+/// Answers "unknown" if it depends on an unknown `min.insync.replicas` whether some partitions stay
+/// writable.
 pub(super) fn unknown_min_isr_objection(forecast: &Forecast) -> Option<Objection> {
     (forecast.unknown_min_isr_count > 0).then(|| Objection {
         reply: Reply::Unknown,
@@ -325,7 +339,7 @@ pub(super) fn unknown_min_isr_objection(forecast: &Forecast) -> Option<Objection
     })
 }
 
-/// The text of an objection because of brokers that may have failed.
+/// The text with which `can-stop` objects to a stop that relies on brokers that may have failed.
 #[derive(Clone, Copy)]
 pub(super) struct DoubtWording {
     /// The words that follow "Broker 1 has".
@@ -342,25 +356,26 @@ pub(super) const STALLED_WORDING: DoubtWording = DoubtWording {
     advice: "Try again in a few seconds, and see `kraftd status`.",
 };
 
-/// Answers "unknown" if a partition needs one of the `doubted` brokers to survive the stop.
-/// `worst_case` is the forecast in which those brokers are down.
+/// Answers "unknown" if a partition survives the stop only with one of the `suspect_brokers`, which
+/// may have failed. `worst_case` is the forecast in which those brokers are down.
 pub(super) fn doubted_brokers_objection(
     worst_case: &Forecast,
-    doubted: &BTreeSet<i32>,
+    suspect_brokers: &BTreeSet<i32>,
     DoubtWording { symptom, advice }: DoubtWording,
 ) -> Option<Objection> {
-    let needed = Vec::from_iter(&worst_case.wait_for & doubted);
-    (!needed.is_empty()).then(|| Objection {
+    let needed_brokers = Vec::from_iter(&worst_case.wait_for & suspect_brokers);
+    (!needed_brokers.is_empty()).then(|| Objection {
         reply: Reply::Unknown,
         is_final: false,
         lines: vec![
-            format!("{} {symptom}.", brokers_have(&needed)),
+            format!("{} {symptom}.", brokers_have(&needed_brokers)),
             advice.to_owned(),
         ],
     })
 }
 
-/// The text of a yes, without the warnings: what the stop does, and how to go about it.
+/// The lines to print if the reply is yes, without the warnings: what the stop does, and how to go
+/// about it.
 pub(super) fn approval(
     evidence: Evidence<'_>,
     nodes: &BTreeSet<i32>,
@@ -384,9 +399,9 @@ pub(super) fn approval(
         );
     }
 
-    // In a yes, the quorum loses its majority only if the user has accepted that.
-    let stopping_voters = voters_among(quorum, nodes).len();
-    let loses_quorum = stopping_voters > 0 && 2 * stopping_voters >= quorum.voters.len();
+    // The reply is yes, so the quorum can lose its majority only because of `--allow-unavoidable`.
+    let stopping_voter_count = voters_among(quorum, nodes).len();
+    let loses_quorum = stopping_voter_count > 0 && 2 * stopping_voter_count >= quorum.voters.len();
     if loses_quorum {
         headline = format!(
             "The quorum would have no leader meanwhile, which --allow-unavoidable accepts. \
@@ -395,11 +410,12 @@ pub(super) fn approval(
     }
     let mut lines = vec![headline + "."];
 
-    // A leader that a reassignment may saturate can look unreachable, so it is not called sick.
+    // Do not call a leader sick if a reassignment may saturate its network: that can make a healthy
+    // leader look unreachable.
     let diagnoses = quorum.diagnoses().into_values();
-    let sick =
+    let sick_diagnoses =
         diagnoses.filter(|diagnosis| !evidence.facts.may_be_saturated(evidence.image, diagnosis));
-    for diagnosis in sick {
+    for diagnosis in sick_diagnoses {
         if diagnosis.illness.is_grave() && nodes.contains(&diagnosis.broker.0) {
             lines.push(sick_broker_line(&diagnosis));
         }
@@ -422,19 +438,19 @@ pub(super) fn approval(
 fn sick_broker_line(diagnosis: &Diagnosis) -> String {
     let id = diagnosis.broker;
     let illness = diagnosis.illness.name();
-    let how = match diagnosis.illness {
+    let signal_advice = match diagnosis.illness {
         Illness::Hung => " Use SIGKILL: SIGTERM may never finish.",
         _ => "",
     };
 
-    // A broker that is kept fenced has no peers in its diagnosis: it holds up no replication, so
-    // its stop fixes nothing.
-    let why = if diagnosis.peers.is_empty() {
+    // A diagnosis has no peers if the controller keeps the broker fenced. Such a broker holds up no
+    // replication, so stopping it fixes nothing.
+    let fix_remark = if diagnosis.peers.is_empty() {
         ""
     } else {
         ", so stopping it is the fix"
     };
-    format!("Broker {id} is {illness}{why}.{how}")
+    format!("Broker {id} is {illness}{fix_remark}.{signal_advice}")
 }
 
 /// The advice to run `kraftd elect`, if the stop of a sick leader leaves partitions offline.
@@ -472,70 +488,70 @@ pub(super) fn warnings(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<Str
         .take(EXAMPLES_MAX)
         .map(|finding| format!("Warning, another node may fail meanwhile: {}", finding.text));
 
-    // Stopping the quorum's leader causes an election. A broker whose `controller.quorum.voters`
-    // lacks the winner is then fenced.
+    // Stopping the quorum's leader causes an election. A broker is then fenced if its
+    // `controller.quorum.voters` does not list the new leader.
     let leader = evidence.quorum().leader;
-    let incomplete_voter_list = if leader.is_some_and(|id| nodes.contains(&id.0)) {
+    let voter_list_finding = if leader.is_some_and(|id| nodes.contains(&id.0)) {
         voter_lists::finding(&subject)
     } else {
         None
     };
-    let lines = lines.chain(incomplete_voter_list.map(|finding| {
+    let lines = lines.chain(voter_list_finding.map(|finding| {
         format!(
             "Warning, the next leader may cut a broker off: {} {}",
             finding.text, finding.advice
         )
     }));
 
-    let sampling_gap = evidence
+    let why_not_sampled = evidence
         .facts
         .sampling
         .gap()
         .filter(|why| **why != Reason::NotAsked);
     lines
-        .chain(sampling_gap.map(|why| format!("A sick broker may go unnoticed: {why}.")))
+        .chain(why_not_sampled.map(|why| format!("A sick broker may go unnoticed: {why}.")))
         .collect()
 }
 
 /// Warns that the brokers `ids`, which are to stop, have not finished starting.
 pub(super) fn still_starting_warning(ids: &BTreeSet<i32>) -> Option<String> {
-    let who = brokers_have(&Vec::from_iter(ids.iter().copied()));
+    let brokers = brokers_have(&Vec::from_iter(ids.iter().copied()));
     (!ids.is_empty()).then(|| {
-        format!("{who} not finished starting: after a stop now, log recovery may start over.")
+        format!("{brokers} not finished starting: after a stop now, log recovery may start over.")
     })
 }
 
 /// Says whether a cluster without problems would survive the failure of any one broker or rack.
 pub fn fault_tolerance_sentence(subject: &Subject<'_>) -> String {
     let brokers = subject.image().brokers().values();
-    let mut racks: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
+    let mut brokers_by_rack: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
     for (rack, id) in brokers
         .clone()
         .filter_map(|broker| Some((broker.rack.as_deref()?, broker.id)))
     {
-        racks.entry(rack).or_default().insert(id.0);
+        brokers_by_rack.entry(rack).or_default().insert(id.0);
     }
 
     // The failure of a rack is considered only in a cluster with several racks.
-    if racks.len() == 1 {
-        racks.clear();
+    if brokers_by_rack.len() == 1 {
+        brokers_by_rack.clear();
     }
 
-    let single_brokers = brokers.map(|broker| {
+    let broker_failures = brokers.map(|broker| {
         (
             format!("broker {}", broker.id),
             BTreeSet::from([broker.id.0]),
         )
     });
-    let racks = racks
+    let rack_failures = brokers_by_rack
         .into_iter()
         .map(|(name, ids)| (format!("rack {name}"), ids));
     let breaks_quorum = |ids: &BTreeSet<i32>| {
         let (objection, _) = quorum_objection(subject.quorum(), ids, false);
         objection.is_some()
     };
-    match single_brokers
-        .chain(racks)
+    match broker_failures
+        .chain(rack_failures)
         .find(|(_, ids)| breaks_quorum(ids))
     {
         Some((name, _)) => format!(
@@ -549,13 +565,13 @@ pub fn fault_tolerance_sentence(subject: &Subject<'_>) -> String {
 fn replica_tolerance_sentence(subject: &Subject<'_>) -> &'static str {
     let counts = subject.counts;
     let has_weakness = |weakness| counts.weaknesses.contains_key(&weakness);
-    let defaults = &counts.default_min_isr;
+    let min_isr_defaults = &counts.default_min_isr;
     let brokers = subject.image().brokers().values();
     let racks = BTreeSet::from_iter(brokers.map(|broker| broker.rack.as_deref()));
 
     if has_weakness(Weakness::SingleReplica) || has_weakness(Weakness::NoRestart) {
         "Some partitions stop accepting writes if one broker fails."
-    } else if defaults.is_guessed() {
+    } else if min_isr_defaults.is_guessed() {
         "Whether enough replicas remain if one broker fails depends on --min-isr."
     } else if counts.partitions_in(Condition::Reassigning) > 0 {
         "Whether enough replicas remain if one broker fails depends on the reassignments."

@@ -23,22 +23,26 @@ pub fn restart_waves(image: &Image, quorum: &QuorumView, max_size: usize) -> Vec
     // Two nodes conflict if they share a partition or are both voters. From here on, a node is an
     // index into `ids`.
     let mut conflicts = vec![vec![false; ids.len()]; ids.len()];
-    let mut members = Vec::new();
+    let mut member_indexes = Vec::new();
     let replica_lists = image
         .partitions()
         .map(|partition| partition.state.replicas());
-    for group in replica_lists.chain([&voters[..]]) {
-        members.clear();
-        members.extend(group.iter().filter_map(|id| ids.binary_search(id).ok()));
-        for &node in &members {
-            for &other in &members {
+    for conflicting_ids in replica_lists.chain([&voters[..]]) {
+        member_indexes.clear();
+        member_indexes.extend(
+            conflicting_ids
+                .iter()
+                .filter_map(|id| ids.binary_search(id).ok()),
+        );
+        for &node in &member_indexes {
+            for &other in &member_indexes {
                 conflicts[node][other] = true;
             }
         }
     }
 
-    // Each node joins the first wave in which it fits. The brokers of a rack rarely conflict, so
-    // taking them rack by rack gives few waves.
+    // Each node joins the first wave that has room and no conflict with it. The brokers of one rack
+    // rarely share a partition, so taking the nodes rack by rack gives few waves.
     let mut nodes_by_rack = Vec::from_iter(0..ids.len());
     nodes_by_rack.sort_by_key(|node| {
         image
