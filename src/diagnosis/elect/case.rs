@@ -20,17 +20,19 @@ use crate::remedies::candidates::{
     elected_leader, guess_best_replica, hypothetical_change, is_being_compared, is_new_replica,
 };
 
-/// What an active broker has answered for one replica, or why it has not answered at all.
+/// The result of asking an active broker about the log of one replica. The outer error says why the
+/// broker has not responded; the inner error says why its response has no log.
 pub type LogQueryResult = Result<Result<LogEnd, NoLogEnd>, Arc<str>>;
 
-/// The flags of `kraftd elect` that affect the choice.
+/// The flags of `kraftd elect` that affect which leader is chosen.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
     /// `--allow-unanswered`: elect even if a running broker has not reported its log.
     pub allows_unanswered: bool,
     /// `--allow-empty`: elect even if the best replica is empty.
     pub allows_empty: bool,
-    /// `--drop-unregistered`: remove the replicas of unregistered brokers to allow a reorder.
+    /// `--drop-unregistered`: remove the replicas on unregistered brokers, so that the controller
+    /// accepts a new replica order.
     pub drops_unregistered: bool,
     /// `--accept-recommended`: elect the recommended replica if none is provably the best.
     pub accepts_recommended: bool,
@@ -44,16 +46,19 @@ pub(super) struct Replica {
     pub broker: i32,
     pub phase: ReplicaPhase,
     pub can_lead: bool,
-    /// The broker has registered with this replica's directory, and has no open port yet.
+    /// The broker has registered with this replica's log directory, but does not accept connections
+    /// yet.
     pub is_starting: bool,
-    /// The broker runs with this replica, but is fenced.
+    /// The broker is running and has this replica online, but is fenced because it cannot reach the
+    /// controller.
     pub is_cut_off: bool,
     /// The replica was in sync until the partition went offline: it is in the ISR or the ELR.
     pub was_in_sync: bool,
     /// The rank is lower for a replica that stayed in the ISR longer. Two ranks are equal if the
     /// metadata log does not show which replica left first.
     pub isr_rank: u32,
-    /// A reassignment adds the replica, or no leader has filled its directory yet.
+    /// The replica may be empty: a reassignment adds it, or it has not copied a leader's log into
+    /// its new directory yet.
     pub is_new: bool,
     /// What the broker has reported about its log. `None` if the broker is not active.
     pub answer: Option<LogQueryResult>,
@@ -83,13 +88,14 @@ pub enum Obstacle {
     NoReplica,
     /// This broker runs and may have the best log, but has not reported it.
     Unanswered(i32),
-    /// Whichever replica is elected, messages that another one has can be lost.
+    /// No replica is provably the best: whichever is elected, another replica may lose messages.
     Undecided,
     /// No replica is provably the best, but one is recommended.
     OnlyRecommended,
     /// This broker's log is provably better than that of the broker that the operator has named.
     BetterLogOn(i32),
-    /// The best replica is empty, perhaps on a new disk, and another one has not answered.
+    /// The best replica, on this broker, is empty, perhaps because its disk is new. Another replica
+    /// has not reported its log.
     Empty(i32),
     /// This broker has the best log, but in a directory that the metadata does not assign to it.
     OnNewDisk(i32),
@@ -98,17 +104,18 @@ pub enum Obstacle {
     /// Kafka would elect this broker with a worse log, but the controller is comparing the logs and
     /// may overrule that.
     Comparing(i32),
-    /// This broker has the best log, but is demoted or listed as sick, so another one would win.
+    /// This broker has the best log, but is demoted or listed as sick, so the controller would
+    /// elect another broker.
     Demoted(i32),
-    /// The replicas need a reorder, but the controller refuses a list with this unregistered
-    /// broker.
+    /// The replica order must change, but the controller refuses an assignment with this
+    /// unregistered broker.
     Unregistered(i32),
-    /// The replicas need a reorder, but the controller refuses a list with this broker, because all
-    /// its log directories are cordoned.
+    /// The replica order must change, but the controller refuses an assignment with this broker,
+    /// because all its log directories are cordoned.
     Cordoned(i32),
 }
 
-/// What has become of an offline partition. Reports list the outcomes in this order.
+/// The result of `kraftd elect` for one offline partition. Reports list the outcomes in this order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
     /// This broker was elected, although its log lacks messages that the chosen replica has.
@@ -130,27 +137,30 @@ pub struct PartitionElection {
     pub partition: PartitionName,
     pub(super) topic_id: Uuid,
     pub(super) replicas: Vec<Replica>,
-    /// The broker to elect. It is only a guess if that broker has not reported its log.
+    /// The broker to elect. If that broker has not reported its log, it is only a guess from the
+    /// metadata.
     pub choice: Option<i32>,
-    /// The broker that probably has the best log. It is set only if none is provably the best.
+    /// The broker that probably has the best log. It is set only if no log is provably the best.
     pub recommended: Option<i32>,
     /// Whether the topic has had an election that may have lost messages, since all replicas of
     /// this partition were last in sync.
     pub(super) follows_lossy_election: bool,
     /// The change of the replica order that the election needs, if it needs one.
     pub(super) reorder: Option<Reorder>,
-    /// All obstacles that a flag waives, whether the flag is given or not.
+    /// The obstacles to this election that a flag such as `--allow-empty` can override, whether or
+    /// not the user has passed that flag.
     pub(super) guards: Vec<Guard>,
     pub outcome: Outcome,
 }
 
 impl PartitionElection {
-    /// Plans the election of `partition`. `answer` returns the answer of each active broker.
+    /// Plans the election of `partition`. `query_result_of` returns what a broker has reported
+    /// about its log, or `None` if the broker is not active.
     pub fn new(
         subject: &Subject<'_>,
         partition: FoundPartition<'_>,
         options: Options,
-        answer: impl Fn(i32) -> Option<LogQueryResult>,
+        query_result_of: impl Fn(i32) -> Option<LogQueryResult>,
     ) -> Self {
         let topic = partition.topic;
         let state = partition.state;
@@ -158,7 +168,8 @@ impl PartitionElection {
         let timeline = subject.timeline;
         let timeline_key = (topic.id(), partition.index.0);
 
-        // A replica that the history never shows in the ISR has left before all others.
+        // A replica that was never in the ISR within the known history ranks as if it had left
+        // first.
         let isr_rank = |broker| {
             if state.isr().contains(&broker) {
                 return 0;
@@ -182,17 +193,18 @@ impl PartitionElection {
             was_in_sync: state.isr().contains(&broker) || state.elr().contains(&broker),
             isr_rank: isr_rank(broker),
             is_new: is_new_replica(rules.image, partition, broker),
-            answer: answer(broker),
+            answer: query_result_of(broker),
         });
 
-        // A lossy election is harmless only if the ISR is known to have been complete after it.
+        // An earlier election that may have lost messages is irrelevant only if all replicas are
+        // known to have been in sync after it.
         let isr_shrunk_since = timeline.isr_below_since(timeline_key, state.replicas().len());
         let last_lossy_election = timeline.last_lossy_election(topic.id());
         let follows_lossy_election = last_lossy_election.is_some_and(|election_time| {
             isr_shrunk_since.is_none_or(|since| !since.is_exact || since.time <= election_time)
         });
 
-        let mut case = Self {
+        let mut election = Self {
             partition: PartitionName::of(topic, partition.index),
             topic_id: topic.id(),
             replicas: replicas.collect(),
@@ -204,31 +216,32 @@ impl PartitionElection {
             outcome: Outcome::Skipped(Obstacle::NoReplica),
         };
 
-        case.guards = case.find_guards(subject, partition, options.broker);
-        case.decide(subject, partition, options);
-        case
+        election.guards = election.find_guards(subject, partition, options.broker);
+        election.decide(subject, partition, options);
+        election
     }
 
-    /// Finds all guards on the way to an election, by waiving one after the other. `broker` is the
-    /// value of `--broker`. This overwrites the decision, so the caller must decide again.
+    /// Finds all obstacles to the election that a flag can override, by planning it again with one
+    /// more flag each time. `broker` is the value of `--broker`. This overwrites the choice and the
+    /// outcome, so the caller must call `decide` afterwards.
     fn find_guards(
         &mut self,
         subject: &Subject<'_>,
         partition: FoundPartition<'_>,
         broker: Option<i32>,
     ) -> Vec<Guard> {
-        let unanswered = self
+        let unanswered_replicas = self
             .replicas
             .iter()
             .filter(|replica| replica.has_unreported_log());
         let mut guards =
-            Vec::from_iter(unanswered.map(|replica| Guard::Unanswered(replica.broker)));
+            Vec::from_iter(unanswered_replicas.map(|replica| Guard::Unanswered(replica.broker)));
         let mut options = Options {
             allows_unanswered: true,
             ..Options::default()
         };
 
-        // Each round waives one more obstacle, or ends the search.
+        // Each iteration sets the flag that overrides the current obstacle, or returns.
         loop {
             self.decide(subject, partition, options);
             let Outcome::Skipped(obstacle) = self.outcome else {
@@ -236,7 +249,8 @@ impl PartitionElection {
             };
 
             match obstacle {
-                // Without a replica, no flag can lead to an election, so no guard matters.
+                // If no replica can lead, no flag makes an election possible, so there is nothing
+                // to warn of.
                 Obstacle::NoReplica => return Vec::new(),
                 Obstacle::OnlyRecommended if broker.is_none() && !options.accepts_recommended => {
                     guards.push(Guard::OnlyRecommended);
@@ -254,9 +268,9 @@ impl PartitionElection {
                 }
                 Obstacle::Unregistered(_) if !options.drops_unregistered => {
                     let replicas = partition.state.replicas().iter();
-                    let unregistered =
+                    let unregistered_ids =
                         replicas.filter(|id| subject.image().broker(NodeId(**id)).is_none());
-                    guards.extend(unregistered.map(|id| Guard::Unregistered(*id)));
+                    guards.extend(unregistered_ids.map(|id| Guard::Unregistered(*id)));
                     options.drops_unregistered = true;
                 }
                 _ => return guards,
@@ -264,13 +278,14 @@ impl PartitionElection {
         }
     }
 
-    /// Sets the choice, the recommendation, the reorder and the outcome for these options.
+    /// Plans the election with these options. Sets the fields `choice`, `recommended`, `reorder`
+    /// and `outcome`.
     fn decide(&mut self, subject: &Subject<'_>, partition: FoundPartition<'_>, options: Options) {
         let rules = ElectionRules::new(subject.safeguard_policy());
-        let chosen = self.choose(subject, rules, partition, options);
-        self.choice = chosen.ok();
+        let choice_result = self.choose(subject, rules, partition, options);
+        self.choice = choice_result.ok();
 
-        let plan = chosen.and_then(|choice| {
+        let plan = choice_result.and_then(|choice| {
             self.check_choice(
                 is_new_replica(rules.image, partition, choice),
                 choice,
@@ -307,19 +322,21 @@ impl PartitionElection {
         }
 
         // If a fact for the comparison is missing, any message of the other log may be lost.
-        let worst_case = Damage::of_whole_log(other_log);
-        damage(leader_log, other_log).unwrap_or(Some(worst_case))
+        let whole_log_damage = Damage::of_whole_log(other_log);
+        damage(leader_log, other_log).unwrap_or(Some(whole_log_damage))
     }
 
-    /// Whether a controller that compares the logs would elect `rival` instead of `choice`.
+    /// Whether a kraftd controller, after comparing the logs, would elect the broker `rival`
+    /// instead of the broker `choice`.
     fn would_overrule(&self, rival: i32, choice: i32) -> bool {
         let logs = self.log_of(rival).zip(self.log_of(choice));
-        logs.is_some_and(|(rival, choice)| {
-            matches!(prove(rival, choice, true), Ok(Some(_))) && has_hole(rival, choice) != Ok(true)
+        logs.is_some_and(|(rival_log, choice_log)| {
+            matches!(prove(rival_log, choice_log, true), Ok(Some(_)))
+                && has_hole(rival_log, choice_log) != Ok(true)
         })
     }
 
-    /// Picks the broker to elect, and sets the recommendation.
+    /// Picks the broker to elect, and sets the field `recommended`.
     fn choose(
         &mut self,
         subject: &Subject<'_>,
@@ -327,47 +344,51 @@ impl PartitionElection {
         partition: FoundPartition<'_>,
         options: Options,
     ) -> Result<i32, Obstacle> {
-        let kafka_choice = elected_leader(hypothetical_change(rules, partition), Election::Unclean)
+        let kafka_leader = elected_leader(hypothetical_change(rules, partition), Election::Unclean)
             .ok_or(Obstacle::NoReplica)?;
 
-        // The replica that Kafka would elect wins a tie, so that the order can stay as it is.
-        let running = self.replicas.iter().filter(|replica| replica.can_lead);
-        let mut running = Vec::from_iter(running.map(|replica| replica.broker));
-        running.sort_by_key(|id| (*id != kafka_choice, rules.rank(*id)));
-        let (answered, unanswered): (Vec<i32>, Vec<i32>) =
-            running.iter().partition(|id| self.log_of(**id).is_some());
+        // The replica that Kafka would elect wins a tie, so that the replica order need not change.
+        let running_replicas = self.replicas.iter().filter(|replica| replica.can_lead);
+        let mut running_ids = Vec::from_iter(running_replicas.map(|replica| replica.broker));
+        running_ids.sort_by_key(|id| (*id != kafka_leader, rules.rank(*id)));
+        let (answered_ids, unanswered_ids): (Vec<i32>, Vec<i32>) = running_ids
+            .iter()
+            .partition(|id| self.log_of(**id).is_some());
 
-        // A broker that has not answered may have a better log than any recommendation.
+        // Recommend nothing while a running broker has not answered, because it may have a better
+        // log.
         let missing_answer = self.missing_answer(options);
         self.recommended = if missing_answer.is_none() {
-            self.recommend(&answered)
+            self.recommend(&answered_ids)
         } else {
             None
         };
 
-        // The operator's choice counts only if no replica is provably the best.
+        // The broker that the operator has named or accepted is used only if no replica is provably
+        // the best.
         let harms_no_other = |id: &i32| {
-            answered
+            answered_ids
                 .iter()
                 .all(|other| self.damage(*id, *other).is_none())
         };
-        let proven_best = answered.iter().copied().find(harms_no_other);
-        let accepted = self
+        let proven_best_id = answered_ids.iter().copied().find(harms_no_other);
+        let accepted_id = self
             .accepted_broker(options)
-            .filter(|id| answered.contains(id));
-        match proven_best.or(accepted) {
-            Some(best) if self.log_of(best).is_some_and(|log| log.end > 0) => Ok(best),
-            None if !answered.is_empty() => Err(missing_answer.unwrap_or(Obstacle::Undecided)),
-            // The best known log is empty, or none is known. A replica that has not answered cannot
-            // have fewer messages, so it comes first.
-            empty_best => {
-                let guessed = guess_best_replica(subject, partition, unanswered.into_iter());
-                guessed.or(empty_best).ok_or(Obstacle::NoReplica)
+            .filter(|id| answered_ids.contains(id));
+        match proven_best_id.or(accepted_id) {
+            Some(best_id) if self.log_of(best_id).is_some_and(|log| log.end > 0) => Ok(best_id),
+            None if !answered_ids.is_empty() => Err(missing_answer.unwrap_or(Obstacle::Undecided)),
+            // The best reported log is empty, or no log was reported. Prefer a replica that has not
+            // answered: it cannot have fewer messages than an empty log.
+            empty_replica_id => {
+                let guessed_id = guess_best_replica(subject, partition, unanswered_ids.into_iter());
+                guessed_id.or(empty_replica_id).ok_or(Obstacle::NoReplica)
             }
         }
     }
 
-    /// The broker that the operator accepts as the leader without a proof.
+    /// The broker that the operator accepts as the leader even if its log is not provably the best:
+    /// the value of `--broker`, or else the recommended broker with `--accept-recommended`.
     fn accepted_broker(&self, options: Options) -> Option<i32> {
         if options.accepts_recommended {
             options.broker.or(self.recommended)
@@ -376,8 +397,8 @@ impl PartitionElection {
         }
     }
 
-    /// The obstacle for the first running broker that has not reported its log, unless a flag
-    /// waives it.
+    /// Returns [`Obstacle::Unanswered`] for the first running broker that has not reported its log.
+    /// `None` if there is no such broker, or with `--allow-unanswered`.
     fn missing_answer(&self, options: Options) -> Option<Obstacle> {
         if options.allows_unanswered {
             return None;
@@ -389,7 +410,8 @@ impl PartitionElection {
         Some(Obstacle::Unanswered(replica.broker))
     }
 
-    /// Rejects `choice` if its election could erase a better log that an operator can still save.
+    /// Rejects the broker `choice` if electing it could erase a better log that an operator can
+    /// still save.
     fn check_choice(
         &self,
         is_new_replica: bool,
@@ -397,12 +419,13 @@ impl PartitionElection {
         options: Options,
     ) -> Result<(), Obstacle> {
         let replicas = || self.replicas.iter();
-        if let Some(better) = replicas().find(|replica| self.would_overrule(replica.broker, choice))
+        if let Some(better_replica) =
+            replicas().find(|replica| self.would_overrule(replica.broker, choice))
         {
-            return Err(if better.can_lead {
-                Obstacle::BetterLogOn(better.broker)
+            return Err(if better_replica.can_lead {
+                Obstacle::BetterLogOn(better_replica.broker)
             } else {
-                Obstacle::OnNewDisk(better.broker)
+                Obstacle::OnNewDisk(better_replica.broker)
             });
         }
 
@@ -411,8 +434,9 @@ impl PartitionElection {
             return Err(Obstacle::Undecided);
         }
 
-        // An empty log may be the result of a lost disk, while a missing replica has the messages.
-        // But an old empty replica is credible if a second replica has answered too.
+        // An empty log is suspicious if some replica has not answered: the chosen broker may have
+        // lost its disk, while that replica has the messages. But the empty log is trusted if its
+        // replica is not new and a second replica has answered too.
         let answer_count = replicas().filter(|replica| replica.log().is_some()).count();
         let is_suspiciously_empty = (is_new_replica || answer_count == 1)
             && answer_count < self.replicas.len()
@@ -425,29 +449,30 @@ impl PartitionElection {
     }
 }
 
-/// Checks that an unclean election with the replicas in this order elects `choice`. That must hold
-/// by the rules of both kraftd and the Java controller, which ignores a demotion, because either
-/// may be the active controller by then.
+/// Checks that an unclean election with the replicas in this order elects `choice`. Either kraftd
+/// or the Java controller may be active by then, so the check uses the rules of both. The
+/// difference is that the Java controller ignores the demotion of a broker.
 pub(super) fn check_wins(
     rules: ElectionRules<'_>,
     partition: FoundPartition<'_>,
     replica_order: &[i32],
     choice: i32,
 ) -> Result<(), Obstacle> {
-    let winner = |rules| {
+    let winner_under = |rules| {
         elected_leader(
             hypothetical_change(rules, partition).replicas(replica_order.to_vec()),
             Election::Unclean,
         )
     };
-    match winner(rules.without_rankings()).ok_or(Obstacle::NoReplica)? {
+    match winner_under(rules.without_rankings()).ok_or(Obstacle::NoReplica)? {
         other if other != choice => Err(Obstacle::LastLeaderWins(other)),
-        _ if winner(rules) != Some(choice) => Err(Obstacle::Demoted(choice)),
+        _ if winner_under(rules) != Some(choice) => Err(Obstacle::Demoted(choice)),
         _ => Ok(()),
     }
 }
 
-/// Finds a replica order in which `choice` wins. Returns `None` if it wins in the present order.
+/// Finds a replica order in which an unclean election elects `choice`. Returns `None` if the
+/// present order already does.
 fn plan_reorder(
     rules: ElectionRules<'_>,
     partition: FoundPartition<'_>,
@@ -460,27 +485,32 @@ fn plan_reorder(
     }
 
     let is_unregistered = |id: &i32| rules.image.broker(NodeId(*id)).is_none();
-    let mut removing = state.replicas().to_vec();
-    removing.retain(|id| {
+    let mut removing_ids = state.replicas().to_vec();
+    removing_ids.retain(|id| {
         state.removing().contains(id) || (options.drops_unregistered && is_unregistered(id))
     });
-    removing.sort_unstable();
-    let unchanged = Reorder {
+    removing_ids.sort_unstable();
+    let base_reorder = Reorder {
         partition: PartitionName::of(partition.topic, partition.index),
         topic_id: partition.topic.id(),
         original: state.replicas().to_vec(),
         temporary: Vec::new(),
-        removing,
+        removing: removing_ids,
     };
-    let reorder = unchanged.with_first(choice);
+    let reorder = base_reorder.with_first(choice);
     check_wins(rules, partition, &reorder.temporary, choice)?;
 
-    // The reorder is a reassignment, so the controller validates each broker in its target.
-    let refusal = |id: i32| match rules.image.broker(NodeId(id)) {
+    // The order is changed by a reassignment, and the controller refuses a reassignment to an
+    // unregistered or cordoned broker.
+    let obstacle_for = |id: i32| match rules.image.broker(NodeId(id)) {
         None => Some(Obstacle::Unregistered(id)),
         Some(broker) => (!broker.has_uncordoned_dir()).then_some(Obstacle::Cordoned(id)),
     };
-    match reorder.temporary_target().into_iter().find_map(refusal) {
+    match reorder
+        .temporary_target()
+        .into_iter()
+        .find_map(obstacle_for)
+    {
         Some(obstacle) => Err(obstacle),
         None => Ok(Some(reorder)),
     }

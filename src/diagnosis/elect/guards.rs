@@ -1,26 +1,27 @@
-//! The obstacles to an election that a flag waives.
+//! The obstacles to an election that the operator can override with a flag of `kraftd elect`.
 //!
-//! A flag applies to all partitions, but an outcome names only the first obstacle of its partition.
-//! So the flag that one partition asks for could also waive a hidden obstacle of another. The
-//! report therefore warns of every guard that a partition meets, with or without its flag.
+//! A flag applies to all partitions, but the outcome of a partition names only its first obstacle.
+//! So a flag that the operator passes for one partition could also override an unreported obstacle
+//! of another partition. The report therefore warns of all such obstacles, whether or not their
+//! flags are given.
 
-/// A reason against an election that the operator can accept.
+/// An obstacle to an election that the operator can override with a flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Guard {
     /// This running broker has not reported its log.
     Unanswered(i32),
-    /// No log is provably the best, and the operator names the leader.
+    /// No log is provably the best, so the operator must name the leader with `--broker`.
     Undecided,
     /// No log is provably the best, but one is recommended.
     OnlyRecommended,
     /// The best replica, on this broker, is empty.
     Empty(i32),
-    /// The replica order can change only without this unregistered broker.
+    /// The replica order can change only if the replica on this unregistered broker is removed.
     Unregistered(i32),
 }
 
 impl Guard {
-    /// Says what the flag for this guard does, and what can be lost by it.
+    /// The warning that says what the overriding flag does, and what can be lost by it.
     pub(super) fn sentence(self) -> String {
         match self {
             Self::Unanswered(id) => format!(

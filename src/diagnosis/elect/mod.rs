@@ -4,7 +4,7 @@
 //! [provably](kraftd_core::types::proof) better. If there is no such replica, the operator names
 //! the leader or accepts a recommendation.
 //!
-//! ElectLeaders cannot name a replica: an unclean election takes the first running one in the
+//! ElectLeaders cannot name a replica: an unclean election takes the first running replica in the
 //! replica list. So the command moves the best replica to the front of that list, elects, and then
 //! restores the order.
 

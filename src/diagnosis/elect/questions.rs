@@ -13,8 +13,9 @@ pub fn first_query(partition: FoundPartition<'_>) -> QueriedPartition {
     queried_partition(partition, [Question::Details])
 }
 
-/// The follow-up query for each broker whose answers do not yet suffice to compare its log with all
-/// others. A broker for which `log_of` returns `None` gets no query.
+/// The follow-up queries, by broker id. A broker gets a query if its answers so far do not suffice
+/// to compare its log with every other replica's log. A broker for which `log_of` returns `None`
+/// gets no query.
 pub fn next_queries<'a>(
     partition: FoundPartition<'_>,
     log_of: impl Fn(i32) -> Option<&'a LogEnd>,
@@ -22,26 +23,31 @@ pub fn next_queries<'a>(
     let replicas = partition.state.replicas().iter();
     let logs = BTreeMap::from_iter(replicas.filter_map(|id| Some((*id, log_of(*id)?))));
 
-    // Compare each log with each other one, and collect the questions that remain open.
-    let mut questions = BTreeMap::<i32, Vec<Question>>::new();
+    // Compare each ordered pair of logs, and collect what each broker must still be asked for the
+    // comparison.
+    let mut questions_by_broker = BTreeMap::<i32, Vec<Question>>::new();
     for (&rival, rival_log) in &logs {
         for (&choice, choice_log) in logs.iter().filter(|(id, _)| **id != rival) {
-            let open = match damage(rival_log, choice_log) {
-                Err(open) => open,
-                // The offsets show no damage, but they hide holes.
+            let open_questions = match damage(rival_log, choice_log) {
+                Err(open_questions) => open_questions,
+                // The offsets show that electing `rival` loses nothing, but its log may still have
+                // a hole: a range of offsets whose messages are missing.
                 Ok(None) => has_hole(rival_log, choice_log).err().unwrap_or_default(),
                 Ok(Some(_)) => continue,
             };
-            for (id, question) in [(rival, open.rival), (choice, open.choice)] {
+            for (id, question) in [
+                (rival, open_questions.rival),
+                (choice, open_questions.choice),
+            ] {
                 if let Some(question) = question {
-                    questions.entry(id).or_default().push(question);
+                    questions_by_broker.entry(id).or_default().push(question);
                 }
             }
         }
     }
 
     // A query also repeats the questions that the broker has already answered.
-    let queries = questions.into_iter().map(|(id, new_questions)| {
+    let queries = questions_by_broker.into_iter().map(|(id, new_questions)| {
         let all_questions = logs[&id].answered().chain(new_questions);
         (id, queried_partition(partition, all_questions))
     });

@@ -6,7 +6,8 @@
 //! committed. The ISR history alone shows nothing: the replica that stayed in sync longest may have
 //! lost the end of its log, or its disk, since.
 //!
-//! This is no proof. A broker that is down may have copied that rest, led last, and committed it.
+//! This reasoning is no proof. A broker that is down now may have copied the rest of the older log,
+//! become the last leader, and committed those messages.
 
 use super::case::{PartitionElection, Replica};
 
@@ -18,8 +19,9 @@ impl PartitionElection {
             .filter(|replica| replica.log().is_some())
     }
 
-    /// The replica that stayed in the ISR longest, among those that have reported their logs.
-    /// `None` if the metadata log shows no single such replica.
+    /// The replica that stayed in the ISR longest, among the replicas that have reported their
+    /// logs. `None` if the metadata log does not show that one of them stayed longer than all
+    /// others.
     pub(super) fn longest_in_sync(&self) -> Option<&Replica> {
         self.answered_replicas().find(|replica| {
             let mut others = self
@@ -29,26 +31,27 @@ impl PartitionElection {
         })
     }
 
-    /// The first of `candidates` that probably has all committed messages of the replicas that have
-    /// answered. `None` if a candidate is provably the best, which needs no recommendation.
+    /// The first of the `candidates` that probably has all committed messages of every replica that
+    /// has reported its log. Returns `None` if a candidate is provably the best, because no
+    /// recommendation is needed then.
     pub(super) fn recommend(&self, candidates: &[i32]) -> Option<i32> {
         let mut candidates = candidates.iter().filter_map(|id| {
             self.answered_replicas()
                 .find(|replica| replica.broker == *id)
         });
-        let is_proven = |candidate: &Replica| {
+        let is_proven_best = |candidate: &Replica| {
             self.answered_replicas()
                 .all(|other| self.damage(candidate.broker, other.broker).is_none())
         };
-        if candidates.clone().any(is_proven) {
+        if candidates.clone().any(is_proven_best) {
             return None;
         }
 
-        let best = candidates.find(|candidate| {
+        let recommended_replica = candidates.find(|candidate| {
             self.answered_replicas()
                 .all(|other| self.supersedes(candidate, other))
         });
-        best.map(|replica| replica.broker)
+        recommended_replica.map(|replica| replica.broker)
     }
 
     /// Whether `candidate` probably has all committed messages of `other`.
@@ -62,9 +65,10 @@ impl PartitionElection {
         };
 
         // The messages that `other` would truncate count as uncommitted only if they are above its
-        // high watermark, and `other` left the ISR first: a replica that stayed longer can have led
-        // again, and committed them. A new replica or a lossy election breaks the assumption that
-        // each leader had all committed messages.
+        // high watermark, and if `other` left the ISR before `candidate`. Had `other` stayed
+        // longer, it could have become leader again and committed them. The reasoning also assumes
+        // that each leader had all committed messages, which may be false for a new replica or
+        // after an election that lost messages.
         let is_tail_uncommitted = damage.is_compared
             && other_log.watermark <= damage.dropped.start
             && candidate.isr_rank < other.isr_rank

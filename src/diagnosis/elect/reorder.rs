@@ -1,4 +1,5 @@
-//! The temporary replica order that makes the chosen replica win, and how to undo it.
+//! The temporary replica order with which an unclean election elects the chosen replica, and how to
+//! undo it.
 
 use kraftd_core::image::Partition;
 use kraftd_core::types::Uuid;
@@ -12,28 +13,33 @@ pub struct Reorder {
     pub topic_id: Uuid,
     pub original: Vec<i32>,
     pub temporary: Vec<i32>,
-    /// The replicas that a reassignment removes, sorted. The reassignment can end at any time.
+    /// The replicas that a reassignment is removing, or that `--drop-unregistered` removes, sorted
+    /// by id. They can leave the partition at any time.
     pub removing: Vec<i32>,
 }
 
 impl Reorder {
+    /// Returns `replicas` without the replicas that are being removed.
     fn without_removing(&self, replicas: &[i32]) -> Vec<i32> {
-        let without_removing = replicas.iter().filter(|id| !self.removing.contains(id));
-        without_removing.copied().collect()
+        let remaining_replicas = replicas.iter().filter(|id| !self.removing.contains(id));
+        remaining_replicas.copied().collect()
     }
 
-    /// Sets the temporary order, with `first` at the front. The replicas that are being removed go
-    /// last, because the controller appends the replicas that a reassignment's target lacks.
-    pub(super) fn with_first(mut self, first: i32) -> Self {
+    /// Sets the temporary order, with the broker `first_id` at the front. The other replicas that
+    /// are being removed go last, because that is where the controller puts the replicas that a
+    /// reassignment's target omits.
+    pub(super) fn with_first(mut self, first_id: i32) -> Self {
         self.temporary = [self.without_removing(&self.original), self.removing.clone()].concat();
-        self.temporary.sort_by_key(|id| *id != first);
+        self.temporary.sort_by_key(|id| *id != first_id);
         self
     }
 
-    /// The reassignment target that gives the temporary order.
+    /// The target replicas to send in a reassignment, so that the partition gets the temporary
+    /// order.
     pub(super) fn temporary_target(&self) -> Vec<i32> {
-        // A replica that is being removed can come first only if the target names it. A target with
-        // all replicas leaves a running reassignment as it is.
+        // A replica that is being removed can come first only if the target includes it, so the
+        // target must then list all replicas. Such a target does not disturb a running
+        // reassignment.
         if self.removing.contains(&self.temporary[0]) {
             self.temporary.clone()
         } else {
@@ -47,11 +53,12 @@ impl Reorder {
         self.without_removing(&self.original)
     }
 
-    /// Whether the partition has the temporary order, which no other client has changed.
+    /// Whether the partition still has the temporary order. It does not if another client has
+    /// changed its replicas.
     pub(super) fn is_in_effect(&self, partition: Partition<'_>) -> bool {
         match partition.removing() {
             [] => partition.replicas() == self.without_removing(&self.temporary),
-            removing => removing == self.removing && partition.replicas() == self.temporary,
+            removing_ids => removing_ids == self.removing && partition.replicas() == self.temporary,
         }
     }
 

@@ -132,7 +132,8 @@ impl Outcome {
         }
     }
 
-    /// Says what has gone wrong, or `None` if the election is planned or has succeeded.
+    /// The message that says what has gone wrong, or `None` if the election is planned or has
+    /// succeeded.
     fn problem(&self) -> Option<String> {
         Some(match self {
             Self::WorseElected(id) => format!(
@@ -150,7 +151,7 @@ impl Outcome {
 impl Replica {
     /// Describes the replica's log, or says why it is unknown.
     fn sentence(&self) -> String {
-        let state = match (&self.answer, self.phase) {
+        let state_text = match (&self.answer, self.phase) {
             (Some(Ok(Ok(log))), _) if self.can_lead => format!("has a log that {log}"),
             (Some(Ok(Ok(log))), _) => format!("cannot lead; the log in its new directory {log}"),
             (Some(Ok(Err(NoLogEnd::Denied))), _) => {
@@ -178,11 +179,11 @@ impl Replica {
         } else {
             ""
         };
-        format!("Broker {} {state}.{isr_remark}", self.broker)
+        format!("Broker {} {state_text}.{isr_remark}", self.broker)
     }
 }
 
-/// What the election of one broker does to the log of another one.
+/// What electing the broker `leader` does to the log of the broker `other`.
 struct ElectionCost {
     leader: i32,
     other: i32,
@@ -196,24 +197,24 @@ impl ElectionCost {
             other,
             damage,
         } = self;
-        let drops = if damage.is_compared {
+        let truncation_text = if damage.is_compared {
             "erases the newest"
         } else {
             "may erase any of the"
         };
         let effects = [
-            (&damage.dropped, drops, "has"),
+            (&damage.dropped, truncation_text, "has"),
             (&damage.trimmed, "erases the oldest", "has"),
             (&damage.revived, "brings back the", "has deleted"),
         ];
         let effects = effects.into_iter().filter(|(range, ..)| !range.is_empty());
         let effects = Vec::from_iter(effects.map(|(range, effect, verb)| {
-            let first = range.start;
-            let last = range.end - 1;
-            let offsets = if first == last {
-                format!("offset {first}")
+            let first_offset = range.start;
+            let last_offset = range.end - 1;
+            let offsets = if first_offset == last_offset {
+                format!("offset {first_offset}")
             } else {
-                format!("offsets {first} to {last}")
+                format!("offsets {first_offset} to {last_offset}")
             };
             format!("{effect} messages that broker {other} {verb}, at {offsets}")
         }));
@@ -224,7 +225,7 @@ impl ElectionCost {
             (false, _) => effects.join(", and "),
         };
 
-        let doubt = match (damage.is_compared, damage.dropped.is_empty()) {
+        let caveat = match (damage.is_compared, damage.dropped.is_empty()) {
             (true, _) => "",
             _ if damage.has_hole => " The log of the elected replica would have a hole.",
             (false, true) => {
@@ -233,17 +234,18 @@ impl ElectionCost {
             }
             (false, false) => " The two logs cannot be compared: no common epoch was found.",
         };
-        format!("Electing broker {leader} {effects}.{doubt}")
+        format!("Electing broker {leader} {effects}.{caveat}")
     }
 
     fn json(&self) -> Value {
-        let range = |range: &Range<i64>| (!range.is_empty()).then_some([range.start, range.end]);
+        let range_json =
+            |range: &Range<i64>| (!range.is_empty()).then_some([range.start, range.end]);
         json!({
             "leader": self.leader,
             "broker": self.other,
-            "dropped": range(&self.damage.dropped),
-            "trimmed": range(&self.damage.trimmed),
-            "revived": range(&self.damage.revived),
+            "dropped": range_json(&self.damage.dropped),
+            "trimmed": range_json(&self.damage.trimmed),
+            "revived": range_json(&self.damage.revived),
             "compared": self.damage.is_compared,
             "text": self.sentence(),
         })
@@ -251,7 +253,8 @@ impl ElectionCost {
 }
 
 impl PartitionElection {
-    /// Whether the chosen broker has not reported its log.
+    /// Whether the chosen broker is only a guess from the metadata, because it has not reported its
+    /// log.
     fn is_guess(&self) -> bool {
         self.choice.is_some_and(|id| self.log_of(id).is_none())
     }
@@ -279,20 +282,23 @@ impl PartitionElection {
         format!("{}: {}.", self.partition, parts.join("; "))
     }
 
-    /// Says which replica stayed in the ISR longest, and why it may still lack messages.
+    /// The text that says which replica stayed in the ISR longest, and why it may still lack
+    /// messages.
     fn isr_sentence(&self) -> String {
-        let Some(longest) = self.longest_in_sync() else {
+        let Some(last_in_sync) = self.longest_in_sync() else {
             return "The metadata log does not show which of the responding replicas stayed in sync \
                     longest: they left the ISR together, or before that log begins."
                 .to_owned();
         };
 
-        let newer = self.replicas.iter().find(|other| {
-            let logs = other.log().zip(longest.log());
-            logs.is_some_and(|(other, longest)| other.seems_newer_than(longest))
+        let newer_replica = self.replicas.iter().find(|other| {
+            let logs = other.log().zip(last_in_sync.log());
+            logs.is_some_and(|(other_log, last_in_sync_log)| {
+                other_log.seems_newer_than(last_in_sync_log)
+            })
         });
-        let warning = match newer.map(|replica| replica.broker) {
-            _ if longest.is_new || !longest.can_lead => {
+        let warning = match newer_replica.map(|replica| replica.broker) {
+            _ if last_in_sync.is_new || !last_in_sync.can_lead => {
                 " But its replica is in a new directory, and may lack messages.".to_owned()
             }
             Some(id) => {
@@ -305,11 +311,12 @@ impl PartitionElection {
             }
             None => String::new(),
         };
-        let id = longest.broker;
+        let id = last_in_sync.broker;
         format!("Of the replicas that responded, broker {id} stayed in sync longest.{warning}")
     }
 
-    /// The sentences that help the operator to weigh the `costs`.
+    /// Text that helps the operator to choose a leader, given the `costs` of the possible
+    /// elections.
     fn hints(&self, costs: &[ElectionCost]) -> Vec<String> {
         let isr_hint = (!costs.is_empty()).then(|| self.isr_sentence());
         let recommendation_hint = self.recommended.map(|id| {
@@ -317,19 +324,20 @@ impl PartitionElection {
                 .replicas
                 .iter()
                 .filter_map(|other| self.damage(id, other.broker));
-            let erased = if damages.all(|damage| damage.dropped.is_empty()) {
+            let truncation_remark = if damages.all(|damage| damage.dropped.is_empty()) {
                 ""
             } else {
                 " Electing it truncates messages that were probably never acknowledged with \
                  acks=all: the leader of a newer epoch did not have them either."
             };
-            format!("The log of broker {id} has the latest epoch.{erased}")
+            format!("The log of broker {id} has the latest epoch.{truncation_remark}")
         });
         isr_hint.into_iter().chain(recommendation_hint).collect()
     }
 
-    /// What electing a leader would do to the other logs, where it is not provably harmless. This
-    /// covers every possible leader while the operator has to choose, and else only the chosen one.
+    /// What electing a leader would do to the other replicas' logs, leaving out the provably
+    /// harmless cases. If the operator still has to choose, the list covers every possible leader;
+    /// otherwise it covers only the chosen leader.
     fn costs(&self) -> Vec<ElectionCost> {
         let needs_operator_choice = matches!(
             self.outcome,
@@ -352,7 +360,8 @@ impl PartitionElection {
         costs.collect()
     }
 
-    /// The brokers whose old logs are unknown, and which the election overwrites all the same.
+    /// The brokers whose original logs are unknown, but will have to follow the log of the new
+    /// leader after the election.
     fn overwritten_unknown_logs(&self) -> impl Iterator<Item = i32> {
         let leader = match self.outcome {
             Outcome::Planned => self.choice,
@@ -404,9 +413,10 @@ impl PartitionElection {
 }
 
 impl Report {
-    /// Whether every partition has a good leader, and every replica order is restored.
+    /// Whether every partition has a leader whose log is no worse than the chosen replica's, and
+    /// every replica order is restored.
     pub fn is_done(&self) -> bool {
-        let mut outcomes = self.cases.iter().map(|case| &case.outcome);
+        let mut outcomes = self.cases.iter().map(|election| &election.outcome);
         self.restored.pending.is_empty()
             && outcomes.all(|outcome| matches!(outcome, Outcome::Online(_)))
     }
@@ -414,14 +424,14 @@ impl Report {
     fn count_outcomes(&self, predicate: fn(&Outcome) -> bool) -> usize {
         self.cases
             .iter()
-            .filter(|case| predicate(&case.outcome))
+            .filter(|election| predicate(&election.outcome))
             .count()
     }
 
     fn summary(&self) -> String {
-        let offline = count(self.cases.len(), "offline partition");
-        let online = self.count_outcomes(|outcome| outcome.leader().is_some());
-        let planned = number(self.count_outcomes(|outcome| *outcome == Outcome::Planned));
+        let offline_text = count(self.cases.len(), "offline partition");
+        let online_count = self.count_outcomes(|outcome| outcome.leader().is_some());
+        let planned_count = number(self.count_outcomes(|outcome| *outcome == Outcome::Planned));
 
         match (self.cases.len(), &self.topic) {
             (0, None) => "Every partition has a leader.".to_owned(),
@@ -431,17 +441,20 @@ impl Report {
             },
             _ if self.is_executed => {
                 let verb = form(
-                    if online == 0 {
+                    if online_count == 0 {
                         self.cases.len()
                     } else {
-                        online
+                        online_count
                     },
                     "has",
                     "have",
                 );
-                format!("{} of {offline} {verb} a leader now.", number(online))
+                format!(
+                    "{} of {offline_text} {verb} a leader now.",
+                    number(online_count)
+                )
             }
-            _ => format!("{planned} of {offline} can get a leader with --execute."),
+            _ => format!("{planned_count} of {offline_text} can get a leader with --execute."),
         }
     }
 
@@ -449,42 +462,43 @@ impl Report {
     pub fn lines(&self, lists_all: bool) -> Vec<String> {
         let mut lines = vec![self.summary()];
 
-        // The partitions with a problem come first, because only a few may be shown.
-        let mut cases = Vec::from_iter(&self.cases);
-        cases.sort_by_key(|case| case.outcome >= Outcome::Planned);
-        let shown = if lists_all { usize::MAX } else { EXAMPLES_MAX };
-        for case in cases.iter().take(shown) {
-            lines.push(case.headline());
-            let replicas = case.replicas.iter();
+        // The partitions with a problem come first, because only the first few are shown without
+        // `--all`.
+        let mut elections = Vec::from_iter(&self.cases);
+        elections.sort_by_key(|election| election.outcome >= Outcome::Planned);
+        let shown_max = if lists_all { usize::MAX } else { EXAMPLES_MAX };
+        for election in elections.iter().take(shown_max) {
+            lines.push(election.headline());
+            let replicas = election.replicas.iter();
             lines.extend(replicas.map(|replica| format!("  {}", replica.sentence())));
-            let costs = case.costs();
+            let costs = election.costs();
             let sentences = costs
                 .iter()
                 .map(ElectionCost::sentence)
-                .chain(case.hints(&costs));
+                .chain(election.hints(&costs));
             lines.extend(sentences.map(|sentence| format!("  {sentence}")));
         }
-        if cases.len() > shown {
-            lines.push(format!("These are the first {shown}; --all lists all."));
+        if elections.len() > shown_max {
+            lines.push(format!("These are the first {shown_max}; --all lists all."));
         }
 
         // The rest of the report covers all partitions, also those that are not shown above.
         let mut partitions_by_outcome = BTreeMap::<_, Vec<_>>::new();
         let mut unknown_log_counts = BTreeMap::new();
-        for case in cases {
+        for election in elections {
             partitions_by_outcome
-                .entry(&case.outcome)
+                .entry(&election.outcome)
                 .or_default()
-                .push(&case.partition);
-            for id in case.overwritten_unknown_logs() {
+                .push(&election.partition);
+            for id in election.overwritten_unknown_logs() {
                 *unknown_log_counts.entry(id).or_insert(0) += 1;
             }
         }
-        lines.extend(unknown_log_counts.into_iter().map(|(id, partitions)| {
+        lines.extend(unknown_log_counts.into_iter().map(|(id, partition_count)| {
             format!(
                 "The old logs of broker {id} are unknown for {}. After the election, messages \
                  that only those logs have are lost, even if their brokers return.",
-                count(partitions, "partition")
+                count(partition_count, "partition")
             )
         }));
         lines.extend(
@@ -502,33 +516,40 @@ impl Report {
         lines
     }
 
-    /// A warning for each guard. It counts all partitions, also those that are not listed.
+    /// A warning for each obstacle that a flag can override. The warnings cover all partitions,
+    /// including those whose details are not shown.
     fn guard_lines(&self) -> Vec<String> {
-        let mut partitions = BTreeMap::<_, Vec<_>>::new();
-        for case in &self.cases {
-            for guard in &case.guards {
-                partitions.entry(*guard).or_default().push(&case.partition);
+        let mut partitions_by_guard = BTreeMap::<_, Vec<_>>::new();
+        for election in &self.cases {
+            for guard in &election.guards {
+                partitions_by_guard
+                    .entry(*guard)
+                    .or_default()
+                    .push(&election.partition);
             }
         }
 
-        let lines = partitions.into_iter().map(|(guard, names)| {
+        let lines = partitions_by_guard.into_iter().map(|(guard, names)| {
             let names = examples(&names, names.len());
             format!("Warning for {names}: {}", guard.sentence())
         });
         lines.collect()
     }
 
-    /// A warning for each affected internal topic of a coordinator, even if none of its partitions
-    /// is shown.
+    /// A warning for each coordinator topic, such as `__consumer_offsets`, that has an offline
+    /// partition. It is given even if the details of that partition are not shown.
     fn coordinator_topic_lines(&self) -> Vec<String> {
-        let mut partitions = BTreeMap::<_, Vec<_>>::new();
-        for case in &self.cases {
-            if let Some(topic) = case.coordinator_topic() {
-                partitions.entry(topic).or_default().push(&case.partition);
+        let mut partitions_by_topic = BTreeMap::<_, Vec<_>>::new();
+        for election in &self.cases {
+            if let Some(topic) = election.coordinator_topic() {
+                partitions_by_topic
+                    .entry(topic)
+                    .or_default()
+                    .push(&election.partition);
             }
         }
 
-        let lines = partitions.into_iter().map(|(topic, names)| {
+        let lines = partitions_by_topic.into_iter().map(|(topic, names)| {
             let names = examples(&names, names.len());
             format!("Warning for {names}: {}", topic.election_risk())
         });
@@ -537,32 +558,35 @@ impl Report {
 
     /// Says which replica orders were restored, and which were not.
     fn restore_lines(&self) -> Vec<String> {
-        let restored = &self.restored;
+        let restore_result = &self.restored;
         let mut lines = Vec::new();
-        let lists = |number| count(number, "replica list");
-        if restored.count > 0 {
-            lines.push(format!("Restored the order of {}.", lists(restored.count)));
+        let format_list_count = |number| count(number, "replica list");
+        if restore_result.count > 0 {
+            lines.push(format!(
+                "Restored the order of {}.",
+                format_list_count(restore_result.count)
+            ));
         }
-        if !restored.changed_by_others.is_empty() {
+        if !restore_result.changed_by_others.is_empty() {
             let names = examples(
-                &restored.changed_by_others,
-                restored.changed_by_others.len(),
+                &restore_result.changed_by_others,
+                restore_result.changed_by_others.len(),
             );
             lines.push(format!(
                 "Not restored, because another client has changed the replicas: {names}."
             ));
         }
 
-        if !restored.pending.is_empty() {
+        if !restore_result.pending.is_empty() {
             lines.push(format!(
                 "{} has the original order of {}. Restore it with --execute, or delete the file \
                  to keep the present order.",
                 self.file,
-                lists(restored.pending.len())
+                format_list_count(restore_result.pending.len())
             ));
         }
         lines.extend(
-            restored
+            restore_result
                 .refusal
                 .iter()
                 .map(|why| format!("  The controller has refused: {why}")),
@@ -571,8 +595,8 @@ impl Report {
     }
 
     pub fn json(&self) -> Json<'_> {
-        let restored = &self.restored;
-        let pending = restored
+        let restore_result = &self.restored;
+        let pending_partitions = restore_result
             .pending
             .iter()
             .map(|reorder| reorder.partition.to_string());
@@ -580,12 +604,12 @@ impl Report {
             "summary": self.summary(),
             "executed": self.is_executed,
             "partitions": null,
-            "restored": restored.count,
+            "restored": restore_result.count,
             "changedByOthers": Value::from_iter(
-                restored.changed_by_others.iter().map(ToString::to_string)
+                restore_result.changed_by_others.iter().map(ToString::to_string)
             ),
-            "unrestored": Value::from_iter(pending),
-            "refusal": restored.refusal,
+            "unrestored": Value::from_iter(pending_partitions),
+            "refusal": restore_result.refusal,
         });
         Json::with_streamed_values(
             short_values,

@@ -1,5 +1,6 @@
 //! Executes the planned elections: reorder the replicas, elect, and restore the order. Kafka's
-//! requests carry no precondition, so each one follows a fresh read of the metadata.
+//! requests cannot be made conditional on the partition's state, so the metadata is read again
+//! before each request.
 
 use kraftd_common::Failure;
 use kraftd_core::controller::RECORDS_PER_OPERATION_MAX;
@@ -11,10 +12,11 @@ use super::reorder::Reorder;
 use crate::facts::listed::PartitionName;
 use crate::facts::quorum::QuorumView;
 
-/// The most partitions in one request to the controller.
+/// The maximum number of partitions in one request to the controller.
 const BATCH_SIZE: usize = RECORDS_PER_OPERATION_MAX / 2;
 
-/// For each partition of a request, the controller's reason if it has refused the change.
+/// One item for each partition of a request: the controller's error message if it has refused the
+/// change, else `None`.
 pub type Refusals = Vec<Option<String>>;
 
 /// The IO that the elections need: requests to the active controller, and a file that keeps the
@@ -22,8 +24,9 @@ pub type Refusals = Vec<Option<String>>;
 pub trait Admin {
     /// Reads the committed metadata.
     fn read(&mut self) -> Result<Image, Failure>;
-    /// Durably replaces the file of the reorders that still have to be undone.
-    fn save(&mut self, lists: &[Reorder]) -> Result<(), Failure>;
+    /// Durably replaces the content of the file that lists the replica orders that must still be
+    /// restored.
+    fn save(&mut self, reorders: &[Reorder]) -> Result<(), Failure>;
     /// Sends AlterPartitionReassignments with these target replicas.
     fn reassign(&mut self, targets: &[(&PartitionName, Vec<i32>)]) -> Result<Refusals, Failure>;
     /// Sends ElectLeaders for an unclean election of these partitions.
@@ -37,102 +40,114 @@ pub struct RestoreResult {
     pub count: usize,
     /// The partitions whose replicas another client has changed meanwhile. They are left alone.
     pub changed_by_others: Vec<PartitionName>,
-    /// The reorders that are not undone yet, and so stay in the file.
+    /// The reorders that are not undone yet. They stay in the file that [`Admin::save`] writes.
     pub pending: Vec<Reorder>,
     /// The controller's reason for refusing to undo one of the pending reorders.
     pub refusal: Option<String>,
 }
 
-/// Undoes those of the `reorders` that are still in effect in `image`, which must be fresh.
+/// Restores the original replica order of each partition in `reorders` that still has its temporary
+/// order. `image` must have just been read. The results are added to `restore_result`.
 pub fn restore(
     admin: &mut impl Admin,
     image: &Image,
     reorders: Vec<Reorder>,
-    restored: &mut RestoreResult,
+    restore_result: &mut RestoreResult,
 ) -> Result<(), Failure> {
-    let mut to_undo = Vec::new();
+    let mut reorders_to_undo = Vec::new();
     for reorder in reorders {
         let index = PartitionId(reorder.partition.index);
         let Some(partition) = image.partition(reorder.topic_id, index) else {
             continue;
         };
         if reorder.is_in_effect(partition.state) {
-            to_undo.push(Reorder {
+            reorders_to_undo.push(Reorder {
                 partition: PartitionName::of(partition.topic, partition.index),
                 ..reorder
             });
         } else if !reorder.is_undone(partition.state) {
-            restored.changed_by_others.push(reorder.partition);
+            restore_result.changed_by_others.push(reorder.partition);
         }
     }
 
-    for batch in to_undo.chunks(BATCH_SIZE) {
+    for batch in reorders_to_undo.chunks(BATCH_SIZE) {
         let targets = batch
             .iter()
             .map(|reorder| (&reorder.partition, reorder.original_target()));
         let targets = Vec::from_iter(targets);
         for (reorder, refusal) in batch.iter().zip(admin.reassign(&targets)?) {
             if refusal.is_some() {
-                restored.pending.push(reorder.clone());
-                restored.refusal = refusal;
+                restore_result.pending.push(reorder.clone());
+                restore_result.refusal = refusal;
             } else {
-                restored.count += 1;
+                restore_result.count += 1;
             }
         }
     }
-    admin.save(&restored.pending)
+    admin.save(&restore_result.pending)
 }
 
-/// Elects the leaders of the planned `cases`, which are based on the image `at_plan`.
+/// Executes each of the `elections` whose outcome is `Planned`, and updates its outcome.
+/// `plan_image` is the metadata from which the elections were planned.
 ///
-/// After a failure, the temporary order stays in place. The election may still happen late, and
-/// would take the wrong replica in the original order.
+/// If a request fails, this returns without restoring the original replica orders. An election
+/// request that has failed may still take effect later, and with the original order it would elect
+/// the wrong replica.
 pub fn execute(
     admin: &mut impl Admin,
-    at_plan: &Image,
-    cases: &mut [PartitionElection],
-    restored: &mut RestoreResult,
+    plan_image: &Image,
+    elections: &mut [PartitionElection],
+    restore_result: &mut RestoreResult,
 ) -> Result<(), Failure> {
-    let mut planned = Vec::from_iter(
-        cases
+    let mut planned_elections = Vec::from_iter(
+        elections
             .iter_mut()
-            .filter(|case| case.outcome == Outcome::Planned),
+            .filter(|election| election.outcome == Outcome::Planned),
     );
-    for batch in planned.chunks_mut(BATCH_SIZE) {
-        let mut remaining = Vec::from_iter(batch.iter_mut().map(|case| &mut **case));
+    for batch in planned_elections.chunks_mut(BATCH_SIZE) {
+        let mut valid_elections = Vec::from_iter(batch.iter_mut().map(|election| &mut **election));
         let image = admin.read()?;
-        remaining.retain_mut(|case| case.confirm_plan(at_plan, &image, Stage::BeforeReorder));
+        valid_elections
+            .retain_mut(|election| election.confirm_plan(plan_image, &image, Stage::BeforeReorder));
 
         // Save the original orders first, so that a later run can restore them after a crash.
-        let reorders = Vec::from_iter(remaining.iter().filter_map(|case| case.reorder.clone()));
+        let reorders = Vec::from_iter(
+            valid_elections
+                .iter()
+                .filter_map(|election| election.reorder.clone()),
+        );
         if !reorders.is_empty() {
-            admin.save(&[&restored.pending[..], &reorders].concat())?;
+            admin.save(&[&restore_result.pending[..], &reorders].concat())?;
             let targets = reorders
                 .iter()
                 .map(|reorder| (&reorder.partition, reorder.temporary_target()));
             let targets = Vec::from_iter(targets);
-            let reordered = remaining.iter_mut().filter(|case| case.reorder.is_some());
-            for (case, refusal) in reordered.zip(admin.reassign(&targets)?) {
-                case.outcome = refusal.map_or(Outcome::Planned, Outcome::Refused);
+            let reordered_elections = valid_elections
+                .iter_mut()
+                .filter(|election| election.reorder.is_some());
+            for (election, refusal) in reordered_elections.zip(admin.reassign(&targets)?) {
+                election.outcome = refusal.map_or(Outcome::Planned, Outcome::Refused);
             }
 
             let image = admin.read()?;
-            remaining.retain_mut(|case| {
-                case.outcome == Outcome::Planned
-                    && case.confirm_plan(at_plan, &image, Stage::AfterReorder)
+            valid_elections.retain_mut(|election| {
+                election.outcome == Outcome::Planned
+                    && election.confirm_plan(plan_image, &image, Stage::AfterReorder)
             });
         }
 
         // The response does not name the new leader, so the outcome comes from the metadata.
-        let partitions = Vec::from_iter(remaining.iter().map(|case| &case.partition));
+        let partitions = Vec::from_iter(valid_elections.iter().map(|election| &election.partition));
         let refusals = admin.elect_unclean(&partitions)?;
         let image = admin.read()?;
-        for (case, refusal) in remaining.into_iter().zip(refusals) {
-            let failure = refusal.map_or(Outcome::Changed, Outcome::Refused);
-            case.outcome = case.outcome_if_online(&image).unwrap_or(failure);
+        for (election, refusal) in valid_elections.into_iter().zip(refusals) {
+            let offline_outcome = refusal.map_or(Outcome::Changed, Outcome::Refused);
+            election.outcome = election
+                .outcome_if_online(&image)
+                .unwrap_or(offline_outcome);
         }
 
-        restore(admin, &image, reorders, restored)?;
+        restore(admin, &image, reorders, restore_result)?;
     }
     Ok(())
 }
@@ -149,8 +164,8 @@ impl PartitionElection {
     fn outcome_if_online(&self, image: &Image) -> Option<Outcome> {
         let partition = image.partition(self.topic_id, PartitionId(self.partition.index))?;
 
-        // A reassignment removes the chosen replica only after the others have caught up with it.
-        // So if that replica is gone, the present leader is not worse.
+        // If the chosen replica has left the partition, the present leader cannot be worse: a
+        // reassignment removes a replica only after the others have caught up with it.
         let choice = self
             .choice
             .filter(|id| partition.state.replicas().contains(id));
@@ -163,47 +178,61 @@ impl PartitionElection {
         }
     }
 
-    /// Returns whether the plan still holds in `current`. If it does not, sets the final outcome.
-    fn confirm_plan(&mut self, at_plan: &Image, current: &Image, stage: Stage) -> bool {
-        let is_valid = self.is_plan_valid(at_plan, current, stage) == Some(true);
+    /// Returns whether the planned election is still valid in `current_image`. If it is not, this
+    /// sets the final outcome.
+    fn confirm_plan(&mut self, plan_image: &Image, current_image: &Image, stage: Stage) -> bool {
+        let is_valid = self.is_plan_valid(plan_image, current_image, stage) == Some(true);
         if !is_valid {
-            self.outcome = self.outcome_if_online(current).unwrap_or(Outcome::Changed);
+            self.outcome = self
+                .outcome_if_online(current_image)
+                .unwrap_or(Outcome::Changed);
         }
         is_valid
     }
 
-    /// Whether the partition and its brokers are as they were when the logs were compared, and the
-    /// choice would still win. `None` if the partition is gone or has no choice.
-    fn is_plan_valid(&self, at_plan: &Image, current: &Image, stage: Stage) -> Option<bool> {
+    /// Whether the partition and its brokers are unchanged since the logs were compared, and an
+    /// election would still elect the chosen broker. `None` if the partition is gone or no broker
+    /// was chosen.
+    fn is_plan_valid(
+        &self,
+        plan_image: &Image,
+        current_image: &Image,
+        stage: Stage,
+    ) -> Option<bool> {
         let index = PartitionId(self.partition.index);
-        let old = at_plan.partition(self.topic_id, index)?.state;
-        let partition = current.partition(self.topic_id, index)?;
-        let new = partition.state;
+        let old_state = plan_image.partition(self.topic_id, index)?.state;
+        let partition = current_image.partition(self.topic_id, index)?;
+        let new_state = partition.state;
 
         let has_expected_replicas = match &self.reorder {
-            Some(reorder) if stage == Stage::AfterReorder => reorder.is_in_effect(new),
-            _ => new.replicas() == old.replicas() && new.removing() == old.removing(),
+            Some(reorder) if stage == Stage::AfterReorder => reorder.is_in_effect(new_state),
+            _ => {
+                new_state.replicas() == old_state.replicas()
+                    && new_state.removing() == old_state.removing()
+            }
         };
         let replica_state = |image: &Image, partition, id| {
             let broker = image.broker(NodeId(id))?;
             let is_online = image.has_online_replica(partition, id);
             Some((broker.epoch, broker.is_active(), is_online))
         };
-        let is_replica_unchanged =
-            |id: &i32| replica_state(at_plan, old, *id) == replica_state(current, new, *id);
+        let is_replica_unchanged = |id: &i32| {
+            replica_state(plan_image, old_state, *id)
+                == replica_state(current_image, new_state, *id)
+        };
         let order_at_election = match &self.reorder {
             Some(reorder) => &reorder.temporary[..],
-            None => new.replicas(),
+            None => new_state.replicas(),
         };
 
-        // The plan has already considered the controller's static config. Only the metadata can
-        // have changed since, so the rules need no facts about the quorum.
-        let no_quorum_facts = QuorumView::default();
-        let rules = no_quorum_facts.rules(current);
+        // The election rules here use only the metadata. The controller's static config was already
+        // considered when the election was planned, and only the metadata can have changed since.
+        let empty_quorum_view = QuorumView::default();
+        let rules = empty_quorum_view.rules(current_image);
         Some(
             has_expected_replicas
-                && new.leader_epoch() == old.leader_epoch()
-                && old.replicas().iter().all(is_replica_unchanged)
+                && new_state.leader_epoch() == old_state.leader_epoch()
+                && old_state.replicas().iter().all(is_replica_unchanged)
                 && check_wins(rules, partition, order_at_election, self.choice?).is_ok(),
         )
     }
