@@ -1,6 +1,7 @@
-//! Tracks the controller's access that the metadata leaves in doubt, so that only a broker can
-//! confirm it: whether the credentials work, and whether they may read the topics whose ACLs do not
-//! clearly allow that.
+//! Tracks which of the controller's permissions the metadata cannot confirm, so that they must be
+//! tested at a broker. There are two kinds: whether the controller's credentials work, and whether
+//! it may read a topic whose ACLs do not clearly allow that. This file calls each such question a
+//! *doubt*.
 //!
 //! Each doubt is identified by its [`Terms`], a hash of the ACLs or credentials that decide it. An
 //! update reads only the topics and ACLs that have changed.
@@ -19,38 +20,43 @@ use super::rights::{
 /// The topics that have the same ACLs, so that an access test on one of them counts for all.
 struct TopicGroup {
     topic_count: usize,
-    /// The slot in the image of the topic that is tested for the group.
+    /// The image's slot (its index in the table of topics) of the topic that is tested for the
+    /// group.
     example_slot: usize,
     /// The name of the topic that is tested for the group.
     example_name: Arc<str>,
 }
 
-/// The controller's credentials and topic permissions that the metadata cannot confirm. Each such
-/// doubt needs an access test at a broker.
+/// The controller's credentials and topic permissions that the metadata cannot confirm. Each of
+/// these *doubts* must be cleared by an access test at a broker.
 #[derive(Default)]
 pub struct AccessDoubts {
     /// The hash of the controller's credentials. `None` before the first update.
     credentials: Option<Terms>,
-    /// The topics that the ACLs do not clearly allow the controller to read, by the hash of their
-    /// ACLs.
+    /// The topics that the ACLs do not clearly allow the controller to read, grouped by the hash of
+    /// their ACLs.
     groups: BTreeMap<Terms, TopicGroup>,
-    /// For each topic slot of the image, the group of its topic, if it is in one. In a cluster
-    /// without ACLs, one topic stands for all.
+    /// For each topic slot of the image, the key of the topic's group in `groups`, if the topic is
+    /// in a group. In a cluster without ACLs, only one topic is tracked, and its test counts for
+    /// all.
     terms_by_slot: Vec<Option<Terms>>,
-    /// The doubts that no access test has cleared yet. The set may also hold some cleared ones.
+    /// The hashes of the credentials and ACLs that no access test has confirmed yet. The set may
+    /// also hold some confirmed hashes.
     unconfirmed: BTreeSet<Terms>,
     topic_terms: TopicTerms,
     /// The topics and ACLs at the last update, against which the next update finds the changes.
     last_seen: Option<(TopicSet, Acls)>,
 }
 
-/// The doubts that one update adds and removes. A doubt that is removed and added again is in
-/// neither set, so its access test stays valid.
+/// The hashes of credentials and ACLs that one update adds to and removes from those that need an
+/// access test. A hash that is removed and added again is in neither set, so its access test stays
+/// valid.
 #[derive(Default)]
 struct DoubtChanges {
     added: BTreeSet<Terms>,
     removed: BTreeSet<Terms>,
-    /// The groups that need a new example topic, because the old one was deleted or has other ACLs.
+    /// The topic groups that need a new topic to test, because the old topic was deleted or its
+    /// ACLs have changed.
     without_example: BTreeSet<Terms>,
 }
 
@@ -75,8 +81,9 @@ impl AccessDoubts {
         doubts
     }
 
-    /// Brings the doubts up to date with `image`, for the same user as before. The `trials` forget
-    /// what they had confirmed about ACLs that no longer exist. Returns whether the doubts have
+    /// Recomputes from `image` which credentials and ACLs need an access test. `user` must be the
+    /// same as in earlier calls. Results about credentials or ACLs that no longer exist are removed
+    /// from `trials`, the access tests by broker id. Returns whether the set of needed tests has
     /// changed.
     pub fn update(
         &mut self,
@@ -85,20 +92,21 @@ impl AccessDoubts {
         trials: &mut BTreeMap<i32, Trial>,
     ) -> bool {
         let mut changes = DoubtChanges::default();
-        let credentials = terms_of_credentials(image, user);
-        if let Some(old) = self.credentials.replace(credentials) {
-            changes.remove(old);
+        let credentials_hash = terms_of_credentials(image, user);
+        if let Some(old_hash) = self.credentials.replace(credentials_hash) {
+            changes.remove(old_hash);
         }
-        changes.add(credentials);
+        changes.add(credentials_hash);
 
-        // Without ACLs, one topic stands for all. So only an update between two states with ACLs
-        // can be limited to the topics that have changed.
-        let last_seen = self
+        // Reread only the changed topics if both the old and the new image have ACLs. For an image
+        // without ACLs, only one topic is tracked, so the groups must be built again.
+        let previous_metadata = self
             .last_seen
             .replace((image.topic_set(), image.acls().clone()));
         let has_acls = |acls: &Acls| !acls.by_id().is_empty();
-        let comparable = last_seen.filter(|(_, acls)| has_acls(acls) && has_acls(image.acls()));
-        match comparable.and_then(|(topics, acls)| changed_slots(&topics, &acls, image)) {
+        let diff_base =
+            previous_metadata.filter(|(_, acls)| has_acls(acls) && has_acls(image.acls()));
+        match diff_base.and_then(|(topics, acls)| changed_slots(&topics, &acls, image)) {
             Some(slots) => {
                 for slot in slots {
                     self.reread_topic(image, slot, user, &mut changes);
@@ -134,14 +142,16 @@ impl AccessDoubts {
             return;
         }
 
-        // Without ACLs, one topic stands for all. Only one with a leader can be tested.
-        let with_leader = topics.clone().find(|(_, topic)| has_leader(*topic));
-        if let Some((slot, _)) = with_leader.or_else(|| topics.next()) {
+        // Without ACLs, a test on one topic counts for all. Prefer a topic with a leader, because
+        // no other can be tested.
+        let online_topic = topics.clone().find(|(_, topic)| has_leader(*topic));
+        if let Some((slot, _)) = online_topic.or_else(|| topics.next()) {
             self.reread_topic(image, slot, user, changes);
         }
     }
 
-    /// Moves the topic in `slot` from its old group to the one for its present ACLs, if any.
+    /// Removes the topic in `slot` from its old group. If its present ACLs need an access test,
+    /// adds it to the group for those ACLs.
     fn reread_topic(
         &mut self,
         image: &Image,
@@ -149,15 +159,15 @@ impl AccessDoubts {
         user: Option<&str>,
         changes: &mut DoubtChanges,
     ) {
-        if let Some(old) = self.terms_by_slot.get_mut(slot).and_then(Option::take)
-            && let Some(group) = self.groups.get_mut(&old)
+        if let Some(old_terms) = self.terms_by_slot.get_mut(slot).and_then(Option::take)
+            && let Some(group) = self.groups.get_mut(&old_terms)
         {
             group.topic_count -= 1;
             if group.topic_count == 0 {
-                self.groups.remove(&old);
-                changes.remove(old);
+                self.groups.remove(&old_terms);
+                changes.remove(old_terms);
             } else if group.example_slot == slot {
-                changes.without_example.insert(old);
+                changes.without_example.insert(old_terms);
             }
         }
 
@@ -185,62 +195,64 @@ impl AccessDoubts {
         group.topic_count += 1;
     }
 
-    /// Picks a new example topic for the groups `without_example`, and for those whose example is
-    /// offline, because only a topic with a leader can be tested.
-    fn replace_examples(&mut self, image: &Image, without_example: &BTreeSet<Terms>) {
+    /// Picks a new topic to test for each of the `groups_without_example`. Also does so for each
+    /// group whose test topic is offline, because only a topic with a leader can be tested.
+    fn replace_examples(&mut self, image: &Image, groups_without_example: &BTreeSet<Terms>) {
         let has_offline_example = |group: &TopicGroup| {
             group.topic_count > 1
                 && !image
                     .topic_in_slot(group.example_slot)
                     .is_some_and(has_leader)
         };
-        let mut needing_example = without_example.clone();
+        let mut groups_to_update = groups_without_example.clone();
         if image.leaderless_count() > 0 {
-            let offline = self
+            let offline_groups = self
                 .groups
                 .iter()
                 .filter(|(_, group)| has_offline_example(group));
-            needing_example.extend(offline.map(|(terms, _)| *terms));
+            groups_to_update.extend(offline_groups.map(|(terms, _)| *terms));
         }
 
-        // An offline topic serves as the example only until one with a leader is found.
+        // Take the group's first topic that has a leader. If there is none, an offline topic
+        // remains as the topic to test.
         for (slot, terms) in self.terms_by_slot.iter().enumerate() {
-            if needing_example.is_empty() {
+            if groups_to_update.is_empty() {
                 return;
             }
-            if let Some(terms) = terms.filter(|terms| needing_example.contains(terms))
+            if let Some(terms) = terms.filter(|terms| groups_to_update.contains(terms))
                 && let Some(topic) = image.topic_in_slot(slot)
                 && let Some(group) = self.groups.get_mut(&terms)
             {
                 group.example_slot = slot;
                 group.example_name = topic.shared_name();
                 if has_leader(topic) {
-                    needing_example.remove(&terms);
+                    groups_to_update.remove(&terms);
                 }
             }
         }
     }
 
-    /// Chooses what a short access test at this broker reads: a few of its topics, and one topic
-    /// for each unconfirmed doubt that it can clear. `taken` has the doubts that the simultaneous
-    /// tests of other brokers cover; this adds the chosen ones.
+    /// Chooses the topics that a short access test at this broker reads: a few that the broker
+    /// leads, and one for each unconfirmed set of ACLs that can be tested there. `claimed_terms`
+    /// has the ACL hashes that concurrent tests at other brokers already cover; this function adds
+    /// the hashes that it chooses.
     pub fn short_trial_sample(
         &mut self,
         image: &Image,
         offset: Offset,
         broker: &Broker,
         user: Option<&str>,
-        taken: &mut BTreeSet<Terms>,
+        claimed_terms: &mut BTreeSet<Terms>,
     ) -> Sample {
-        let mut doubted = Vec::new();
+        let mut partitions_to_test = Vec::new();
         for terms in &self.unconfirmed {
-            if doubted.len() == PATTERNS_PER_TRIAL_MAX {
+            if partitions_to_test.len() == PATTERNS_PER_TRIAL_MAX {
                 break;
             }
             if let Some(partition) = self.example_led_by(image, *terms, broker)
-                && taken.insert(*terms)
+                && claimed_terms.insert(*terms)
             {
-                doubted.push(partition);
+                partitions_to_test.push(partition);
             }
         }
 
@@ -249,12 +261,13 @@ impl AccessDoubts {
             offset,
             broker,
             user,
-            doubted.into_iter(),
+            partitions_to_test.into_iter(),
             &mut self.topic_terms,
         )
     }
 
-    /// A partition that `broker` leads, of the example topic of the group with these terms.
+    /// A partition that `broker` leads, in the topic that is tested for the group with the ACL hash
+    /// `terms`.
     fn example_led_by<'a>(
         &self,
         image: &'a Image,
@@ -266,40 +279,41 @@ impl AccessDoubts {
         partitions.find(|partition| partition.state.leader() == broker.id.0)
     }
 
-    /// Clears the doubts that a finished access test has confirmed. The `trial` forgets its results
-    /// that concern no present doubt.
+    /// Marks the credentials and ACLs that a finished access test has passed as confirmed. Also
+    /// removes from `trial` the results about credentials and ACLs that no longer need a test.
     pub fn record_trial(&mut self, trial: &mut Trial) {
-        let is_doubt =
+        let needs_test =
             |terms: &Terms| self.groups.contains_key(terms) || self.credentials == Some(*terms);
-        trial.passed.retain(is_doubt);
+        trial.passed.retain(needs_test);
         for terms in &trial.passed {
             self.unconfirmed.remove(terms);
         }
     }
 
-    /// Recomputes the unconfirmed doubts, so that only these `trials` count from here on. This
-    /// reads all doubts.
+    /// Recomputes which credentials and ACLs are unconfirmed, counting only the access tests in
+    /// `trials`. This iterates over all topic groups.
     pub fn reset_to_trials(&mut self, trials: &BTreeMap<i32, Trial>) {
-        let unconfirmed = self.all().filter(|terms| !has_passed(trials, *terms));
-        self.unconfirmed = unconfirmed.collect();
+        let unconfirmed_terms = self.all().filter(|terms| !has_passed(trials, *terms));
+        self.unconfirmed = unconfirmed_terms.collect();
     }
 
-    /// All doubts, whether an access test has cleared them or not.
+    /// The hashes of all credentials and ACLs that need an access test, whether or not they have
+    /// passed it.
     pub fn all(&self) -> impl Iterator<Item = Terms> {
         self.groups.keys().chain(&self.credentials).copied()
     }
 
-    /// For each doubt that none of the `trials` has cleared, the name of an affected topic. The
-    /// item for the credentials is `None`.
+    /// What has not passed any of the access tests in `trials` yet. An item is the name of a topic
+    /// for each untested set of ACLs, or `None` for untested credentials.
     pub fn untried<'a>(
         &'a self,
         trials: &'a BTreeMap<i32, Trial>,
     ) -> impl Iterator<Item = Option<&'a str>> {
-        let unconfirmed = self
+        let unconfirmed_terms = self
             .unconfirmed
             .iter()
             .filter(|terms| !has_passed(trials, **terms));
-        unconfirmed.map(|terms| Some(&*self.groups.get(terms)?.example_name))
+        unconfirmed_terms.map(|terms| Some(&*self.groups.get(terms)?.example_name))
     }
 }
 
@@ -311,11 +325,11 @@ fn has_leader(topic: TopicRef<'_>) -> bool {
     topic.partitions().any(|(_, state)| state.leader() >= 0)
 }
 
-/// The slots whose topic, or whose topic's ACLs, may differ between the old `topics` and `acls` and
-/// the new `image`. `None` if any topic may be affected.
-fn changed_slots(topics: &TopicSet, acls: &Acls, image: &Image) -> Option<BTreeSet<usize>> {
-    let mut slots = BTreeSet::from_iter(topics.changed_slots(&image.topic_set()));
-    for acl in acls.changed(image.acls()) {
+/// The slots of the topics that may have changed, or whose ACLs may have changed, between
+/// `old_topics` and `old_acls` and the new `image`. `None` if any topic may be affected.
+fn changed_slots(old_topics: &TopicSet, old_acls: &Acls, image: &Image) -> Option<BTreeSet<usize>> {
+    let mut slots = BTreeSet::from_iter(old_topics.changed_slots(&image.topic_set()));
+    for acl in old_acls.changed(image.acls()) {
         match AclScope::of(acl) {
             AclScope::NoTopic => {}
             AclScope::Topic(name) => slots.extend(image.slot_of(name)),

@@ -8,13 +8,15 @@ use kraftd_core::controller::safeguards::exempting_partitions;
 use kraftd_core::image::Image;
 use kraftd_core::types::format::{form, list};
 
-/// The most broker ids that are named, so that the text fits into a controller's report.
+/// The maximum number of broker ids in the text about the exemption, so that the text fits into a
+/// controller's report.
 const NAMED_MAX: usize = 100;
 
 /// The brokers that are exempt from crash detection, and a topic that causes it.
 pub struct CrashDetectionExemption {
     brokers: BTreeSet<i32>,
-    /// The alphabetically first of the causing topics, so that all voters name the same one.
+    /// A topic that causes the exemption. It is the first in alphabetical order, so that all voters
+    /// name the same topic.
     topic: String,
 }
 
@@ -39,15 +41,19 @@ impl CrashDetectionExemption {
         Some(Self { brokers, topic })
     }
 
-    /// Says which brokers are exempt, and why.
+    /// Text for the user that says which brokers are exempt, and why.
     pub(super) fn clause(&self) -> String {
-        let count = self.brokers.len();
+        let broker_count = self.brokers.len();
         format!(
             "after a crash of {} {}{}, leaders fail over only after the session timeout, as with \
              the Java controller, because a topic such as {} allows unclean elections",
-            form(count, "broker", "brokers"),
+            form(broker_count, "broker", "brokers"),
             list(self.brokers.iter().take(NAMED_MAX)),
-            if count > NAMED_MAX { " and more" } else { "" },
+            if broker_count > NAMED_MAX {
+                " and more"
+            } else {
+                ""
+            },
             self.topic
         )
     }

@@ -1,5 +1,5 @@
-//! Decides which protections are on at one controller. That depends on its config, and on its
-//! trials: the requests with which it tests its access to each broker.
+//! Decides which protections are on at one controller. That depends on the controller's config, and
+//! on its access tests (`Trial`): the requests with which it checks its permissions at each broker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,23 +29,23 @@ use crate::facts::subject;
 /// new disk. A broker with exactly one log directory needs no such ids. This reads all partitions.
 pub fn brokers_without_directory_ids(image: &Image) -> Vec<i32> {
     let brokers = image.brokers().values();
-    let needing_ids = brokers.filter(|broker| broker.directories.len() != 1);
-    let mut candidates = Vec::from_iter(needing_ids.map(|broker| broker.id.0));
+    let brokers_needing_ids = brokers.filter(|broker| broker.directories.len() != 1);
+    let mut candidates = Vec::from_iter(brokers_needing_ids.map(|broker| broker.id.0));
     if candidates.is_empty() {
         return Vec::new();
     }
 
-    let mut without_ids = Vec::new();
+    let mut affected_broker_ids = Vec::new();
     for partition in image.partitions() {
         let directories = partition.state.directories();
         for (id, directory) in partition.state.replicas().iter().zip(directories.iter()) {
             if *directory == DIR_MIGRATING {
-                without_ids.extend(candidates.extract_if(.., |candidate| candidate == id));
+                affected_broker_ids.extend(candidates.extract_if(.., |candidate| candidate == id));
             }
         }
     }
-    without_ids.sort_unstable();
-    without_ids
+    affected_broker_ids.sort_unstable();
+    affected_broker_ids
 }
 
 const SAME_MODE_REMEDY: &str = "Give all voters the same release and the same \
@@ -65,7 +65,7 @@ struct Limitation {
     remedy: String,
 }
 
-/// `Ok` if a condition of a protection is met.
+/// The result of checking one precondition of a protection. It is `Ok` if the precondition is met.
 type CheckResult = Result<(), Shortfall>;
 
 fn not_on(force: Force, reason: impl Into<String>, remedy: impl Into<String>) -> CheckResult {
@@ -76,15 +76,20 @@ fn not_on(force: Force, reason: impl Into<String>, remedy: impl Into<String>) ->
     })
 }
 
-/// Passes if the operator has enabled an optional protection. `setting` says how to enable it.
-fn check_enabled(is_enabled: bool, setting: &str) -> CheckResult {
+/// Returns `Ok` if the operator has enabled an optional protection. `config_hint` tells the user
+/// which config enables it.
+fn check_enabled(is_enabled: bool, config_hint: &str) -> CheckResult {
     if is_enabled {
         return Ok(());
     }
-    not_on(Force::Unused, "it is optional", format!("Set {setting}."))
+    not_on(
+        Force::Unused,
+        "it is optional",
+        format!("Set {config_hint}."),
+    )
 }
 
-/// Whether a protection needs READ on the topics, or does without it.
+/// Whether a protection needs the READ permission on the topics.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum TopicRead {
     Needed,
@@ -98,8 +103,8 @@ pub struct ProtectionEvidence<'a> {
     pub user: Option<&'a str>,
     /// The static config of this controller's authorizer, if it has one.
     pub authorizer: Option<&'a AuthorizerRules>,
-    /// The result of testing each broker, by broker id. A broker without an entry is not tested
-    /// yet.
+    /// The result of the controller's access test at each broker, by broker id. A broker without an
+    /// entry has not been tested yet.
     pub trials: &'a BTreeMap<i32, Trial>,
     pub doubts: &'a AccessDoubts,
     /// The brokers with a replica that has no directory id, from [`brokers_without_directory_ids`].
@@ -114,7 +119,7 @@ impl ProtectionEvidence<'_> {
     }
 
     fn standing(&self, protection: Protection) -> Standing {
-        let standing = |force, reason, remedy| Standing {
+        let make_standing = |force, reason, remedy| Standing {
             protection,
             force,
             reason,
@@ -124,13 +129,13 @@ impl ProtectionEvidence<'_> {
         match self.check(protection) {
             Ok(()) => {
                 let limitation = self.limitation(protection).unwrap_or_default();
-                standing(Force::On, limitation.reason, limitation.remedy)
+                make_standing(Force::On, limitation.reason, limitation.remedy)
             }
             Err(_) if self.is_opted_out(protection) => {
                 let reason = format!("{PROTECTIONS}=false");
-                standing(Force::Unused, reason, SAME_MODE_REMEDY.to_owned())
+                make_standing(Force::Unused, reason, SAME_MODE_REMEDY.to_owned())
             }
-            Err(shortfall) => standing(shortfall.force, shortfall.reason, shortfall.remedy),
+            Err(shortfall) => make_standing(shortfall.force, shortfall.reason, shortfall.remedy),
         }
     }
 
@@ -155,14 +160,16 @@ impl ProtectionEvidence<'_> {
         }
     }
 
-    /// The limitation if brokers deny DESCRIBE_CONFIGS on topics, which `setting-diverged` needs.
+    /// Describes the limitation that brokers deny DESCRIBE_CONFIGS on some topics, which the check
+    /// `setting-diverged` needs. `None` if no such denial applies.
     fn denied_topic_configs(&self) -> Option<Limitation> {
         let image = self.policy.image;
         let denials = self.trials().flat_map(|trial| &trial.denied_to_checks);
-        let names = denials.flat_map(|denied| &denied.topics);
-        let mut topics = BTreeSet::from_iter(names.map(String::as_str));
+        let denied_names = denials.flat_map(|denial| &denial.topics);
+        let mut topics = BTreeSet::from_iter(denied_names.map(String::as_str));
 
-        // The access test can be a minute older than an ACL that the operator has added.
+        // Leave out the topics that are deleted, or that an ACL allows by now. The operator may
+        // have added that ACL after the access test, which can be a minute old.
         topics.retain(|topic| {
             image.topic_by_name(topic).is_some()
                 && !rights::may_describe_configs(image.acls(), self.user, topic)
@@ -182,11 +189,11 @@ impl ProtectionEvidence<'_> {
         Some(Limitation { reason, remedy })
     }
 
-    /// The limitation if brokers deny DESCRIBE on the groups with which `coordinator-failed` probes
-    /// them.
+    /// Describes the limitation that brokers deny DESCRIBE on the made-up groups with which the
+    /// check `coordinator-failed` probes the group coordinators. `None` if no such denial applies.
     fn denied_probe_groups(&self) -> Option<Limitation> {
         let mut denials = self.trials().flat_map(|trial| &trial.denied_to_checks);
-        let group = denials.find_map(|denied| denied.group)?;
+        let group = denials.find_map(|denial| denial.group)?;
         if rights::may_describe_group(self.policy.image.acls(), self.user, group) {
             return None;
         }
@@ -199,8 +206,8 @@ impl ProtectionEvidence<'_> {
         Some(Limitation { reason, remedy })
     }
 
-    /// Whether the operator has turned the protections off, and has not asked for this one through
-    /// its own config.
+    /// Whether the operator has turned all protections off, and has not turned this protection on
+    /// again with a config that is specific to it.
     fn is_opted_out(&self, protection: Protection) -> bool {
         let policy = self.policy;
         let keys = [BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER];
@@ -221,7 +228,8 @@ impl ProtectionEvidence<'_> {
         !policy.protections_enabled() && !is_requested
     }
 
-    /// Decides whether a protection is on, by the conditions that it needs.
+    /// Checks the preconditions of a protection. Returns `Ok` if the protection is on, else the
+    /// first unmet precondition.
     fn check(&self, protection: Protection) -> CheckResult {
         let policy = self.policy;
         match protection {
@@ -255,7 +263,8 @@ impl ProtectionEvidence<'_> {
         }
     }
 
-    /// Fails unless `is_on`, and then names the config `key` as what turns the protection off.
+    /// Returns `Ok` if `is_on`. Otherwise the error says that the config `key` turns the protection
+    /// off, and advises removing that config.
     fn check_config(&self, key: &str, is_on: bool) -> CheckResult {
         if is_on {
             return Ok(());
@@ -284,31 +293,32 @@ impl ProtectionEvidence<'_> {
         )
     }
 
-    /// The state is unknown until the access test at each active broker has the result that is
-    /// needed.
+    /// Returns `Ok` if each active broker has an access test for which `has_result` holds.
+    /// Otherwise the protection's state is unknown.
     fn check_all_brokers_tried(&self, has_result: impl Fn(&Trial) -> bool) -> CheckResult {
         if self.active_brokers().next().is_none() {
             return not_on(Force::Unknown, "no broker is running", "");
         }
 
         let lacks_result = |id: &i32| !self.trials.get(id).is_some_and(&has_result);
-        let untried = Vec::from_iter(self.active_brokers().filter(lacks_result));
-        if untried.is_empty() {
+        let untested_brokers = Vec::from_iter(self.active_brokers().filter(lacks_result));
+        if untested_brokers.is_empty() {
             return Ok(());
         }
-        let reason = format!("{} not responded yet", brokers_have(&untried));
+        let reason = format!("{} not responded yet", brokers_have(&untested_brokers));
         not_on(Force::Unknown, reason, "")
     }
 
-    /// Crash detection needs a port of each broker that the controller can connect to.
+    /// Checks that crash detection is enabled, and that the controller can connect to a port of
+    /// each broker.
     fn check_crash_detection(&self) -> CheckResult {
         self.check_config(CRASH_DETECTION, self.policy.detects_crashes())?;
 
-        let unreachable = self.brokers_with(|trial| trial.has_open_port == Some(false));
-        if !unreachable.is_empty() {
+        let unreachable_brokers = self.brokers_with(|trial| trial.has_open_port == Some(false));
+        if !unreachable_brokers.is_empty() {
             let reason = format!(
                 "{} no listener that the controller can reach",
-                brokers_have(&unreachable)
+                brokers_have(&unreachable_brokers)
             );
             return not_on(
                 Force::Off,
@@ -319,17 +329,17 @@ impl ProtectionEvidence<'_> {
         self.check_all_brokers_tried(|trial| trial.has_open_port.is_some())
     }
 
-    /// The protection against replaced disks needs a directory id for each replica, and no config
-    /// that lets an empty replica lead.
+    /// Checks the protection against replaced disks. Each replica must have a directory id, and no
+    /// config may allow an empty replica to lead.
     fn check_replaced_disks(&self) -> CheckResult {
         self.check_config(
             TRUSTED_DISKS,
             self.policy.trusted_disks().0.is_none_or(str::is_empty),
         )?;
-        let unclean = self.policy.value(UNCLEAN_ELECTION_CONFIG);
+        let unclean_election_value = self.policy.value(UNCLEAN_ELECTION_CONFIG);
         self.check_config(
             UNCLEAN_ELECTION_CONFIG,
-            unclean.is_none_or(|text| !text.eq_ignore_ascii_case("true")),
+            unclean_election_value.is_none_or(|text| !text.eq_ignore_ascii_case("true")),
         )?;
 
         if !metadata_version(self.policy.image).directory_assignment() {
@@ -346,7 +356,8 @@ impl ProtectionEvidence<'_> {
         not_on(Force::Off, reason, "Restart these brokers, one at a time.")
     }
 
-    /// The monitoring of brokers must not be turned off, and its queries must work.
+    /// Checks that the monitoring of brokers is not turned off, and that its queries to the brokers
+    /// work.
     fn check_broker_monitoring(&self, topic_read: TopicRead) -> CheckResult {
         self.check_config(
             SICK_ACTION,
@@ -355,23 +366,28 @@ impl ProtectionEvidence<'_> {
         self.check_log_queries(topic_read)
     }
 
-    /// The controller must be able to query the logs on each active broker.
+    /// Checks that the controller can query the logs on each active broker.
     fn check_log_queries(&self, topic_read: TopicRead) -> CheckResult {
         self.check_config(COMPARE_MS, self.policy.sends_queries())?;
 
-        // Report the first obstacle, together with all brokers that have one of the same kind.
+        // Report the first reason why a query fails, and name all brokers at which queries fail for
+        // the same kind of reason.
         let mut obstacles = self.trials().filter_map(|trial| trial.obstacle.as_ref());
-        let matters = |obstacle: &&Obstacle| {
+        let is_relevant = |obstacle: &&Obstacle| {
             topic_read == TopicRead::Needed || !matches!(obstacle, Obstacle::NoRead(_))
         };
-        if let Some(first) = obstacles.find(matters) {
-            let kind = Some(std::mem::discriminant(first));
+        if let Some(first_obstacle) = obstacles.find(is_relevant) {
+            let kind = Some(std::mem::discriminant(first_obstacle));
             let has_same_kind =
                 |trial: &Trial| trial.obstacle.as_ref().map(std::mem::discriminant) == kind;
-            return self.explain_obstacle(first, &brokers_have(&self.brokers_with(has_same_kind)));
+            return self.explain_obstacle(
+                first_obstacle,
+                &brokers_have(&self.brokers_with(has_same_kind)),
+            );
         }
 
-        // The lack of an obstacle proves nothing until a broker has been asked about a topic.
+        // No query has failed, but that proves nothing until some broker has been asked about a
+        // topic.
         self.check_all_brokers_tried(|_| true)?;
         let has_answered = |trial: &Trial| trial.has_read == Some(true) || trial.obstacle.is_some();
         if self.brokers_with(has_answered).is_empty() {
@@ -382,33 +398,36 @@ impl ProtectionEvidence<'_> {
             );
         }
 
-        // Any remaining obstacle is a denied READ, which this protection does not need.
+        // If an access test has still failed, the broker has only denied READ, which this
+        // protection does not need.
         if self.trials().any(|trial| trial.obstacle.is_some()) {
             return Ok(());
         }
         self.check_current_acls_tried()
     }
 
-    /// The state is unknown while ACLs or credentials have changed that no access test has covered
-    /// since.
+    /// Returns `Ok` if the controller has tested its access with its current credentials and the
+    /// current ACLs. If either has changed since the last access test, the protection's state is
+    /// unknown.
     fn check_current_acls_tried(&self) -> CheckResult {
-        let untested = match self.doubts.untried(self.trials).max() {
+        let test_target = match self.doubts.untried(self.trials).max() {
             None => return Ok(()),
             Some(None) => "its credentials".to_owned(),
             Some(Some(topic)) => format!("the topic {topic}"),
         };
-        let reason = format!("the controller has not tested {untested} with the current ACLs yet");
+        let reason =
+            format!("the controller has not tested {test_target} with the current ACLs yet");
         let remedy = "Try again in a few seconds. Only a topic with a leader can be tested.";
         not_on(Force::Unknown, reason, remedy)
     }
 
-    /// Each broker must let the controller describe its log directories and its config.
+    /// Checks that each broker lets the controller describe its log directories and its config.
     fn check_cluster_access(&self) -> CheckResult {
-        let denying = self.brokers_with(Trial::denies_cluster);
-        if !denying.is_empty() {
+        let denying_brokers = self.brokers_with(Trial::denies_cluster);
+        if !denying_brokers.is_empty() {
             let reason = format!(
                 "{} denied the controller DESCRIBE or DESCRIBE_CONFIGS on the cluster",
-                brokers_have(&denying)
+                brokers_have(&denying_brokers)
             );
             return not_on(
                 Force::Off,
@@ -419,13 +438,14 @@ impl ProtectionEvidence<'_> {
         self.check_all_brokers_tried(|trial| trial.shows_disks.is_some())
     }
 
-    /// The fix for a denied permission. `remedy` writes the advice about ACLs.
-    fn acl_remedy(&self, remedy: impl FnOnce(&PermissionAdvisor<'_>) -> String) -> String {
-        // An ACL for a client without credentials would be an ACL for everyone.
+    /// The advice for a permission that a broker has denied. It is the ACL advice from
+    /// `write_advice`, unless the controller has no credentials.
+    fn acl_remedy(&self, write_advice: impl FnOnce(&PermissionAdvisor<'_>) -> String) -> String {
+        // Advise credentials first: an ACL for an unauthenticated client would apply to everyone.
         if self.policy.value(BROKER_CLIENT_CONFIG).is_none() {
             return credentials_remedy();
         }
-        remedy(&PermissionAdvisor {
+        write_advice(&PermissionAdvisor {
             acls: self.policy.image.acls(),
             user: self.user,
             denies_without_acl: rights::denies_without_acl(self.authorizer, self.trials()),
@@ -437,9 +457,9 @@ impl ProtectionEvidence<'_> {
         self.active_brokers().filter_map(|id| self.trials.get(&id))
     }
 
-    /// Turns an obstacle into a reason and a fix. `who` names the brokers, as in "brokers 1, 2
-    /// have".
-    fn explain_obstacle(&self, obstacle: &Obstacle, who: &str) -> CheckResult {
+    /// Returns the error, with a reason and a fix, for an `obstacle` that makes queries to some
+    /// brokers fail. `reason_prefix` names those brokers, as in "brokers 1, 2 have".
+    fn explain_obstacle(&self, obstacle: &Obstacle, reason_prefix: &str) -> CheckResult {
         let (problem, remedy) = match (obstacle, self.policy.value(BROKER_CLIENT_LISTENER)) {
             (Obstacle::NoListener, None) => {
                 ("no PLAINTEXT listener".to_owned(), credentials_remedy())
@@ -476,8 +496,8 @@ impl ProtectionEvidence<'_> {
                 format!("Open that port, or name another listener in {BROKER_CLIENT_LISTENER}."),
             ),
             (Obstacle::NoDescribe(_) | Obstacle::NoRead(_), _) => {
-                let denied = self.trials().flat_map(Trial::denied_topics);
-                let topics = BTreeSet::from_iter(denied.map(String::as_str));
+                let denied_names = self.trials().flat_map(Trial::denied_topics);
+                let topics = BTreeSet::from_iter(denied_names.map(String::as_str));
                 let names = examples(&Vec::from_iter(&topics), topics.len());
                 let noun = form(topics.len(), "topic", "topics");
                 (
@@ -487,7 +507,7 @@ impl ProtectionEvidence<'_> {
             }
         };
 
-        not_on(Force::Off, format!("{who} {problem}"), remedy)
+        not_on(Force::Off, format!("{reason_prefix} {problem}"), remedy)
     }
 }
 

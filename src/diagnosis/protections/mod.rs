@@ -28,7 +28,7 @@ pub struct ProtectionTable {
     java_voters: BTreeSet<NodeId>,
 }
 
-/// Protections that the same voters lack, or have only in part, for the same reason.
+/// A group of protections that are off, unknown or limited at the same voters for the same reason.
 pub struct ProtectionGap<'a> {
     /// The state, the reason and the fix, which are the same for all these voters and protections.
     pub example: &'a Standing,
@@ -37,7 +37,7 @@ pub struct ProtectionGap<'a> {
 }
 
 impl ProtectionGap<'_> {
-    /// A clause such as `best-copy is off at voters 1, 2`.
+    /// Text such as `best-copy is off at voters 1, 2`.
     pub fn headline(&self) -> String {
         let names = list(self.protections.iter().map(|protection| protection.name()));
         let verb = form(self.protections.len(), "is", "are");
@@ -50,10 +50,10 @@ impl ProtectionGap<'_> {
 impl ProtectionTable {
     /// Builds the table from what the voters have reported about themselves.
     pub fn from_quorum(quorum: &QuorumView) -> Self {
-        let column = |id: NodeId| {
-            let reported = quorum.protections.get(&id);
-            // These values fill in for each protection that the voter has not reported.
-            let (force, reason, remedy) = match reported {
+        let states_of_voter = |id: NodeId| {
+            let reported_states = quorum.protections.get(&id);
+            // The state, reason and fix to use for each protection that the voter has not reported.
+            let (force, reason, remedy) = match reported_states {
                 _ if quorum.java_voters.contains(&id) => {
                     (Force::Off, "it runs the Java controller", SWITCH_TO_KRAFTD)
                 }
@@ -70,7 +70,9 @@ impl ProtectionTable {
             };
 
             Vec::from_iter(Protection::ALL.map(|protection| {
-                let mut standings = reported.into_iter().flat_map(|standings| standings.iter());
+                let mut standings = reported_states
+                    .into_iter()
+                    .flat_map(|standings| standings.iter());
                 let standing = standings.find(|standing| standing.protection == protection);
                 standing.cloned().unwrap_or_else(|| Standing {
                     protection,
@@ -82,11 +84,11 @@ impl ProtectionTable {
         };
 
         let ids = quorum.voters.iter().map(|voter| voter.key.id);
-        // Only kraftd reports its protections, so a voter with a report does not run Java.
+        // Only kraftd reports its protections, so a voter with a report is not a Java controller.
         let mut java_voters = BTreeSet::from_iter(quorum.java_voters.iter().copied());
         java_voters.retain(|id| !quorum.protections.contains_key(id));
         Self {
-            columns: ids.map(|id| (id, column(id))).collect(),
+            columns: ids.map(|id| (id, states_of_voter(id))).collect(),
             java_voters,
         }
     }
@@ -103,36 +105,39 @@ impl ProtectionTable {
     fn row(&self, protection: Protection) -> impl Iterator<Item = (NodeId, &Standing)> {
         self.columns
             .iter()
-            .map(move |(id, column)| (*id, &column[protection as usize]))
+            .map(move |(id, voter_states)| (*id, &voter_states[protection as usize]))
     }
 
-    /// Whether the operator has turned the protections off for the whole quorum: a kraftd voter
-    /// says so, and each other voter agrees, runs the Java controller, or has not responded.
+    /// Whether the operator has turned the protections off for the whole quorum. At least one
+    /// kraftd voter must report that they are turned off. Each other voter must report the same,
+    /// run the Java controller, or not have responded.
     fn is_opted_out(&self) -> bool {
-        let has_opted_out = |column: &Vec<Standing>| {
-            let mut defaults = column
+        let has_opted_out = |voter_states: &Vec<Standing>| {
+            let mut default_protections = voter_states
                 .iter()
                 .filter(|standing| !standing.protection.is_optional());
-            defaults.any(|standing| standing.force == Force::Unused)
+            default_protections.any(|standing| standing.force == Force::Unused)
         };
-        let agrees = |(id, column): (&NodeId, &Vec<Standing>)| {
-            let is_silent = column
+        let agrees = |(id, voter_states): (&NodeId, &Vec<Standing>)| {
+            let is_unreported = voter_states
                 .iter()
                 .all(|standing| standing.force == Force::Unknown);
-            has_opted_out(column) || self.is_java(*id) || is_silent
+            has_opted_out(voter_states) || self.is_java(*id) || is_unreported
         };
         self.columns.values().any(has_opted_out) && self.columns.iter().all(agrees)
     }
 
-    /// Whether all voters should have this protection. One that is not on by default is expected as
-    /// soon as any voter has it on, unless it only reports problems.
+    /// Whether all voters should have this protection. A protection that is on by default is
+    /// expected unless the operator has opted out. Any protection is also expected once some voter
+    /// has it on, unless that protection only reports problems.
     fn is_expected(&self, protection: Protection) -> bool {
         let is_on = |(_, standing): (_, &Standing)| standing.force == Force::On;
         let is_default = !protection.is_optional() && !self.is_opted_out();
         is_default || (!protection.is_report() && self.row(protection).any(is_on))
     }
 
-    /// The expected protections that are not on. Those whose state is unknown come last.
+    /// The protections that should be on but are not, grouped by voters and reason. The groups
+    /// whose state is unknown come last.
     pub fn gaps(&self) -> Vec<ProtectionGap<'_>> {
         self.group_by_reason(|id, standing| match standing.force {
             Force::On => false,
@@ -142,34 +147,38 @@ impl ProtectionTable {
         })
     }
 
-    /// The protections that are on, but do not cover everything. They cause no finding.
+    /// The protections that are on, but have a limitation, such as brokers that they do not cover.
+    /// A limitation causes no finding.
     pub fn limits(&self) -> Vec<ProtectionGap<'_>> {
         self.group_by_reason(|_, standing| {
             standing.force == Force::On && !standing.reason.is_empty()
         })
     }
 
-    /// Groups the cells of the table that `is_wanted` selects, so that each reason is printed once.
+    /// Groups the pairs of a voter and a protection that `is_wanted` selects, so that each reason
+    /// is printed only once.
     fn group_by_reason(
         &self,
         is_wanted: impl Fn(NodeId, &Standing) -> bool,
     ) -> Vec<ProtectionGap<'_>> {
-        let mut gaps = Vec::<ProtectionGap<'_>>::new();
+        let mut groups = Vec::<ProtectionGap<'_>>::new();
         for protection in Protection::ALL {
-            let mut ungrouped = Vec::from_iter(self.row(protection));
-            ungrouped.retain(|(id, standing)| is_wanted(*id, standing));
+            let mut ungrouped_voters = Vec::from_iter(self.row(protection));
+            ungrouped_voters.retain(|(id, standing)| is_wanted(*id, standing));
 
-            // Take out the voters with one reason, and merge them with an equal group of an earlier
-            // protection.
-            while let Some(&(_, example)) = ungrouped.first() {
-                let alike = ungrouped.extract_if(.., |(_, other)| other.is_alike(example));
-                let voters = Vec::from_iter(alike.map(|(id, _)| id));
-                let is_same = |gap: &&mut ProtectionGap<'_>| {
-                    gap.voters == voters && gap.example.is_alike(example)
+            // Take out all voters that have the same state and reason as the first. If an earlier
+            // protection has a group with the same voters and reason, add this protection to that
+            // group.
+            while let Some(&(_, example)) = ungrouped_voters.first() {
+                let matching_voters =
+                    ungrouped_voters.extract_if(.., |(_, other)| other.is_alike(example));
+                let voters = Vec::from_iter(matching_voters.map(|(id, _)| id));
+                let is_same_group = |group: &&mut ProtectionGap<'_>| {
+                    group.voters == voters && group.example.is_alike(example)
                 };
-                match gaps.iter_mut().find(is_same) {
-                    Some(gap) => gap.protections.push(protection),
-                    None => gaps.push(ProtectionGap {
+                match groups.iter_mut().find(is_same_group) {
+                    Some(group) => group.protections.push(protection),
+                    None => groups.push(ProtectionGap {
                         example,
                         voters,
                         protections: vec![protection],
@@ -178,8 +187,8 @@ impl ProtectionTable {
             }
         }
 
-        gaps.sort_by_key(|gap| gap.example.force == Force::Unknown);
-        gaps
+        groups.sort_by_key(|group| group.example.force == Force::Unknown);
+        groups
     }
 
     fn is_java(&self, id: NodeId) -> bool {
@@ -199,7 +208,7 @@ impl ProtectionTable {
     }
 
     pub fn json(&self) -> Value {
-        let row = |protection: Protection| {
+        let to_json = |protection: Protection| {
             let voters = self.row(protection).map(|(id, standing)| {
                 let Standing {
                     force,
@@ -216,12 +225,13 @@ impl ProtectionTable {
                 "voters": Value::from_iter(voters),
             })
         };
-        json!({"state": self.overall_state().name(), "protections": Protection::ALL.map(row)})
+        json!({"state": self.overall_state().name(), "protections": Protection::ALL.map(to_json)})
     }
 }
 
 impl QuorumView {
-    /// The state of a protection that this voter has reported, if it has reported one.
+    /// The state of `protection` as this voter has reported it. `None` if the voter has not
+    /// reported it.
     pub fn protection_state_at(&self, voter: NodeId, protection: Protection) -> Option<Force> {
         let mut standings = self.protections.get(&voter)?.iter();
         let standing = standings.find(|standing| standing.protection == protection)?;
@@ -239,18 +249,18 @@ impl QuorumView {
 pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
     let quorum = subject.quorum();
     let mut voters = quorum.voters.iter();
-    let has_kraftd = voters.any(|voter| quorum.protections.contains_key(&voter.key.id));
+    let has_kraftd_voter = voters.any(|voter| quorum.protections.contains_key(&voter.key.id));
 
     // A cluster without kraftd controllers expects no protection, and a single broker needs none.
-    if !has_kraftd || subject.image().brokers().len() <= 1 {
+    if !has_kraftd_voter || subject.image().brokers().len() <= 1 {
         return None;
     }
 
     let table = ProtectionTable::from_quorum(quorum);
     let mut gaps = table.gaps();
     gaps.retain(|gap| gap.example.force != Force::Unknown);
-    let more = if gaps.len() > 1 { ", and more" } else { "" };
-    let text = format!("Not protected: {}{more}.", gaps.first()?.headline());
+    let more_suffix = if gaps.len() > 1 { ", and more" } else { "" };
+    let text = format!("Not protected: {}{more_suffix}.", gaps.first()?.headline());
     let advice = "`kraftd protections` shows the reasons and the fixes.";
     Some(Finding::advice(Check::ProtectionOff, text, advice))
 }

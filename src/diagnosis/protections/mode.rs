@@ -1,4 +1,5 @@
-//! Shows that the operator has turned the protections off. That is a choice, and so no finding.
+//! Shows that the operator has turned the protections off. That is deliberate, so it is reported as
+//! a mode and not as a finding.
 
 use std::fmt;
 
@@ -11,7 +12,8 @@ use crate::facts::subject::Subject;
 
 /// The mode in which kraftd elects partition leaders as the Java controller does.
 pub(crate) struct ProtectionsOff {
-    /// The configs that still make kraftd depart from Kafka in this mode, with their values.
+    /// The configs, with their values, that make kraftd behave differently from the Java controller
+    /// even though the protections are off.
     exceptions: Vec<(&'static str, String)>,
 }
 
@@ -21,14 +23,14 @@ impl ProtectionsOff {
         let policy = subject.safeguard_policy();
         let quorum = subject.quorum();
 
-        // A leader of release 0.5.0 ignores the opt-out. That shows in its report, which then does
-        // not call this protection unused.
-        let reported = quorum
+        // An active controller of release 0.5.0 ignores the config that turns the protections off.
+        // It then reports the protection against replaced disks as on or off, instead of as unused.
+        let reported_state = quorum
             .leader
             .and_then(|id| quorum.protection_state_at(id, Protection::ReplacedDisks));
-        let is_ignored = policy.is_off_by_opt_out(TRUSTED_DISKS)
-            && matches!(reported, Some(Force::On | Force::Off));
-        if policy.protections_enabled() || is_ignored {
+        let is_opt_out_ignored = policy.is_off_by_opt_out(TRUSTED_DISKS)
+            && matches!(reported_state, Some(Force::On | Force::Off));
+        if policy.protections_enabled() || is_opt_out_ignored {
             return None;
         }
 

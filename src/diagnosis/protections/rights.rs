@@ -24,21 +24,23 @@ use crate::facts::meter::GROUP_PREFIX;
 
 /// Each access test at a broker reads up to this many topics that the broker leads.
 const SAMPLED_TOPICS_MAX: usize = 8;
-/// An access test picks its topics from the first this many partitions that the broker leads.
+/// An access test picks its topics from the partitions that the broker leads, and looks at no more
+/// than this many partitions.
 const SCANNED_PARTITIONS_MAX: usize = 2_000;
-/// The most additional topics that an access test reads because of their ACLs. They all fit into
-/// one query.
+/// The maximum number of additional topics that an access test reads, one for each ACL resource
+/// pattern that may deny the controller. That many topics still fit into one query.
 pub const PATTERNS_PER_TRIAL_MAX: usize = 1_000;
-/// Topic names with which to test what a broker does if no ACL matches. The topics need not exist,
-/// because a broker checks the ACLs first. No prefix matches two of these names.
+/// Topic names with which to test whether a broker allows access if no ACL matches. The topics need
+/// not exist, because a broker checks the ACLs first. The names start with different characters, so
+/// a prefixed ACL matches at most one of them.
 const PROBE_TOPICS: [&str; 3] = ["kraftd-probe", "probe-kraftd", "0-kraftd-probe"];
-/// The length at which a remedy stops naming topics, because the remedies of all protections must
-/// fit into a node's report.
+/// The length in bytes at which an advised `kafka-acls.sh` command gets no further `--topic`
+/// options. The advice for all protections must fit into a node's report.
 const OPTIONS_BYTES_MAX: usize = 4_000;
 const READ_OPERATIONS: [Operation; 2] = [Operation::Describe, Operation::Read];
 const DESCRIBE_OPERATIONS: [Operation; 2] = [Operation::Describe, Operation::DescribeConfigs];
-/// The group on which DESCRIBE is tested. It has the prefix of the groups that the check
-/// `coordinator-failed` invents.
+/// The group id on which DESCRIBE is tested. It has the same prefix as the made-up groups with
+/// which the check `coordinator-failed` probes the group coordinators.
 const PROBE_GROUP: &str = "kraftd-probe-trial";
 const FIRST_ACL_DOC: &str = "docs/security.md#the-first-acl-on-a-resource";
 
@@ -68,7 +70,7 @@ fn acl_verdict<'a>(
     operations: impl IntoIterator<Item = Operation>,
     resource: Resource<'a>,
 ) -> AclVerdict<'a> {
-    // Only the entries of `User:*` match the empty name.
+    // An unknown user gets the empty name, which only the ACLs for `User:*` match.
     let principal = Principal {
         name: user.unwrap_or_default().to_owned(),
         ..Principal::default()
@@ -76,8 +78,8 @@ fn acl_verdict<'a>(
     let principal_name = principal.to_string();
     let (kind, name) = resource.parts();
 
-    // The controller's address is unknown, so assume the worst: an ACL for one host counts only if
-    // it denies.
+    // The controller's IP address is unknown, so assume the worst: an ACL for a specific host
+    // applies if it is a DENY, and does not apply if it is an ALLOW.
     let may_apply = |acl: &Acl| acl.host == WILDCARD || acl.permission_type != ALLOW;
     let mut verdict = user.map_or(AclVerdict::Undecided, |_| AclVerdict::Allowed);
     for operation in operations {
@@ -112,8 +114,9 @@ impl<'a> AclScope<'a> {
 
 /// Computes the [`Terms`] of topics: a hash of all ACLs that match a topic.
 ///
-/// Thousands of ACLs can share a prefix or the wildcard, so their hash is cached. After a change of
-/// such an ACL, the caller must start with a new value.
+/// Thousands of ACLs can have the same prefix or the wildcard, so the hash of each such pattern is
+/// cached. If a prefixed or wildcard ACL changes, the caller must replace this cache with an empty
+/// one.
 #[derive(Default)]
 pub(super) struct TopicTerms {
     wildcard_hash: Option<u64>,
@@ -166,39 +169,42 @@ pub(super) fn terms_of_credentials(image: &Image, user: Option<&str>) -> Terms {
     let acls = image.acls();
     let mut hasher = DefaultHasher::new();
 
-    // While the cluster's ACLs clearly allow the access, a change of them needs no new access test.
+    // Hash the cluster's ACLs only if they do not clearly allow the access. While they do, changing
+    // them needs no new access test.
     let verdict = acl_verdict(acls, user, DESCRIBE_OPERATIONS, Resource::Cluster);
     let is_allowed = matches!(verdict, AclVerdict::Allowed);
     let deciding_acls =
         (!is_allowed).then(|| Vec::from_iter(matching_acls(acls, Resource::Cluster)));
     deciding_acls.hash(&mut hasher);
 
-    // A new SCRAM password comes with a new salt.
+    // Hash the SCRAM salt to detect a new password, which always comes with a new salt.
     for (_, credential) in user.into_iter().flat_map(|name| image.scram_of(name)) {
         credential.salt.hash(&mut hasher);
     }
     Terms(hasher.finish())
 }
 
-/// Chooses what a full access test at this broker reads: a few of its topics, and one topic for
-/// each resource pattern whose ACLs may deny the user. Patterns that have `passed` before come
-/// last. `offset` is the last offset of the image.
+/// Chooses the topics that a full access test at this broker reads: a few that the broker leads,
+/// and one for each ACL resource pattern that may deny the user. A pattern whose ACL hash is in
+/// `passed_terms` has passed an earlier test, and gets the lowest priority. `offset` is the last
+/// offset of the image.
 pub fn full_trial_sample(
     image: &Image,
     offset: Offset,
     broker: &Broker,
     user: Option<&str>,
-    passed: &BTreeSet<Terms>,
+    passed_terms: &BTreeSet<Terms>,
 ) -> Sample {
     let acls = image.acls();
-    let mut terms = TopicTerms::default();
+    let mut acl_hasher = TopicTerms::default();
     let mut last_topic = None;
     let mut seen_patterns = BTreeSet::new();
-    let mut untested = Vec::new();
-    let mut passed_before = Vec::new();
-    let mut config_topics = BTreeSet::new();
+    let mut untested_partitions = Vec::new();
+    let mut tested_partitions = Vec::new();
+    let mut describe_configs_topics = BTreeSet::new();
 
-    // Without any ACL, all topics are alike, and the few that every access test reads are enough.
+    // Without any ACL, all topics have the same permissions, so the loop is skipped. The few topics
+    // that `sample_including` adds are then enough.
     let has_acls = !acls.by_id().is_empty();
     for partition in partitions_led_by(image, broker).take_while(|_| has_acls) {
         if last_topic == Some(partition.topic.id()) {
@@ -206,34 +212,44 @@ pub fn full_trial_sample(
         }
         last_topic = Some(partition.topic.id());
 
-        // The topics with the same narrowest pattern have the same ACLs.
+        // Test one topic for each narrowest matching pattern, because topics that share that
+        // pattern have the same ACLs.
         let name = partition.topic.name();
         if !seen_patterns.insert(Pattern::matching(acls, name).min()) {
             continue;
         }
 
-        if config_topics.len() < PATTERNS_PER_TRIAL_MAX && !may_describe_configs(acls, user, name) {
-            config_topics.insert(name.to_owned());
+        if describe_configs_topics.len() < PATTERNS_PER_TRIAL_MAX
+            && !may_describe_configs(acls, user, name)
+        {
+            describe_configs_topics.insert(name.to_owned());
         }
-        if let Some(topic_terms) = terms.terms_if_in_doubt(acls, user, name) {
-            if passed.contains(&topic_terms) {
-                passed_before.push(partition);
+        if let Some(topic_terms) = acl_hasher.terms_if_in_doubt(acls, user, name) {
+            if passed_terms.contains(&topic_terms) {
+                tested_partitions.push(partition);
             } else {
-                untested.push(partition);
+                untested_partitions.push(partition);
             }
         }
-        if untested.len() == PATTERNS_PER_TRIAL_MAX {
+        if untested_partitions.len() == PATTERNS_PER_TRIAL_MAX {
             break;
         }
     }
 
-    let doubted = untested
+    let partitions_to_test = untested_partitions
         .into_iter()
-        .chain(passed_before)
+        .chain(tested_partitions)
         .take(PATTERNS_PER_TRIAL_MAX);
-    let mut sample = sample_including(image, offset, broker, user, doubted, &mut terms);
+    let mut sample = sample_including(
+        image,
+        offset,
+        broker,
+        user,
+        partitions_to_test,
+        &mut acl_hasher,
+    );
     sample.check_resources = Some(CheckResources {
-        topics: Vec::from_iter(config_topics),
+        topics: Vec::from_iter(describe_configs_topics),
         group: Some(PROBE_GROUP),
     });
     sample
@@ -264,32 +280,42 @@ fn partitions_led_by<'a>(
     partitions.map(|(_, partition)| partition)
 }
 
-/// Builds the sample for an access test from the `doubted` partitions and a few topics that the
-/// broker leads.
+/// Builds the description of what an access test reads: the `partitions_to_test`, and a few more
+/// topics that the broker leads.
 pub(super) fn sample_including<'a>(
     image: &'a Image,
     offset: Offset,
     broker: &Broker,
     user: Option<&str>,
-    doubted: impl Iterator<Item = FoundPartition<'a>>,
-    terms: &mut TopicTerms,
+    partitions_to_test: impl Iterator<Item = FoundPartition<'a>>,
+    acl_hasher: &mut TopicTerms,
 ) -> Sample {
-    // Pick evenly spaced topics, add the doubted ones, and keep one partition of each topic.
-    let mut led = Vec::from_iter(partitions_led_by(image, broker).take(SCANNED_PARTITIONS_MAX));
-    led.dedup_by_key(|partition| partition.topic.id());
-    let step = led.len().div_ceil(SAMPLED_TOPICS_MAX).max(1);
-    let chosen = led.into_iter().step_by(step).chain(doubted);
-    let by_topic = BTreeMap::from_iter(chosen.map(|partition| (partition.topic.name(), partition)));
+    // Pick evenly spaced topics among those that the broker leads, and add `partitions_to_test`.
+    // Keep one partition of each topic.
+    let mut led_partitions =
+        Vec::from_iter(partitions_led_by(image, broker).take(SCANNED_PARTITIONS_MAX));
+    led_partitions.dedup_by_key(|partition| partition.topic.id());
+    let step = led_partitions.len().div_ceil(SAMPLED_TOPICS_MAX).max(1);
+    let chosen_partitions = led_partitions
+        .into_iter()
+        .step_by(step)
+        .chain(partitions_to_test);
+    let partition_by_topic =
+        BTreeMap::from_iter(chosen_partitions.map(|partition| (partition.topic.name(), partition)));
 
     let acls = image.acls();
     let lacks_acl = |name: &&str| has_no_acl(acls, Resource::Topic(name));
-    let queries = by_topic
+    let queries = partition_by_topic
         .values()
         .map(|partition| queried_partition(*partition, [Question::Details]));
     Sample {
-        terms: Vec::from_iter(by_topic.keys().map(|name| terms.terms_of(acls, name))),
+        terms: Vec::from_iter(
+            partition_by_topic
+                .keys()
+                .map(|name| acl_hasher.terms_of(acls, name)),
+        ),
         login: terms_of_credentials(image, user),
-        has_unlisted_topic: by_topic.keys().any(lacks_acl),
+        has_unlisted_topic: partition_by_topic.keys().any(lacks_acl),
         is_cluster_unlisted: has_no_acl(acls, Resource::Cluster),
         probe: PROBE_TOPICS.into_iter().find(lacks_acl),
         partitions: Vec::from_iter(queries),
@@ -307,13 +333,13 @@ enum Pattern<'a> {
 }
 
 impl<'a> Pattern<'a> {
-    /// The patterns with an ACL that match the topic, possibly repeated.
+    /// The resource patterns of the ACLs that match the topic. A pattern can occur more than once.
     fn matching(acls: &'a Acls, topic: &'a str) -> impl Iterator<Item = Self> {
-        // Asking for no user reads only a few ACLs of each pattern. Thousands of users may have an
-        // ACL for all topics.
-        let no_user = [""; 2];
+        // Pass principals that match no ACL, so that the lookup reads only a few ACLs of each
+        // pattern. Otherwise it could read thousands: many users may have an ACL for all topics.
+        let no_principals = [""; 2];
         let (kind, name) = Resource::Topic(topic).parts();
-        acls.matching_for_principals(kind, name, Some(no_user))
+        acls.matching_for_principals(kind, name, Some(no_principals))
             .map(Self::of)
     }
 
@@ -330,13 +356,14 @@ impl<'a> Pattern<'a> {
 pub(super) struct PermissionAdvisor<'a> {
     pub acls: &'a Acls,
     pub user: Option<&'a str>,
-    /// Whether a resource without an ACL is known to be denied, so that a first ACL locks nobody
-    /// out.
+    /// Whether the brokers are known to deny access to a resource that has no ACL. If so, adding
+    /// the first ACL to a resource locks nobody out.
     pub denies_without_acl: bool,
 }
 
-/// Whether `allow.everyone.if.no.acl.found` is false, as far as anyone has seen: a broker has
-/// denied a resource without an ACL, and neither a broker nor this controller allows one.
+/// Whether `allow.everyone.if.no.acl.found` appears to be false everywhere. That requires that some
+/// broker has denied access to a resource without an ACL, that no broker has allowed such access,
+/// and that this controller's own config does not allow it.
 pub(super) fn denies_without_acl<'a>(
     local_rules: Option<&AuthorizerRules>,
     trials: impl Iterator<Item = &'a Trial>,
@@ -363,8 +390,9 @@ impl PermissionAdvisor<'_> {
         }
     }
 
-    /// The advice if DESCRIBE on the probe groups is denied. No client has a group with their
-    /// prefix, so even the first ACL on it locks nobody out.
+    /// The advice if DESCRIBE is denied on the made-up groups with which kraftd probes the group
+    /// coordinators. No client's group has their prefix, so even the first ACL on that prefix locks
+    /// nobody out.
     pub(super) fn remedy_for_probe_groups(&self) -> String {
         let group = Resource::Group(PROBE_GROUP);
         match acl_verdict(self.acls, self.user, [Operation::Describe], group) {
@@ -376,20 +404,23 @@ impl PermissionAdvisor<'_> {
         }
     }
 
-    /// The advice if `operation` is denied on the topics `denied`.
+    /// The advice if brokers have denied `operation` on the `denied_topics`.
     pub(super) fn remedy_for_topics(
         &self,
         operation: Operation,
-        denied: &BTreeSet<&str>,
+        denied_topics: &BTreeSet<&str>,
     ) -> String {
         // Each query about a topic also needs DESCRIBE, which an ACL can deny separately.
-        let needed = [Operation::Describe, operation];
+        let needed_operations = [Operation::Describe, operation];
         let mut patterns = BTreeSet::new();
         let mut why_no_acl_helps = None;
-        for name in denied {
+        for name in denied_topics {
             let topic = Resource::Topic(name);
-            let widest = Pattern::matching(self.acls, name).max();
-            match (acl_verdict(self.acls, self.user, needed, topic), widest) {
+            let widest_pattern = Pattern::matching(self.acls, name).max();
+            match (
+                acl_verdict(self.acls, self.user, needed_operations, topic),
+                widest_pattern,
+            ) {
                 (AclVerdict::DeniedBy(acl), _) => why_no_acl_helps = Some(deny_acl_advice(acl)),
                 (AclVerdict::Allowed, _) => {}
                 (AclVerdict::Undecided, _) if self.denies_without_acl => {
@@ -402,15 +433,16 @@ impl PermissionAdvisor<'_> {
             }
         }
 
-        let Some(widest) = patterns.last() else {
+        let Some(widest_pattern) = patterns.last() else {
             return why_no_acl_helps.unwrap_or_else(|| self.already_allowed_advice());
         };
 
-        // One command cannot name both prefixes and literal topics, so it covers only the widest
-        // kind.
+        // One `kafka-acls.sh` command cannot name both prefixes and literal topics. So it includes
+        // only the patterns of the widest kind: the wildcard, else the prefixes, else the literal
+        // names.
         let mut options = format!("--operation {operation:?}");
         for pattern in &patterns {
-            let name = match (pattern, widest) {
+            let name = match (pattern, widest_pattern) {
                 (Pattern::All, _) => WILDCARD,
                 (Pattern::Prefixed(prefix), Pattern::Prefixed(_)) => prefix.0,
                 (Pattern::Literal(name), Pattern::Literal(_)) => name,
@@ -420,7 +452,7 @@ impl PermissionAdvisor<'_> {
                 let _ = write!(options, " --topic {}", word(name));
             }
         }
-        if matches!(widest, Pattern::Prefixed(_)) {
+        if matches!(widest_pattern, Pattern::Prefixed(_)) {
             options += " --resource-pattern-type prefixed";
         }
         self.add_acl_advice(&options)
