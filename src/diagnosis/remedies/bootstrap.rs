@@ -1,4 +1,4 @@
-//! The bootstrap address and the client config file in a command that kraftd prints.
+//! Chooses the bootstrap address and the client config file for a command that kraftd prints.
 
 use kraftd_core::controller::safeguards::SafeguardPolicy;
 use kraftd_core::image::Image;
@@ -22,7 +22,8 @@ pub struct ClientConfigFile {
 }
 
 impl ClientConfigFile {
-    /// The placeholder in a command for a client config file that only the user knows.
+    /// The placeholder that a printed command has instead of a client config file, if kraftd does
+    /// not know a suitable file.
     pub const UNKNOWN_FILE: &str = "CLIENT_PROPERTIES";
 
     /// The file to pass to Kafka's tools, or `None` if they need none.
@@ -39,7 +40,8 @@ impl ClientConfigFile {
 /// How the user has reached the cluster. Printed commands connect in the same way.
 #[derive(Debug)]
 pub struct Connection {
-    /// The options on kraftd's command line that name the cluster, with their values.
+    /// The options, with their values, with which the user has told kraftd which cluster to connect
+    /// to.
     pub options: Vec<String>,
     /// The value of `--bootstrap-server`.
     pub bootstrap_server: Option<String>,
@@ -58,36 +60,39 @@ impl Connection {
     /// A broker address for a command, and the client config file that this address needs.
     fn broker_address_and_config(&self, image: Option<&Image>) -> (String, Option<&str>) {
         let config = self.broker_config.as_ref();
-        let user_file = config.and_then(ClientConfigFile::file_for_kafka_tools);
+        let user_config_file = config.and_then(ClientConfigFile::file_for_kafka_tools);
         if let Some(address) = &self.bootstrap_server {
-            return (address.clone(), user_file);
+            return (address.clone(), user_config_file);
         }
 
-        // Prefer a listener with the user's protocol, then one for clients, then one that needs no
-        // credentials.
+        // Prefer a listener with the security protocol that the user has connected with. Among
+        // equals, prefer a listener that is not inter-broker, and then a PLAINTEXT listener.
         let user_protocol = config.map_or(PLAINTEXT, |config| config.protocol.id());
         let brokers = image.into_iter().flat_map(|image| image.brokers().values());
-        let sick = image.map(SafeguardPolicy::sick_brokers).unwrap_or_default();
+        let sick_brokers = image.map(SafeguardPolicy::sick_brokers).unwrap_or_default();
         let endpoints = brokers
-            .filter(|broker| broker.is_active() && !sick.contains(broker.id.0))
+            .filter(|broker| broker.is_active() && !sick_brokers.contains(broker.id.0))
             .flat_map(|broker| &broker.endpoints);
-        let best = endpoints.min_by_key(|endpoint| {
+        let best_endpoint = endpoints.min_by_key(|endpoint| {
             (
                 endpoint.security_protocol != user_protocol,
                 seems_inter_broker(endpoint),
                 is_secure(endpoint),
             )
         });
-        let Some(best) = best else {
-            return ("HOST:PORT".to_owned(), user_file);
+        let Some(best_endpoint) = best_endpoint else {
+            return ("HOST:PORT".to_owned(), user_config_file);
         };
 
-        let file = if best.security_protocol == user_protocol {
-            user_file
+        let file = if best_endpoint.security_protocol == user_protocol {
+            user_config_file
         } else {
-            is_secure(best).then_some(ClientConfigFile::UNKNOWN_FILE)
+            is_secure(best_endpoint).then_some(ClientConfigFile::UNKNOWN_FILE)
         };
-        (Replica::address(&best.host, best.port), file)
+        (
+            Replica::address(&best_endpoint.host, best_endpoint.port),
+            file,
+        )
     }
 }
 
@@ -104,7 +109,7 @@ const fn is_secure(endpoint: &Endpoint) -> bool {
     endpoint.security_protocol != PLAINTEXT
 }
 
-/// How a printed command names the cluster to connect to.
+/// Where a printed command gets the address of the cluster from.
 #[derive(Clone, Copy, Debug)]
 pub enum Bootstrap<'a> {
     /// The command takes the address from the shell variable `BOOTSTRAP`.
@@ -112,18 +117,20 @@ pub enum Bootstrap<'a> {
     /// The command takes the address from `BOOTSTRAP`, and the client config file from
     /// `COMMAND_CONFIG` if that variable is set.
     VariableWithConfig,
-    /// The command has the address that the user gave, or else that of an active broker in the
-    /// image.
+    /// The command contains the address that the user gave, or else the address of an active broker
+    /// in the image.
     Address(Option<&'a Image>, &'a Connection),
 }
 
 impl<'a> Bootstrap<'a> {
-    /// The bootstrap for a reader of the status page or the API, whose own connection is unknown.
+    /// Takes the address from the brokers' registrations. This is for the status page and the API,
+    /// where kraftd does not know how the reader connects.
     pub const fn from_metadata(image: &'a Image) -> Self {
         Self::Address(Some(image), Connection::UNKNOWN)
     }
 
-    /// The bootstrap for a script that runs later, and so takes the address from a variable.
+    /// Takes the address from a shell variable, for a script that runs later. If any broker has a
+    /// listener other than PLAINTEXT, the client config file comes from a variable too.
     pub fn for_script(image: &Image) -> Self {
         let mut endpoints = image
             .brokers()
@@ -143,13 +150,13 @@ impl<'a> Bootstrap<'a> {
         }
     }
 
-    /// The start of a command that connects to a broker.
+    /// A command line for `program` with only the options that connect it to a broker.
     pub(super) fn at_brokers(self, program: &'static str) -> CommandLine {
-        const OPTION: &str = "--bootstrap-server";
+        const BOOTSTRAP_OPTION: &str = "--bootstrap-server";
         let tool = CommandLine::new(program);
         let config_option = self.config_option(program);
         match self {
-            Self::Variable => tool.variable(OPTION, "BOOTSTRAP"),
+            Self::Variable => tool.variable(BOOTSTRAP_OPTION, "BOOTSTRAP"),
             Self::VariableWithConfig => Self::Variable
                 .at_brokers(program)
                 .variable_if_set(config_option, "COMMAND_CONFIG"),
@@ -160,12 +167,14 @@ impl<'a> Bootstrap<'a> {
             }
             Self::Address(image, connection) => {
                 let (address, file) = connection.broker_address_and_config(image);
-                tool.option(OPTION, address).option_if(config_option, file)
+                tool.option(BOOTSTRAP_OPTION, address)
+                    .option_if(config_option, file)
             }
         }
     }
 
-    /// The start of a command that connects to a controller.
+    /// A command line for `program` with only the options that connect it to the controller at
+    /// `address`.
     pub(super) fn at_controller(self, program: &'static str, address: &str) -> CommandLine {
         // Unlike Kafka's tools, kraftd can also connect with a `server.properties`.
         let file = match &self.connection().controller_config {
@@ -176,35 +185,36 @@ impl<'a> Bootstrap<'a> {
         tool.option_if(self.config_option(program), file)
     }
 
-    /// The start of a command that connects to the active controller.
+    /// A command line for `program` with only the options that connect it to the active controller.
     pub(super) fn at_quorum(self, program: &'static str) -> CommandLine {
-        const OPTION: &str = "--bootstrap-controller";
+        const BOOTSTRAP_OPTION: &str = "--bootstrap-controller";
         let Self::Address(image, connection) = self else {
-            let tool = CommandLine::new(program).variable(OPTION, "CONTROLLERS");
+            let tool = CommandLine::new(program).variable(BOOTSTRAP_OPTION, "CONTROLLERS");
             return tool.variable_if_set(self.config_option(program), "CONTROLLER_CONFIG");
         };
 
-        let given = connection
+        let user_address = connection
             .options
             .iter()
-            .skip_while(|option| *option != OPTION)
+            .skip_while(|option| *option != BOOTSTRAP_OPTION)
             .nth(1);
         let controllers = image
             .into_iter()
             .flat_map(|image| image.controllers().values());
         let endpoints = controllers.filter_map(|controller| controller.endpoints.first());
-        let registered = Vec::from_iter(
+        let registered_addresses = Vec::from_iter(
             endpoints.map(|endpoint| Replica::address(&endpoint.host, endpoint.port)),
         );
-        match given {
+        match user_address {
             Some(address) => self.at_controller(program, address),
-            None if registered.is_empty() => self.at_controller(program, "HOST:PORT"),
-            None => self.at_controller(program, &registered.join(",")),
+            None if registered_addresses.is_empty() => self.at_controller(program, "HOST:PORT"),
+            None => self.at_controller(program, &registered_addresses.join(",")),
         }
     }
 
-    /// The option with which `program` takes a client config file. Two of Kafka's tools have
-    /// `--command-config` only since Kafka 4.2, which deprecates their old option.
+    /// The option with which `program` takes a client config file. `kafka-leader-election.sh` and
+    /// `kafka-cluster.sh unregister` have `--command-config` only since Kafka 4.2, which deprecates
+    /// their old options.
     fn config_option(self, program: &str) -> &'static str {
         let metadata_version = match self {
             Self::Address(Some(image), _) => image.features().level(METADATA_VERSION),

@@ -11,8 +11,9 @@ use kraftd_core::types::{Note, NoteKind};
 use crate::facts::isr_order::IsrOrder;
 use crate::facts::subject::Subject;
 
-/// Starts a change of the partition that only serves to predict an election. Its min ISR can never
-/// be reached, so the eligible leader replicas stay as they are.
+/// Returns a builder for a partition change that is never written, and only serves to predict an
+/// election. It uses a min ISR that can never be reached, so that the eligible leader replicas stay
+/// as they are.
 pub(crate) fn hypothetical_change<'a>(
     rules: ElectionRules<'a>,
     partition: FoundPartition<'a>,
@@ -35,13 +36,15 @@ pub(crate) fn elected_leader(
     }
 }
 
-/// Whether the replica may be empty: a reassignment adds it, or no leader has filled its directory.
+/// Whether the replica may be empty: a reassignment adds it, or it has not copied a leader's log
+/// into its new directory yet.
 pub(crate) fn is_new_replica(image: &Image, partition: FoundPartition<'_>, id: i32) -> bool {
     partition.state.adding().contains(&id) || image.is_blank(partition, id)
 }
 
-/// Guesses from the metadata which of `replicas` has the best log: the one that left the ISR last.
-/// It is only a guess, because the metadata does not show whether a log has lost its end.
+/// Guesses from the metadata which of `replicas` has the best log: the replica that left the ISR
+/// last. It is only a guess, because the metadata does not show whether a log has lost its last
+/// messages.
 pub(crate) fn guess_best_replica(
     subject: &Subject<'_>,
     partition: FoundPartition<'_>,
@@ -61,8 +64,9 @@ pub(crate) fn guess_best_replica(
     })
 }
 
-/// What the replicas have reported to the controller about their logs, as a clause. The controller
-/// publishes that only for one example partition in each note of this `kind`.
+/// Text that says which log ends the partition's replicas have reported to the controller. The
+/// controller includes that text in each of its notes of this `kind`, but for only one partition
+/// per note, so most partitions get `None`.
 pub(crate) fn reported_log_ends<'a>(
     subject: &Subject<'a>,
     partition: FoundPartition<'_>,
@@ -81,13 +85,15 @@ pub(crate) fn reported_log_ends<'a>(
         })
 }
 
-/// Whether the controller is comparing the partition's replicas, and will then elect by itself.
+/// Whether the controller is comparing the logs of the partition's replicas, after which it will
+/// elect a leader by itself.
 pub(crate) fn is_being_compared(subject: &Subject<'_>, partition: FoundPartition<'_>) -> bool {
     let image = subject.image();
     let rules = subject.election_rules();
 
-    // A note names a broker and only one example partition. So it also counts for each other
-    // partition that the controller can give a leader.
+    // The controller's note about a comparison names a broker and just one of the affected
+    // partitions. So assume that the comparison also covers every other offline partition for which
+    // the controller could elect a leader.
     let mut notes = subject.notes(NoteKind::Comparing);
     partition.state.leader() < 0
         && notes.any(|note| {

@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 use super::{Action, Bootstrap, Remedy};
 use crate::facts::listed::PartitionName;
 
-/// The error says why Kafka's tools cannot express a name or a value.
+/// The result of building a command. The error says why Kafka's tools cannot express a name or a
+/// value.
 type Result<T> = std::result::Result<T, &'static str>;
 
 const UNSUPPORTED_NAME: &str = "Kafka's tools cannot express this name";
@@ -25,7 +26,8 @@ const REASSIGN_TOOL: &str = "kafka-reassign-partitions.sh";
 const CONFIGS_TOOL: &str = "kafka-configs.sh";
 const ELECTION_TOOL: &str = "kafka-leader-election.sh";
 
-/// The command lines of the remedies, for a POSIX shell. It skips those that no tool can express.
+/// The command lines of the remedies, for a POSIX shell. Remedies that no tool can express are
+/// skipped.
 pub fn commands(remedies: &[Remedy], bootstrap: Bootstrap<'_>) -> impl Iterator<Item = String> {
     let lines = remedies
         .iter()
@@ -49,7 +51,8 @@ impl Remedy {
         (!commands.is_empty()).then(|| commands.join(" && "))
     }
 
-    /// The commands that carry out the remedy. The list is empty for an action that no tool does.
+    /// The commands that carry out the remedy. The list is empty for an action without a command,
+    /// such as starting a broker.
     pub fn commands(&self, bootstrap: Bootstrap<'_>) -> Result<Vec<CommandLine>> {
         Ok(vec![match &self.action {
             Action::StartBroker(_)
@@ -65,14 +68,20 @@ impl Remedy {
                 return Ok(vec![plan.into_file(PLAN_FILE), bootstrap.execute_plan()?]);
             }
             Action::Abandon(partition, replicas) => {
-                let file =
+                let write_file =
                     CommandLine::write_file(PLAN_FILE, &reassignment_json([(partition, replicas)]));
-                let execute = bootstrap.execute_plan()?;
-                let elect = bootstrap.elect_unclean(partition)?;
+                let execute_command = bootstrap.execute_plan()?;
+                let elect_command = bootstrap.elect_unclean(partition)?;
 
-                // An election does not complete the reassignment. Only the next change does, so the
-                // plan is executed twice.
-                return Ok(vec![file, execute, elect, bootstrap.execute_plan()?]);
+                // The election does not complete the reassignment; only the next change of the
+                // partition does. So the reassignment is executed a second time, after the
+                // election.
+                return Ok(vec![
+                    write_file,
+                    execute_command,
+                    elect_command,
+                    bootstrap.execute_plan()?,
+                ]);
             }
             Action::CompareReplicas => bootstrap.broker_command("kraftd elect", &[])?,
             Action::ElectUnclean(partition, _) => bootstrap.elect_best(partition)?,
@@ -87,9 +96,9 @@ impl Remedy {
                 let targets = reassignments
                     .iter()
                     .map(|(name, replicas)| (name, replicas));
-                let file = CommandLine::write_file(PLAN_FILE, &reassignment_json(targets));
+                let write_file = CommandLine::write_file(PLAN_FILE, &reassignment_json(targets));
                 return Ok(vec![
-                    file,
+                    write_file,
                     bootstrap.execute_plan()?.option("--throttle", rate),
                 ]);
             }
@@ -138,10 +147,13 @@ impl Remedy {
             Action::UnregisterController(address, id) => bootstrap
                 .at_controller("kafka-cluster.sh unregister-controller", address)
                 .option("--id", id),
-            Action::ReplaceVoter(address, old) => {
-                return Ok(
-                    replace_voter_commands(address, bootstrap.controller_file(), *old).into(),
-                );
+            Action::ReplaceVoter(address, old_voter) => {
+                return Ok(replace_voter_commands(
+                    address,
+                    bootstrap.controller_file(),
+                    *old_voter,
+                )
+                .into());
             }
         }])
     }
@@ -186,7 +198,8 @@ fn quota_entities(entity: &QuotaEntity) -> Result<Vec<Entity<'_>>> {
 }
 
 impl Bootstrap<'_> {
-    /// A command that runs `program` against the brokers. A shell cannot pass a NUL in an argument.
+    /// A command that runs `program` against the brokers. Fails if an argument contains a NUL
+    /// character, which a shell cannot pass.
     fn broker_command(self, program: &'static str, arguments: &[&str]) -> Result<CommandLine> {
         if arguments.iter().any(|argument| argument.contains('\0')) {
             return Err(UNSUPPORTED_NAME);
@@ -213,8 +226,8 @@ impl Bootstrap<'_> {
         Ok(pairs.fold(tool, |tool, pair| tool.option("--config", pair)))
     }
 
-    /// Executes the plan file. It sets no throttle, because the tool would then wait for a broker
-    /// that is down.
+    /// The command that executes the reassignments in [`PLAN_FILE`]. It sets no throttle, because
+    /// the tool would then wait for any broker that is down.
     fn execute_plan(self) -> Result<CommandLine> {
         let tool = self.broker_command(REASSIGN_TOOL, &["--execute", "--additional"])?;
         Ok(tool.option("--reassignment-json-file", PLAN_FILE))
@@ -233,18 +246,20 @@ impl Bootstrap<'_> {
 
         // Without `--preserve-throttles`, the tool waits for a broker that is down.
         let arguments = ["--cancel", "--reassignment-json-file", CANCEL_FILE];
-        let cancel = self
+        let cancel_command = self
             .broker_command(REASSIGN_TOOL, &arguments)?
             .args(["--preserve-throttles"]);
 
         let mut commands = self.revert_for_kafka_3(reassignments)?;
-        commands.extend([write_file, cancel]);
+        commands.extend([write_file, cancel_command]);
         Ok(commands)
     }
 
-    /// Works around the tool of Kafka 3.9, which reports success but does not cancel a reassignment
-    /// that only adds replicas. These commands reassign such a partition to its old replicas, so
-    /// that the reassignment also removes some. The tool accepts only target brokers that run.
+    /// Works around `kafka-reassign-partitions.sh --cancel` of Kafka 3.9, which reports success but
+    /// does not cancel a reassignment that only adds replicas. The returned commands first reassign
+    /// such a partition to its old replicas, so that its reassignment also removes replicas. A
+    /// partition is skipped if one of its old brokers is down, because the tool would refuse that
+    /// target.
     fn revert_for_kafka_3(
         self,
         reassignments: &[(PartitionName, Vec<i32>)],
@@ -254,7 +269,7 @@ impl Bootstrap<'_> {
             _ => return Ok(Vec::new()),
         };
 
-        let runs = |id: &i32| {
+        let is_running = |id: &i32| {
             image
                 .broker(NodeId(*id))
                 .is_some_and(|broker| broker.is_active())
@@ -262,15 +277,20 @@ impl Bootstrap<'_> {
         let targets = Vec::from_iter(reassignments.iter().filter_map(|(name, replicas)| {
             let topic = image.topic_by_name(&name.topic)?;
             let partition = topic.partition(PartitionId(name.index))?;
-            let mut old = replicas.clone();
-            old.retain(|id| !partition.adding().contains(id));
-            (partition.removing().is_empty() && old.iter().all(runs)).then_some((name, old))
+            let mut old_replicas = replicas.clone();
+            old_replicas.retain(|id| !partition.adding().contains(id));
+            (partition.removing().is_empty() && old_replicas.iter().all(is_running))
+                .then_some((name, old_replicas))
         }));
         if targets.is_empty() {
             return Ok(Vec::new());
         }
 
-        let plan = reassignment_json(targets.iter().map(|(name, old)| (*name, old)));
+        let plan = reassignment_json(
+            targets
+                .iter()
+                .map(|(name, old_replicas)| (*name, old_replicas)),
+        );
         Ok(vec![
             CommandLine::write_file(PLAN_FILE, &plan),
             self.execute_plan()?,
@@ -286,8 +306,8 @@ impl Bootstrap<'_> {
         let targets = reassignments
             .iter()
             .map(|(name, replicas)| (*name, replicas));
-        let file = CommandLine::write_file(PLAN_FILE, &reassignment_json(targets));
-        let elect = self.broker_command(
+        let write_file = CommandLine::write_file(PLAN_FILE, &reassignment_json(targets));
+        let elect_command = self.broker_command(
             ELECTION_TOOL,
             &[
                 "--election-type",
@@ -296,15 +316,21 @@ impl Bootstrap<'_> {
                 PLAN_FILE,
             ],
         )?;
-        Ok([file, self.execute_plan()?, elect, self.execute_plan()?])
+        Ok([
+            write_file,
+            self.execute_plan()?,
+            elect_command,
+            self.execute_plan()?,
+        ])
     }
 
-    /// Runs `kraftd elect` for all offline partitions of a topic.
+    /// The command that runs `kraftd elect` for all offline partitions of a topic.
     pub(super) fn elect_topic(self, topic: &str) -> Result<CommandLine> {
         self.broker_command("kraftd elect", &["--topic", topic, "--execute"])
     }
 
-    /// Runs `kraftd elect`, which compares the logs first, for one partition.
+    /// The command that runs `kraftd elect` for one partition. It compares the logs, and elects the
+    /// best replica.
     fn elect_best(self, partition: &PartitionName) -> Result<CommandLine> {
         let topic = &*partition.topic;
         let index = partition.index.to_string();
@@ -312,7 +338,7 @@ impl Bootstrap<'_> {
         self.broker_command("kraftd elect", &options)
     }
 
-    /// Runs Kafka's own unclean election, which takes the first running replica.
+    /// The command for Kafka's own unclean election, which elects the first running replica.
     fn elect_unclean(self, partition: &PartitionName) -> Result<CommandLine> {
         let tool = self.broker_command(
             ELECTION_TOOL,
@@ -328,16 +354,17 @@ impl Bootstrap<'_> {
     ) -> Result<CommandLine> {
         let tool = self.alter_configs(entities, configs.iter().map(|(key, _)| key))?;
 
-        // The tool would change such a value in an argument, but not in a file.
+        // `kafka-configs.sh` alters some values if they are passed as an argument, so pass those in
+        // a properties file on stdin.
         if configs
             .iter()
             .any(|(_, value)| !is_plain_config_value(value))
         {
-            let line = |(key, value): &(String, String)| {
+            let property_line = |(key, value): &(String, String)| {
                 format!("{}={}", escape_property(key), escape_property(value))
             };
             let tool = tool.option("--add-config-file", "/dev/stdin");
-            return Ok(tool.reading(&Vec::from_iter(configs.iter().map(line))));
+            return Ok(tool.reading(&Vec::from_iter(configs.iter().map(property_line))));
         }
 
         let entries = configs.iter().map(|(key, value)| {
@@ -368,8 +395,9 @@ impl Bootstrap<'_> {
             return Err(UNSUPPORTED_NAME);
         }
 
-        // Brokers do not show the kraftd defaults that are stored in `PLACEHOLDER_BROKER`, and the
-        // tool removes only a config that it sees. So the command must go to a controller.
+        // The defaults of kraftd-specific configs are stored under the resource
+        // `PLACEHOLDER_BROKER`. Brokers do not show them, and `kafka-configs.sh` deletes only a
+        // config that it can see. So a command for that resource must connect to a controller.
         let is_controller_only = entities == config_entity(&PLACEHOLDER_BROKER)?;
         let mut arguments = vec!["--alter"];
         for (kind, name) in entities {
@@ -386,10 +414,11 @@ impl Bootstrap<'_> {
         self.broker_command(CONFIGS_TOOL, &arguments)
     }
 
-    /// A `kafka-acls.sh` command for exactly this ACL. `action` has the options to add or remove
-    /// it.
-    fn change_acl(self, action: &[&str], acl: &Acl) -> Result<CommandLine> {
-        // The tool trims these texts, so with outer whitespace it would change a different ACL.
+    /// A `kafka-acls.sh` command that adds or removes exactly this ACL. `action_options` says
+    /// which, for example `--add`.
+    fn change_acl(self, action_options: &[&str], acl: &Acl) -> Result<CommandLine> {
+        // `kafka-acls.sh` trims the principal, the host and the resource name. If one of them has
+        // leading or trailing whitespace, the tool would change a different ACL.
         let texts = [&acl.principal, &acl.host, &acl.resource_name];
         if texts
             .iter()
@@ -398,34 +427,35 @@ impl Bootstrap<'_> {
             return Err(UNSUPPORTED_NAME);
         }
 
-        // The Admin API accepts any operation on any resource. The tool accepts only these, and
-        // ALL.
+        // The Admin API accepts any operation on any resource type. `kafka-acls.sh` accepts only
+        // ALL and the operations that are listed here for each type.
         let name = &*acl.resource_name;
         let pattern = pattern_name(acl.pattern_type).to_lowercase();
-        let (resource, operations): (&[&str], _) = match resource_type_name(acl.resource_type) {
-            "TOPIC" => (
-                &["--topic", name],
-                "READ WRITE CREATE DELETE ALTER DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS",
-            ),
-            "GROUP" => (
-                &["--group", name],
-                "READ DELETE DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS",
-            ),
-            "CLUSTER" if name == "kafka-cluster" && pattern == "literal" => (
-                &["--cluster"],
-                "CREATE ALTER DESCRIBE CLUSTER_ACTION DESCRIBE_CONFIGS ALTER_CONFIGS \
+        let (resource_options, allowed_operations): (&[&str], _) =
+            match resource_type_name(acl.resource_type) {
+                "TOPIC" => (
+                    &["--topic", name],
+                    "READ WRITE CREATE DELETE ALTER DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS",
+                ),
+                "GROUP" => (
+                    &["--group", name],
+                    "READ DELETE DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS",
+                ),
+                "CLUSTER" if name == "kafka-cluster" && pattern == "literal" => (
+                    &["--cluster"],
+                    "CREATE ALTER DESCRIBE CLUSTER_ACTION DESCRIBE_CONFIGS ALTER_CONFIGS \
                  IDEMPOTENT_WRITE",
-            ),
-            "TRANSACTIONAL_ID" => (
-                &["--transactional-id", name],
-                "WRITE DESCRIBE TWO_PHASE_COMMIT",
-            ),
-            "DELEGATION_TOKEN" => (&["--delegation-token", name], "DESCRIBE"),
-            "USER" => (&["--user-principal", name], "CREATE_TOKENS DESCRIBE_TOKENS"),
-            _ => return Err(UNSUPPORTED_NAME),
-        };
-        let mut operations = operations.split(' ').chain(["ALL"]);
-        if !operations.any(|operation| operation == operation_name(acl.operation)) {
+                ),
+                "TRANSACTIONAL_ID" => (
+                    &["--transactional-id", name],
+                    "WRITE DESCRIBE TWO_PHASE_COMMIT",
+                ),
+                "DELEGATION_TOKEN" => (&["--delegation-token", name], "DESCRIBE"),
+                "USER" => (&["--user-principal", name], "CREATE_TOKENS DESCRIBE_TOKENS"),
+                _ => return Err(UNSUPPORTED_NAME),
+            };
+        let mut allowed_operations = allowed_operations.split(' ').chain(["ALL"]);
+        if !allowed_operations.any(|operation| operation == operation_name(acl.operation)) {
             return Err("kafka-acls.sh refuses this operation on this resource");
         }
 
@@ -433,8 +463,14 @@ impl Bootstrap<'_> {
         let principal_option = format!("--{permission}-principal");
         let host_option = format!("--{permission}-host");
         let operation = operation_name(acl.operation).replace('_', "");
-        let client = [&*principal_option, &acl.principal, &host_option, &acl.host];
-        let arguments = [action, &client, &["--operation", &operation], resource].concat();
+        let client_options = [&*principal_option, &acl.principal, &host_option, &acl.host];
+        let arguments = [
+            action_options,
+            &client_options,
+            &["--operation", &operation],
+            resource_options,
+        ]
+        .concat();
         let tool = self.broker_command("kafka-acls.sh", &arguments)?;
         Ok(tool.option("--resource-pattern-type", pattern))
     }
@@ -443,10 +479,10 @@ impl Bootstrap<'_> {
 /// Escapes text for a properties file.
 fn escape_property(text: &str) -> String {
     let mut escaped = String::new();
-    for unit in text.encode_utf16() {
-        match u8::try_from(unit) {
+    for code_unit in text.encode_utf16() {
+        match u8::try_from(code_unit) {
             Ok(byte) if byte.is_ascii_graphic() && byte != b'\\' => escaped.push(byte.into()),
-            _ => drop(write!(escaped, "\\u{unit:04x}")),
+            _ => drop(write!(escaped, "\\u{code_unit:04x}")),
         }
     }
     escaped

@@ -25,7 +25,8 @@ use crate::facts::survey::Scope;
 use crate::facts::timeline::BrokerEvent;
 use crate::remedies::{Action, MayLose, Remedy};
 
-/// A broker event counts as the cause of a partition's trouble if it is this close to its start.
+/// A broker event counts as the cause of a partition's problem if it happened within this time of
+/// the problem's start.
 const CAUSE_WINDOW_MS: u64 = 2_000;
 /// A log directory counts as lost only after this time: its volume may just not be mounted yet.
 const DIRECTORY_LOST_MS: u64 = 300_000;
@@ -37,12 +38,12 @@ pub struct Explanation {
     /// The worst condition that applies to the partition.
     pub condition: Condition,
     pub since: Option<Since>,
-    /// The event that preceded the condition, as a clause. The metadata log records no causes, so
-    /// this is inferred from the times.
+    /// Text for the event that preceded the condition, such as "a reassignment began". The metadata
+    /// log records no causes, so the event is inferred from the timestamps.
     pub preceding_event: Option<String>,
-    /// The partition, its condition, the time and the event in one sentence.
+    /// A message that combines the partition, its condition, `since` and `preceding_event`.
     pub text: String,
-    /// For each replica, its broker id and a sentence about its state.
+    /// For each replica, its broker id and a message about its state.
     pub replicas: Vec<(i32, String)>,
     /// What the operator can do, with the safest remedy first.
     pub remedies: Vec<Remedy>,
@@ -53,21 +54,21 @@ pub fn explain(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Option<E
     let min_isr = subject.counts.min_isr(partition.topic.name());
     let mut conditions = Condition::ALL.into_iter();
     let condition = conditions.find(|condition| condition.applies(partition.state, min_isr))?;
-    let (since, after) = onset(subject, partition, condition);
+    let (since, preceding_event) = onset(subject, partition, condition);
 
     let name = PartitionName::of(partition.topic, partition.index);
-    let state = match condition {
+    let state_text = match condition {
         Condition::UnderMinIsr => {
             format!("rejects acks=all ({})", isr_shortage(subject, partition))
         }
         _ => format!("is {}", condition.label()),
     };
-    let since_clause = Since::clause(since, subject.now);
-    let event_clause = after
+    let since_text = Since::clause(since, subject.now);
+    let event_text = preceding_event
         .as_ref()
         .map(|event| format!(", after {event}"))
         .unwrap_or_default();
-    let outlook = controller_outlook(subject, partition);
+    let outlook_text = controller_outlook(subject, partition);
 
     let rules = subject.election_rules();
     let replicas = partition.state.replicas().iter().map(|&id| {
@@ -80,11 +81,11 @@ pub fn explain(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Option<E
     });
 
     Some(Explanation {
-        text: format!("{name} {state}{since_clause}{event_clause}.{outlook}"),
+        text: format!("{name} {state_text}{since_text}{event_text}.{outlook_text}"),
         partition: name,
         condition,
         since,
-        preceding_event: after,
+        preceding_event,
         replicas: replicas.collect(),
         remedies: remedies(subject, partition),
     })
@@ -108,14 +109,14 @@ fn controller_outlook(subject: &Subject<'_>, partition: FoundPartition<'_>) -> S
     {
         let compares_logs =
             !subject.quorum().is_led_by_java() && subject.safeguard_policy().compare_ms() != 0;
-        let exception = if compares_logs {
+        let comparison_remark = if compares_logs {
             "; a kraftd controller prefers a more complete replica if the brokers respond"
         } else {
             ""
         };
         format!(
             " Unclean elections are enabled, so the controller will elect broker {id} by itself, \
-             by default within 5 minutes{exception}."
+             by default within 5 minutes{comparison_remark}."
         )
     } else {
         String::new()
@@ -130,14 +131,17 @@ fn controller_outlook(subject: &Subject<'_>, partition: FoundPartition<'_>) -> S
 
 /// Compares a partition's ISR with its minimum, in words such as `1 in sync, 2 needed`.
 pub(crate) fn isr_shortage(subject: &Subject<'_>, partition: FoundPartition<'_>) -> String {
-    let needed = subject
+    let needed_count = subject
         .counts
         .min_isr(partition.topic.name())
         .needed(partition.state);
-    format!("{} in sync, {needed} needed", partition.state.isr().len())
+    format!(
+        "{} in sync, {needed_count} needed",
+        partition.state.isr().len()
+    )
 }
 
-/// Since when a partition has been in a condition, and after which event.
+/// Since when a partition has been in `condition`, and text for the event that probably caused it.
 pub fn onset(
     subject: &Subject<'_>,
     partition: FoundPartition<'_>,
@@ -149,28 +153,29 @@ pub fn onset(
         state,
     } = partition;
     let timeline = subject.timeline;
-    let key = (topic.id(), index.0);
+    let partition_key = (topic.id(), index.0);
     let old_replica_count = state.replicas().len().saturating_sub(state.adding().len());
-    let needed = subject.counts.min_isr(topic.name()).needed(state);
+    let min_isr = subject.counts.min_isr(topic.name()).needed(state);
 
     let since = match condition {
-        Condition::Offline => timeline.offline_since(key),
-        Condition::UnderReplicated => timeline.isr_below_since(key, old_replica_count),
-        Condition::Reassigning => return (timeline.reassigning_since(key), None),
-        // The ISR has not shrunk. Instead, the added replicas have raised the effective minimum.
+        Condition::Offline => timeline.offline_since(partition_key),
+        Condition::UnderReplicated => timeline.isr_below_since(partition_key, old_replica_count),
+        Condition::Reassigning => return (timeline.reassigning_since(partition_key), None),
+        // The ISR has not shrunk. Kafka caps the min ISR at the number of replicas, and a
+        // reassignment has raised that cap by adding replicas.
         Condition::UnderMinIsr if state.isr().len() >= old_replica_count => {
             let event = "a reassignment began".to_owned();
-            return (timeline.reassigning_since(key), Some(event));
+            return (timeline.reassigning_since(partition_key), Some(event));
         }
         Condition::UnderMinIsr => {
-            let isr_shrunk = timeline.isr_below_since(key, needed);
+            let isr_shrunk_since = timeline.isr_below_since(partition_key, min_isr);
             if let Some(changed_at) = timeline.min_isr_changed(topic.name())
-                && isr_shrunk.is_some_and(|since| since.time < changed_at)
+                && isr_shrunk_since.is_some_and(|since| since.time < changed_at)
             {
                 let event = "min.insync.replicas changed".to_owned();
                 return (Some(Since::at_least(changed_at)), Some(event));
             }
-            isr_shrunk
+            isr_shrunk_since
         }
     };
 
@@ -178,10 +183,10 @@ pub fn onset(
     (since, event)
 }
 
-/// The event of one of the partition's brokers that probably caused the trouble that began at
-/// `since`, as a clause.
+/// Text for the broker event that probably caused a problem of the partition. It is the event of a
+/// replica's broker that is closest in time to `since`, when the problem began.
 fn nearest_event(subject: &Subject<'_>, partition: Partition<'_>, since: Since) -> Option<String> {
-    // The trouble is older than the known history, so its cause is too.
+    // The problem began before the known history, so its cause is not in that history either.
     if Some(since) == subject.timeline.before_start() {
         return None;
     }
@@ -201,7 +206,8 @@ fn nearest_event(subject: &Subject<'_>, partition: Partition<'_>, since: Since) 
         .filter(|(.., event)| **event != BrokerEvent::Unfenced)
         .map(|(time, id, event)| (time.0.abs_diff(since.time.0), id, event))
         .filter(|(distance_ms, ..)| *distance_ms <= CAUSE_WINDOW_MS)
-        // Of brokers that left together, the last one in sync is the cause of an outage.
+        // If several brokers left at the same time and the partition is offline, blame the broker
+        // that was last in sync.
         .min_by_key(|(distance_ms, id, _)| {
             (
                 *distance_ms,
@@ -222,10 +228,12 @@ pub(crate) fn would_lead_with_empty_replica(
     partition: Partition<'_>,
     id: i32,
 ) -> bool {
-    let candidates = [partition.isr(), partition.elr(), partition.last_known_elr()];
+    let leader_candidate_lists = [partition.isr(), partition.elr(), partition.last_known_elr()];
     partition.leader() < 0
         && partition.replicas().len() > 1
-        && candidates.iter().any(|brokers| brokers.contains(&id))
+        && leader_candidate_lists
+            .iter()
+            .any(|brokers| brokers.contains(&id))
         && subject.is_starting(id)
         && !subject.image().has_online_replica(partition, id)
 }
@@ -238,7 +246,8 @@ fn election_risk(rules: ElectionRules<'_>, partition: FoundPartition<'_>, broker
     ) {
         // Only an unclean election would choose this replica.
         None => MayLose::Messages,
-        // It is in neither the ISR nor the ELR, and wins only as the last known leader.
+        // The replica is in neither the ISR nor the ELR, and is elected only because it was the
+        // last known leader.
         Some(id) if partition.state.is_unclean_election(id, true) => MayLose::LastMessages,
         Some(_) => MayLose::Nothing,
     }
@@ -249,7 +258,7 @@ fn election_risk(rules: ElectionRules<'_>, partition: FoundPartition<'_>, broker
 fn replica_line(rules: ElectionRules<'_>, partition: FoundPartition<'_>, id: i32) -> String {
     let phase = ReplicaPhase::of(rules.image, partition.state, id);
     let is_offline = partition.state.leader() < 0;
-    let state = match phase {
+    let state_text = match phase {
         ReplicaPhase::Down(BrokerPhase::Unregistered) => "is not registered",
         ReplicaPhase::Down(BrokerPhase::ShuttingDown) => "is shutting down",
         ReplicaPhase::Down(_) => "is fenced",
@@ -261,7 +270,7 @@ fn replica_line(rules: ElectionRules<'_>, partition: FoundPartition<'_>, id: i32
         ReplicaPhase::Lagging => "is running, but is not in sync",
     };
 
-    let outlook = match is_offline.then(|| election_risk(rules, partition, id)) {
+    let election_remark = match is_offline.then(|| election_risk(rules, partition, id)) {
         None => "",
         Some(MayLose::Nothing) if phase == ReplicaPhase::Down(BrokerPhase::Fenced) => {
             " It was in sync until the partition went offline, so it can lead; a crash may have \
@@ -282,7 +291,7 @@ fn replica_line(rules: ElectionRules<'_>, partition: FoundPartition<'_>, id: i32
         }
         Some(_) => " It may lack messages, so only an unclean election can choose it.",
     };
-    format!("Broker {id} {state}.{outlook}")
+    format!("Broker {id} {state_text}.{election_remark}")
 }
 
 /// What the operator can do for the replicas that are out of sync, or for an offline partition.
@@ -292,20 +301,21 @@ fn remedies(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Vec<Remedy>
         return remedies_for_offline(subject, partition);
     }
 
-    let sick = subject.quorum().diagnoses();
-    let sick_leader = sick
+    let sick_diagnoses = subject.quorum().diagnoses();
+    let sick_leader = sick_diagnoses
         .get(&state.leader())
         .filter(|diagnosis| diagnosis.illness.is_grave());
-    let out_of_sync = state
+    let out_of_sync_ids = state
         .replicas()
         .iter()
         .filter(|id| !state.isr().contains(id));
 
-    // Waiting does not help behind a sick leader, or for a sick follower.
-    let mut actions = Vec::from_iter(out_of_sync.map(|&id| {
+    // Advise an inspection if the follower is sick, or if it would have to catch up from a hung or
+    // unreachable leader. Waiting helps in neither case.
+    let mut actions = Vec::from_iter(out_of_sync_ids.map(|&id| {
         match (recovery_action(subject, state, id), sick_leader) {
             (Action::WaitFor(_), Some(diagnosis)) => Action::Inspect(diagnosis.broker.0),
-            _ if sick.contains_key(&id) => Action::Inspect(id),
+            _ if sick_diagnoses.contains_key(&id) => Action::Inspect(id),
             (action, _) => action,
         }
     }));
@@ -340,15 +350,15 @@ fn recovery_action(subject: &Subject<'_>, partition: Partition<'_>, id: i32) -> 
     }
 }
 
-/// The remedies for an offline partition: first the return of each missing replica, then at most
-/// one last resort.
+/// The remedies for an offline partition. First come the actions that bring back each missing
+/// replica. They are followed by at most one last resort, such as an unclean election.
 fn remedies_for_offline(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Vec<Remedy> {
     let state = partition.state;
     let rules = subject.election_rules();
     let replicas = state.replicas().iter().copied();
-    let runs = |id: i32| rules.image.may_lead(state, id);
+    let is_running = |id: i32| rules.image.may_lead(state, id);
 
-    let recoveries = replicas.clone().filter(|id| !runs(*id)).map(|id| {
+    let recovery_remedies = replicas.clone().filter(|id| !is_running(*id)).map(|id| {
         match recovery_action(subject, state, id) {
             stop @ Action::StopBroker(_) => stop.into(),
             action => Remedy {
@@ -364,21 +374,21 @@ fn remedies_for_offline(subject: &Subject<'_>, partition: FoundPartition<'_>) ->
             },
         }
     });
-    let mut remedies = Vec::from_iter(recoveries);
+    let mut remedies = Vec::from_iter(recovery_remedies);
     remedies.sort_by_key(|remedy| remedy.may_lose as u8);
 
-    // The last resort is an unclean election. If no replica runs and none will return, it is a new,
-    // empty partition.
+    // The last resort is an unclean election. If no replica runs and none will return, the last
+    // resort is to recreate the partition empty.
     let name = PartitionName::of(partition.topic, partition.index);
-    let running = replicas.clone().filter(|id| runs(*id));
-    let are_all_running_new = running
+    let running_ids = replicas.clone().filter(|id| is_running(*id));
+    let are_running_replicas_new = running_ids
         .clone()
         .all(|id| is_new_replica(rules.image, partition, id));
     if is_being_compared(subject, partition) {
         remedies.push(Action::AwaitComparison.into());
-    } else if let Some(id) = guess_best_replica(subject, partition, running) {
+    } else if let Some(id) = guess_best_replica(subject, partition, running_ids) {
         let mut election = Remedy::from(Action::ElectUnclean(name, id));
-        if are_all_running_new {
+        if are_running_replicas_new {
             election.may_lose = MayLose::All;
         }
         remedies.push(election);
@@ -392,13 +402,15 @@ fn remedies_for_offline(subject: &Subject<'_>, partition: FoundPartition<'_>) ->
     remedies
 }
 
-/// Whether the replica on broker `id` counts as lost. A stopped broker can return however long it
-/// takes, and so can a disk that is only full.
+/// Whether the replica on broker `id` counts as permanently lost. A replica on a stopped broker or
+/// on a full disk never does, because it can come back at any time.
 fn is_given_up(subject: &Subject<'_>, partition: FoundPartition<'_>, id: i32) -> bool {
     match ReplicaPhase::of(subject.image(), partition.state, id) {
-        // The operator has given up the broker, unless that was a mistake and it still runs.
+        // By unregistering the broker, the operator has given it up, unless the broker is seen to
+        // be still running.
         ReplicaPhase::Down(BrokerPhase::Unregistered) => !subject.refutes(Premise::IsDown(id)),
-        // The only replica of a partition starts anew by itself once its disk is replaced.
+        // A partition with a single replica needs no remedy: the broker recreates that replica
+        // empty once its disk is replaced.
         ReplicaPhase::DirectoryOffline => {
             partition.state.replicas().len() > 1
                 && subject.facts.nearly_full_disk(id).is_none()
@@ -408,27 +420,33 @@ fn is_given_up(subject: &Subject<'_>, partition: FoundPartition<'_>, id: i32) ->
     }
 }
 
-/// Whether both the outage of the partition and the state of broker `id` have lasted for minutes.
+/// Whether the partition has been offline, and broker `id` has had no change of state, for at least
+/// [`DIRECTORY_LOST_MS`].
 fn has_lasting_directory_failure(
     subject: &Subject<'_>,
     partition: FoundPartition<'_>,
     id: i32,
 ) -> bool {
     let timeline = subject.timeline;
-    let Some(offline) = timeline.offline_since((partition.topic.id(), partition.index.0)) else {
+    let Some(offline_since) = timeline.offline_since((partition.topic.id(), partition.index.0))
+    else {
         return false;
     };
 
-    // After a long stop, the outage is old although the broker has only just missed its volume.
+    // Count from the broker's last event if that is later. After a long stop, the partition has
+    // long been offline, but the broker may only just have restarted without its volume.
     let last_event = timeline
         .broker(id)
         .and_then(|history| history.events.back());
-    let since = last_event.map_or(offline.time, |(time, _)| offline.time.max(*time));
+    let since = last_event.map_or(offline_since.time, |(time, _)| {
+        offline_since.time.max(*time)
+    });
     age_ms(since, subject.as_of) >= DIRECTORY_LOST_MS
 }
 
-/// Whether the broker is known to have flushed its log when it stopped. For a broker that is
-/// starting again, the ELR shows that: a registration after a crash removes it from there.
+/// Whether the broker is known to have flushed its log when it stopped. A broker that is starting
+/// again has done so if it is still in the ELR, because the controller removes a broker from the
+/// ELR when it registers after a crash.
 fn has_shut_down_cleanly(subject: &Subject<'_>, partition: Partition<'_>, id: i32) -> bool {
     let rules = subject.election_rules();
     match ReplicaPhase::of(rules.image, partition, id) {
@@ -437,37 +455,40 @@ fn has_shut_down_cleanly(subject: &Subject<'_>, partition: Partition<'_>, id: i3
     }
 }
 
-/// Chooses the brokers on which to recreate a partition: as many other usable brokers as it has
-/// replicas. `index` is the partition's index in its topic. `None` if there is no such broker.
+/// Chooses the brokers on which to recreate a partition: active brokers without a replica of it, up
+/// to its replication factor. `index` is the partition's index in its topic. `None` if there is no
+/// such broker.
 fn replacement_brokers(
     subject: &Subject<'_>,
     partition: Partition<'_>,
     index: usize,
 ) -> Option<Vec<i32>> {
     let brokers = subject.image().brokers().values();
-    let mut usable =
+    let mut usable_brokers =
         Vec::from_iter(brokers.filter(|broker| broker.is_active() && broker.has_uncordoned_dir()));
-    usable.retain(|broker| !partition.replicas().contains(&broker.id.0));
+    usable_brokers.retain(|broker| !partition.replicas().contains(&broker.id.0));
 
-    // The partitions of a topic take turns among the brokers, starting with the emptiest one.
-    usable.sort_by_key(|broker| {
+    // Sort the brokers by their number of replicas, and rotate the list by the partition's index.
+    // That spreads the partitions of a topic over the brokers.
+    usable_brokers.sort_by_key(|broker| {
         subject
             .counts
             .brokers
             .get(&broker.id.0)
             .map(BrokerLoad::replicas)
     });
-    let turn = index.checked_rem(usable.len())?;
-    usable.rotate_left(turn);
+    let rotation = index.checked_rem(usable_brokers.len())?;
+    usable_brokers.rotate_left(rotation);
 
-    // One broker of each rack comes before a second one of any rack.
+    // To spread the replicas over the racks, take one broker from each rack before a second broker
+    // from any rack.
     let mut racks = BTreeSet::new();
-    let (first_in_rack, rest): (Vec<_>, Vec<_>) = usable
+    let (one_per_rack, other_brokers): (Vec<_>, Vec<_>) = usable_brokers
         .into_iter()
         .partition(|broker| racks.insert(&broker.rack));
-    let candidates = first_in_rack
+    let candidates = one_per_rack
         .into_iter()
-        .chain(rest)
+        .chain(other_brokers)
         .map(|broker| broker.id.0);
     let replication_factor = partition
         .replicas()
@@ -480,21 +501,22 @@ fn replacement_brokers(
 /// The earliest time at which one of the listed partitions entered its condition. `lists` has one
 /// list for each of [`Condition::ALL`].
 pub(crate) fn earliest_onset(subject: &Subject<'_>, lists: &[PartitionList]) -> Option<Since> {
-    let starts = Condition::ALL
+    let onset_times = Condition::ALL
         .iter()
         .zip(lists)
-        .flat_map(|(condition, listed)| {
-            let partitions = subject.partitions(listed);
+        .flat_map(|(condition, list)| {
+            let partitions = subject.partitions(list);
             partitions.filter_map(|partition| onset(subject, partition, *condition).0)
         });
-    let mut since = starts.min()?;
+    let mut since = onset_times.min()?;
 
-    // A partition that a shortened list omits may have been in trouble for longer.
+    // If a list is truncated, an omitted partition may have entered its condition even earlier.
     since.is_exact &= !lists.iter().any(PartitionList::is_cut);
     Some(since)
 }
 
-/// Explains the partitions that need attention, the worst first, if the subject is one topic.
+/// If the diagnosis is limited to one topic, explains that topic's partitions that need attention,
+/// the worst first. Otherwise the result is empty.
 pub(crate) fn explain_topic(subject: &Subject<'_>) -> Vec<Explanation> {
     let Scope::Topic(name) = subject.scope else {
         return Vec::new();
@@ -509,7 +531,7 @@ pub(crate) fn explain_topic(subject: &Subject<'_>) -> Vec<Explanation> {
             .iter()
             .position(|condition| condition.applies(state, min_isr))
     };
-    let ranked = topic.partitions().filter_map(|(index, state)| {
+    let ranked_partitions = topic.partitions().filter_map(|(index, state)| {
         let partition = FoundPartition {
             topic,
             index,
@@ -517,11 +539,11 @@ pub(crate) fn explain_topic(subject: &Subject<'_>) -> Vec<Explanation> {
         };
         Some((rank_of(state)?, partition))
     });
-    let mut ranked = Vec::from_iter(ranked);
-    ranked.sort_by_key(|(rank, _)| *rank);
+    let mut ranked_partitions = Vec::from_iter(ranked_partitions);
+    ranked_partitions.sort_by_key(|(rank, _)| *rank);
 
-    let worst = ranked.into_iter().take(subject.listed_max());
-    worst
+    let worst_partitions = ranked_partitions.into_iter().take(subject.listed_max());
+    worst_partitions
         .filter_map(|(_, partition)| explain(subject, partition))
         .collect()
 }

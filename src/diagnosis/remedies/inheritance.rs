@@ -1,7 +1,8 @@
-//! Whether setting or removing a config can erase messages, if the config is otherwise inherited
-//! from the brokers' default.
+//! Whether setting or removing a config can erase messages. That can depend on the brokers'
+//! default, which applies while the config is not set.
 //!
-//! Each broker has a default of its own, and only the broker knows the one in its static config.
+//! Each broker can have a different default. A default in a broker's static config is not in the
+//! metadata, so only that broker can report it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,18 +44,19 @@ pub struct EditEffect<'a> {
     edit: ConfigEdit<'a>,
     /// The value that the edited resource itself has before the edit.
     present: Option<&'a str>,
-    /// The default of each broker that applies the config. Empty if the resource has its own value
-    /// both before and after the edit, or if the config has no broker default.
+    /// For each broker that applies the config, the default that it would inherit. Empty if the
+    /// resource has its own value both before and after the edit, or if the config has no broker
+    /// default.
     inherited: Vec<InheritedValue<'a>>,
 }
 
-/// What a broker applies while the edited resource has no value.
+/// The value that a broker applies for a config while the edited resource does not set that config.
 #[derive(Clone, Copy, Debug)]
 enum InheritedValue<'a> {
     /// The broker has reported this value.
     Reported(&'a str),
     /// The broker has not reported a usable value, so this is the dynamic default in the metadata,
-    /// or else Kafka's default. No command may rely on it.
+    /// or else Kafka's default. It is only a guess, and so cannot show that an edit is safe.
     Assumed(&'a str),
 }
 
@@ -80,8 +82,8 @@ impl ConfigEdit<'_> {
         topic_key(self.key)
     }
 
-    /// The brokers that apply the edited config. A broker that is down counts if it has a replica,
-    /// because it can return.
+    /// The brokers that apply the edited config. A broker that is down is included if it has a
+    /// replica, because it can return.
     fn brokers(&self, image: &Image) -> BTreeSet<NodeId> {
         let name = &self.resource.name;
         if self.resource.kind == TOPIC {
@@ -95,49 +97,51 @@ impl ConfigEdit<'_> {
         }
 
         let has_replica = |id| image.partitions_with_replica(id).next().is_some();
-        let registered = image.brokers().values();
-        let concerned = registered.filter(|broker| broker.is_active() || has_replica(broker.id));
-        concerned.map(|broker| broker.id).collect()
+        let registered_brokers = image.brokers().values();
+        let affected_brokers =
+            registered_brokers.filter(|broker| broker.is_active() || has_replica(broker.id));
+        affected_brokers.map(|broker| broker.id).collect()
     }
 }
 
 impl ReportedDefaults {
-    /// Records the defaults of a broker from two DescribeConfigs responses. Only the one with
-    /// synonyms has the static config, and only the other shows whether the broker has accepted its
-    /// dynamic configs.
+    /// Records the defaults of a broker from two DescribeConfigs responses. Only the response
+    /// `with_synonyms` shows the static config. Only the `effective` response shows whether the
+    /// broker has accepted its dynamic configs.
     pub fn add(&mut self, broker: NodeId, effective: &Layers, with_synonyms: &Layers) {
-        let reported = BrokerDefaults {
+        let broker_defaults = BrokerDefaults {
             effective: defaults::of_topics(effective),
             of_static_config: defaults::of_static_config(with_synonyms),
         };
-        self.brokers.insert(broker, reported);
+        self.brokers.insert(broker, broker_defaults);
     }
 
     /// Finds the values that apply before and after `edit`.
     pub fn effect_of<'a>(&'a self, image: &'a Image, edit: ConfigEdit<'a>) -> EditEffect<'a> {
-        let present = image
+        let current_value = image
             .config(edit.resource)
             .and_then(|configs| configs.get(edit.key));
-        let mut inherited = Vec::new();
+        let mut inherited_values = Vec::new();
 
         // A default matters only if the resource lacks its own value before or after the edit.
-        if (present.is_none() || edit.value.is_none())
+        if (current_value.is_none() || edit.value.is_none())
             && let Some(key) = keys::find_in(TOPIC, edit.topic_key())
             && !key.fallbacks.is_empty()
         {
             for broker in edit.brokers(image) {
-                inherited.push(self.inherited_value(image, edit.resource, key, broker));
+                inherited_values.push(self.inherited_value(image, edit.resource, key, broker));
             }
-            // Without any broker, nothing is known about the brokers that will join later.
-            if inherited.is_empty() {
-                inherited.push(InheritedValue::Assumed(key.default.unwrap_or_default()));
+            // No broker applies the config yet. Assume Kafka's default for the brokers that will
+            // join later.
+            if inherited_values.is_empty() {
+                inherited_values.push(InheritedValue::Assumed(key.default.unwrap_or_default()));
             }
         }
 
         EditEffect {
             edit,
-            present,
-            inherited,
+            present: current_value,
+            inherited: inherited_values,
         }
     }
 
@@ -149,35 +153,40 @@ impl ReportedDefaults {
         key: &Key,
         broker: NodeId,
     ) -> InheritedValue<'a> {
-        // Of the synonyms of a config, only the first can be dynamic.
-        let dynamic = |owner| image.config(&owner)?.get(key.fallbacks.first()?);
-        let of_cluster = dynamic(ConfigResource::all_brokers());
-        let of_broker = dynamic(ConfigResource::broker(broker)).or(of_cluster);
-        let inherited_dynamic = if resource.kind == TOPIC {
-            of_broker
+        // Of the broker configs that give a topic config its default, only the first can be set
+        // dynamically.
+        let dynamic_value_of = |owner| image.config(&owner)?.get(key.fallbacks.first()?);
+        let cluster_value = dynamic_value_of(ConfigResource::all_brokers());
+        let broker_value = dynamic_value_of(ConfigResource::broker(broker)).or(cluster_value);
+        let dynamic_default = if resource.kind == TOPIC {
+            broker_value
         } else if *resource == ConfigResource::all_brokers() {
             None
         } else {
-            of_cluster
+            cluster_value
         };
 
-        let reported = self.brokers.get(&broker).and_then(|reported| {
-            let effective = reported.effective.get(key.name)?;
-            let of_static_config = reported.of_static_config.get(key.name)?.as_str();
+        let reported_value = self.brokers.get(&broker).and_then(|defaults| {
+            let effective_value = defaults.effective.get(key.name)?;
+            let static_value = defaults.of_static_config.get(key.name)?.as_str();
 
-            // A broker that lags, or that has rejected its dynamic configs, can switch to another
-            // value at any time.
-            let follows_metadata = of_broker.unwrap_or(of_static_config).trim() == effective;
-            follows_metadata.then(|| inherited_dynamic.unwrap_or(of_static_config))
+            // Trust the broker's report only if its effective value matches the metadata. A broker
+            // that lags, or that has rejected its dynamic configs, can switch to another value at
+            // any time.
+            let follows_metadata = broker_value.unwrap_or(static_value).trim() == effective_value;
+            follows_metadata.then(|| dynamic_default.unwrap_or(static_value))
         });
-        let assumed = inherited_dynamic.or(key.default).unwrap_or_default();
-        reported.map_or(InheritedValue::Assumed(assumed), InheritedValue::Reported)
+        let assumed_value = dynamic_default.or(key.default).unwrap_or_default();
+        reported_value.map_or(
+            InheritedValue::Assumed(assumed_value),
+            InheritedValue::Reported,
+        )
     }
 }
 
 impl EditEffect<'_> {
-    /// Whether the edit can erase messages. It cannot only if every broker is known to keep at
-    /// least as many messages afterwards.
+    /// Whether the edit can erase messages. The result is false only if every broker is known to
+    /// keep at least as many messages after the edit as before.
     pub fn may_erase(&self) -> bool {
         let ConfigEdit { key, value, .. } = self.edit;
         if self.inherited.is_empty() {
@@ -199,32 +208,33 @@ impl EditEffect<'_> {
         self.likely_limits(self.edit.value).into_iter().max()
     }
 
-    /// A safe value with which to raise a limit that is too short: no broker keeps fewer messages
-    /// with it than before or after the edit. `None` if the edit would not raise the limit at any
-    /// broker.
+    /// A value that raises the retention limit without any risk: with it, each broker keeps at
+    /// least as many messages as it does before the edit or would after it. `None` if the edit
+    /// would not raise the limit at any broker, or if no value is known to be safe.
     ///
-    /// `coming_default` is a limit that other edits are about to give the brokers.
-    pub fn longer_value(&self, coming_default: Option<i64>) -> Option<i64> {
-        let unlimited = unlimited_value(self.edit.key)?;
-        let before = self.likely_limits(self.present);
-        let wanted = self.longest_limit().max(coming_default)?;
-        if before.iter().all(|present| *present >= wanted) {
+    /// `upcoming_default` is a limit that other edits are about to set as the brokers' default.
+    pub fn longer_value(&self, upcoming_default: Option<i64>) -> Option<i64> {
+        let unlimited_limit = unlimited_value(self.edit.key)?;
+        let current_limits = self.likely_limits(self.present);
+        let wanted_limit = self.longest_limit().max(upcoming_default)?;
+        if current_limits.iter().all(|limit| *limit >= wanted_limit) {
             return None;
         }
 
-        let longest = before.into_iter().fold(wanted, i64::max);
-        if unlimited == UNLIMITED && (self.lacks_report() || longest == i64::MAX) {
+        let longest_limit = current_limits.into_iter().fold(wanted_limit, i64::max);
+        if unlimited_limit == UNLIMITED && (self.lacks_report() || longest_limit == i64::MAX) {
             return Some(UNLIMITED);
         }
 
-        // The limits of compaction have no value for "unlimited", and a broker adds them to
-        // timestamps, which the largest number would overflow. So they get the likely default,
-        // which is safe only in place of a known value.
+        // The compaction configs have no value for "unlimited". `i64::MAX` is no substitute,
+        // because a broker adds these configs to timestamps, which would overflow. So use the
+        // longest likely limit, but only if the value that it replaces is known.
         let is_present_known = self.present.is_some() || !self.lacks_report();
-        is_present_known.then_some(longest)
+        is_present_known.then_some(longest_limit)
     }
 
-    /// The limits that the brokers are likely to apply if the resource has this value.
+    /// The retention limits that the brokers are likely to apply if the resource has `value`. With
+    /// `None`, these are the brokers' defaults.
     fn likely_limits(&self, value: Option<&str>) -> Vec<i64> {
         if let Some(value) = value {
             return Vec::from_iter(parse_limit(value));

@@ -1,5 +1,5 @@
-//! What an operator can do about a finding. A [`Remedy`] is data, from which both its sentence and
-//! its shell commands are generated.
+//! What an operator can do about a finding. A [`Remedy`] is data, from which both the advice text
+//! and the shell commands are generated.
 
 mod bootstrap;
 pub(super) mod candidates;
@@ -19,11 +19,11 @@ pub use self::commands::{commands, is_plain_config_value};
 pub use self::shared::SharedRemedy;
 use crate::facts::listed::PartitionName;
 
-/// The warning that follows each advice or command that lowers `min.insync.replicas`.
+/// The warning to print after any advice or command that lowers `min.insync.replicas`.
 pub const LOWER_MIN_ISR_COST: &str = "With a lower minimum, acks=all writes succeed with fewer \
     replicas, so fewer broker failures can lose acknowledged messages.";
 
-/// The warning that follows each advice or plan that lowers a replication factor.
+/// The warning to print after any advice or plan that lowers a replication factor.
 pub(crate) const FEWER_REPLICAS_COST: &str = "With fewer replicas, fewer broker failures take a \
     partition offline or lose its messages.";
 
@@ -58,8 +58,8 @@ impl MayLose {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     StartBroker(i32),
-    /// Stop a broker that is sick, or that starts without a log directory and would lead with an
-    /// empty replica.
+    /// Stop this broker. Either it is sick, or it is starting without one of its log directories
+    /// and would become the leader with an empty replica.
     StopBroker(i32),
     RepairDirectory(i32),
     /// Wait until the broker has caught up.
@@ -68,7 +68,8 @@ pub enum Action {
     Inspect(i32),
     /// Move all replicas off a broker that will not return.
     Drain(i32),
-    /// Give up the messages of an offline partition, and recreate it empty on these brokers.
+    /// Give up the messages of an offline partition, and recreate the partition empty on these
+    /// brokers.
     Abandon(PartitionName, Vec<i32>),
     /// Run `kraftd elect` to list the logs of all offline partitions.
     CompareReplicas,
@@ -158,7 +159,8 @@ impl From<Action> for Remedy {
 }
 
 impl Remedy {
-    /// The remedy to stop a sick broker. Messages written with `acks=1` may be on that broker only.
+    /// The remedy to stop a sick broker. It can lose the last messages, because those written with
+    /// `acks=1` may exist only on that broker.
     pub(super) fn stop_sick_broker(id: i32) -> Self {
         Self {
             may_lose: MayLose::LastMessages,
@@ -166,33 +168,40 @@ impl Remedy {
         }
     }
 
-    /// The advice in words. For an action that is just a command, it only introduces the command.
+    /// The remedy as advice for the user. For an action that consists only of a command, the text
+    /// is "Run this:".
     pub fn sentence(&self) -> String {
-        let risk = match self.may_lose {
+        let risk_text = match self.may_lose {
             MayLose::Nothing => "",
             MayLose::LastMessages => "; its last messages may be lost",
             MayLose::Messages => " for an unclean election, which can lose messages",
             MayLose::All => ". All messages are lost",
         };
-        let with_data = if self.needs_data {
+        let data_text = if self.needs_data {
             " with its data"
         } else {
             ""
         };
 
         match &self.action {
-            Action::StartBroker(id) => format!("Start broker {id}{with_data}{risk}."),
-            Action::StopBroker(id) if !risk.is_empty() => format!("Stop broker {id} now{risk}."),
+            Action::StartBroker(id) => format!("Start broker {id}{data_text}{risk_text}."),
+            Action::StopBroker(id) if !risk_text.is_empty() => {
+                format!("Stop broker {id} now{risk_text}.")
+            }
             Action::StopBroker(id) => format!("Stop broker {id} now, before it becomes leader."),
             Action::Inspect(id) => format!("Check broker {id}: see the finding about it."),
             Action::RepairDirectory(id) => {
-                format!("Repair the log directory of broker {id} and restart it{with_data}{risk}.")
+                format!(
+                    "Repair the log directory of broker {id} and restart it{data_text}{risk_text}."
+                )
             }
             Action::WaitFor(id) if self.may_lose == MayLose::Messages => {
                 format!("Wait for broker {id}, and check its log. Its election can lose messages.")
             }
             Action::WaitFor(id) => {
-                format!("Wait until broker {id} has caught up; check its log and throttles{risk}.")
+                format!(
+                    "Wait until broker {id} has caught up; check its log and throttles{risk_text}."
+                )
             }
             Action::AwaitComparison => "Wait: the controller compares the logs, and then elects a \
                 leader. Messages that only an unresponsive replica has are then lost: start \
@@ -210,7 +219,7 @@ impl Remedy {
             Action::Abandon(..) => {
                 format!(
                     "If none of its replicas returns, recreate the partition empty on other \
-                    brokers{risk}."
+                    brokers{risk_text}."
                 )
             }
             _ => "Run this:".to_owned(),

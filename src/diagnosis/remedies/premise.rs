@@ -1,5 +1,6 @@
-//! What must be true for an action to help. kraftd never advises an action whose premise its own
-//! observations contradict.
+//! The premise of an action: what must be true for the action to help. For example, starting a
+//! broker helps only if it is down. kraftd never advises an action whose premise contradicts what
+//! kraftd has observed.
 
 use kraftd_common::reason::PortSymptom;
 use kraftd_core::types::format::age_ms;
@@ -33,7 +34,8 @@ impl Action {
 }
 
 impl Subject<'_> {
-    /// Whether an observation contradicts the premise. A lack of observations refutes nothing.
+    /// Whether something that kraftd has observed contradicts the premise. Without a relevant
+    /// observation, the result is false.
     pub(crate) fn refutes(&self, premise: Premise) -> bool {
         let facts = self.facts;
         let image = self.image();
@@ -45,32 +47,39 @@ impl Subject<'_> {
                     || self.has_process(id)
             }
             Premise::Advances(id) => {
-                // This is the progress of its lagging replicas, and of those that reassignments
-                // add.
-                let reports =
+                // Get the progress of the broker's lagging replicas, and separately of the replicas
+                // that reassignments add to it.
+                let progress_reports =
                     [false, true].map(|is_reassignment| facts.progress(image, id, is_reassignment));
-                reports != [None; 2] && reports.iter().flatten().all(|progress| progress.is_stuck)
+                progress_reports != [None; 2]
+                    && progress_reports
+                        .iter()
+                        .flatten()
+                        .all(|progress| progress.is_stuck)
             }
             Premise::HasFailedDisk(id) => {
-                // The broker must describe as many directories as it has in the metadata. An answer
-                // from before the failure would have one more.
-                let registered = image
+                // No directory has failed if the broker describes exactly as many log directories
+                // as the metadata lists. A description from before a failure would have one
+                // directory more than the metadata.
+                let registered_dir_count = image
                     .broker(NodeId(id))
                     .map(|broker| broker.directories.len());
-                let described = facts
+                let described_dir_count = facts
                     .brokers
                     .get(&id)
                     .and_then(|broker| broker.directory_count);
 
-                // For a replaced disk, the action is to bring the old one back.
-                described.is_some()
-                    && described == registered
+                // A replaced disk refutes nothing, because the repair is then to bring the old disk
+                // back.
+                described_dir_count.is_some()
+                    && described_dir_count == registered_dir_count
                     && !self.quorum().has_note(NodeId(id), NoteKind::NewDisk)
             }
         }
     }
 
-    /// Returns the action, or the advice to inspect the broker if the action's premise is refuted.
+    /// Returns `action`, unless an observation contradicts its premise. In that case it returns
+    /// [`Action::Inspect`] for the same broker.
     pub(crate) fn action_or_inspection(&self, action: Action) -> Action {
         match action.premise().filter(|premise| self.refutes(*premise)) {
             Some(Premise::IsDown(id) | Premise::Advances(id) | Premise::HasFailedDisk(id)) => {
@@ -80,16 +89,17 @@ impl Subject<'_> {
         }
     }
 
-    /// Whether a process with this broker id keeps calling the controllers: it fetches metadata, or
-    /// its registration is being refused.
+    /// Whether a process with this broker id is still sending requests to the controllers: it
+    /// fetches metadata, or its registration is being refused.
     pub(crate) fn has_process(&self, id: i32) -> bool {
-        // A broker that has just ended can still have a fresh fetch time, because the leader
-        // updates it when the waiting fetch ends. So a fetch counts only well after the last event.
+        // A broker that has just exited can still have a recent fetch time, because the leader
+        // updates that time when it answers the broker's last waiting fetch. So trust the fetch
+        // time only if the broker's last change of state was well before now.
         let last_event = self.timeline.broker_state(id);
-        let is_settled =
+        let is_last_event_old =
             last_event.is_some_and(|(time, _)| age_ms(time, self.now) > 3 * STOP_EVIDENCE_MS);
         let fetch_age_ms = self.quorum().fetch_ages_ms.get(&NodeId(id));
-        if is_settled && fetch_age_ms.is_some_and(|age_ms| *age_ms <= STOP_EVIDENCE_MS) {
+        if is_last_event_old && fetch_age_ms.is_some_and(|age_ms| *age_ms <= STOP_EVIDENCE_MS) {
             return true;
         }
 

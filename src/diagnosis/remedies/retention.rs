@@ -1,8 +1,8 @@
 //! Which changes of a topic's or a broker's config can erase messages.
 
-/// The topic configs that keep more messages with a higher value, each with the value at which it
-/// erases nothing. `local.retention.ms` and `local.retention.bytes` are not among them: a broker
-/// applies those only to segments that it has copied to remote storage.
+/// The topic configs for which a higher value keeps more messages. Each comes with the value at
+/// which it erases nothing. `local.retention.ms` and `local.retention.bytes` are not listed,
+/// because a broker applies them only to segments that it has copied to remote storage.
 const RETENTION_LIMITS: [(&str, i64); 5] = [
     ("retention.ms", UNLIMITED),
     ("retention.bytes", UNLIMITED),
@@ -21,8 +21,8 @@ pub(super) fn topic_key(key: &str) -> &str {
     key.strip_prefix("cleaner.").unwrap_or(key)
 }
 
-/// Parses a retention limit, so that a higher number keeps more messages. `None` if it is invalid
-/// or depends on another config.
+/// Parses the value of a retention config into a number that is higher if more messages are kept:
+/// -1 (unlimited) becomes `i64::MAX`. `None` if the value is invalid or refers to another config.
 pub(crate) fn parse_limit(text: &str) -> Option<i64> {
     match text.trim().parse::<i64>().ok()? {
         UNLIMITED => Some(i64::MAX),
@@ -31,7 +31,8 @@ pub(crate) fn parse_limit(text: &str) -> Option<i64> {
     }
 }
 
-/// The value with which a limit erases nothing; `None` for a config that is no such limit.
+/// The value at which the retention config `key` erases nothing. `None` if `key` is not one of the
+/// [`RETENTION_LIMITS`].
 pub(crate) fn unlimited_value(key: &str) -> Option<i64> {
     let entry = RETENTION_LIMITS
         .iter()
@@ -39,29 +40,30 @@ pub(crate) fn unlimited_value(key: &str) -> Option<i64> {
     entry.map(|(_, value)| *value)
 }
 
-/// Whether a change from `before` to `after` can erase messages. `None` is a value that kraftd has
-/// not read, such as a default in the brokers' `server.properties`.
-pub fn may_erase(key: &str, before: Option<&str>, after: Option<&str>) -> bool {
+/// Whether changing the config `key` from `old_value` to `new_value` can erase messages. `None`
+/// stands for a value that kraftd has not read, such as a default in the brokers'
+/// `server.properties`.
+pub fn may_erase(key: &str, old_value: Option<&str>, new_value: Option<&str>) -> bool {
     if unlimited_value(key).is_some() {
-        let kept_before = before.and_then(parse_limit).unwrap_or(i64::MAX);
-        return after
+        let old_limit = old_value.and_then(parse_limit).unwrap_or(i64::MAX);
+        return new_value
             .and_then(parse_limit)
-            .is_none_or(|kept| kept < kept_before);
+            .is_none_or(|new_limit| new_limit < old_limit);
     }
 
     let is_true = |text: &str| text.trim().eq_ignore_ascii_case("true");
     match topic_key(key) {
         CLEANUP_POLICY => ["delete", "compact"].into_iter().any(|policy| {
             let has_policy = |list: &str| list.split(',').any(|entry| entry.trim() == policy);
-            after.is_none_or(has_policy) && !before.is_some_and(has_policy)
+            new_value.is_none_or(has_policy) && !old_value.is_some_and(has_policy)
         }),
-        "remote.storage.enable" => before.is_some_and(is_true),
-        "remote.log.delete.on.disable" => after.is_some_and(is_true),
+        "remote.storage.enable" => old_value.is_some_and(is_true),
+        "remote.log.delete.on.disable" => new_value.is_some_and(is_true),
         _ => false,
     }
 }
 
-/// Whether a change of this config gives a topic another cleanup policy.
+/// Whether `key` is `cleanup.policy`, or the broker config that is its default.
 pub fn is_cleanup_policy(key: &str) -> bool {
     topic_key(key) == CLEANUP_POLICY
 }

@@ -5,21 +5,21 @@ use kraftd_core::types::format::{count, examples};
 use super::{Action, Bootstrap, MayLose, Remedy};
 use crate::facts::listed::PartitionName;
 
-/// The most partitions in one run of a tool. That is well below the number of records that one
-/// request may write.
+/// The maximum number of partitions in one command. It is well below the number of records that the
+/// controller may write for one request.
 const PARTITIONS_PER_COMMAND: usize = 1_000;
 
 /// The remedies of several partitions that have the same action and the same risk.
 pub struct SharedRemedy<'a> {
-    /// The first of the remedies, which stands for the action and the risk of all.
+    /// The first remedy of the group. The others have the same kind of action and the same risk.
     pub first_remedy: &'a Remedy,
-    /// The partitions, each with its new replicas if the action gives it any.
+    /// The partitions, each with its new replicas. The list of replicas is empty for an election.
     pub partitions: Vec<(&'a PartitionName, Vec<i32>)>,
 }
 
 impl<'a> SharedRemedy<'a> {
-    /// Groups those `remedies` that one command can carry out. They all belong to one topic, which
-    /// has `offline_count` offline partitions.
+    /// Finds the groups of `remedies` that a single command can carry out together. All the
+    /// `remedies` belong to one topic, which has `offline_count` offline partitions.
     pub fn find(remedies: impl Iterator<Item = &'a Remedy>, offline_count: usize) -> Vec<Self> {
         let mut groups = Vec::<Self>::new();
         for remedy in remedies {
@@ -39,7 +39,9 @@ impl<'a> SharedRemedy<'a> {
             }
         }
 
-        // `kraftd elect` takes either one partition or all offline partitions of the topic.
+        // Keep only groups of several partitions. A group of elections must also cover all offline
+        // partitions of the topic, because `kraftd elect` takes either one partition or the whole
+        // topic.
         groups.retain(|group| {
             group.partitions.len() > 1
                 && (!group.is_election() || group.partitions.len() == offline_count)
@@ -59,18 +61,18 @@ impl<'a> SharedRemedy<'a> {
 
     pub fn sentence(&self) -> String {
         let names = Vec::from_iter(self.partitions.iter().map(|(name, _)| *name));
-        let total = count(names.len(), "partition");
+        let count_text = count(names.len(), "partition");
         let names = examples(&names, names.len());
 
         if self.is_election() {
             format!(
-                "As a last resort, elect the most complete replicas of {total} at once: {names}. \
-                 Messages that these replicas lack are lost."
+                "As a last resort, elect the most complete replicas of {count_text} at once: \
+                 {names}. Messages that these replicas lack are lost."
             )
         } else {
             format!(
-                "If none of their replicas returns, recreate {total} empty, all at once: {names}. \
-                 All their messages are lost."
+                "If none of their replicas returns, recreate {count_text} empty, all at once: \
+                 {names}. All their messages are lost."
             )
         }
     }
