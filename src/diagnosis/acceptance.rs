@@ -1,5 +1,5 @@
-//! The rules with which the user accepts findings. An accepted finding no longer affects the
-//! verdict, but is still counted.
+//! The rules in `kraftd.ignore`, with which the user accepts findings. An accepted finding no
+//! longer affects the verdict, but the report still says how many there are.
 
 use std::collections::BTreeSet;
 use std::str::FromStr;
@@ -15,12 +15,13 @@ use super::checks::table::{Check, CheckTrait};
 use super::finding::{Finding, Severity};
 use super::verdict::Verdict;
 
-/// The name of the config with the rules, in a node's `server.properties` or in a profile.
+/// The name of the config that lists the acceptance rules, in a node's `server.properties` or in a
+/// profile.
 pub const IGNORE_CONFIG: &str = "kraftd.ignore";
 const SYNTAX_HINT: &str = "write CHECK, CHECK:topic=PATTERN or CHECK:broker=ID, and optionally \
                         :until=2027-01-31 after that";
 
-/// Which findings of its check a rule accepts.
+/// Which findings of a check a rule accepts: all, or those about certain topics or one broker.
 #[derive(Clone, Debug)]
 enum RuleTarget {
     All,
@@ -47,12 +48,12 @@ impl FromStr for Acceptance {
     type Err = Failure;
 
     fn from_str(text: &str) -> Result<Self, Failure> {
-        let texts = text
+        let rule_texts = text
             .split(',')
             .map(str::trim)
             .filter(|text| !text.is_empty());
         Ok(Self {
-            rules: texts.map(parse_rule).collect::<Result<_, _>>()?,
+            rules: rule_texts.map(parse_rule).collect::<Result<_, _>>()?,
         })
     }
 }
@@ -60,17 +61,22 @@ impl FromStr for Acceptance {
 fn parse_rule(text: &str) -> Result<AcceptanceRule, Failure> {
     let invalid =
         || FailureKind::Invalid.with(format!("'{}' is invalid: {SYNTAX_HINT}", quote(text)));
-    let (rest, until) = match text.split_once(":until=") {
-        Some((rest, time)) => (rest, Some(parse_expiry(time).ok_or_else(invalid)?)),
+    let (check_and_target, until) = match text.split_once(":until=") {
+        Some((check_and_target, time)) => (
+            check_and_target,
+            Some(parse_expiry(time).ok_or_else(invalid)?),
+        ),
         None => (text, None),
     };
-    let (name, target) = rest
+    let (check_name, target) = check_and_target
         .split_once(':')
-        .map_or((rest, None), |(name, target)| (name, Some(target)));
-    let Some(check) = Check::from_name(name) else {
+        .map_or((check_and_target, None), |(check_name, target)| {
+            (check_name, Some(target))
+        });
+    let Some(check) = Check::from_name(check_name) else {
         return Err(FailureKind::Invalid.with(format!(
             "'{}' is not a check: use a name that `kraftd status` prints in brackets",
-            quote(name)
+            quote(check_name)
         )));
     };
 
@@ -97,7 +103,8 @@ fn parse_rule(text: &str) -> Result<AcceptanceRule, Failure> {
 
 /// Compiles a topic name in which `*` stands for any characters. `None` if the pattern is invalid.
 fn parse_topic_pattern(pattern: &str) -> Option<Regex> {
-    let is_valid = |letter: char| letter.is_ascii_alphanumeric() || "._-*".contains(letter);
+    let is_valid =
+        |character: char| character.is_ascii_alphanumeric() || "._-*".contains(character);
     if pattern.is_empty() || !pattern.chars().all(is_valid) {
         return None;
     }
@@ -106,8 +113,8 @@ fn parse_topic_pattern(pattern: &str) -> Option<Regex> {
     Regex::new(&format!("^{}$", parts.join(".*"))).ok()
 }
 
-/// Parses a date or a time, which is in UTC unless it has an offset. A duration is not allowed: it
-/// would begin anew with each command, and so never end.
+/// Parses the date or time at which a rule expires. It is in UTC unless it has an offset. A
+/// duration is not allowed: it would start again with each command, so the rule would never expire.
 fn parse_expiry(text: &str) -> Option<Timestamp> {
     let parse_as_utc = || {
         let date_time = text.parse::<DateTime>().ok()?;
@@ -120,10 +127,9 @@ fn parse_expiry(text: &str) -> Option<Timestamp> {
 impl Acceptance {
     /// The targets of the rules for this check that have not expired.
     fn active_targets(&self, check: Check, now: Timestamp) -> impl Iterator<Item = &RuleTarget> {
-        let rules = self
-            .rules
-            .iter()
-            .filter(move |rule| rule.check == check && rule.until.is_none_or(|end| now < end));
+        let rules = self.rules.iter().filter(move |rule| {
+            rule.check == check && rule.until.is_none_or(|expiry| now < expiry)
+        });
         rules.map(|rule| &rule.target)
     }
 
@@ -133,7 +139,8 @@ impl Acceptance {
         targets.peek().is_some() && targets.all(|target| matches!(target, RuleTarget::Topics(_)))
     }
 
-    /// Explains each rule that accepts nothing, although its check has a finding.
+    /// For each rule that accepts nothing although its check has a finding, a note that tells the
+    /// user why.
     pub fn ineffective_rule_notes(&self, verdict: &Verdict, now: Timestamp) -> BTreeSet<String> {
         let note_for = |rule: &AcceptanceRule| {
             let check = rule.check;
@@ -148,7 +155,7 @@ impl Acceptance {
             }
 
             let why = match rule.target {
-                _ if rule.until.is_some_and(|end| end <= now) => "has expired",
+                _ if rule.until.is_some_and(|expiry| expiry <= now) => "has expired",
                 RuleTarget::Topics(_) => "matches none of its topics; only * is a wildcard",
                 RuleTarget::Broker(_) if finding.brokers.is_empty() => {
                     "names a broker, but the finding is not about a broker"
@@ -173,8 +180,10 @@ impl Acceptance {
     /// Whether the rules accept the finding: its whole check, all its brokers, or all its topics.
     pub(super) fn accepts(&self, finding: &Finding, now: Timestamp) -> bool {
         let targets = || self.active_targets(finding.check, now);
-        let names_broker =
-            |id| targets().any(|target| matches!(target, RuleTarget::Broker(named) if named == id));
+        let names_broker = |id| {
+            targets()
+                .any(|target| matches!(target, RuleTarget::Broker(target_id) if target_id == id))
+        };
         let names_topic = |topic: &Arc<str>| self.accepts_topic(finding.check, topic, now);
 
         let names_whole_check = targets().any(|target| matches!(target, RuleTarget::All));
@@ -187,8 +196,8 @@ impl Acceptance {
     }
 }
 
-/// Whether a rule can accept the finding at all. No rule can accept an outage or a lack of
-/// evidence.
+/// Whether any rule is allowed to accept the finding. The severities `Critical` (an outage) and
+/// `Unknown` (missing evidence) can never be accepted.
 const fn may_accept(finding: &Finding) -> bool {
     matches!(finding.severity, Severity::Degraded | Severity::Advice)
 }

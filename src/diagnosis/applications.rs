@@ -1,6 +1,7 @@
-//! What an outage or a loss in the topics of Kafka's coordinators does to applications.
+//! How applications are affected by an outage or a data loss in the internal topics of Kafka's
+//! coordinators, such as `__consumer_offsets`.
 //!
-//! No application owns these topics, and their names do not say who depends on them.
+//! The names of these topics do not tell an operator which applications depend on them.
 
 use kraftd_core::types::format::count;
 
@@ -30,8 +31,9 @@ impl CoordinatorTopic {
         }
     }
 
-    /// What applications notice while a partition is in this condition, as a clause. A coordinator
-    /// writes with `acks=all`, so it also fails below the minimum ISR.
+    /// Text that says what applications notice while a partition of this topic is in this
+    /// condition. `None` if they notice nothing. A coordinator writes with `acks=all`, so it also
+    /// fails below the minimum ISR.
     const fn outage_clause(self, condition: Condition) -> Option<&'static str> {
         Some(match (self, condition) {
             (_, Condition::UnderReplicated | Condition::Reassigning) => return None,
@@ -55,17 +57,17 @@ impl CoordinatorTopic {
     pub(crate) fn effect_on_applications(
         self,
         condition: Condition,
-        partitions: usize,
+        partition_count: usize,
     ) -> Option<String> {
-        let outage_clause = self.outage_clause(condition)?;
-        let partitions = count(partitions, "partition");
+        let outage_text = self.outage_clause(condition)?;
+        let partitions = count(partition_count, "partition");
         Some(format!(
-            "With {partitions} of {} affected, {outage_clause}",
+            "With {partitions} of {} affected, {outage_text}",
             self.name()
         ))
     }
 
-    /// What the records of the topic are, in the terms of an application.
+    /// Text that says what the topic stores, in the terms of an application.
     const fn content(self) -> &'static str {
         match self {
             Self::Offsets => "the committed offsets of consumer groups",
@@ -74,7 +76,8 @@ impl CoordinatorTopic {
         }
     }
 
-    /// What follows from a loss of the topic's records, and where the guide describes the repair.
+    /// Text that says what happens if the topic's records are lost, and where the guide describes
+    /// the repair.
     const fn loss_advice(self) -> &'static str {
         match self {
             Self::Offsets => {
@@ -104,13 +107,14 @@ impl CoordinatorTopic {
     }
 }
 
-/// What a possible loss in `topics` means for applications, as sentences to append to a finding.
-/// Each sentence starts with a space.
+/// Text to append to a finding about a possible data loss in `topics`. For each coordinator topic
+/// among them, it says what the loss means for applications. The text is empty or starts with a
+/// space.
 pub(crate) fn loss_consequences<'a>(topics: impl Iterator<Item = &'a str>) -> String {
-    let mut affected = Vec::from_iter(topics.filter_map(CoordinatorTopic::named));
-    affected.sort_unstable();
+    let mut coordinator_topics = Vec::from_iter(topics.filter_map(CoordinatorTopic::named));
+    coordinator_topics.sort_unstable();
 
-    let sentences = affected.into_iter().map(|topic| {
+    let sentences = coordinator_topics.into_iter().map(|topic| {
         format!(
             " In {}, {} may be lost. {}",
             topic.name(),

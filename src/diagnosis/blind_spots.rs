@@ -1,5 +1,5 @@
-//! The line of a verdict that says what kraftd could not see, and which flag or permission would
-//! show it.
+//! The "Not checked" line of a verdict. It says which facts kraftd could not get, and which flag or
+//! permission would provide them.
 
 use kraftd_common::FailureKind;
 use kraftd_common::reason::{Reason, Right};
@@ -8,7 +8,7 @@ use kraftd_core::types::format::list;
 use super::facts::needs::{Gap, Need};
 use super::facts::subject::Subject;
 
-/// What would give kraftd the missing facts.
+/// What the user can do so that kraftd gets a fact that it lacks.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum GapFix {
     ReachControllers,
@@ -18,14 +18,15 @@ enum GapFix {
     EnableQueries,
     /// The facts need a long observation, for which a single command does not run long enough.
     RunObserver,
-    /// kraftd knows no fix: a query has failed or has no answer yet, or a finding names the cause.
+    /// kraftd knows no fix: a query has failed or has no answer yet, or a finding already explains
+    /// why the fact is missing.
     Unknown,
 }
 
 impl GapFix {
     fn of(subject: &Subject<'_>, gap: &Gap) -> Self {
         let source = &subject.facts.source;
-        let view = source.broker_view();
+        let broker_view = source.broker_view();
         let is_denied = source
             .obstacle
             .as_ref()
@@ -37,12 +38,14 @@ impl GapFix {
             (Reason::TurnedOff, _) => Self::EnableQueries,
             (Reason::Other(_), Need::Transactions) => Self::RunObserver,
             (_, Need::TopicSettings) => Self::Permission(Right::DescribeTopicConfigs),
-            _ if view.is_some_and(|view| view.is_isolated()) => Self::Unknown,
+            _ if broker_view.is_some_and(|view| view.is_isolated()) => Self::Unknown,
             (_, Need::AllTopics) => Self::Permission(Right::DescribeTopics),
-            (_, Need::Moves | Need::Leader) if view.is_some_and(|view| view.is_quorum_hidden()) => {
+            (_, Need::Moves | Need::Leader)
+                if broker_view.is_some_and(|view| view.is_quorum_hidden()) =>
+            {
                 Self::Permission(Right::DescribeCluster)
             }
-            (Reason::Other(_), need) if view.is_some() && need.is_of_controllers() => {
+            (Reason::Other(_), need) if broker_view.is_some() && need.is_of_controllers() => {
                 if is_denied {
                     Self::GrantClusterAction
                 } else {
@@ -74,8 +77,8 @@ impl GapFix {
     }
 }
 
-/// The area of the cluster to which a missing fact belongs. Several kinds of facts share an area,
-/// so that the line stays short.
+/// The name under which the "Not checked" line lists a missing fact, such as "disks". Several kinds
+/// of facts share a name, so that the line stays short.
 const fn area(need: Need) -> &'static str {
     match need {
         Need::Metadata => "partitions",
@@ -98,8 +101,9 @@ const fn area(need: Need) -> &'static str {
 /// Builds a line such as `Not checked: disks, replication (needs DESCRIBE on the cluster)`, without
 /// a final period. `None` if each check that can apply to this cluster has its facts.
 pub(super) fn line(subject: &Subject<'_>, gaps: &[Gap]) -> Option<String> {
-    // Group the areas by their fix. Each area appears only once, under its first fix.
-    let mut groups = Vec::<(GapFix, Vec<&str>)>::new();
+    // Group the unchecked areas by the fix that would let kraftd check them. An area with several
+    // fixes is listed only under the first.
+    let mut areas_by_fix = Vec::<(GapFix, Vec<&str>)>::new();
     for gap in gaps.iter().filter(|gap| gap.can_close(subject)) {
         let fix = GapFix::of(subject, gap);
         let area = match fix {
@@ -108,24 +112,27 @@ pub(super) fn line(subject: &Subject<'_>, gaps: &[Gap]) -> Option<String> {
             }
             _ => area(gap.need),
         };
-        if groups.iter().any(|(_, areas)| areas.contains(&area)) {
+        if areas_by_fix.iter().any(|(_, areas)| areas.contains(&area)) {
             continue;
         }
 
-        match groups.iter_mut().find(|(group_fix, _)| *group_fix == fix) {
+        match areas_by_fix
+            .iter_mut()
+            .find(|(group_fix, _)| *group_fix == fix)
+        {
             Some((_, areas)) => areas.push(area),
-            None => groups.push((fix, vec![area])),
+            None => areas_by_fix.push((fix, vec![area])),
         }
     }
-    if groups.is_empty() {
+    if areas_by_fix.is_empty() {
         return None;
     }
 
-    let clauses = groups
+    let group_texts = areas_by_fix
         .into_iter()
         .map(|(fix, areas)| format!("{} ({})", list(areas), fix.text()));
     Some(format!(
         "Not checked: {}",
-        Vec::from_iter(clauses).join("; ")
+        Vec::from_iter(group_texts).join("; ")
     ))
 }

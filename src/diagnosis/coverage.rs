@@ -3,16 +3,17 @@
 use super::facts::needs::{Gap, Need};
 use super::facts::subject::Subject;
 
-/// What no verdict covers. kraftd observes the quorum, the brokers and the replicas, but does not
-/// act as an application's client.
+/// The line that lists what kraftd never checks. kraftd observes the quorum, the brokers and the
+/// replicas, but does not act as an application's client.
 const NOT_COVERED: &str =
     "Not covered: clients' credentials, ACLs, quotas, consumer offsets and messages.";
-/// What a verdict does not cover with broker access only, because only the metadata log has the
-/// history.
+/// Replaces [`NOT_COVERED`] if kraftd has broker access only. It also lists recent changes, because
+/// only the metadata log shows those.
 const NOT_COVERED_WITHOUT_LOG: &str = "Not covered: clients' credentials, ACLs, quotas, consumer \
     offsets and messages; with broker access only, also recent changes.";
 
-/// The areas that a verdict can call checked, each with the facts that it needs for that.
+/// The areas of a cluster that a verdict can list as checked, each with the facts that must be
+/// known for that.
 const AREAS: [(&str, &[Need]); 6] = [
     ("quorum", &[Need::Leader]),
     ("brokers", &[Need::Metadata]),
@@ -25,7 +26,7 @@ const AREAS: [(&str, &[Need]); 6] = [
 pub(super) struct Coverage {
     /// The names of the areas for which no fact is missing.
     pub(super) checked: Vec<&'static str>,
-    /// The sentence about what the verdict does not cover.
+    /// The line that tells the user what the verdict does not cover.
     pub(super) not_covered: &'static str,
 }
 
@@ -34,10 +35,10 @@ impl Coverage {
         let source = &subject.facts.source;
         let is_known =
             |need: &Need| source.has_metadata() && gaps.iter().all(|gap| gap.need != *need);
-        let areas = AREAS.iter().filter(|(_, needs)| needs.iter().all(is_known));
+        let checked_areas = AREAS.iter().filter(|(_, needs)| needs.iter().all(is_known));
 
         Self {
-            checked: areas.map(|(name, _)| *name).collect(),
+            checked: checked_areas.map(|(name, _)| *name).collect(),
             not_covered: match source.broker_view() {
                 Some(_) => NOT_COVERED_WITHOUT_LOG,
                 None => NOT_COVERED,

@@ -1,5 +1,5 @@
-//! Runs all checks on the facts, and builds the verdict. Each check finds something, passes, or
-//! names the fact that it lacks.
+//! Runs all checks on the facts, and builds the verdict. Each check reports a finding, passes, or
+//! is marked as unchecked because a fact that it needs is missing.
 
 use std::cmp::Reverse;
 
@@ -24,69 +24,75 @@ use super::recurrence;
 use super::remedies::explain::explain_topic;
 use super::verdict::Verdict;
 
-/// Diagnoses a cluster. This is the only way to a verdict: commands, pages and metrics all call it.
+/// Diagnoses a cluster. The commands, the status page and the metrics all get their verdict from
+/// this function.
 pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
     let gaps = subject.gaps();
 
-    // Drop the observations that prove nothing during the present operation, such as a start.
+    // Drop the observations that prove nothing during the operation that is under way, such as the
+    // start of a broker.
     let context = OperationContext::of(subject);
-    let evidence = context.valid_evidence(subject.facts);
-    let subject = &Subject {
-        facts: &evidence,
+    let valid_facts = context.valid_evidence(subject.facts);
+    let diagnosis_input = &Subject {
+        facts: &valid_facts,
         ..*subject
     };
 
-    let survey = subject.survey();
+    let survey = diagnosis_input.survey();
     let gaps_of = |check: Check| {
         gaps.iter()
             .filter(move |gap| check.needs().contains(&gap.need))
     };
     let mut findings = run_rules(RuleInput {
-        subject,
+        subject: diagnosis_input,
         context: &context,
         survey: &survey,
         acceptance,
     });
 
-    // A check that lacks facts can find something that is not there. For example, a topic whose
-    // configs are hidden seems to have the defaults.
+    // Drop the findings of checks that a missing fact can mislead. For example, a topic whose
+    // configs are hidden seems to have the default configs.
     findings.retain(|finding| !gaps_of(finding.check).any(|gap| gap.need.misleads_if_missing()));
     let reads_defaults = |check| [Check::NotCompacted, Check::MinIsrInFiles].contains(&check);
     findings.retain(|finding| {
         !reads_defaults(finding.check) || gaps_of(finding.check).next().is_none()
     });
 
-    // Without the metadata log, an observer sees changes at the brokers, but not their causes.
-    let has_log = !subject.lacks(Need::Log);
+    // Without the metadata log, drop the findings that rely on past events. An observer then sees
+    // changes at the brokers, but not their causes.
+    let has_log = !diagnosis_input.lacks(Need::Log);
     findings.retain(|finding| has_log || !finding.check.needs().contains(&Need::History));
 
-    context.adapt_advice(subject, &mut findings);
-    let mut explanations = explain_topic(subject);
+    context.adapt_advice(diagnosis_input, &mut findings);
+    let mut explanations = explain_topic(diagnosis_input);
     if context.quorum == QuorumPhase::Leaderless {
         for explanation in &mut explanations {
             frozen::defer_remedies(explanation);
         }
     }
 
-    recurrence::add_absent(subject, &mut findings);
+    recurrence::add_absent(diagnosis_input, &mut findings);
     findings.sort_by_key(display_order);
-    let accepted = findings
-        .extract_if(.., |finding| acceptance.accepts(finding, subject.now))
+    let accepted_findings = findings
+        .extract_if(.., |finding| {
+            acceptance.accepts(finding, diagnosis_input.now)
+        })
         .collect();
 
-    // A check with a gap counts as skipped only if kraftd could get the fact in this cluster.
-    let unchecked = Check::ALL
+    // A check that lacks a fact is "unchecked". It also counts as "skipped" if kraftd could get
+    // that fact in this cluster, for example with another flag or permission.
+    let unchecked_checks = Check::ALL
         .iter()
         .copied()
         .filter(|check| gaps_of(*check).next().is_some());
-    let skipped = unchecked
+    let skipped_checks = unchecked_checks
         .clone()
-        .filter(|check| gaps_of(*check).any(|gap| gap.can_close(subject)));
-    let gap_lines = gap_lines(subject, &gaps);
+        .filter(|check| gaps_of(*check).any(|gap| gap.can_close(diagnosis_input)));
+    let gap_lines = gap_lines(diagnosis_input, &gaps);
     let blind_spots = if gap_lines.is_empty() {
         None
     } else {
-        blind_spots::line(subject, &gaps)
+        blind_spots::line(diagnosis_input, &gaps)
     };
 
     let mut verdict = Verdict {
@@ -94,80 +100,83 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
         title: Severity::Healthy.title(),
         summary: String::new(),
         headline: String::new(),
-        coverage: Coverage::of(subject, &gaps),
-        overview: overview(subject),
-        accepted,
+        coverage: Coverage::of(diagnosis_input, &gaps),
+        overview: overview(diagnosis_input),
+        accepted: accepted_findings,
         findings,
-        affected: subject
+        affected: diagnosis_input
             .facts
             .source
             .has_metadata()
             .then(|| survey.affected.clone()),
         explanations,
-        unchecked: unchecked.collect(),
-        skipped: skipped.collect(),
+        unchecked: unchecked_checks.collect(),
+        skipped: skipped_checks.collect(),
         gaps: gap_lines,
         blind_spots,
-        mode: ProtectionsOff::of(subject),
+        mode: ProtectionsOff::of(diagnosis_input),
         context,
     };
-    summarize(subject, &mut verdict);
+    summarize(diagnosis_input, &mut verdict);
     verdict
 }
 
-/// The sort key of findings: by severity first.
+/// The key by which findings are sorted for display. The most severe finding comes first.
 ///
-/// Among equally severe ones, those about the quorum come first, because they make the others
-/// stale. Then come observed causes, then the others by their worst effect, and last the guesses. A
-/// lack of evidence follows the findings that may explain it.
+/// Among equally severe findings, those about a possible loss of messages come first. Next are
+/// those about the quorum, because a problem of the quorum makes the other findings stale. Then
+/// come the findings that name an observed cause, then the rest by their worst effect on
+/// partitions, and then the guesses. A finding about missing evidence comes last, after the
+/// findings that may explain it.
 fn display_order(finding: &Finding) -> impl Ord + use<> {
     let check = finding.check;
     let worst_effect = finding.effects.first();
     let is_lack_of_evidence = check == Check::PartialView;
-    let loss_order = if check.has(CheckTrait::Loss) {
+    let loss_rank = if check.has(CheckTrait::Loss) {
         check as usize
     } else {
         usize::MAX
     };
     let is_about_brokers =
         worst_effect.is_some() || (finding.is_problem() && !finding.brokers.is_empty());
-    let effect_order = worst_effect.map_or((usize::MAX, Reverse(0)), |effect| {
+    let effect_rank = worst_effect.map_or((usize::MAX, Reverse(0)), |effect| {
         (effect.condition as usize, Reverse(effect.partitions.count))
     });
 
     (
         finding.severity,
         is_lack_of_evidence,
-        loss_order,
+        loss_rank,
         is_about_brokers,
         !check.has(CheckTrait::Cause),
         check.has(CheckTrait::Guess),
-        effect_order,
+        effect_rank,
     )
 }
 
 /// Sets the verdict's severity, title, summary and headline from its findings.
 fn summarize(subject: &Subject<'_>, verdict: &mut Verdict) {
-    let worst = verdict.problems().next();
-    if let Some((worst, entry)) = worst.zip(verdict.entries().first()) {
-        let severity = worst.severity;
-        let cause = entry.advising_findings()[0];
-        let title = match cause.check {
+    let worst_problem = verdict.problems().next();
+    if let Some((worst_problem, entry)) = worst_problem.zip(verdict.entries().first()) {
+        let severity = worst_problem.severity;
+        let main_finding = entry.advising_findings()[0];
+        let title = match main_finding.check {
             Check::NoLeader => "No leader",
             _ => severity.title(),
         };
-        let mut summary = match cause.effects.first() {
-            Some(effect) => format!("{} {}", cause.text, effect.text),
-            None => cause.text.clone(),
+        let mut summary = match main_finding.effects.first() {
+            Some(effect) => format!("{} {}", main_finding.text, effect.text),
+            None => main_finding.text.clone(),
         };
 
-        // The summary starts with a present problem. If a recurring problem that is absent at the
-        // moment makes the verdict worse, the summary must name that too.
-        let has_present_reason = verdict
+        // The summary starts with a problem that is present now. The verdict's severity can instead
+        // come from a recurring problem that is absent at the moment; the summary must then name
+        // that problem too.
+        let is_severity_from_present_problem = verdict
             .problems()
             .any(|finding| finding.absent_since.is_none() && finding.severity == severity);
-        if cause.absent_since.is_none() && !has_present_reason {
-            summary += &format!(" {}", worst.text);
+        if main_finding.absent_since.is_none() && !is_severity_from_present_problem {
+            summary += &format!(" {}", worst_problem.text);
         }
 
         verdict.severity = severity;
@@ -190,13 +199,13 @@ fn summarize(subject: &Subject<'_>, verdict: &mut Verdict) {
     }
     verdict.headline.clone_from(&verdict.summary);
 
-    // A followed log directory cannot prove that the cluster is healthy.
-    let follows_files = subject
+    // An observer that only follows a log directory cannot prove that the cluster is healthy.
+    let follows_log_directory = subject
         .facts
         .node
         .iter()
         .any(|node| node.status.source.is_some());
-    if follows_files && subject.scope == Scope::Cluster {
+    if follows_log_directory && subject.scope == Scope::Cluster {
         verdict.severity = Severity::Unknown;
         verdict.title = "No problem found";
     } else if verdict.skipped.iter().any(|check| !check.is_advice()) {
@@ -211,26 +220,26 @@ fn overview(subject: &Subject<'_>) -> String {
         return node::overview(&local_node.status, subject.image(), subject.now);
     }
 
-    let voters = count(facts.quorum.voters.len(), "voter");
-    let leader = facts
+    let voters_text = count(facts.quorum.voters.len(), "voter");
+    let leader_text = facts
         .quorum
         .leader
-        .map(|id| format!("Controller {id} leads. {voters}"));
+        .map(|id| format!("Controller {id} leads. {voters_text}"));
     if facts.source.has_metadata() {
         return list(
-            leader
+            leader_text
                 .into_iter()
                 .chain([node::describe_online(subject.image())]),
         ) + ".";
     }
 
-    let text = match leader {
+    let text = match leader_text {
         _ if facts.source.obstacle.is_none() => {
             "Brokers and partitions are unknown: only a leader serves the metadata. To see the \
              last state in a node's log directory, run `kraftd status DIR`"
                 .to_owned()
         }
-        Some(leader) => leader,
+        Some(leader_text) => leader_text,
         None => "The quorum is unknown, too".to_owned(),
     };
     if facts.brokers.is_empty() && !facts.answers.is_empty() {
@@ -240,9 +249,11 @@ fn overview(subject: &Subject<'_>) -> String {
     }
 }
 
-/// Says which facts are missing, with one line for each reason and place.
+/// The lines that tell the user which facts are missing. Facts that are missing for the same reason
+/// at the same nodes share a line.
 fn gap_lines(subject: &Subject<'_>, gaps: &[Gap]) -> Vec<String> {
-    // For files, and without any metadata, a finding already says what is unknown.
+    // If the source is a log directory, or there is no metadata at all, a finding already says what
+    // is unknown.
     if matches!(
         subject.facts.source.kind,
         SourceKind::Files { .. } | SourceKind::Nothing
@@ -250,18 +261,20 @@ fn gap_lines(subject: &Subject<'_>, gaps: &[Gap]) -> Vec<String> {
         return Vec::new();
     }
 
-    let mut remaining = Vec::from_iter(gaps);
+    let mut remaining_gaps = Vec::from_iter(gaps);
     let mut lines = Vec::new();
-    while let Some(&Gap { reason, place, .. }) = remaining.first() {
-        let alike = remaining.extract_if(.., |other| {
+    while let Some(&Gap { reason, place, .. }) = remaining_gaps.first() {
+        let matching_gaps = remaining_gaps.extract_if(.., |other| {
             other.place == *place && other.reason.to_string() == reason.to_string()
         });
-        let missing = match &Vec::from_iter(alike.map(|gap| gap.need.title()))[..] {
-            [first @ .., last] if !first.is_empty() => format!("{} and {last}", list(first)),
-            single => list(single),
+        let missing_facts = match &Vec::from_iter(matching_gaps.map(|gap| gap.need.title()))[..] {
+            [other_titles @ .., last_title] if !other_titles.is_empty() => {
+                format!("{} and {last_title}", list(other_titles))
+            }
+            titles => list(titles),
         };
 
-        let at_nodes = |noun, ids: &[i32]| {
+        let format_nodes = |noun, ids: &[i32]| {
             format!(
                 " at {noun}{} {}",
                 form(ids.len(), "", "s"),
@@ -270,12 +283,14 @@ fn gap_lines(subject: &Subject<'_>, gaps: &[Gap]) -> Vec<String> {
         };
         let place = match place {
             Place::Cluster => String::new(),
-            Place::Brokers(ids) => at_nodes("broker", ids),
-            Place::Controllers(ids) => at_nodes("controller", ids),
+            Place::Brokers(ids) => format_nodes("broker", ids),
+            Place::Controllers(ids) => format_nodes("controller", ids),
         };
         lines.push(match reason {
-            Reason::NotAsked => format!("{missing}, which need `kraftd status --bootstrap-server`"),
-            _ => format!("{missing}{place}: {reason}"),
+            Reason::NotAsked => {
+                format!("{missing_facts}, which need `kraftd status --bootstrap-server`")
+            }
+            _ => format!("{missing_facts}{place}: {reason}"),
         });
     }
     lines

@@ -1,20 +1,22 @@
-//! Groups the problems of one node into one entry, for human readers. JSON and metrics keep the
-//! single findings.
+//! Groups the problems of each node into one entry of the status report, for human readers. JSON
+//! and metrics list each finding separately.
 
 use super::checks::table::CheckTrait;
 use super::finding::{Effect, Finding, Severity};
 
-/// The problems of one node, or one problem that concerns no single node.
+/// One entry of the status report: all problems of one node, or one problem that is not about a
+/// single node.
 pub struct Entry<'a> {
-    /// The findings, of which there is at least one. Present problems come first; otherwise they
-    /// have the order of the verdict.
+    /// The entry's findings, at least one. Problems that are present now come first; apart from
+    /// that, the findings have the same order as in the verdict.
     findings: Vec<&'a Finding>,
 }
 
-/// Groups the problems into entries. Each entry takes the position of its first problem.
+/// Groups the problems into one entry for each node. The entries are ordered by their first
+/// problems.
 pub(super) fn group_by_node<'a>(problems: impl Iterator<Item = &'a Finding>) -> Vec<Entry<'a>> {
-    // A recurring problem that is absent now must not hide a present one, even if it is worse. It
-    // still precedes a lack of evidence, because the sort is stable.
+    // Sort the recurring problems that are absent now behind the present problems, even if they are
+    // more severe. The findings about missing evidence stay last, because the sort is stable.
     let mut problems = Vec::from_iter(problems);
     problems.sort_by_key(|problem| {
         problem.absent_since.is_some() || problem.severity == Severity::Unknown
@@ -23,11 +25,11 @@ pub(super) fn group_by_node<'a>(problems: impl Iterator<Item = &'a Finding>) -> 
     let mut entries = Vec::<Entry<'_>>::new();
     for problem in problems {
         let node = problem.node();
-        let of_same_node = entries
+        let node_entry = entries
             .iter_mut()
             .find(|entry| node.is_some() && entry.findings[0].node() == node);
 
-        match of_same_node {
+        match node_entry {
             Some(entry) => entry.findings.push(problem),
             None => entries.push(Entry {
                 findings: vec![problem],
@@ -37,7 +39,7 @@ pub(super) fn group_by_node<'a>(problems: impl Iterator<Item = &'a Finding>) -> 
     entries
 }
 
-/// How much a finding says about the cause of a problem. The most informative comes first.
+/// How much a finding says about the cause of a problem. The most informative variant sorts first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Precision {
     Specific,
@@ -56,18 +58,19 @@ fn precision(finding: &Finding) -> Precision {
     }
 }
 
-/// Decides which finding leads an entry. The fields count in this order, and the lowest rank wins.
+/// The sort key that picks the finding for an entry's first line. The fields are compared in this
+/// order, and the lowest key wins.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct LeadRank {
     /// A problem that is absent ranks last, because the first line must describe the present.
     is_absent: bool,
-    /// A finding about a voter ranks after one about a broker, because clients talk to the broker
-    /// of a combined node.
+    /// A finding about a voter ranks after a finding about a broker. On a combined node, the broker
+    /// role is what clients notice.
     is_of_voter: bool,
-    /// A cause ranks before its symptom, because it says more.
+    /// A finding that names a cause ranks before a finding that only names a symptom.
     precision: Precision,
-    /// A finding with effects ranks first, because the affected partitions follow the first line,
-    /// which should name their cause.
+    /// A finding that affects partitions ranks first. Those partitions are printed below the first
+    /// line, so that line should name their cause.
     lacks_effects: bool,
 }
 
@@ -89,7 +92,8 @@ impl<'a> Entry<'a> {
         severities.min().expect("an entry has a finding")
     }
 
-    /// The finding for the first line: the one that says best what clients notice now.
+    /// The finding for the entry's first line. It is the finding that best describes what clients
+    /// notice now.
     pub fn lead_finding(&self) -> &'a Finding {
         let findings = self.findings.iter().copied();
         let lead = findings.min_by_key(|finding| LeadRank::of(finding));
@@ -115,27 +119,27 @@ impl<'a> Entry<'a> {
         others
     }
 
-    /// The findings whose advice the entry gives. The advice for a symptom is a list of guesses, so
-    /// it counts only if nothing more specific is known.
+    /// The findings whose advice the entry shows. These are the findings that name a specific
+    /// cause, or else the lead finding. The advice for a mere symptom is only a list of guesses.
     pub fn advising_findings(&self) -> Vec<&'a Finding> {
-        let mut specific = self.findings.clone();
-        specific.retain(|finding| precision(finding) == Precision::Specific);
+        let mut specific_findings = self.findings.clone();
+        specific_findings.retain(|finding| precision(finding) == Precision::Specific);
 
-        if specific.is_empty() {
+        if specific_findings.is_empty() {
             vec![self.lead_finding()]
         } else {
-            specific
+            specific_findings
         }
     }
 
-    /// The warnings from the findings whose advice the entry leaves out. They guard data or the
-    /// quorum, so they are shown all the same.
+    /// The warnings of the findings whose advice the entry does not show. A warning protects data
+    /// or the quorum, so it is shown even without the rest of its advice.
     pub fn warnings(&self) -> Vec<&'static str> {
         let mut warnings =
             Vec::from_iter(self.findings.iter().filter_map(|finding| finding.warning));
-        let advisers = self.advising_findings();
+        let advising_findings = self.advising_findings();
         warnings.retain(|warning| {
-            advisers
+            advising_findings
                 .iter()
                 .all(|finding| finding.warning != Some(warning))
         });

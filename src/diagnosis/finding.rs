@@ -10,7 +10,7 @@ use super::facts::listed::{PartitionList, PartitionName};
 use super::facts::since::Since;
 use super::remedies::{self, Bootstrap, Remedy};
 
-/// How serious a finding or a verdict is. The worst comes first.
+/// How serious a finding or a verdict is. The worst severity sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
     Critical,
@@ -49,11 +49,11 @@ pub struct Finding {
     pub check: Check,
     pub severity: Severity,
     pub since: Option<Since>,
-    /// When the problem was last seen, if it is absent at the moment but counts because it keeps
-    /// returning.
+    /// When the problem was last seen. This is set only for a recurring problem that is absent at
+    /// the moment, but is still reported.
     pub absent_since: Option<Timestamp>,
-    /// What is wrong. The text starts with an ordinary word, and contains no age, such as "5 min
-    /// ago".
+    /// What is wrong, as text for the user. It starts with an ordinary word, not with a name from
+    /// the cluster. It contains no relative time such as "5 min ago".
     pub text: String,
     /// Whether `text` ends with the time in `since`, provided that this time is known.
     pub ends_with_since: bool,
@@ -61,8 +61,8 @@ pub struct Finding {
     pub effects: Vec<Effect>,
     /// What the operator should do, in words.
     pub advice: String,
-    /// The sentence of `advice` that guards data or the quorum. It is shown even if a more specific
-    /// finding about the same node replaces the advice.
+    /// The part of `advice` that prevents a loss of data or of the quorum. It is shown even if the
+    /// advice of a more specific finding about the same node replaces `advice`.
     pub warning: Option<&'static str>,
     pub remedies: Vec<Remedy>,
     /// The ids of the brokers that the finding concerns.
@@ -72,12 +72,14 @@ pub struct Finding {
     /// The topics that the finding concerns. These are only the first few, unless the user has
     /// asked for all.
     pub topics: Vec<Arc<str>>,
-    /// The affected partitions that have no [`Condition`] to show it: those of past elections, and
-    /// those that are in sync but fail clients. `effects` has the others.
+    /// The affected partitions that are in no unhealthy [`Condition`]: partitions with a past
+    /// election, and partitions that are in sync but fail clients. The other affected partitions
+    /// are in `effects`.
     pub partitions: Vec<PartitionName>,
 }
 
-/// The partitions that a problem puts into one condition, which is the worst one for each of them.
+/// The partitions that a problem puts into one condition, such as offline. A partition that is in
+/// several conditions is listed only under the worst.
 #[derive(Clone, Debug)]
 pub struct Effect {
     pub condition: Condition,
@@ -89,11 +91,12 @@ pub struct Effect {
 }
 
 impl Effect {
-    /// Adds to both texts which applications fail because of these partitions.
+    /// Appends to `text` and `count_text` which applications fail, if some of the partitions belong
+    /// to a coordinator's internal topic.
     #[must_use]
     pub(crate) fn with_applications(mut self) -> Self {
-        for (topic, partitions) in self.partitions.coordinator_topics() {
-            if let Some(sentence) = topic.effect_on_applications(self.condition, partitions) {
+        for (topic, partition_count) in self.partitions.coordinator_topics() {
+            if let Some(sentence) = topic.effect_on_applications(self.condition, partition_count) {
                 self.text += &format!(" {sentence}.");
                 self.count_text += &format!(". {sentence}");
             }
@@ -128,13 +131,13 @@ impl Finding {
         }
     }
 
-    /// A finding of a check that only gives advice.
+    /// Creates a finding with the severity `Advice`, for a check that only gives advice.
     pub(super) fn advice(check: Check, text: String, advice: &str) -> Self {
         Self::new(check, Severity::Advice, text, advice)
     }
 
-    /// A finding that means no outage: it is advice if the check only gives advice, else
-    /// "degraded".
+    /// Creates a finding for something less than an outage. Its severity is `Advice` if the check
+    /// only gives advice, else `Degraded`.
     pub(super) fn degraded_or_advice(check: Check, text: String, advice: &str) -> Self {
         let severity = if check.is_advice() {
             Severity::Advice
@@ -149,14 +152,15 @@ impl Finding {
         remedies::commands(&self.remedies, bootstrap)
     }
 
-    /// The time at which the problem began, if the text ends with it. A view can append the age.
+    /// The time at which the problem began, if `text` ends with that time. The caller can then
+    /// append how long ago that was.
     pub fn time_at_end_of_text(&self) -> Option<Timestamp> {
         let since = self.since?;
         self.ends_with_since.then_some(since.time)
     }
 
-    /// The id of the finding's node, if it concerns exactly one broker, or no broker but a
-    /// controller. Brokers and controllers share one range of ids.
+    /// The id of the single node that the finding is about: its only broker, or its controller if
+    /// it names no broker. Brokers and controllers share one range of ids.
     pub fn node(&self) -> Option<i32> {
         match self.brokers[..] {
             [id] => Some(id),
@@ -165,7 +169,7 @@ impl Finding {
         }
     }
 
-    /// Whether the finding affects the verdict, which mere advice does not.
+    /// Whether the finding affects the verdict, that is, whether it is more severe than `Advice`.
     pub fn is_problem(&self) -> bool {
         self.severity < Severity::Advice
     }

@@ -1,4 +1,5 @@
-//! The liveness and readiness of one node, and which voters it finds out of sync or unreachable.
+//! Whether one node is live and ready, and which voters are out of sync or unreachable from that
+//! node's point of view.
 
 use kraftd_core::node::{Connection, Reachability, Replica, SourceState, Status};
 use kraftd_core::types::format::{age_ms, clock, count, duration};
@@ -11,12 +12,13 @@ use super::facts::quorum::{Contact, MetadataReplica};
 const BLOCKED_NOT_READY_MS: u64 = 5_000;
 /// The node is not live, and so should be restarted, if its core thread is blocked for this long.
 const BLOCKED_NOT_LIVE_MS: u64 = 60_000;
-/// An election that ends within this time does not affect readiness. This is the default fetch
-/// timeout.
+/// An election that ends within this time does not affect readiness. The value equals the default
+/// of `controller.quorum.fetch.timeout.ms`.
 const ELECTION_GRACE_MS: u64 = 2_000;
 /// The quorum counts as stalled if its leader has committed nothing for this long.
 const STALLED_MS: u64 = 5_000;
-/// The node lags if its metadata is older than this, while more than [`LAG_RECORDS`] records wait.
+/// The node counts as lagging if its metadata is older than this, and more than [`LAG_RECORDS`]
+/// records wait to be applied.
 const LAG_MS: u64 = 10_000;
 /// Up to this many records may wait to be applied without the node counting as lagging.
 const LAG_RECORDS: i64 = 10;
@@ -24,11 +26,11 @@ const LAG_RECORDS: i64 = 10;
 /// The advice for a node whose write to disk is overdue.
 pub const CHECK_DISK: &str = "Stop no other voter now. Check that disk.";
 
-/// The sentence for a node whose disk has not completed a write for `ms` milliseconds.
-pub fn slow_disk_sentence(node: impl std::fmt::Display, ms: u64) -> String {
+/// The message for a node whose disk has not completed a write for `overdue_ms`.
+pub fn slow_disk_sentence(node: impl std::fmt::Display, overdue_ms: u64) -> String {
     format!(
         "The disk of {node} has completed no write for {}.",
-        duration(ms)
+        duration(overdue_ms)
     )
 }
 
@@ -49,7 +51,8 @@ pub struct ReplicaFault {
 }
 
 impl ReplicaFault {
-    /// The fault of a connection that keeps failing, or `None` if it works.
+    /// The fault that a replica is unreachable, if this connection to it keeps failing. `None` if
+    /// the connection works.
     fn of_connection(connection: &Connection) -> Option<Self> {
         Some(Self {
             state: Contact::Unreachable,
@@ -58,7 +61,7 @@ impl ReplicaFault {
         })
     }
 
-    fn sentence(&self, subject: &str, address: &str, now: Timestamp) -> String {
+    fn sentence(&self, replica_name: &str, address: &str, now: Timestamp) -> String {
         let since = clock(self.since, now);
         let age = duration(age_ms(self.since, now));
         let error = match &self.error {
@@ -66,14 +69,14 @@ impl ReplicaFault {
             None => String::new(),
         };
         format!(
-            "{subject} ({address}) is {} since {since} ({age}){error}.",
+            "{replica_name} ({address}) is {} since {since} ({age}){error}.",
             self.state.label()
         )
     }
 }
 
-/// The leader's own entry among the replicas, if this node has the leader's report of their
-/// progress.
+/// The leader's own entry in its report of the replicas' progress. `None` if this node has no such
+/// report.
 pub fn leader_progress(status: &Status) -> Option<&Replica> {
     let mut replicas = status.voters.iter().chain(&status.observers);
     replicas.find(|replica| Some(replica.id) == status.leader && replica.log_end.is_some())
@@ -81,11 +84,12 @@ pub fn leader_progress(status: &Status) -> Option<&Replica> {
 
 /// A replica's lag and fetch times, as the leader has reported them.
 pub fn member_from_report(status: &Status, replica: &Replica) -> MetadataReplica {
-    let leader_end = leader_progress(status).and_then(|leader| leader.log_end);
-    MetadataReplica::new(replica, leader_end, report_time(status))
+    let leader_log_end = leader_progress(status).and_then(|leader| leader.log_end);
+    MetadataReplica::new(replica, leader_log_end, report_time(status))
 }
 
-/// When the leader made its report. This is by the leader's clock, like the other times in it.
+/// When the leader made its report of the replicas' progress. Like the other times in that report,
+/// this time is by the leader's clock.
 pub fn report_time(status: &Status) -> Timestamp {
     leader_progress(status)
         .and_then(|leader| leader.last_fetch)
@@ -94,33 +98,37 @@ pub fn report_time(status: &Status) -> Timestamp {
 
 /// How long ago a replica last had all of the leader's log. `None` if that is unknown.
 pub fn lag_ms(status: &Status, replica: &Replica) -> Option<u64> {
-    let member = member_from_report(status, replica);
-    match member.lag? {
+    let progress = member_from_report(status, replica);
+    match progress.lag? {
         0 => Some(0),
-        _ => member.caught_up_age_ms,
+        _ => progress.caught_up_age_ms,
     }
 }
 
 /// Why a replica is not in sync. `None` if it is in sync, or if this node knows nothing about it.
 pub fn replica_fault(status: &Status, replica: &Replica) -> Option<ReplicaFault> {
-    let unreachable = replica
+    let connection_fault = replica
         .connection
         .as_ref()
         .and_then(ReplicaFault::of_connection);
 
-    // Without a leader, nobody reports progress. Only this node's own connections show something.
+    // Without a leader, there is no report of the replicas' progress. Only this node's own
+    // connection to the replica can show a fault.
     if status.leader.is_none() {
-        return unreachable;
+        return connection_fault;
     }
     if leader_progress(status)? == replica {
-        return status.leader_disk_overdue_ms.map(|ms| ReplicaFault {
-            state: Contact::WaitingForDisk,
-            since: Timestamp(status.at.0.saturating_sub_unsigned(ms)),
-            error: None,
-        });
+        return status
+            .leader_disk_overdue_ms
+            .map(|overdue_ms| ReplicaFault {
+                state: Contact::WaitingForDisk,
+                since: Timestamp(status.at.0.saturating_sub_unsigned(overdue_ms)),
+                error: None,
+            });
     }
 
-    // A replica that has never fetched from this leader is late since the leader's election.
+    // For a replica that has never fetched from this leader, the delay counts from the leader's
+    // election.
     let fault_if_late = |state, last_time: Option<Timestamp>| {
         let (since, now) = match last_time {
             Some(time) => (time, report_time(status)),
@@ -133,28 +141,28 @@ pub fn replica_fault(status: &Status, replica: &Replica) -> Option<ReplicaFault>
         })
     };
     match fault_if_late(Contact::NotFetching, replica.last_fetch) {
-        Some(not_fetching) => Some(ReplicaFault {
-            error: unreachable.and_then(|fault| fault.error),
-            ..not_fetching
+        Some(fetch_fault) => Some(ReplicaFault {
+            error: connection_fault.and_then(|fault| fault.error),
+            ..fetch_fault
         }),
         None => fault_if_late(Contact::Lagging, replica.last_caught_up),
     }
 }
 
-/// The voters that are unreachable or out of sync, each with a sentence that says so.
+/// The voters that are unreachable or out of sync, each with a message that describes its fault.
 pub fn missing_voters(status: &Status) -> impl Iterator<Item = (&Replica, String)> {
     status.voters.iter().filter_map(|voter| {
         let address = voter.address.as_deref().unwrap_or("no address");
-        let subject = format!("Voter {}", voter.id);
+        let voter_name = format!("Voter {}", voter.id);
         Some((
             voter,
-            replica_fault(status, voter)?.sentence(&subject, address, status.at),
+            replica_fault(status, voter)?.sentence(&voter_name, address, status.at),
         ))
     })
 }
 
-/// While there is no leader: a sentence for each bootstrap server that does not respond, unless it
-/// is one of the [`missing_voters`].
+/// A message for each bootstrap server that does not respond, unless [`missing_voters`] already
+/// reports that address. There are no messages while the quorum has a leader.
 pub fn missing_bootstrap_servers(status: &Status) -> impl Iterator<Item = String> {
     let servers = status.bootstrap_servers.iter().filter(|(address, _)| {
         let mut voters = missing_voters(status);
@@ -166,14 +174,14 @@ pub fn missing_bootstrap_servers(status: &Status) -> impl Iterator<Item = String
     })
 }
 
-/// A sentence that says how many voters an election needs.
+/// The message that tells the user how many voters an election needs.
 pub fn majority_sentence(status: &Status) -> String {
     match status.voters.len() {
         0 => "This node knows no voters yet.".to_owned(),
-        voters => format!(
+        voter_count => format!(
             "An election needs {} of {}.",
-            types::majority(voters),
-            count(voters, "voter")
+            types::majority(voter_count),
+            count(voter_count, "voter")
         ),
     }
 }
@@ -183,13 +191,15 @@ fn lacks_records(status: &Status) -> bool {
     status.high_watermark > Some(status.log_end)
 }
 
-/// For how long this node has seen no commit, or `None` if that is within the limit.
+/// For how long this node has seen no commit. `None` if that time is still normal: at most
+/// [`STALLED_MS`], or [`ELECTION_GRACE_MS`] after a change of the epoch.
 fn without_progress_ms(status: &Status) -> Option<u64> {
     let Some((progress_epoch, progress_time)) = status.last_progress else {
         return Some(status.uptime_ms);
     };
 
-    // An election counts as lasting until its winner commits.
+    // If the last commit was in an earlier epoch, an election is still under way: it ends only when
+    // the new leader commits.
     let limit_ms = if progress_epoch == status.epoch {
         STALLED_MS
     } else {
@@ -216,7 +226,7 @@ fn why_stale(source: &SourceState, now: Timestamp) -> Option<String> {
                 duration(idle_ms)
             )
         }
-        // A record from the future could hide any lag.
+        // A timestamp in the future also counts, because a clock that is ahead could hide any lag.
         (None, _) if source.newest_timestamp.0.abs_diff(now.0) > STALLED_MS => {
             "The followed metadata log lags, or a clock is wrong".to_owned()
         }
@@ -239,18 +249,19 @@ pub fn why_stalled(status: &Status) -> Option<String> {
     let is_silent = |voter: &&Replica| {
         replica_fault(status, voter).is_some_and(|fault| fault.state == Contact::NotFetching)
     };
-    let voters = status.voters.len();
-    let fetching = voters - status.voters.iter().filter(is_silent).count();
-    if voters > 0 && fetching < types::majority(voters) {
+    let voter_count = status.voters.len();
+    let fetching_count = voter_count - status.voters.iter().filter(is_silent).count();
+    if voter_count > 0 && fetching_count < types::majority(voter_count) {
         return Some(format!(
-            "The leader cannot commit: it needs {} of {}, and has {fetching}.",
-            types::majority(voters),
-            count(voters, "voter")
+            "The leader cannot commit: it needs {} of {}, and has {fetching_count}.",
+            types::majority(voter_count),
+            count(voter_count, "voter")
         ));
     }
 
-    // An observer with broker access only does not follow the log. And a node that lacks committed
-    // records is behind itself, which is not the quorum's fault.
+    // Two cases say nothing about the quorum. An observer with broker access only sees no commits
+    // at all. And if this node has not fetched all committed records, it is this node that is
+    // behind.
     let idle_ms = without_progress_ms(status)?;
     if idle_ms <= ELECTION_GRACE_MS || status.brokers.is_some() || lacks_records(status) {
         return None;
@@ -261,7 +272,8 @@ pub fn why_stalled(status: &Status) -> Option<String> {
     ))
 }
 
-/// Why other voters could not elect this voter, or get its vote.
+/// Why the other voters may be unable to connect to this voter, which they must do to ask for its
+/// vote. `None` if they can connect, or if this node is no voter.
 fn why_unreachable(status: &Status) -> Option<String> {
     match &status.reachability {
         _ if !status.is_voter() => None,
@@ -318,9 +330,9 @@ pub fn why_not_ready(status: &Status, applied: LastApplied, now: Timestamp) -> O
         return Some(format!("{conflict}. `kraftd quorum` shows what to do."));
     }
 
-    // A rolling restart must wait for a recovering voter, because the quorum has one voter fewer
-    // until then.
-    let recovering = status
+    // A recovering voter is not ready, so that a rolling restart waits for it. The quorum has one
+    // voter fewer until the recovery ends.
+    let recovery_message = status
         .loss
         .map(|loss| format!("This node is recovering: {loss}."));
     let leaderless_ms = age_ms(status.leader_since, now);
@@ -330,33 +342,33 @@ pub fn why_not_ready(status: &Status, applied: LastApplied, now: Timestamp) -> O
         sentences.extend(missing_voters(status).map(|(_, sentence)| sentence));
         sentences.extend(missing_bootstrap_servers(status));
         sentences.push(majority_sentence(status));
-        sentences.extend(recovering);
+        sentences.extend(recovery_message);
         return Some(sentences.join(" "));
     }
 
     if let Some(download) = status.download {
-        let sentences = recovering
+        let sentences = recovery_message
             .into_iter()
             .chain([format!("This node is catching up: {download}.")]);
         return Some(Vec::from_iter(sentences).join(" "));
     }
-    if recovering.is_some() {
-        return recovering;
+    if recovery_message.is_some() {
+        return recovery_message;
     }
     if let Some(reason) = why_stalled(status) {
         return Some(reason);
     }
 
-    // The node must also have applied what it knows of the log.
-    let known_end = status
+    // The node must also have applied nearly all the records that it knows to exist.
+    let known_log_end = status
         .high_watermark
         .unwrap_or_default()
         .max(status.log_end);
-    let waiting = known_end.0.saturating_sub(applied.offset.0 + 1).max(0);
-    let lags = waiting > LAG_RECORDS && status.metadata_age_ms > LAG_MS;
-    if lags || !has_progress {
-        let waiting = count(waiting, "known record");
-        return Some(format!("This node is catching up: {waiting} to apply."));
+    let unapplied_count = known_log_end.0.saturating_sub(applied.offset.0 + 1).max(0);
+    let is_lagging = unapplied_count > LAG_RECORDS && status.metadata_age_ms > LAG_MS;
+    if is_lagging || !has_progress {
+        let records = count(unapplied_count, "known record");
+        return Some(format!("This node is catching up: {records} to apply."));
     }
     why_unreachable(status)
 }

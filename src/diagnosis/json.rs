@@ -15,8 +15,9 @@ use super::remedies::{Bootstrap, Connection, SharedRemedy};
 use super::verdict::Verdict;
 use crate::json_stream::Json;
 
-/// Builds the status document. `source` is an object with the keys that describe the source of the
-/// metadata and its recent changes, as far as the caller knows them.
+/// Builds the status document. `source` is a JSON object from which keys such as `clusterId`,
+/// `provenance` and `recentChanges` are copied. A key that it lacks becomes null, or false for
+/// `complete`.
 pub fn status_document<'a>(
     verdict: &'a Verdict,
     counts: Option<&'a Counts>,
@@ -27,12 +28,12 @@ pub fn status_document<'a>(
     let bootstrap = Bootstrap::Address(image, connection);
 
     let brokers = image.map(|image| {
-        let fenced = image
+        let fenced_count = image
             .brokers()
             .values()
             .filter(|broker| broker.fenced)
             .count();
-        json!({"total": image.brokers().len(), "fenced": fenced})
+        json!({"total": image.brokers().len(), "fenced": fenced_count})
     });
     let partitions = counts.map(|counts| {
         let mut totals = json!({"total": counts.image().partition_count()});
@@ -42,7 +43,7 @@ pub fn status_document<'a>(
         totals
     });
 
-    let affected = verdict
+    let affected_partitions = verdict
         .affected
         .as_ref()
         .map_or(Value::Null.into(), |lists| {
@@ -54,7 +55,8 @@ pub fn status_document<'a>(
         .iter()
         .map(move |explanation| explanation_json(explanation, bootstrap));
 
-    // The values that can be long are streamed. A null stands in for each of them here.
+    // The values that can be long are null here. `with_streamed_values` fills them in while the
+    // JSON is written.
     let mut affected_lists = verdict.affected.iter().flatten();
     let short_values = json!({
         "clusterId": source["clusterId"],
@@ -94,11 +96,16 @@ pub fn status_document<'a>(
     let explanations = ("explanations", Json::array(explanations));
     Json::with_streamed_values(
         short_values,
-        [("findings", findings), ("affected", affected), explanations],
+        [
+            ("findings", findings),
+            ("affected", affected_partitions),
+            explanations,
+        ],
     )
 }
 
-/// One flat list of each problem, followed by its effects.
+/// The value of the key `reasons`: a flat array with an item for each problem, followed by an item
+/// for each of its effects.
 fn reasons_json(verdict: &Verdict, bootstrap: Bootstrap<'_>) -> Value {
     let mut reasons = Vec::new();
     for problem in verdict.problems() {
@@ -128,17 +135,17 @@ fn accepted_json(finding: &Finding) -> Value {
 }
 
 fn shared_remedies_json(verdict: &Verdict, bootstrap: Bootstrap<'_>) -> Value {
-    let entry = |shared: &SharedRemedy<'_>| {
-        let partitions = shared.partitions.iter().map(|(name, _)| name.to_string());
+    let remedy_json = |remedy: &SharedRemedy<'_>| {
+        let partitions = remedy.partitions.iter().map(|(name, _)| name.to_string());
         json!({
-            "text": shared.sentence(),
-            "command": shared.command(bootstrap),
-            "action": shared.first_remedy.action.name(),
-            "mayLose": shared.first_remedy.may_lose.json_value(),
+            "text": remedy.sentence(),
+            "command": remedy.command(bootstrap),
+            "action": remedy.first_remedy.action.name(),
+            "mayLose": remedy.first_remedy.may_lose.json_value(),
             "partitions": Value::from_iter(partitions),
         })
     };
-    verdict.shared_remedies().iter().map(entry).collect()
+    verdict.shared_remedies().iter().map(remedy_json).collect()
 }
 
 fn iso_start_time(since: Option<Since>) -> Option<String> {

@@ -1,4 +1,5 @@
-//! Writes JSON documents of any size, by producing their long parts only while they are written.
+//! Writes large JSON documents without building them in memory. Long arrays and objects are
+//! iterators, which are consumed during the write.
 
 use std::io::{self, Write};
 
@@ -32,18 +33,19 @@ impl<'a> Json<'a> {
         Self::Object(Box::new(pairs))
     }
 
-    /// The JSON object `object`, in which the `streamed` values replace those of the same keys.
+    /// Returns `object` with some values replaced: each of the `streamed_values` takes the place of
+    /// the value with the same key. The order of the keys stays the same.
     pub fn with_streamed_values<const N: usize>(
         object: Value,
-        streamed: [(&'a str, Self); N],
+        streamed_values: [(&'a str, Self); N],
     ) -> Self {
         let Value::Object(object) = object else {
             unreachable!("the caller passes an object");
         };
 
-        let mut streamed = streamed.map(Some);
+        let mut streamed_values = streamed_values.map(Some);
         Self::object(object.into_iter().map(move |(key, value)| {
-            for slot in &mut streamed {
+            for slot in &mut streamed_values {
                 if let Some((_, replacement)) = slot.take_if(|(name, _)| *name == key) {
                     return (key, replacement);
                 }

@@ -1,15 +1,15 @@
 //! What is wrong with a cluster, since when, and what to do. `docs/checks.md` lists the checks.
 //!
-//! The diagnosis has no IO, and changes nothing in a cluster. The program collects the facts into a
-//! [`Subject`], and [`diagnose`] returns the one [`Verdict`] that commands, API, page and metrics
-//! show.
+//! The diagnosis has no IO, and changes nothing in a cluster. The program collects the facts about
+//! a cluster into a [`Subject`], and [`diagnose`] returns a [`Verdict`]. The commands, the API, the
+//! status page and the metrics all show that same verdict.
 //!
 //! | module | has |
 //! |---|---|
 //! | [`facts`] | what is known of the metadata, the quorum and the brokers, or why it is unknown |
 //! | [`context`] | which operation is under way, and which evidence is valid in it |
 //! | [`checks`] | the table of checks, and the rules that turn facts into findings |
-//! | [`remedies`] | what an operator can do, with its sentence and its commands |
+//! | [`remedies`] | what an operator can do, as text and as shell commands |
 //! | [`acceptance`] | findings that the user has accepted |
 //! | [`health`] | whether one node is live and ready |
 //! | [`stop`], [`plan`], [`elect`] | the answers of `can-stop`, `plan` and `elect` |
@@ -31,7 +31,7 @@
 //! | which facts does a check need? | `checks/table.rs` | `needs` |
 //! | which finding comes first? | `diagnosis.rs` | `display_order` |
 //! | what are the severity and the summary? | `diagnosis.rs` | `summarize` |
-//! | which findings form one entry? | `entry.rs` | `group_by_node` |
+//! | which findings are shown together? | `entry.rs` | `group_by_node` |
 //! | has the user accepted a finding? | `acceptance.rs` | `accepts` |
 //! | does a problem count as recurring? | `recurrence.rs` | `record_verdict` |
 //! | what was not checked, and why? | `blind_spots.rs` | `line` |
@@ -106,6 +106,8 @@
 //!
 //! **`can-stop`**
 //!
+//! Despite its name, `stop/text.rs` has most of the rules, each next to its message.
+//!
 //! | rule | file | function |
 //! |---|---|---|
 //! | the order of all rules | `stop/mod.rs` | `answer_for` |
@@ -120,8 +122,11 @@
 //! | unknown: topics or configs are hidden | `stop/limits.rs` | `incomplete_metadata_objection` |
 //! | unknown: a min ISR is not known | `stop/text.rs` | `unknown_min_isr_objection` |
 //! | unknown: a needed broker may be dead | `stop/text.rs` | `doubted_brokers_objection` |
-//! | unknown: old metadata, or a stalled quorum | `stop/mod.rs` | `downgrade_if_in_doubt` |
+//! | unknown: stale facts, or a stalled quorum | `stop/mod.rs` | `downgrade_if_in_doubt` |
 //! | which nodes can restart together | `stop/waves.rs` | `restart_waves` |
+//!
+//! Further reasons for "unknown" are outside this crate, in `src/cli/can_stop.rs` and in
+//! `Doubt::against_stop` of `src/observer/source/observation.rs`. `stop/mod.rs` summarizes them.
 //!
 //! **`elect`**
 //!
@@ -132,7 +137,7 @@
 //! | which one is recommended without a proof? | `elect/recommend.rs` | `recommend` |
 //! | when is the election refused? | `elect/case.rs` | `check_choice` |
 //! | which risks do the flags accept? | `elect/case.rs` | `find_guards` |
-//! | in which replica order does the choice win? | `elect/case.rs` | `plan_reorder` |
+//! | which replica order elects the chosen leader? | `elect/case.rs` | `plan_reorder` |
 //! | which requests are sent, in which order? | `elect/steps.rs` | `execute` |
 //! | does the plan still hold? | `elect/steps.rs` | `is_plan_valid` |
 //! | how is the original order restored? | `elect/steps.rs` | `restore` |
@@ -174,7 +179,7 @@
 //! | what does the answer assume? | `access/mod.rs` | `answer_for_resource` |
 //! | do the brokers or the controllers decide? | `access/deciding_nodes.rs` | `of` |
 
-// `println!` panics if stdout is closed or full; only `cli` prints, and handles these errors.
+// `println!` panics if stdout is closed or full. So only `cli` prints, and it handles these errors.
 #![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod acceptance;

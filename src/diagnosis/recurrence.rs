@@ -14,7 +14,8 @@ use super::facts::subject::Subject;
 use super::finding::{Finding, Severity};
 use super::verdict::Verdict;
 
-/// A problem that returns within this time is reported until it has been absent for this time.
+/// A problem counts as recurring if it returns within this time. It is then reported until it has
+/// been absent for this time.
 const HOLD_MS: u64 = 120_000;
 
 const RECURRENCE_ADVICE: &str = "The problem recurred within 2 minutes, so it is reported until it \
@@ -37,45 +38,48 @@ struct Occurrence {
 }
 
 impl Recurrences {
-    /// Records the problems of a verdict. The caller must do so every few seconds, with the verdict
-    /// for the whole cluster.
+    /// Records which problems a verdict has. The caller must call this every few seconds, with the
+    /// verdict for the whole cluster.
     pub fn record_verdict(&mut self, subject: &Subject<'_>, verdict: &Verdict) {
         let now = subject.now;
-        let mut earlier = std::mem::take(&mut self.seen);
-        earlier.retain(|_, occurrence| occurrence.is_recent(now));
+        let mut earlier_occurrences = std::mem::take(&mut self.seen);
+        earlier_occurrences.retain(|_, occurrence| occurrence.is_recent(now));
 
         for problem in verdict.problems() {
             let Some(node) = problem.node() else {
                 continue;
             };
             let key = (node, problem.check.name());
-            // Of several findings with one key, the first is the worst.
+            // If a check has several findings for one node, record only the first, which is the
+            // worst.
             if !is_occurrence(&verdict.context, problem) || self.seen.contains_key(&key) {
                 continue;
             }
 
-            let before = earlier.remove(&key);
+            let previous_occurrence = earlier_occurrences.remove(&key);
             let occurrence = Occurrence {
                 last: to_past_problem(problem, now),
                 is_present: true,
-                has_returned: before.is_some_and(|old| old.has_returned || !old.is_present),
+                has_returned: previous_occurrence
+                    .is_some_and(|old| old.has_returned || !old.is_present),
             };
             self.seen.insert(key, occurrence);
         }
 
-        // The remaining problems are absent from this verdict, or do not count in it.
-        for (key, mut occurrence) in earlier {
+        // The remaining earlier problems are not in this verdict, or `is_occurrence` has rejected
+        // them. Keep them, to notice if they return.
+        for (key, mut occurrence) in earlier_occurrences {
             occurrence.is_present &= may_still_be_present(verdict, key);
             self.seen.insert(key, occurrence);
         }
     }
 
-    /// The problems that have come back, and have not been absent for long enough since.
+    /// The problems that have ended and come back, and were last seen within [`HOLD_MS`].
     pub fn recurring_problems(&self, now: Timestamp) -> Vec<PastProblem> {
         let occurrences = self.seen.values();
-        let recurring =
+        let recurring_occurrences =
             occurrences.filter(|occurrence| occurrence.has_returned && occurrence.is_recent(now));
-        recurring
+        recurring_occurrences
             .map(|occurrence| occurrence.last.clone())
             .collect()
     }
@@ -99,27 +103,27 @@ fn to_past_problem(problem: &Finding, now: Timestamp) -> PastProblem {
     }
 }
 
-/// The finding for a recurring problem that is absent at the moment. It has no effects and no
-/// remedies, because their premises do not hold while the problem is absent.
-fn finding_for_absent_problem(past: &PastProblem, now: Timestamp) -> Option<Finding> {
-    let severity = if past.is_critical {
+/// The finding for a recurring problem that is absent at the moment. It lists no affected
+/// partitions and no remedies, because those apply only while the problem is present.
+fn finding_for_absent_problem(past_problem: &PastProblem, now: Timestamp) -> Option<Finding> {
+    let severity = if past_problem.is_critical {
         Severity::Critical
     } else {
         Severity::Degraded
     };
     let text = format!(
         "A problem comes and goes, and was last seen at {}: {}",
-        clock(past.last_seen, now),
-        past.text
+        clock(past_problem.last_seen, now),
+        past_problem.text
     );
 
     Some(Finding {
-        absent_since: Some(past.last_seen),
-        brokers: past.brokers.clone(),
-        controller: past.controller,
-        topics: past.topics.clone(),
+        absent_since: Some(past_problem.last_seen),
+        brokers: past_problem.brokers.clone(),
+        controller: past_problem.controller,
+        topics: past_problem.topics.clone(),
         ..Finding::new(
-            Check::from_name(past.check)?,
+            Check::from_name(past_problem.check)?,
             severity,
             text,
             RECURRENCE_ADVICE,
@@ -134,29 +138,33 @@ fn is_occurrence(context: &OperationContext, finding: &Finding) -> bool {
     is_observed && finding.check != Check::NotReady && !context.is_expected(finding)
 }
 
-/// Whether a problem that does not count at the moment may never have ended. Otherwise one outage
-/// of a voter would count twice if an election or a slow start interrupts its finding.
+/// Whether a problem that is not recorded as an occurrence this time may nevertheless continue.
+/// Without this test, one outage of a voter would count as recurring if an election or a slow start
+/// briefly hides it.
 fn may_still_be_present(verdict: &Verdict, (node, check): (i32, &str)) -> bool {
     let is_same = |finding: &Finding| finding.node() == Some(node) && finding.check.name() == check;
-    let mut present = verdict
+    let mut present_problems = verdict
         .problems()
         .filter(|finding| finding.absent_since.is_none() && finding.brokers.is_empty());
-    present.any(is_same) || verdict.context.awaits_first_response(node)
+    present_problems.any(is_same) || verdict.context.awaits_first_response(node)
 }
 
 /// Adds a finding for each recurring problem that the checks have not found this time.
 pub(super) fn add_absent(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
     let past_problems = subject.facts.recurring.iter();
-    for recurring in past_problems.filter_map(|past| finding_for_absent_problem(past, subject.now))
+    for absent_finding in
+        past_problems.filter_map(|past| finding_for_absent_problem(past, subject.now))
     {
-        let is_present = findings
-            .iter()
-            .any(|finding| finding.check == recurring.check && finding.node() == recurring.node());
-        // A problem of a voter affects the whole quorum, so it is in scope for any topic or broker.
-        let is_in_scope = recurring.brokers.is_empty() || subject.concerns(&recurring.brokers);
+        let is_present = findings.iter().any(|finding| {
+            finding.check == absent_finding.check && finding.node() == absent_finding.node()
+        });
+        // A problem without brokers is about a voter, and so affects the whole quorum. It is
+        // reported even if the user has asked only about one topic or broker.
+        let is_in_scope =
+            absent_finding.brokers.is_empty() || subject.concerns(&absent_finding.brokers);
 
         if is_in_scope && !is_present {
-            findings.push(recurring);
+            findings.push(absent_finding);
         }
     }
 }

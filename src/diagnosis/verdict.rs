@@ -30,7 +30,8 @@ pub struct Verdict {
     pub(super) explanations: Vec<Explanation>,
     /// The checks that lack some of their facts.
     pub(super) unchecked: Vec<Check>,
-    /// Those unchecked checks for which kraftd could get the facts in this cluster.
+    /// The `unchecked` checks whose missing facts kraftd could get in this cluster, for example
+    /// with another flag or permission.
     pub(super) skipped: Vec<Check>,
     pub(super) gaps: Vec<String>,
     pub(super) blind_spots: Option<String>,
@@ -49,12 +50,14 @@ impl Verdict {
         self.title
     }
 
-    /// The first present problem and its worst effect. For a healthy cluster, this is the overview.
+    /// The text of the first problem that is present now, and of its worst effect. For a healthy
+    /// cluster, this is the text of [`Self::overview`].
     pub fn summary(&self) -> &str {
         &self.summary
     }
 
-    /// The summary without the remark on skipped checks, for a view that lists those itself.
+    /// The summary without "Some checks could not run.", for output that lists the skipped checks
+    /// separately.
     pub fn headline(&self) -> &str {
         &self.headline
     }
@@ -78,14 +81,15 @@ impl Verdict {
         self.blind_spots.as_deref()
     }
 
-    /// Names the checks that can apply to this cluster, but lack facts.
+    /// The line that lists the checks that apply to this cluster, but were skipped because facts
+    /// are missing.
     pub fn skipped_line(&self) -> Option<String> {
         self.blind_spots.as_ref()?;
-        let total = self.skipped.len();
+        let skipped_count = self.skipped.len();
         Some(format!(
             "{} {} skipped or incomplete: {}.",
-            count(total, "check"),
-            form(total, "was", "were"),
+            count(skipped_count, "check"),
+            form(skipped_count, "was", "were"),
             list(&self.skipped)
         ))
     }
@@ -110,7 +114,8 @@ impl Verdict {
         &self.unchecked
     }
 
-    /// Which facts the unchecked checks lack, in one clause for each reason.
+    /// Text that says which facts the unchecked checks lack, with one item for each reason and set
+    /// of nodes.
     pub fn gaps(&self) -> &[String] {
         &self.gaps
     }
@@ -137,10 +142,11 @@ impl Verdict {
         })
     }
 
-    /// The remedies that several of the explained partitions have in common.
+    /// The remedies that several partitions in [`Self::explanations`] have in common.
     pub fn shared_remedies(&self) -> Vec<SharedRemedy<'_>> {
-        let affected = self.affected.as_ref();
-        let offline_count = affected.map_or(0, |lists| lists[Condition::Offline as usize].count);
+        let affected_lists = self.affected.as_ref();
+        let offline_count =
+            affected_lists.map_or(0, |lists| lists[Condition::Offline as usize].count);
         let remedies = self
             .explanations
             .iter()
@@ -155,7 +161,8 @@ impl Verdict {
             .filter(|finding| finding.check.reports_message_loss())
     }
 
-    /// The problems, grouped by node. Present problems come before recurring ones that are absent.
+    /// The problems, grouped by node. Problems that are present now come before recurring problems
+    /// that are absent at the moment.
     pub fn entries(&self) -> Vec<Entry<'_>> {
         entry::group_by_node(self.problems())
     }
