@@ -1,5 +1,5 @@
-//! The backup file: a log directory as a gzipped tar archive. The checksum of gzip also covers the
-//! small files, which have none of their own.
+//! The backup file: a log directory as a gzipped tar archive. The gzip checksum also protects the
+//! small state files that have no checksum themselves.
 
 use std::error::Error;
 use std::fs::Permissions;
@@ -58,32 +58,33 @@ pub fn pack(
     };
 
     let file = write_archive().with_context(error_context)?;
-    with_unpacked(file.path(), |unpacked| check(unpacked.path))?;
+    with_unpacked(file.path(), |unpacked_dir| check(unpacked_dir.path))?;
 
     fs::persist(file.into_temp_path(), path).with_context(error_context)?;
     Ok(atomic::sync_parent(path)?)
 }
 
-/// Calls `read` with a temporary log directory if `source` is a backup, and else with `source`.
-/// Either way `read` gets the name of `source` for its messages.
+/// Calls `read` with the path to read. If `source` is a backup archive, that is a temporary
+/// directory with its unpacked files, otherwise `source` itself. Messages show the name of `source`
+/// in both cases.
 pub fn with_unpacked<'a, T, E: From<Failure>>(
     source: impl Into<NamedPath<'a>>,
     read: impl FnOnce(NamedPath<'_>) -> Result<T, E>,
 ) -> Result<T, E> {
     let source = source.into();
-    let unpacked = unpack_if_backup(source)?;
-    let path = unpacked.as_ref().map_or(source.path, TempDir::path);
+    let unpacked_dir = unpack_if_backup(source)?;
+    let path = unpacked_dir.as_ref().map_or(source.path, TempDir::path);
     read(NamedPath { path, ..source })
 }
 
 fn unpack_if_backup(source: NamedPath<'_>) -> Result<Option<TempDir>, Failure> {
     let name = source.name.display();
     let extension = source.path.extension().unwrap_or_default();
-    let is_metadata = extension == "log" || extension == "checkpoint";
+    let is_segment_or_snapshot = extension == "log" || extension == "checkpoint";
     match atomic::read_small(source.path, 2) {
         Ok(Some(first_bytes)) if first_bytes == GZIP_MAGIC => {}
         // A failed `kraftd backup` whose stdout was redirected leaves an empty file.
-        Ok(Some(first_bytes)) if first_bytes.is_empty() && !is_metadata => {
+        Ok(Some(first_bytes)) if first_bytes.is_empty() && !is_segment_or_snapshot => {
             return Err(
                 FailureKind::Invalid.with(format!("{name} is empty, so it is not a backup"))
             );
@@ -118,15 +119,15 @@ fn unpack(path: &Path, dir: &Path) -> io::Result<()> {
     for (index, entry) in archive.entries()?.raw(true).enumerate() {
         let mut entry = entry?;
 
-        // Check the claimed size first: the limit on the reader would take effect only after that
-        // much is on the disk.
-        let end = entry.raw_file_position().saturating_add(entry.size());
-        if end > BYTES_MAX {
+        // Check the size in the entry's header before unpacking. `take(BYTES_MAX)` alone would stop
+        // only after that many bytes were written to the disk.
+        let entry_end = entry.raw_file_position().saturating_add(entry.size());
+        if entry_end > BYTES_MAX {
             let size = entry.size();
-            let limit = BYTES_MAX >> 30;
+            let limit_gib = BYTES_MAX >> 30;
             let text = format!(
                 "an archive entry claims {size} bytes, but all entries together may \
-                have at most {limit} GiB"
+                have at most {limit_gib} GiB"
             );
             return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
         }

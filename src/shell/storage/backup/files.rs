@@ -53,11 +53,16 @@ pub fn create_private_dirs(dir: &Path, owner: Option<Owner>) -> Result<()> {
     atomic::sync_path(dir.parent().unwrap_or(dir))
 }
 
-/// Creates a file with durable content, which only this user can read until `grant` changes that.
-pub fn write_private(path: &Path, bytes: &[u8], grant: impl FnOnce() -> Result<()>) -> Result<()> {
+/// Creates a file with mode 0600, writes `bytes`, calls `grant_access` to set its final owner and
+/// permissions, and fsyncs it.
+pub fn write_private(
+    path: &Path,
+    bytes: &[u8],
+    grant_access: impl FnOnce() -> Result<()>,
+) -> Result<()> {
     let mut file = File::open_as(path, Mode::CreateNew(0o600)).context("write", path)?;
     file.write_all(bytes).context("write", path)?;
-    grant()?;
+    grant_access()?;
     file.sync_all().context("write", path)
 }
 
@@ -82,6 +87,6 @@ pub fn copy_log(from: &Path, to: &Path, owner: Option<Owner>) -> Result<()> {
 /// The first unused path in `dir` whose name is `prefix` followed by a number.
 pub(super) fn unused_path(dir: &Path, prefix: &str) -> PathBuf {
     let mut paths = (1..u32::MAX).map(|number| dir.join(format!("{prefix}{number}")));
-    let free = paths.find(|path| !fs::exists(path) && fs::read_link(path).is_none());
-    free.unwrap_or_default()
+    let first_unused_path = paths.find(|path| !fs::exists(path) && fs::read_link(path).is_none());
+    first_unused_path.unwrap_or_default()
 }

@@ -5,8 +5,8 @@ use std::path::Path;
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::fs;
 
-/// The kernel's table of mounts. Comparing devices is not enough, because a mount of a single file
-/// can have the device of its directory.
+/// The kernel's table of mounts. Comparing device numbers would not find every mount point, because
+/// a bind-mounted file can be on the same device as its directory.
 const MOUNT_TABLE: &str = "/proc/self/mountinfo";
 /// The index of the column with the mount point in the table of mounts.
 const MOUNT_POINT_COLUMN: usize = 4;
@@ -19,11 +19,13 @@ pub(super) fn check_replaceable(path: &Path) -> Result<()> {
     }
 
     let table = std::fs::read(MOUNT_TABLE).unwrap_or_default();
-    // A rename follows symbolic links in the directory, but not in the last component of the path.
+    // Resolve symbolic links as a rename does: in the parent directory, but not in the last
+    // component.
     let dir = path.parent().and_then(|dir| dir.canonicalize().ok());
-    let resolved = dir.zip(path.file_name()).map(|(dir, name)| dir.join(name));
-    if !resolved.is_some_and(|resolved| is_mount_point(&String::from_utf8_lossy(&table), &resolved))
-    {
+    let resolved_path = dir.zip(path.file_name()).map(|(dir, name)| dir.join(name));
+    if !resolved_path.is_some_and(|resolved_path| {
+        is_mount_point(&String::from_utf8_lossy(&table), &resolved_path)
+    }) {
         return Ok(());
     }
 
@@ -37,16 +39,16 @@ pub(super) fn check_replaceable(path: &Path) -> Result<()> {
 }
 
 fn is_mount_point(table: &str, path: &Path) -> bool {
-    // The table has these characters as octal escapes.
-    let escape = |letter: char| match letter {
-        ' ' | '\t' | '\n' | '\\' => format!("\\{:03o}", u32::from(letter)),
-        _ => letter.to_string(),
+    // The mount table writes whitespace and backslashes in a path as octal escapes.
+    let escape = |character: char| match character {
+        ' ' | '\t' | '\n' | '\\' => format!("\\{:03o}", u32::from(character)),
+        _ => character.to_string(),
     };
     let escaped_path = String::from_iter(path.to_string_lossy().chars().map(escape));
-    let mut points = table
+    let mut mount_points = table
         .lines()
         .filter_map(|line| line.split(' ').nth(MOUNT_POINT_COLUMN));
-    points.any(|point| point == escaped_path)
+    mount_points.any(|mount_point| mount_point == escaped_path)
 }
 
 #[cfg(test)]

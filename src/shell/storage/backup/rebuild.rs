@@ -28,13 +28,13 @@ pub struct Quorum {
     /// The voters. At `kraft.version` 0 only their ids are known, and the list is empty if the
     /// files do not name them.
     pub voters: Vec<VoterNode>,
-    /// The epoch in `quorum-state`, which can be above that of the log.
+    /// The epoch in `quorum-state`, which can be higher than the last epoch in the log.
     pub epoch: Epoch,
 }
 
 impl Quorum {
-    /// Reads the quorum as it was after the record at offset `last`.
-    pub fn read<'a>(path: impl Into<NamedPath<'a>>, last: Offset) -> Result<Self> {
+    /// Reads the quorum as it was after the record at offset `last_offset`.
+    pub fn read<'a>(path: impl Into<NamedPath<'a>>, last_offset: Offset) -> Result<Self> {
         let source = Source::open(path)?;
 
         // A static quorum lists its voters in `quorum-state`. The file may be missing or damaged.
@@ -46,8 +46,9 @@ impl Quorum {
         };
         quorum.set_static_voters(&state.voters);
 
-        // The control records of the snapshot, and then those of the log after it, override that.
-        let snapshot_id = source.replay(Target::Offset(last))?.checkpoint();
+        // Control records override the voters from `quorum-state`. Apply the snapshot's control
+        // records first, then the log's.
+        let snapshot_id = source.replay(Target::Offset(last_offset))?.checkpoint();
         if let Some(file) = source
             .checkpoints
             .iter()
@@ -58,11 +59,11 @@ impl Quorum {
             }
         }
 
-        let offsets = snapshot_id.unwrap_or_default().offset..=last;
+        let offsets_after_snapshot = snapshot_id.unwrap_or_default().offset..=last_offset;
         for item in source.walk_log() {
             if let (file, Item::Batch { batch, .. }) = item?
                 && batch.is_control()
-                && offsets.contains(&batch.base_offset())
+                && offsets_after_snapshot.contains(&batch.base_offset())
             {
                 for (_, record) in decode_control_records(&file.path, &batch)? {
                     if let Some(record) = control::from_wire(record) {
@@ -79,7 +80,7 @@ impl Quorum {
         self.kraft_version == 0
     }
 
-    /// A voter of which only the id is known.
+    /// Builds a voter from its node id alone, without a directory id or endpoints.
     pub const fn voter_without_address(id: NodeId) -> VoterNode {
         VoterNode {
             key: ReplicaKey {
@@ -121,7 +122,8 @@ pub struct NewLogDirectory<'a> {
     /// The timestamp of the newest record that the snapshot covers.
     pub time: Timestamp,
     pub quorum: &'a Quorum,
-    /// The content of `kraftd-origin`. `None` for a backup, which begins no new log.
+    /// The content of `kraftd-origin`, which marks a log that `kraftd move` or `kraftd recover`
+    /// created. `None` for a backup.
     pub origin: Option<LogOrigin>,
     /// Passes each metadata record of the snapshot to the given callback.
     pub records: &'a dyn Fn(Sink<'_>),
@@ -130,16 +132,16 @@ pub struct NewLogDirectory<'a> {
 impl NewLogDirectory<'_> {
     /// Creates the log directory `root` and writes it durably. Only this user can enter the
     /// directories that this creates.
-    pub fn write(&self, root: &Path, identity: &MetaProperties) -> Result<()> {
+    pub fn write(&self, root: &Path, meta_properties: &MetaProperties) -> Result<()> {
         let dir = root.join(PARTITION_DIR);
         create_private_dirs(root, None)?;
         fs::create_private_dir(&dir).context("create", &dir)?;
-        self.write_files(root, identity)
+        self.write_files(root, meta_properties)
     }
 
     /// Writes the files into the log directory `root`, whose partition's directory must exist and
     /// be empty.
-    pub fn write_files(&self, root: &Path, identity: &MetaProperties) -> Result<()> {
+    pub fn write_files(&self, root: &Path, meta_properties: &MetaProperties) -> Result<()> {
         let dir = root.join(PARTITION_DIR);
         if let Some(origin) = self.origin {
             origin.write(&dir)?;
@@ -149,8 +151,8 @@ impl NewLogDirectory<'_> {
         File::create(&log).context("create", &log)?;
         partition_metadata::write(&dir.join(PARTITION_METADATA_FILE))?;
 
-        // Without `quorum-state`, each voter would take its vote for lost, and all would wait for
-        // each other to recover.
+        // Write `quorum-state` too. Without it, each voter would assume that it has lost its vote,
+        // and all voters would wait for each other to recover.
         let state = QuorumState {
             epoch: self.id.epoch.max(self.quorum.epoch),
             voters: self
@@ -166,7 +168,7 @@ impl NewLogDirectory<'_> {
 
         // `meta.properties` marks the directory as complete, so all else must be durable before it.
         atomic::sync_dir(root)?;
-        identity.write(&root.join(META_PROPERTIES_FILE))
+        meta_properties.write(&root.join(META_PROPERTIES_FILE))
     }
 
     fn write_snapshot(&self, dir: &Path) -> Result<()> {
@@ -181,12 +183,12 @@ impl NewLogDirectory<'_> {
         let mut writer = SnapshotWriter::create(dir, self.id, self.time, self.time, &control)?;
 
         // The callback cannot stop the iteration, so it skips all records after an error.
-        let mut pushed = Ok(());
+        let mut push_result = Ok(());
         (self.records)(&mut |record| {
-            if pushed.is_ok() {
-                pushed = writer.push(&record);
+            if push_result.is_ok() {
+                push_result = writer.push(&record);
             }
         });
-        pushed.and_then(|()| writer.finish()).map(drop)
+        push_result.and_then(|()| writer.finish()).map(drop)
     }
 }

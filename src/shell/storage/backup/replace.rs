@@ -1,9 +1,9 @@
 //! Replaces the metadata log of a node by one that `move` or `recover` has written.
 //!
 //! A node without a metadata log could start an empty cluster. So the new log is written beside the
-//! old one, and the two are swapped atomically. The log that is not in place is named like a
-//! further partition of the metadata topic. The Java controller ignores such a folder, but refuses
-//! to start with other unknown ones.
+//! old one, and the two are swapped atomically. Whichever log is not in use is "parked" in a folder
+//! named `__cluster_metadata-N`, like another partition of the metadata topic. The Java controller
+//! ignores such a folder, whereas any other unknown folder stops it from starting.
 
 use std::path::{Path, PathBuf};
 
@@ -19,8 +19,8 @@ use crate::storage::fs::lock::DirLock;
 use crate::storage::fs::{self, atomic};
 use crate::storage::listing::{PARTITION_DIR, REPLACED_DIR_PREFIX, sorted_names};
 
-/// The name prefix of a log that is not in place: the new one before the swap, and the old one
-/// after it. A number from 1 on follows.
+/// The name prefix of the folder with the log that is not in use: the new log before the swap, and
+/// the old log after it. The name ends with a number from 1 on.
 const PARKED_LOG_PREFIX: &str = "__cluster_metadata-";
 
 /// Everything that `kraftd apply` writes for one node. A part that is `None` stays as it is, but is
@@ -44,27 +44,30 @@ pub struct Replacement<'a> {
 
 /// The paths at which the replaced log and the replaced `server.properties` are kept.
 pub struct ReplacedPaths {
-    /// The kept logs. If there are several, all but the node's old log are left from an interrupted
-    /// run.
+    /// The directories that keep replaced logs: the node's old log, and any logs that an
+    /// interrupted run left behind.
     pub logs: Vec<PathBuf>,
     /// The copy of the old `server.properties`, if it was replaced.
     pub file: Option<PathBuf>,
 }
 
 impl Replacement<'_> {
-    /// Replaces the node's files durably. The log comes before `server.properties`, because the old
-    /// config is harmless with the new log.
+    /// Replaces the node's files durably. The log is replaced before `server.properties`, because a
+    /// crash in between then leaves the new log with the old config, which is harmless.
     pub fn write(&self) -> Result<ReplacedPaths> {
         self.check_mounts()?;
         create_private_dirs(self.root, self.owner)?;
         let _lock = DirLock::acquire(self.root)?;
 
         staged::remove_temporaries(self.config);
-        let stage = |file| StagedConfig::write(self.config, file, self.owner);
-        let staged = self.file.as_ref().map(stage).transpose()?;
+        let stage_config = |file| StagedConfig::write(self.config, file, self.owner);
+        let staged_config = self.file.as_ref().map(stage_config).transpose()?;
 
         let logs = self.write_directory()?;
-        let file = staged.map(StagedConfig::finish).transpose()?.flatten();
+        let file = staged_config
+            .map(StagedConfig::finish)
+            .transpose()?
+            .flatten();
         atomic::sync_path(self.config.parent().unwrap_or(self.config))?;
         Ok(ReplacedPaths { logs, file })
     }
@@ -72,26 +75,26 @@ impl Replacement<'_> {
     /// Refuses to begin if a path to replace is a mount point. Its rename would fail halfway, and
     /// leave the node with only a part of the changes.
     fn check_mounts(&self) -> Result<()> {
-        let replaced = [
+        let replaced_paths = [
             self.file.as_ref().map(|_| self.config.to_path_buf()),
             self.log.map(|_| self.root.join(PARTITION_DIR)),
             self.identity.map(|_| self.root.join(META_PROPERTIES_FILE)),
         ];
-        let mut paths = replaced.iter().flatten();
+        let mut paths = replaced_paths.iter().flatten();
         paths.try_for_each(|path| check_replaceable(path))
     }
 
     /// Makes the changes in the metadata log directory. Returns the paths of the kept logs.
     fn write_directory(&self) -> Result<Vec<PathBuf>> {
         let root = self.root;
-        let live = root.join(PARTITION_DIR);
-        if let Some(from) = self.log {
-            replace_log(root, from, self.owner)?;
+        let live_log_dir = root.join(PARTITION_DIR);
+        if let Some(source_dir) = self.log {
+            replace_log(root, source_dir, self.owner)?;
         }
         atomic::sync_dir(root)?;
 
         if self.forgets_vote {
-            atomic::remove(&live.join(QUORUM_STATE_FILE))?;
+            atomic::remove(&live_log_dir.join(QUORUM_STATE_FILE))?;
         }
         if let Some(identity) = self.identity {
             let path = root.join(META_PROPERTIES_FILE);
@@ -99,42 +102,42 @@ impl Replacement<'_> {
             Owner::chown_if_root(self.owner, &path)?;
         }
 
-        let kept = keep_parked_logs(root)?;
-        atomic::sync_dir(&live)?;
-        atomic::sync_dir(root).map(|()| kept)
+        let kept_log_dirs = keep_parked_logs(root)?;
+        atomic::sync_dir(&live_log_dir)?;
+        atomic::sync_dir(root).map(|()| kept_log_dirs)
     }
 }
 
-/// Copies the log in `from` beside the node's log, and swaps the two.
-fn replace_log(root: &Path, from: &Path, owner: Option<Owner>) -> Result<()> {
-    let live = root.join(PARTITION_DIR);
-    let new = prepare_dir_for_copy(root, from, owner)?;
-    if let Err(fault) = copy_log(from, &new, owner) {
-        // Delete the partial copy, in case the disk is full. The error of the copy is the one to
-        // report.
-        let _ = fs::remove_dir_all(&new);
+/// Copies the log in `source_dir` beside the node's log, and swaps the two.
+fn replace_log(root: &Path, source_dir: &Path, owner: Option<Owner>) -> Result<()> {
+    let live_log_dir = root.join(PARTITION_DIR);
+    let new_log_dir = prepare_dir_for_copy(root, source_dir, owner)?;
+    if let Err(fault) = copy_log(source_dir, &new_log_dir, owner) {
+        // Delete the partial copy, in case the disk is full. Ignore a failure to delete it, and
+        // report why the copy failed.
+        let _ = fs::remove_dir_all(&new_log_dir);
         return Err(fault);
     }
 
-    let exchanged = fs::exchange(&new, &live);
-    let swapped = match exchanged.as_ref().map_err(Errno::from_io_error) {
-        Err(_) if !fs::exists(&live) => fs::rename(&new, &live),
+    let exchange_result = fs::exchange(&new_log_dir, &live_log_dir);
+    let swap_result = match exchange_result.as_ref().map_err(Errno::from_io_error) {
+        Err(_) if !fs::exists(&live_log_dir) => fs::rename(&new_log_dir, &live_log_dir),
         // Some file systems, such as NFS, cannot swap atomically, so it takes two renames.
         Err(Some(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP)) => {
-            fs::rename(&live, &unused_path(root, PARKED_LOG_PREFIX))
-                .and_then(|()| fs::rename(&new, &live))
+            fs::rename(&live_log_dir, &unused_path(root, PARKED_LOG_PREFIX))
+                .and_then(|()| fs::rename(&new_log_dir, &live_log_dir))
         }
-        _ => exchanged,
+        _ => exchange_result,
     };
-    swapped.context("replace", &live)
+    swap_result.context("replace", &live_log_dir)
 }
 
-/// Returns the directory into which to copy `from`. It reuses and empties a copy that an
+/// Returns the directory into which to copy `source_dir`. It reuses and empties a copy that an
 /// interrupted run has left, and otherwise picks an unused name.
-fn prepare_dir_for_copy(root: &Path, from: &Path, owner: Option<Owner>) -> Result<PathBuf> {
+fn prepare_dir_for_copy(root: &Path, source_dir: &Path, owner: Option<Owner>) -> Result<PathBuf> {
     let Some(dir) = parked_logs(root)?
         .into_iter()
-        .find(|dir| is_copy(dir, from))
+        .find(|dir| is_copy(dir, source_dir))
     else {
         return Ok(unused_path(root, PARKED_LOG_PREFIX));
     };
@@ -144,44 +147,45 @@ fn prepare_dir_for_copy(root: &Path, from: &Path, owner: Option<Owner>) -> Resul
     Owner::chown_if_root(owner, &dir).map(|()| dir)
 }
 
-/// Whether `dir` is a complete or partial copy of `from`, so that deleting it loses nothing. A
-/// power cut can leave zeros in place of any bytes.
-fn is_copy(dir: &Path, from: &Path) -> bool {
+/// Whether `dir` is a complete or partial copy of `source_dir`, so that deleting it loses nothing.
+/// A power cut can leave zeros in place of any bytes.
+fn is_copy(dir: &Path, source_dir: &Path) -> bool {
     let is_partial_copy = |name: &String| {
         let read = |parent: &Path| fs::read(&parent.join(name));
-        let files = read(from).and_then(|whole| Ok((read(dir)?, whole)));
-        files.is_ok_and(|(part, whole)| {
-            let mut pairs = part.iter().zip(&whole);
-            part.len() <= whole.len()
-                && pairs.all(|(copied, original)| copied == original || *copied == 0)
+        let files = read(source_dir).and_then(|original_bytes| Ok((read(dir)?, original_bytes)));
+        files.is_ok_and(|(copied_bytes, original_bytes)| {
+            let mut byte_pairs = copied_bytes.iter().zip(&original_bytes);
+            copied_bytes.len() <= original_bytes.len()
+                && byte_pairs.all(|(copied, original)| copied == original || *copied == 0)
         })
     };
 
-    // If `dir` is a symbolic link, its files could be those of `from` itself.
+    // If `dir` is a symbolic link, its files could be those of `source_dir` itself.
     fs::read_link(dir).is_none()
         && sorted_names(dir).is_ok_and(|files| files.iter().all(is_partial_copy))
 }
 
-/// The logs in `root` that are not in place, named `__cluster_metadata-N` with N from 1 on.
+/// The parked logs in `root`: the folders `__cluster_metadata-N` with N from 1 on, which the node
+/// does not use.
 fn parked_logs(root: &Path) -> Result<Vec<PathBuf>> {
-    let parked = sorted_names(root)?.into_iter().filter(|name| {
+    let parked_names = sorted_names(root)?.into_iter().filter(|name| {
         let number = name.strip_prefix(PARKED_LOG_PREFIX).map(str::parse::<u32>);
         matches!(number, Some(Ok(1..)))
     });
-    Ok(parked.map(|name| root.join(name)).collect())
+    Ok(parked_names.map(|name| root.join(name)).collect())
 }
 
-/// Moves the replaced log, and what an interrupted run has left, into the partition's directory.
-/// Returns their new paths.
+/// Moves each parked log (the replaced log, or one left by an interrupted run) to a `replaced-N`
+/// folder inside the partition's directory. Returns the new paths.
 fn keep_parked_logs(root: &Path) -> Result<Vec<PathBuf>> {
-    let live = root.join(PARTITION_DIR);
-    let mut kept = Vec::new();
-    for old in parked_logs(root)? {
-        let target = unused_path(&live, REPLACED_DIR_PREFIX);
-        fs::rename(&old, &target).context("rename", &old)?;
-        kept.push(target);
+    let live_log_dir = root.join(PARTITION_DIR);
+    let mut kept_log_dirs = Vec::new();
+    for parked_dir in parked_logs(root)? {
+        let target = unused_path(&live_log_dir, REPLACED_DIR_PREFIX);
+        fs::rename(&parked_dir, &target).context("rename", &parked_dir)?;
+        kept_log_dirs.push(target);
     }
-    Ok(kept)
+    Ok(kept_log_dirs)
 }
 
 #[cfg(test)]

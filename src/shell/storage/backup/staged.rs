@@ -30,7 +30,7 @@ pub struct NewConfigFile {
 }
 
 /// A new `server.properties` that is written under a temporary name, beside the file that it will
-/// replace. Dropping this deletes it.
+/// replace. Dropping this value deletes the temporary file.
 pub(super) struct StagedConfig<'a> {
     temporary: PathBuf,
     target: &'a Path,
@@ -47,35 +47,43 @@ impl<'a> StagedConfig<'a> {
     ) -> Result<Self> {
         create_private_dirs(target.parent().unwrap_or(target), owner)?;
         let temporary = target.with_added_extension(NEW_EXTENSION);
-        let staged = Self { temporary, target };
+        let staged_config = Self { temporary, target };
 
-        let is_public = |old: &Metadata| old.mode() & 0o004 != 0;
-        let grant = || match fs::ownership(target) {
-            Some(old) if !(file.has_new_secret && is_public(&old)) => {
-                copy_access(target, &old, &staged.temporary)
+        let is_world_readable = |old_metadata: &Metadata| old_metadata.mode() & 0o004 != 0;
+        let grant_access = || match fs::ownership(target) {
+            Some(old_metadata) if !(file.has_new_secret && is_world_readable(&old_metadata)) => {
+                copy_access(target, &old_metadata, &staged_config.temporary)
             }
-            _ => Owner::chown_if_root(owner, &staged.temporary),
+            _ => Owner::chown_if_root(owner, &staged_config.temporary),
         };
-        write_private(&staged.temporary, &file.bytes, grant)?;
-        Ok(staged)
+        write_private(&staged_config.temporary, &file.bytes, grant_access)?;
+        Ok(staged_config)
     }
 
     /// Keeps a copy of the current file, and renames the new one into place. Returns the path of
     /// the copy. The caller must fsync the directory.
     pub(super) fn finish(self) -> Result<Option<PathBuf>> {
         let target = self.target;
-        let kept = fs::exists(target).then(|| unused_name_beside(target, REPLACED_DIR_PREFIX));
-        if let Some(copy) = &kept {
-            let part = target.with_added_extension(OLD_EXTENSION);
-            let old = fs::ownership(target);
-            let grant = || old.map_or(Ok(()), |old| copy_access(target, &old, &part));
-            write_private(&part, &fs::read(target).context("read", target)?, grant)?;
-            fs::rename(&part, copy).context("rename", &part)?;
+        let kept_copy = fs::exists(target).then(|| unused_name_beside(target, REPLACED_DIR_PREFIX));
+        if let Some(copy) = &kept_copy {
+            let unfinished_copy = target.with_added_extension(OLD_EXTENSION);
+            let old_metadata = fs::ownership(target);
+            let grant_access = || {
+                old_metadata.map_or(Ok(()), |old_metadata| {
+                    copy_access(target, &old_metadata, &unfinished_copy)
+                })
+            };
+            write_private(
+                &unfinished_copy,
+                &fs::read(target).context("read", target)?,
+                grant_access,
+            )?;
+            fs::rename(&unfinished_copy, copy).context("rename", &unfinished_copy)?;
             atomic::sync_path(copy.parent().unwrap_or(copy))?;
         }
 
         fs::rename(&self.temporary, target).context("replace", target)?;
-        Ok(kept)
+        Ok(kept_copy)
     }
 }
 
@@ -89,20 +97,21 @@ impl Drop for StagedConfig<'_> {
 /// hold the node's lock.
 pub(super) fn remove_temporaries(target: &Path) {
     for extension in [NEW_EXTENSION, OLD_EXTENSION] {
-        // An error can be ignored: the file is harmless, or the next write reports it.
+        // Ignore errors: a leftover file is harmless, and a write that needs its name reports the
+        // problem.
         let _ = fs::remove_file(&target.with_added_extension(extension));
     }
 }
 
 /// Gives the file `to` the owner, ACL and mode of `source`.
 fn copy_access(source: &Path, source_metadata: &Metadata, to: &Path) -> Result<()> {
-    // Only root can keep the owning user. Any other user is the one that runs the node, so keeping
-    // the group is enough.
+    // Only root can give a file to another user. If that fails, this process is taken to run as the
+    // node's user, so setting the group is enough.
     let _ = chown(to, Some(source_metadata.uid()), Some(source_metadata.gid()))
         .or_else(|_| chown(to, None, Some(source_metadata.gid())));
 
-    // With an ACL, the group bits of the mode are the ACL's mask. Without the ACL, they would grant
-    // the group too much.
+    // Copy the ACL before the mode. If the source has an ACL, the group bits of its mode are the
+    // ACL's mask, and on a file without that ACL they would grant the group too much.
     match read_attribute(source, POSIX_ACL) {
         Some(acl) => {
             setxattr(to, POSIX_ACL, &acl, XattrFlags::empty()).context("set the ACL of", to)?;
