@@ -16,18 +16,18 @@ pub struct Extent {
 }
 
 impl Extent {
-    /// The extent of a log that has no batch yet, and whose first one will begin at `first`. Unless
-    /// that is offset 0, the log starts at the oldest snapshot.
-    pub(super) fn new(first: Offset, snapshots: BTreeSet<OffsetAndEpoch>) -> Self {
-        let oldest = if first > Offset::ZERO {
+    /// The extent of a log that has no batch yet, and whose first batch will begin at
+    /// `first_offset`. Unless that is 0, the log start offset is the end of the oldest snapshot.
+    pub(super) fn new(first_offset: Offset, snapshots: BTreeSet<OffsetAndEpoch>) -> Self {
+        let oldest_snapshot = if first_offset > Offset::ZERO {
             snapshots.first()
         } else {
             None
         };
         Self {
-            start: oldest.map_or(Offset::ZERO, |id| id.offset),
-            end: first,
-            epochs: BTreeMap::from_iter(oldest.map(|id| (id.offset.prev(), id.epoch))),
+            start: oldest_snapshot.map_or(Offset::ZERO, |id| id.offset),
+            end: first_offset,
+            epochs: BTreeMap::from_iter(oldest_snapshot.map(|id| (id.offset.prev(), id.epoch))),
             snapshots,
         }
     }
@@ -60,7 +60,8 @@ impl Extent {
             || (id.offset <= self.end && self.epoch_at(id.offset.prev()) == Some(id.epoch))
     }
 
-    /// The oldest snapshot after the log start, to which the start can move next.
+    /// The oldest snapshot that ends after the log start offset. The log start can advance to this
+    /// snapshot next.
     pub fn next_start(&self) -> Option<OffsetAndEpoch> {
         let mut snapshots = self.snapshots.iter().copied();
         snapshots.find(|id| id.offset > self.start)
@@ -80,7 +81,7 @@ impl Extent {
     }
 
     pub(super) fn start_at(&mut self, id: OffsetAndEpoch) {
-        self.snapshots.retain(|kept| *kept >= id);
+        self.snapshots.retain(|snapshot_id| *snapshot_id >= id);
         self.start = id.offset;
     }
 }

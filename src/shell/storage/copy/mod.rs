@@ -1,8 +1,8 @@
 //! The copy of another node's log, in the directory of an observer.
 //!
-//! Appends are not fsynced: whatever a power cut loses is copied again. A truncation is fsynced,
-//! because a start compares only the last segment with the source, and so could miss truncated
-//! records that reappear in an earlier one.
+//! Appends are not fsynced: whatever a power cut loses is copied again. A truncation is fsynced. At
+//! its start, the observer compares only its last segment with the source, so it could miss
+//! truncated records that reappear in an earlier segment.
 
 mod extent;
 mod writers;
@@ -23,8 +23,9 @@ use super::named::NamedPath;
 use super::reader::{Cursor, Tail, log_path};
 use super::{listing, snapshot};
 
-/// The state that the owner of a copy builds from its records. It is built while the copy is
-/// opened, so that a start reads the files only once. The default is the state of an empty log.
+/// The in-memory state that the user of a [`LogCopy`] builds from its records. It is built while
+/// the copy is opened, so that the files are read only once. The default is the state of an empty
+/// log.
 pub trait Content: Default {
     /// Builds the state from the snapshot `id` in `dir`.
     fn from_snapshot(dir: NamedPath<'_>, id: OffsetAndEpoch) -> anyhow::Result<Self>;
@@ -54,50 +55,50 @@ pub struct LogCopy {
 }
 
 impl LogCopy {
-    /// Reads the copy up to the offset `until` or to the first damage, and deletes everything after
-    /// that. This is also how a copy is truncated, since its content must then be built again
-    /// anyway.
-    pub fn open<C: Content>(dir: &Path, until: Offset) -> Result<(Self, C)> {
+    /// Reads the copy up to the offset `end_limit` or to the first damage, and deletes everything
+    /// after that. Callers also use this to truncate a copy, because the [`Content`] must be
+    /// rebuilt after a truncation anyway.
+    pub fn open<C: Content>(dir: &Path, end_limit: Offset) -> Result<(Self, C)> {
         let (mut snapshots, mut segments) = list(dir)?;
-        snapshots.retain(|id| id.offset <= until);
-        let first = segments.first().copied().unwrap_or_default();
+        snapshots.retain(|id| id.offset <= end_limit);
+        let first_offset = segments.first().copied().unwrap_or_default();
 
         // Start from the newest snapshot, or from the empty state if the log begins at offset 0. If
         // neither is possible, everything is copied again.
-        let loaded = match snapshots.last() {
+        let initial_content = match snapshots.last() {
             Some(id) => C::from_snapshot(dir.into(), *id)
                 .ok()
                 .map(|content| (content, id.offset)),
-            None => (first == Offset::ZERO).then(|| (C::default(), first)),
+            None => (first_offset == Offset::ZERO).then(|| (C::default(), first_offset)),
         };
-        let Some((mut content, loaded_end)) = loaded else {
-            let empty = Self::keep_only(dir, Extent::default(), &BTreeSet::new(), 0)?;
-            return Ok((empty, C::default()));
+        let Some((mut content, snapshot_end)) = initial_content else {
+            let empty_copy = Self::keep_only(dir, Extent::default(), &BTreeSet::new(), 0)?;
+            return Ok((empty_copy, C::default()));
         };
 
-        let mut extent = Extent::new(first, snapshots);
-        let mut tail = Tail::new(dir, first);
-        let mut last_segment = first;
+        let mut extent = Extent::new(first_offset, snapshots);
+        let mut tail = Tail::new(dir, first_offset);
+        let mut last_segment = first_offset;
         let mut last_segment_bytes = 0;
-        while extent.end() < until
+        while extent.end() < end_limit
             && let Some(batches) = tail.read()?
             && batches.first().map(|(_, batch)| batch.base_offset()) == Some(extent.end())
         {
             for (position, batch) in batches
                 .iter()
-                .filter(|(_, batch)| batch.end_offset() <= until)
+                .filter(|(_, batch)| batch.end_offset() <= end_limit)
             {
                 last_segment = tail.segment();
                 last_segment_bytes = position + batch.size() as u64;
                 extent.add_batch(batch);
-                if batch.end_offset() > loaded_end {
+                if batch.end_offset() > snapshot_end {
                     content.add(batch);
                 }
             }
         }
 
         // If the log does not reach the newest snapshot, start again from an older one.
-        if extent.end() < loaded_end {
+        if extent.end() < snapshot_end {
             drop(content);
             return Self::open(dir, extent.end());
         }
@@ -119,7 +120,7 @@ impl LogCopy {
     ) -> Result<Self> {
         let logs = segments.iter().map(|base| log_path(dir, *base));
         let snapshots = extent.snapshots().iter().map(|id| snapshot::path(dir, *id));
-        let kept = BTreeSet::from_iter(logs.chain(snapshots));
+        let kept_paths = BTreeSet::from_iter(logs.chain(snapshots));
 
         // Delete the newest files first, so that a crash leaves no gap in the log.
         let paths = listing::sorted_names(dir)?
@@ -128,7 +129,7 @@ impl LogCopy {
             .map(|name| dir.join(name));
         delete(
             dir,
-            paths.filter(|path| fs::is_file(path) && !kept.contains(path)),
+            paths.filter(|path| fs::is_file(path) && !kept_paths.contains(path)),
         )?;
 
         let base = segments.last().copied().unwrap_or_else(|| extent.end());
@@ -173,8 +174,8 @@ impl LogCopy {
         Ok(())
     }
 
-    /// Copies a snapshot from the directory `source`, if it is the newest one and the log has its
-    /// records. Returns whether it was added.
+    /// Copies the snapshot `id` from the directory `source`, if it is newer than all snapshots of
+    /// this copy and the copied log contains its last record. Returns whether it was added.
     pub fn add_snapshot(&mut self, source: &Path, id: OffsetAndEpoch) -> Result<bool> {
         let is_new = id.offset > self.extent.start() && self.extent.snapshots().last() < Some(&id);
         let is_added =
@@ -192,7 +193,8 @@ impl LogCopy {
             return Ok(None);
         }
 
-        // The copy has the same bytes, so an error names the file of the source.
+        // The copied file has the same bytes as the original, so let an error name the original's
+        // path.
         let copy = NamedPath {
             path: &self.dir,
             name: source,
@@ -218,22 +220,27 @@ impl LogCopy {
 
         // The last segment that starts at or below the snapshot's end can have later records, so it
         // stays.
-        let mut obsolete = segments.range(..=id.offset);
-        obsolete.next_back();
-        delete(dir, obsolete.map(|base| log_path(dir, *base)))?;
+        let mut obsolete_segments = segments.range(..=id.offset);
+        obsolete_segments.next_back();
+        delete(dir, obsolete_segments.map(|base| log_path(dir, *base)))?;
 
-        let older = Vec::from_iter(self.extent.snapshots().range(..id).copied());
+        let older_snapshots = Vec::from_iter(self.extent.snapshots().range(..id).copied());
         self.extent.start_at(id);
-        delete(dir, older.into_iter().map(|old| snapshot::path(dir, old)))
+        delete(
+            dir,
+            older_snapshots
+                .into_iter()
+                .map(|old| snapshot::path(dir, old)),
+        )
     }
 
     /// Copies the file of the snapshot `id` from the directory `source`. Returns false if the
     /// source has deleted it meanwhile.
     fn copy_snapshot(&self, source: &Path, id: OffsetAndEpoch) -> Result<bool> {
-        let from = snapshot::path(source, id);
-        let file = match File::open(&from) {
+        let source_path = snapshot::path(source, id);
+        let file = match File::open(&source_path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
-            file => file.map_err(cannot("read", &from))?,
+            file => file.map_err(cannot("read", &source_path))?,
         };
 
         let mut copy = CopiedSnapshot::create(&self.dir, id)?;
@@ -243,8 +250,8 @@ impl LogCopy {
 }
 
 fn delete(dir: &Path, mut paths: impl Iterator<Item = PathBuf>) -> Result<()> {
-    let deleted = paths.try_for_each(|path| fs::remove_file(&path));
-    deleted.map_err(cannot("write to", dir))
+    let result = paths.try_for_each(|path| fs::remove_file(&path));
+    result.map_err(cannot("write to", dir))
 }
 
 /// Compares a copy, batch by batch, with a source that has the same offsets.
@@ -275,8 +282,10 @@ impl Comparison {
             self.ahead = self.cursor.read(base, copy.extent.end())?.into();
         }
         Ok(match self.ahead.pop_front() {
-            Some(copied) if copied.bytes() == batch.bytes() => None,
-            copied => Some(copied.map_or(base, |copied| base.min(copied.base_offset()))),
+            Some(copied_batch) if copied_batch.bytes() == batch.bytes() => None,
+            copied_batch => {
+                Some(copied_batch.map_or(base, |copied_batch| base.min(copied_batch.base_offset())))
+            }
         })
     }
 }

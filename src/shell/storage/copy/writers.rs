@@ -13,8 +13,9 @@ use crate::storage::snapshot;
 /// A snapshot is copied in parts of this size.
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// Converts an IO error to a storage error without advice, so that the caller can continue the
-/// message. `action` is an infinitive, such as "read".
+/// Returns a function that converts an IO error to a storage error "Cannot {action} {path}: ...".
+/// The message has no advice, so that the caller can append its own. `action` is an infinitive,
+/// such as "read".
 pub(super) fn cannot(action: &str, path: &Path) -> impl Fn(io::Error) -> StorageFault {
     move |error| {
         let message = format!("Cannot {action} {}: {error}", path.display());
@@ -54,17 +55,17 @@ impl CopiedSegment {
     /// Appends whole batches, without an fsync. A failed write is undone, so the call can be
     /// repeated.
     pub fn append(&mut self, batches: &[u8]) -> Result<()> {
-        let written = self.file.write_all_at(batches, self.bytes);
-        let written = written.inspect_err(|_| drop(self.file.set_len(self.bytes)));
-        written.map_err(cannot("write to", &self.dir))?;
+        let write_result = self.file.write_all_at(batches, self.bytes);
+        let write_result = write_result.inspect_err(|_| drop(self.file.set_len(self.bytes)));
+        write_result.map_err(cannot("write to", &self.dir))?;
         self.bytes += batches.len() as u64;
         Ok(())
     }
 
     /// Fsyncs this segment and its directory.
     pub fn make_durable(&self) -> Result<()> {
-        let synced = self.file.sync_all();
-        synced.map_err(cannot("write to", &self.dir))?;
+        let sync_result = self.file.sync_all();
+        sync_result.map_err(cannot("write to", &self.dir))?;
         atomic::sync_dir(&self.dir)
     }
 }
@@ -94,8 +95,8 @@ impl CopiedSnapshot {
 
     pub fn append(&mut self, bytes: impl Read) -> Result<()> {
         let mut bytes = BufReader::with_capacity(BUFFER_BYTES, bytes);
-        let copied = io::copy(&mut bytes, &mut self.file);
-        copied
+        let copy_result = io::copy(&mut bytes, &mut self.file);
+        copy_result
             .map(drop)
             .map_err(cannot("write to", &self.temporary.path))
     }
@@ -112,15 +113,16 @@ impl CopiedSnapshot {
     /// Renames the file without an fsync, which is enough for a copy that does not outlive its
     /// process.
     pub fn finish_unsynced(self) -> Result<()> {
-        let renamed = fs::rename(&self.temporary.path, &self.path);
-        renamed.map_err(cannot("write to", &self.temporary.path))
+        let rename_result = fs::rename(&self.temporary.path, &self.path);
+        rename_result.map_err(cannot("write to", &self.temporary.path))
     }
 }
 
 /// Deletes an unfinished snapshot, which must not keep disk space that the log needs.
 impl Drop for CopiedSnapshot {
     fn drop(&mut self) {
-        // A finished snapshot was renamed, so this finds nothing to delete.
+        // If the snapshot was finished, the temporary file was renamed, and there is nothing to
+        // delete.
         let _ = self.temporary.remove();
     }
 }
