@@ -1,8 +1,8 @@
 //! The `kraftd-commit` file: the commit offset, and the cluster it belongs to.
 //!
-//! The Java controller has no such file and ignores it. Without a durable commit offset, damage at
-//! the end of a log looks like a torn write. And if only `meta.properties` had the cluster id, no
-//! check would notice an edit of that file.
+//! The Java controller has no such file and ignores it. The offset lets a start tell damage to
+//! committed records at the end of the log from a torn write. The cluster id lets a start notice
+//! that `meta.properties` was edited.
 //!
 //! The offset can lag behind the commit offset of the quorum, but is never ahead of what is durable
 //! in the local log. `Store::save_commit` ensures that.
@@ -18,10 +18,11 @@ use crate::storage::fs::{File, Mode, atomic};
 /// The name of the file in the partition's directory.
 pub const COMMIT_FILE: &str = "kraftd-commit";
 
-/// The commit offset and the cluster id, as one of the two slots of `kraftd-commit` stores them.
+/// The commit offset and the cluster id, as stored in `kraftd-commit`. The file has two slots that
+/// are written in turn, each with one such value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CommitMark {
-    /// The number of the write. The slot with the higher number is the newer one.
+    /// Counts the writes to the file. The slot with the higher number is the newer one.
     pub sequence: u64,
     pub cluster_id: String,
     /// All records below this offset are committed. The epoch is that of the last such record.
@@ -36,8 +37,8 @@ pub fn read(path: &Path) -> Result<Option<CommitMark>> {
     let Some(slots) = read_slots(path)? else {
         return Ok(None);
     };
-    let newest = slots.into_iter().max_by_key(|mark| mark.sequence);
-    newest.map(Some).ok_or_else(|| {
+    let newest_mark = slots.into_iter().max_by_key(|mark| mark.sequence);
+    newest_mark.map(Some).ok_or_else(|| {
         let message = format!(
             "{} is damaged: neither of its two slots has a valid checksum. The committed offset is \
              therefore unknown, and lost records would go unnoticed",
@@ -50,8 +51,8 @@ pub fn read(path: &Path) -> Result<Option<CommitMark>> {
     })
 }
 
-/// Reads all valid slots, since a crash can damage one of the two. `None` if the file does not
-/// exist.
+/// Reads the marks of all valid slots. A crash during a write can leave one of the file's two slots
+/// invalid. `None` if the file does not exist.
 pub(crate) fn read_slots(path: &Path) -> Result<Option<Vec<CommitMark>>> {
     Ok(slots::read(path, 1)?.map(|slots| slots.iter().filter_map(decode).collect()))
 }
@@ -82,7 +83,8 @@ impl CommitFile {
         self.mark.commit
     }
 
-    /// Writes `commit` over the older slot. It is durable only after [`Self::sync`].
+    /// Writes `commit` to the older of the file's two slots. It is durable only after
+    /// [`Self::sync`].
     pub(crate) fn write(&mut self, commit: OffsetAndEpoch) -> Result<()> {
         self.mark.sequence += 1;
         self.mark.commit = commit;

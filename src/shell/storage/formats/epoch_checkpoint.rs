@@ -1,8 +1,8 @@
 //! The `leader-epoch-checkpoint` file, which lists each leader epoch with its start offset.
 //!
-//! The Java controller uses it to find where logs diverge. kraftd reads the epochs from the
-//! batches, and writes the file for that controller. Its recovery only checks whether the log has
-//! lost an epoch that is listed here.
+//! The Java controller uses it to find where logs diverge. kraftd reads the epochs from the batches
+//! instead, and writes the file so that the Java controller can take over. kraftd's recovery reads
+//! the file only to check whether the log has lost a listed epoch.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -29,21 +29,24 @@ fn parse(text: &str) -> Option<Vec<(Epoch, Offset)>> {
     if lines.next()?.trim() != "0" {
         return None;
     }
-    let count: usize = lines.next()?.trim().parse().ok()?;
+    let entry_count: usize = lines.next()?.trim().parse().ok()?;
 
     let mut epochs = Vec::new();
     for line in lines {
-        let (epoch, start) = line.trim().split_once(' ')?;
-        epochs.push((Epoch(epoch.parse().ok()?), Offset(start.parse().ok()?)));
+        let (epoch, start_offset) = line.trim().split_once(' ')?;
+        epochs.push((
+            Epoch(epoch.parse().ok()?),
+            Offset(start_offset.parse().ok()?),
+        ));
     }
-    (epochs.len() == count).then_some(epochs)
+    (epochs.len() == entry_count).then_some(epochs)
 }
 
 /// Replaces the file durably.
 pub(crate) fn write(path: &Path, epochs: &[(Epoch, Offset)]) -> Result<()> {
     let mut text = format!("0\n{}\n", epochs.len());
-    for (epoch, start) in epochs {
-        writeln!(text, "{epoch} {start}").expect("writing to a string cannot fail");
+    for (epoch, start_offset) in epochs {
+        writeln!(text, "{epoch} {start_offset}").expect("writing to a string cannot fail");
     }
     atomic::replace(path, text.as_bytes())
 }

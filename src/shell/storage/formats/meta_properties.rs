@@ -47,7 +47,7 @@ impl MetaProperties {
     /// `config_name` as the config that points to `dir`.
     ///
     /// # Errors
-    /// Those of [`Self::read`], and `Identity` if `dir` is a file.
+    /// When [`Self::read`] fails, and `Identity` if `dir` is a file.
     pub(crate) fn read_from_log_dir(dir: &Path, config_name: &str) -> Result<Option<Self>> {
         if fs::exists(dir) && !fs::is_dir(dir) {
             let message = format!("{config_name} points to {}, which is a file", dir.display());
@@ -73,16 +73,16 @@ impl MetaProperties {
             directory_id: None,
         };
         let mut version = None;
-        let mut broker = None;
-        let mut node = None;
-        let mut directory = None;
+        let mut broker_id_text = None;
+        let mut node_id_text = None;
+        let mut directory_id_text = None;
         PropertiesIter::new(bytes.as_slice())
             .read_into(|key, value| match key.as_str() {
                 "version" => version = Some(value),
                 "cluster.id" => properties.cluster_id = Some(value),
-                "broker.id" => broker = Some(value),
-                "node.id" => node = Some(value),
-                "directory.id" => directory = Some(value),
+                "broker.id" => broker_id_text = Some(value),
+                "node.id" => node_id_text = Some(value),
+                "directory.id" => directory_id_text = Some(value),
                 _ => {}
             })
             .map_err(|error| damaged(path, &format!("it is not a properties file ({error})")))?;
@@ -90,9 +90,9 @@ impl MetaProperties {
         let raw_values = [
             ("version", version.as_ref()),
             ("cluster.id", properties.cluster_id.as_ref()),
-            ("broker.id", broker.as_ref()),
-            ("node.id", node.as_ref()),
-            ("directory.id", directory.as_ref()),
+            ("broker.id", broker_id_text.as_ref()),
+            ("node.id", node_id_text.as_ref()),
+            ("directory.id", directory_id_text.as_ref()),
         ];
         if let Some(problem) = find_joined_lines(&raw_values) {
             return Err(damaged(path, &problem));
@@ -110,8 +110,8 @@ impl MetaProperties {
             Some(other) => return Err(unknown_version(path, other)),
         };
         let (key, id) = match properties.version {
-            0 => ("broker.id", broker),
-            _ => ("node.id", node),
+            0 => ("broker.id", broker_id_text),
+            _ => ("node.id", node_id_text),
         };
         if let Some(id) = id {
             let number = id
@@ -121,7 +121,7 @@ impl MetaProperties {
             properties.node_id = Some(NodeId(number));
         }
 
-        if let Some(id) = directory {
+        if let Some(id) = directory_id_text {
             let uuid = parse_base64url(id.trim()).ok_or_else(|| {
                 let problem = format!("directory.id '{}' is not a directory id", quote(&id));
                 damaged(path, &problem)
@@ -165,11 +165,11 @@ impl MetaProperties {
     }
 }
 
-/// Describes a damaged line end, which shows as a missing property whose name appears in the value
-/// of another one.
+/// Detects two lines that were joined by a damaged line break, and describes the problem. The sign
+/// is a missing property whose `key=` appears in the value of another property.
 fn find_joined_lines(raw_values: &[(&str, Option<&String>)]) -> Option<String> {
-    let absent = raw_values.iter().filter(|(_, text)| text.is_none());
-    absent.into_iter().find_map(|(key, _)| {
+    let missing_properties = raw_values.iter().filter(|(_, text)| text.is_none());
+    missing_properties.into_iter().find_map(|(key, _)| {
         let assignment = format!("{key}=");
         let (other_key, text) = raw_values.iter().find_map(|(other_key, text)| {
             let text = text.filter(|text| text.contains(&assignment))?;

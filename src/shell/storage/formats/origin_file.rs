@@ -13,7 +13,7 @@ use crate::storage::fs::atomic;
 /// The name of the file in the partition's directory.
 pub(crate) const ORIGIN_FILE: &str = "kraftd-origin";
 
-/// The most bytes that are read of the file, far more than its one line has.
+/// The read limit for the file, far above the length of its single line.
 const BYTES_MAX: u64 = 1024;
 
 /// The run of `kraftd move` or `kraftd recover` that created a metadata log.
@@ -23,8 +23,8 @@ pub struct LogOrigin {
     pub start: OffsetAndEpoch,
     /// The position of the last record in the old log from which the metadata was taken.
     pub source: OffsetAndEpoch,
-    /// Whether another copy of the old log, with which the source was compared, had changes that
-    /// the source lacks.
+    /// Whether the source log was outdated: it was compared with another copy of the old log, and
+    /// that copy had changes that the source lacks.
     pub is_behind: bool,
 }
 
@@ -41,9 +41,9 @@ impl LogOrigin {
 
         // Encoding the result again also verifies the checksum and the version, which `parse`
         // skips.
-        let run = str::from_utf8(&bytes).ok().and_then(Self::parse);
-        let run = run.filter(|run| run.encode().as_bytes() == bytes);
-        run.map(Some).ok_or_else(|| {
+        let origin = str::from_utf8(&bytes).ok().and_then(Self::parse);
+        let origin = origin.filter(|origin| origin.encode().as_bytes() == bytes);
+        origin.map(Some).ok_or_else(|| {
             let message = format!("{} is damaged", path.display());
             StorageFault::new(FaultKind::Damaged, &path, message).with_help(
                 "copy this node's output folder of `kraftd move` or `kraftd recover` again. If \
@@ -69,9 +69,9 @@ impl LogOrigin {
 
     fn encode(self) -> String {
         let Self { start, source, .. } = self;
-        let rank = if self.is_behind { "behind" } else { "newest" };
+        let source_freshness = if self.is_behind { "behind" } else { "newest" };
         let text = format!(
-            "v1 {} {} {} {} {rank}",
+            "v1 {} {} {} {} {source_freshness}",
             start.offset.0, start.epoch.0, source.offset.0, source.epoch.0
         );
         format!("{:08x} {text}\n", crc32c::crc32c(text.as_bytes()))

@@ -38,7 +38,8 @@ pub(crate) fn check(path: &Path) -> Result<bool> {
     };
 
     let text = String::from_utf8_lossy(&bytes);
-    let (Some(version), Some(topic)) = (field(&text, "version"), field(&text, "topic_id")) else {
+    let (Some(version), Some(topic_id_text)) = (field(&text, "version"), field(&text, "topic_id"))
+    else {
         let message = format!("{} has no version and topic_id", path.display());
         let fault = StorageFault::new(FaultKind::Damaged, path, message);
         return Err(fault.with_help("delete it: the next start writes it."));
@@ -57,11 +58,11 @@ pub(crate) fn check(path: &Path) -> Result<bool> {
         ));
     }
 
-    if parse_base64url(topic) != Some(METADATA_TOPIC_ID) {
+    if parse_base64url(topic_id_text) != Some(METADATA_TOPIC_ID) {
         let message = format!(
             "{} has the topic id {}, but the metadata topic is {}",
             path.display(),
-            quote(topic),
+            quote(topic_id_text),
             base64url(METADATA_TOPIC_ID)
         );
         let fault = StorageFault::new(FaultKind::Identity, path, message);

@@ -1,4 +1,5 @@
-//! The `quorum-state` file: epoch, leader and vote, which must be durable before they are sent.
+//! The `quorum-state` file: the epoch, the leader and the vote. They must be durable before the
+//! node reports them to other nodes.
 //!
 //! The file is one line of JSON without a line feed, with the fields in the order in which the Java
 //! controller writes them (KIP-595; version 1 is KIP-853). Like that controller, kraftd reads the
@@ -17,14 +18,14 @@ use crate::storage::fs::atomic;
 /// The name of the file in the partition's directory.
 pub const QUORUM_STATE_FILE: &str = "quorum-state";
 
-/// The advice in findings about a lost vote.
+/// The advice that ends a message about a missing or unreadable record of this node's vote.
 pub(in crate::storage) const LOST_VOTE_ADVICE: &str =
     "kraftd can still start, and votes again as soon as that is safe.";
 
 /// The highest known `data_version`.
 const VERSION_MAX: i64 = 1;
 
-/// The most bytes that are read of the file. A valid one has a few hundred.
+/// The read limit for the file. A valid file has a few hundred bytes.
 const BYTES_MAX: u64 = 1 << 20;
 
 /// Reads the file; `None` if it does not exist.
@@ -63,13 +64,13 @@ fn decode(path: &Path, fields: &Map<String, Value>, version: i64) -> Result<Quor
         return Err(damaged(path, "leaderEpoch is negative"));
     }
     if Epoch(epoch) >= Epoch::END {
-        let what = format!("leaderEpoch is {epoch}, after which no election is possible");
-        return Err(damaged(path, &what));
+        let problem = format!("leaderEpoch is {epoch}, after which no election is possible");
+        return Err(damaged(path, &problem));
     }
 
-    let node = |id: i32| (id >= 0).then_some(NodeId(id));
-    let leader = node(i32_field(path, fields, "leaderId")?);
-    let voted_id = node(i32_field(path, fields, "votedId")?);
+    let to_node_id = |id: i32| (id >= 0).then_some(NodeId(id));
+    let leader = to_node_id(i32_field(path, fields, "leaderId")?);
+    let voted_id = to_node_id(i32_field(path, fields, "votedId")?);
     let directory = match (version, fields.get("votedDirectoryId")) {
         (0, _) | (_, None) => Uuid::nil(),
         (_, Some(value)) => value
@@ -80,13 +81,13 @@ fn decode(path: &Path, fields: &Map<String, Value>, version: i64) -> Result<Quor
 
     // Only version 0 lists the voters. Since KIP-853 they are in the log.
     let mut voters = Vec::new();
-    if let (0, Some(list)) = (version, fields.get("currentVoters")) {
-        let list = match list {
+    if let (0, Some(voter_list)) = (version, fields.get("currentVoters")) {
+        let voter_list = match voter_list {
             Value::Null => &[],
-            Value::Array(list) => list.as_slice(),
+            Value::Array(voter_list) => voter_list.as_slice(),
             _ => return Err(damaged(path, "currentVoters is not a list")),
         };
-        for voter in list {
+        for voter in voter_list {
             let fields = voter
                 .as_object()
                 .ok_or_else(|| damaged(path, "a voter is not a JSON object"))?;
@@ -114,7 +115,7 @@ pub fn write(path: &Path, state: &QuorumState) -> Result<()> {
 /// Encodes the state as JSON: in version 0 for a static quorum, otherwise in version 1.
 pub(crate) fn encode(state: &QuorumState) -> String {
     let leader = state.leader.unwrap_or(NodeId::NONE).0;
-    let voted = state.voted.map_or(NodeId::NONE, |key| key.id).0;
+    let voted_id = state.voted.map_or(NodeId::NONE, |key| key.id).0;
 
     let value = if state.kraft_version == 0 {
         let voters: Vec<Value> = state
@@ -126,7 +127,7 @@ pub(crate) fn encode(state: &QuorumState) -> String {
             "clusterId": "",
             "leaderId": leader,
             "leaderEpoch": state.epoch.0,
-            "votedId": voted,
+            "votedId": voted_id,
             "appliedOffset": 0,
             "currentVoters": voters,
             "data_version": 0,
@@ -136,7 +137,7 @@ pub(crate) fn encode(state: &QuorumState) -> String {
         json!({
             "leaderId": leader,
             "leaderEpoch": state.epoch.0,
-            "votedId": voted,
+            "votedId": voted_id,
             "votedDirectoryId": base64url(directory),
             "data_version": 1,
         })

@@ -1,10 +1,12 @@
-//! The `kraftd-vote` file. It has a second copy of the election state, because start scripts delete
-//! `quorum-state`, and the loss from which the node is recovering.
+//! The `kraftd-vote` file. It has a second copy of the election state, because some start scripts
+//! delete `quorum-state`. It also records whether the node has lost its vote or records and is
+//! still recovering.
 //!
-//! A node writes the lowest version that can hold its state:
+//! A node writes the lowest format version that can hold its state:
 //! * Version 2 adds a conflict between two metadata logs.
 //! * Version 3 adds a conflict that halts only this node.
-//! * Version 4 adds the voter whose metadata log this node shares.
+//! * Version 4 adds the id of a voter that has the same metadata log as this node in such a
+//!   conflict.
 //!
 //! The file contains its own inode number and creation time, so a start recognizes a copy of the
 //! directory. Each process creates the file anew and then updates it in place.
@@ -25,9 +27,9 @@ use crate::storage::fs::{self, File, atomic};
 /// The name of the file in the partition's directory.
 pub const VOTE_FILE: &str = "kraftd-vote";
 
-/// An empty file whose presence shows that no other program has voted since `kraftd-vote` was
-/// written. The Java controller, and a kraftd release that does not update `kraftd-vote`, delete
-/// files with such a name when they start.
+/// An empty marker file. While it exists, no other program has voted since `kraftd-vote` was
+/// written. The Java controller and older kraftd releases do not update `kraftd-vote`, but they
+/// delete this file when they start, because its name ends with `.deleted`.
 pub(crate) const GUARD_FILE: &str = "00000000000000000000.kraftd-vote.deleted";
 
 /// What a start reads from `kraftd-vote`.
@@ -51,19 +53,20 @@ pub(crate) fn read(dir: &Path) -> Result<Option<VoteCopy>> {
     let identity = File::open(&path).and_then(|file| Identity::of(&file, dir));
     let identity = identity.context("read", &path)?;
 
-    let newest = slots.iter().max().and_then(|(_, value)| decode(value));
-    let is_damaged = newest.is_none();
-    let (stored_identity, mut state) = newest.unwrap_or_default();
+    let newest_slot = slots.iter().max().and_then(|(_, value)| decode(value));
+    let is_damaged = newest_slot.is_none();
+    let (stored_identity, mut state) = newest_slot.unwrap_or_default();
 
-    // A copy may be older than the node's last vote and records. A damaged file has no identity, so
-    // it is treated like a copy.
+    // If the stored identity differs, this file is a copy, such as a restored backup, and the node
+    // may have voted or appended since. A damaged file has no stored identity, so it counts as a
+    // copy too.
     if !identity.matches(stored_identity) {
         state.loss = Some(Loss::Copied.after(state.loss));
     }
 
     Ok(Some(VoteCopy {
         state,
-        // Both slots must be valid, because an invalid one may have had a newer vote.
+        // Both slots must be valid, because an unreadable slot may have held a newer vote.
         is_current: slots.len() == 2 && fs::exists(&dir.join(GUARD_FILE)),
         is_damaged,
     }))
@@ -83,17 +86,20 @@ impl VoteFile {
     /// Durably replaces the file with a new one that has `state` in both slots.
     pub fn create(dir: &Path, state: &QuorumState) -> Result<Self> {
         let path = dir.join(VOTE_FILE);
-        let guard = dir.join(GUARD_FILE);
+        let guard_path = dir.join(GUARD_FILE);
         let create_guard = || {
-            if fs::exists(&guard) {
+            if fs::exists(&guard_path) {
                 return Ok(());
             }
-            File::create(&guard).map(drop).context("create", &guard)
+            File::create(&guard_path)
+                .map(drop)
+                .context("create", &guard_path)
         };
 
-        // The first `kraftd-vote` must not appear without its guard: `quorum-state` may not exist
-        // yet, so a start would report a lost vote. An existing file may be outdated, so its guard
-        // is created only after the replacement.
+        // The guard file marks `kraftd-vote` as up to date. When `kraftd-vote` is first created,
+        // create the guard before it: `quorum-state` may not exist yet, so after a crash in
+        // between, a start would report a lost vote. An existing `kraftd-vote` may be outdated, so
+        // then create the guard only after replacing it.
         if !fs::exists(&path) {
             create_guard()?;
             atomic::sync_dir(dir)?;
@@ -105,7 +111,8 @@ impl VoteFile {
             file.write_all_at(&encode(0, &identity, state).repeat(2), 0)
         })?;
 
-        // The guard needs no fsync: if a crash loses it, the next start only trusts the file less.
+        // The guard file needs no fsync: if a crash loses it, the next start merely treats
+        // `kraftd-vote` as possibly outdated.
         create_guard()?;
         Ok(Self {
             path,
@@ -115,8 +122,8 @@ impl VoteFile {
         })
     }
 
-    /// Updates the file durably. A loss or a conflict is written to both slots: `quorum-state` does
-    /// not have it, so damage in one slot must not erase it.
+    /// Updates the file durably. A state with a `loss` or a `conflict` is written to both of the
+    /// file's slots. No other file records those two, so damage to one slot must not erase them.
     pub(crate) fn write(&mut self, state: &QuorumState) -> Result<()> {
         if state.loss.is_some() || state.conflict.is_some() {
             self.write_slot(state)?;
@@ -136,9 +143,9 @@ impl VoteFile {
 
 /// What distinguishes the original `kraftd-vote` from a copy, such as a restored backup.
 struct Identity {
-    /// Two checksums of the ids in `meta.properties`: of the cluster id and node id, and of those
-    /// with the directory id. Only older releases store the second, because some start scripts
-    /// create a new directory id each time.
+    /// Two checksums of the ids in `meta.properties`. The first covers the cluster id and the node
+    /// id. The second also covers the directory id, and only older releases stored it: some start
+    /// scripts create a new directory id each time.
     id_checksums: [u32; 2],
     inode: u64,
     /// The creation time of the file in nanoseconds, or 0 if it is unknown. The inode number alone
@@ -154,9 +161,9 @@ impl Identity {
             let node = meta.node_id.unwrap_or(NodeId::NONE);
             let directory = base64url(meta.directory_id.unwrap_or_default());
 
-            let without_directory = format!("{cluster} {node}");
-            let with_directory = format!("{without_directory} {directory}");
-            [without_directory, with_directory].map(|ids| crc32c::crc32c(ids.as_bytes()))
+            let ids_without_directory = format!("{cluster} {node}");
+            let ids_with_directory = format!("{ids_without_directory} {directory}");
+            [ids_without_directory, ids_with_directory].map(|ids| crc32c::crc32c(ids.as_bytes()))
         });
         Ok(Self {
             id_checksums,
@@ -172,13 +179,14 @@ impl Identity {
         )
     }
 
-    /// Whether `stored` is the encoded identity of this file. A stored creation time of 0 matches
-    /// any, because the static binary of an older release always wrote 0.
-    fn matches(&self, stored: &str) -> bool {
-        let mut texts = self.id_checksums.iter().flat_map(|checksum| {
-            [self.created_ns, 0].map(|created| format!("{checksum:08x}:{}:{created}", self.inode))
+    /// Whether `stored_identity` is the encoded identity of this file. A stored creation time of 0
+    /// matches any, because the static binary of an older release always wrote 0.
+    fn matches(&self, stored_identity: &str) -> bool {
+        let mut accepted_identities = self.id_checksums.iter().flat_map(|checksum| {
+            [self.created_ns, 0]
+                .map(|created_ns| format!("{checksum:08x}:{}:{created_ns}", self.inode))
         });
-        texts.any(|text| text == stored)
+        accepted_identities.any(|text| text == stored_identity)
     }
 }
 
@@ -203,10 +211,10 @@ fn encode(sequence: u64, identity: &str, state: &QuorumState) -> Vec<u8> {
     let Some(conflict) = state.conflict else {
         return slots::encode(1, sequence, &value);
     };
-    let [first, second] = conflict.sides;
-    let kept = conflict.kept.unwrap_or(NodeId::NONE);
+    let [first_side, second_side] = conflict.sides;
+    let kept_side = conflict.kept.unwrap_or(NodeId::NONE);
     let value = format!(
-        "{value} split {} {} {first} {second} {kept}",
+        "{value} split {} {} {first_side} {second_side} {kept_side}",
         conflict.epoch, conflict.found.0
     );
 
@@ -223,15 +231,16 @@ fn encode(sequence: u64, identity: &str, state: &QuorumState) -> Vec<u8> {
 /// Decodes the value of a slot into the stored identity and the election state.
 fn decode(value: &str) -> Option<(&str, QuorumState)> {
     let words: Vec<&str> = value.split(' ').collect();
-    let [identity, epoch, leader, voted, directory, rest @ ..] = &words[..] else {
+    let [identity, epoch, leader, voted_id, directory, rest @ ..] = &words[..] else {
         return None;
     };
-    let node = |id: i32| (id >= 0).then_some(NodeId(id));
+    let to_node_id = |id: i32| (id >= 0).then_some(NodeId(id));
 
-    // Each version appended words to those of the loss, so they are taken off from the end.
+    // Each newer format version appended words at the end of the line. Strip them from the end,
+    // newest version first, until only the words that encode the `Loss` remain.
     let (rest, history_of) = match rest {
         [rest @ .., "shares", voter] if rest.contains(&"split") => {
-            (rest, node(voter.parse().ok()?))
+            (rest, to_node_id(voter.parse().ok()?))
         }
         rest => (rest, None),
     };
@@ -241,13 +250,24 @@ fn decode(value: &str) -> Option<(&str, QuorumState)> {
         rest => (rest, HaltScope::Quorum),
     };
     let (loss, conflict) = match rest {
-        [loss @ .., "split", epoch, found, first, second, kept] => {
+        [
+            loss @ ..,
+            "split",
+            epoch,
+            found_ms,
+            first_side,
+            second_side,
+            kept_side,
+        ] => {
             let conflict = HistoryConflict {
-                kept: node(kept.parse().ok()?),
+                kept: to_node_id(kept_side.parse().ok()?),
                 halt_scope,
                 epoch: Epoch(epoch.parse().ok()?),
-                found: Timestamp(found.parse().ok()?),
-                sides: [NodeId(first.parse().ok()?), NodeId(second.parse().ok()?)],
+                found: Timestamp(found_ms.parse().ok()?),
+                sides: [
+                    NodeId(first_side.parse().ok()?),
+                    NodeId(second_side.parse().ok()?),
+                ],
             };
             (loss, Some(conflict))
         }
@@ -270,8 +290,8 @@ fn decode(value: &str) -> Option<(&str, QuorumState)> {
     let directory = parse_base64url(directory)?;
     let state = QuorumState {
         epoch: Epoch(epoch.parse().ok()?),
-        leader: node(leader.parse().ok()?),
-        voted: node(voted.parse().ok()?).map(|id| ReplicaKey { id, directory }),
+        leader: to_node_id(leader.parse().ok()?),
+        voted: to_node_id(voted_id.parse().ok()?).map(|id| ReplicaKey { id, directory }),
         loss,
         conflict,
         history_of,

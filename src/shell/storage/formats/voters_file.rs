@@ -1,7 +1,8 @@
 //! The `kraftd-voters` file: the voters that a node knew before a repair shortened its log.
 //!
-//! What remains of the log can name this node as the only voter. The file exists from the repair
-//! until the node has recovered. It contains one control batch with a VotersRecord.
+//! The shortened log can end at an old voter set that has only this node, so the newer voter set is
+//! saved here. The file exists from the repair until the node has recovered. It contains one
+//! control batch with a VotersRecord.
 
 use std::path::Path;
 
@@ -16,7 +17,7 @@ use crate::storage::fs::atomic;
 /// The name of the file in the partition's directory.
 pub(crate) const VOTERS_FILE: &str = "kraftd-voters";
 
-/// The most bytes that are read of the file, which is enough for thousands of voters.
+/// The read limit for the file, which is enough for thousands of voters.
 const BYTES_MAX: u64 = 1 << 20;
 
 /// Reads the saved voters. The list is empty if the file does not exist.
@@ -53,8 +54,9 @@ pub(crate) fn write(path: &Path, voters: &[VoterNode]) -> Result<()> {
     }
 
     let mut batch = BatchBuilder::control(Offset::ZERO, Epoch(0), Timestamp(0));
-    let pushed = batch.push_control(&control::to_wire(&ControlRecord::Voters(voters.to_vec())));
-    pushed.map_err(|error| damaged(path, &format!("cannot be written: {error}")))?;
+    let push_result =
+        batch.push_control(&control::to_wire(&ControlRecord::Voters(voters.to_vec())));
+    push_result.map_err(|error| damaged(path, &format!("cannot be written: {error}")))?;
     atomic::replace(path, batch.build().bytes())
 }
 
