@@ -68,14 +68,15 @@ pub(crate) fn sync_path(dir: &Path) -> Result<()> {
             break;
         }
 
-        // This is no `and_then`, because `#[track_caller]` does not reach into a closure.
-        let synced = match File::open(dir) {
-            Ok(opened) => opened.sync_all(),
+        // Use `match` rather than `and_then`, because `#[track_caller]` does not reach into a
+        // closure.
+        let sync_result = match File::open(dir) {
+            Ok(dir_file) => dir_file.sync_all(),
             Err(error) => Err(error),
         };
-        match synced.as_ref().map_err(std::io::Error::kind) {
+        match sync_result.as_ref().map_err(std::io::Error::kind) {
             Err(InvalidInput | PermissionDenied | ReadOnlyFilesystem | Unsupported) => {}
-            _ => synced.context("fsync directory", dir)?,
+            _ => sync_result.context("fsync directory", dir)?,
         }
     }
     Ok(())
@@ -89,10 +90,11 @@ pub fn remove(path: &Path) -> Result<()> {
     }
 }
 
-/// Whether a regular file is at `path`. Opening a pipe would block, and a device has no end.
+/// Whether a regular file is at `path`. Callers check this before opening it, because opening a
+/// pipe would block and reading a device might never end.
 ///
 /// # Errors
-/// `Damaged` for anything else and for a link without a target.
+/// `Damaged` if `path` is another type of entry, or a symbolic link without a target.
 pub fn is_file(path: &Path) -> Result<bool> {
     let kind = match paths::metadata(path) {
         Ok(metadata) => metadata.kind,

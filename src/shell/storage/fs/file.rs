@@ -97,16 +97,16 @@ impl File {
         self.sync(std::fs::File::sync_data)
     }
 
-    /// Fsyncs the file, and evicts its pages from the page cache if that fails. Linux would keep
-    /// them as if they were written: the next start would read them, and its own fsync would write
-    /// nothing.
+    /// Fsyncs the file, and evicts its pages from the page cache if that fails. After a failed
+    /// fsync, Linux marks the pages as clean. Without the eviction, the next start would read data
+    /// that is not on the disk, and its own fsync would not write that data.
     #[track_caller]
     fn sync(&self, sync_real_file: fn(&std::fs::File) -> io::Result<()>) -> io::Result<()> {
-        let synced = match self {
+        let sync_result = match self {
             Self::Real(file) => sync_real_file(file),
             Self::Mounted(file, _) => file.sync(Location::caller()),
         };
-        synced.inspect_err(|_| self.evict(0, 0))
+        sync_result.inspect_err(|_| self.evict(0, 0))
     }
 
     /// Advises the kernel to start writing the pages in this range, and to drop those that are
@@ -151,7 +151,8 @@ impl File {
         }
     }
 
-    /// Takes an fcntl lock of the whole file. False if another process has it.
+    /// Tries to take an fcntl lock on the whole file. Returns false if another process holds a
+    /// lock.
     pub(super) fn try_lock(&self) -> io::Result<bool> {
         match self {
             Self::Real(file) => match fcntl_lock(file, FlockOperation::NonBlockingLockExclusive) {
@@ -179,9 +180,9 @@ impl io::Read for File {
         match self {
             Self::Real(file) => file.read(buffer),
             Self::Mounted(file, position) => {
-                let bytes = file.read_at(buffer, *position)?;
-                *position += bytes as u64;
-                Ok(bytes)
+                let bytes_read = file.read_at(buffer, *position)?;
+                *position += bytes_read as u64;
+                Ok(bytes_read)
             }
         }
     }
@@ -204,8 +205,8 @@ impl io::Write for File {
     }
 }
 
-/// The path of a file, with the file system that it is on. A `Drop` needs that to delete the file,
-/// because the thread may have mounted another file system by then.
+/// The path of a file, with the file system that it is on. A `Drop` implementation can use this to
+/// delete the file even if the thread has switched to another (simulated) file system since.
 #[derive(Debug)]
 pub(crate) struct RemovablePath {
     pub(crate) path: PathBuf,

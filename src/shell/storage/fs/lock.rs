@@ -88,15 +88,15 @@ pub fn is_held(dir: &Path) -> Result<bool> {
         return Ok(false);
     };
 
-    let whole_file = Flock::from(FlockType::WriteLock);
-    let holder = fcntl_getlk(&file, &whole_file).context("read the lock of", &path)?;
+    let whole_file_lock = Flock::from(FlockType::WriteLock);
+    let holder = fcntl_getlk(&file, &whole_file_lock).context("read the lock of", &path)?;
     Ok(holder.is_some())
 }
 
 impl Drop for DirLock {
     fn drop(&mut self) {
-        // Delete the file while it is still locked, so that it cannot be that of a later owner. If
-        // the deletion fails, an unlocked file is left, which has no effect.
+        // Delete the file while we still hold the lock, so that we cannot delete a later owner's
+        // lock file. If the deletion fails, an unlocked file is left, which has no effect.
         drop(self.name.remove());
         forget_locked_dir(self.canonical_dir.as_deref());
     }
@@ -109,8 +109,8 @@ fn forget_locked_dir(canonical_dir: Option<&Path>) {
     }
 }
 
-/// Opens and locks the lock file. Tries again if the previous owner deleted the file between those
-/// two steps.
+/// Opens and locks the lock file. Tries again if the previous owner deleted the file after it was
+/// opened here but before it was locked.
 fn lock_file(dir: &Path, path: &Path) -> Result<File> {
     loop {
         let file = File::open_as(path, Mode::ReadWriteOrCreate).context("create", path)?;

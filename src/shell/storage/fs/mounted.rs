@@ -51,7 +51,7 @@ pub trait Handle: Debug + Send + Sync {
     fn remove_file(&self, path: &Path) -> io::Result<()>;
 }
 
-/// The source line that requests an fsync.
+/// The source location of an fsync call, by which a simulation tells the fsyncs apart.
 pub type SyncCallSite = &'static Location<'static>;
 
 /// How a file is opened.
@@ -128,7 +128,7 @@ thread_local! {
 #[must_use = "the file system is mounted until this is dropped"]
 pub struct Mounted {
     previous: Option<Arc<dyn FileSystem>>,
-    /// Makes the guard `!Send`, because it must be dropped on the thread that mounted.
+    /// Makes the guard `!Send`, because it must be dropped on the thread that called [`mount`].
     _not_send: PhantomData<*const ()>,
 }
 

@@ -42,7 +42,7 @@ pub fn is_file(path: &Path) -> bool {
     metadata(path).is_ok_and(|entry| entry.kind == Kind::File)
 }
 
-/// The target of the symbolic link at `path`. `None` if it is no link.
+/// The target of the symbolic link at `path`. `None` if `path` is not a link.
 pub(crate) fn read_link(path: &Path) -> Option<PathBuf> {
     match mounted_file_system() {
         None => std::fs::read_link(path).ok(),
