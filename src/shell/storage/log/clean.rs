@@ -3,9 +3,10 @@
 //! Like the Java controller, this first renames files to `*.deleted` ("retires" them) and deletes
 //! them later, because a reader may be copying the directory. A start deletes what is left.
 //!
-//! Moving the log start changes `leader-epoch-checkpoint` first. It then retires segments from the
-//! first to the last, each durably before the next, and at last older snapshots. So a crash at any
-//! point leaves a log without gaps that starts at or below the end of a snapshot that is kept.
+//! Advancing the log start offset first updates `leader-epoch-checkpoint`. It then retires segments
+//! from the oldest on, each durably before the next, and finally the older snapshots. So after a
+//! crash at any point the log has no gap, and it starts at or below the end of a remaining
+//! snapshot.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,77 +32,84 @@ pub(crate) struct Retired {
 }
 
 impl Log {
-    /// Retires segments that end at or below the end of the snapshot `to`, and older snapshots. The
-    /// last segment always stays. Waits for reads that are running.
-    pub(crate) fn move_start(&mut self, to: OffsetAndEpoch) -> Result<Retired> {
+    /// Advances the log start offset. Retires (renames to `*.deleted`) the segments that end at or
+    /// below the end of the snapshot `snapshot_id`, and older snapshots. The last segment always
+    /// stays. Waits for running reads.
+    pub(crate) fn move_start(&mut self, snapshot_id: OffsetAndEpoch) -> Result<Retired> {
         let mut retired = Retired::default();
-        if start_epochs_at(&mut self.epochs, to.offset) {
+        if start_epochs_at(&mut self.epochs, snapshot_id.offset) {
             epoch_checkpoint::write(&self.dir.join(EPOCH_CHECKPOINT_FILE), &self.epochs)?;
         }
 
-        let (old_segments, start) = self.reader.change_segments(|segments| {
-            // The last segment that starts at or below the offset contains it, so it stays.
-            let started_before = segments.partition_point(|segment| segment.base <= to.offset);
-            let old_segments: Vec<_> = segments.drain(..started_before.saturating_sub(1)).collect();
+        let (old_segments, log_start) = self.reader.change_segments(|segments| {
+            // Keep the segment that contains the snapshot's end offset: the last one that starts at
+            // or below that offset.
+            let segments_before =
+                segments.partition_point(|segment| segment.base <= snapshot_id.offset);
+            let old_segments: Vec<_> = segments
+                .drain(..segments_before.saturating_sub(1))
+                .collect();
             Ok((old_segments, segments[0].base))
         })?;
         for segment in &old_segments {
             retired.log_bytes += segment.bytes();
             self.retire_segment(segment, &mut retired)?;
         }
-        self.retire_obsolete_snapshots(to, |offset| offset < start, &mut retired)?;
+        self.retire_obsolete_snapshots(snapshot_id, |offset| offset < log_start, &mut retired)?;
         Ok(retired)
     }
 
-    /// Retires the whole log and restarts it, empty, at the end of the snapshot `at`. Also retires
-    /// older snapshots. If a crash interrupts this, the next start repeats it: it finds the first
-    /// part of the old log, perhaps followed by the new, empty segment.
-    pub(crate) fn restart(&mut self, at: OffsetAndEpoch) -> Result<Retired> {
+    /// Retires (renames to `*.deleted`) the whole log and the older snapshots, and starts an empty
+    /// log at the end of the snapshot `snapshot_id`. After a crash in between, the next start finds
+    /// the first part of the old log, perhaps followed by the new empty segment, and calls this
+    /// again.
+    pub(crate) fn restart(&mut self, snapshot_id: OffsetAndEpoch) -> Result<Retired> {
         let mut retired = Retired::default();
-        self.remove_traces_after(at.offset)?;
+        self.remove_traces_after(snapshot_id.offset)?;
 
-        // Segments that start after the snapshot go first, so that the new segment is the last one.
+        // First retire the segments that start after the snapshot's end, so that the new segment
+        // will be the last one.
         let later_segments = self.reader.change_segments(|segments| {
-            let kept = segments.partition_point(|segment| segment.base <= at.offset);
-            Ok(segments.split_off(kept))
+            let kept_count = segments.partition_point(|segment| segment.base <= snapshot_id.offset);
+            Ok(segments.split_off(kept_count))
         })?;
         for segment in later_segments.iter().rev() {
             self.retire_segment(segment, &mut retired)?;
         }
 
-        self.index = Index::new(at.offset);
-        let segment = Arc::new(Segment::open(&self.dir, at.offset, 0, &[])?);
+        self.index = Index::new(snapshot_id.offset);
+        let segment = Arc::new(Segment::open(&self.dir, snapshot_id.offset, 0, &[])?);
         atomic::sync_dir(&self.dir)?;
         let old_segments = self.reader.change_segments(|segments| {
-            let new = vec![Arc::clone(&segment)];
-            Ok(std::mem::replace(segments, new))
+            let new_segments = vec![Arc::clone(&segment)];
+            Ok(std::mem::replace(segments, new_segments))
         })?;
 
-        // The last old segment can have the same name as the new one. A start recognizes a gap as
-        // an interrupted restart only if the segment after it is empty, so empty it before any gap
-        // exists.
+        // The "new" segment may be an existing file with old batches, if an old segment has the
+        // same base offset. Empty it before retiring the other segments creates a gap in the log: a
+        // start accepts a gap as an interrupted restart only if the segment after the gap is empty.
         truncate_and_sync(&segment.file, 0).context("truncate", &segment.path)?;
         for old_segment in old_segments
             .iter()
             .rev()
-            .filter(|old| old.base != at.offset)
+            .filter(|old| old.base != snapshot_id.offset)
         {
             self.retire_segment(old_segment, &mut retired)?;
         }
 
         self.index_files = Some(IndexFiles::create(&segment.path, &self.index)?);
         self.active = segment;
-        self.end = at.offset;
+        self.end = snapshot_id.offset;
         self.needs_sync = false;
-        self.epochs = vec![(at.epoch, at.offset)];
+        self.epochs = vec![(snapshot_id.epoch, snapshot_id.offset)];
 
         epoch_checkpoint::write(&self.dir.join(EPOCH_CHECKPOINT_FILE), &self.epochs)?;
-        self.retire_obsolete_snapshots(at, |_| true, &mut retired)?;
+        self.retire_obsolete_snapshots(snapshot_id, |_| true, &mut retired)?;
         Ok(retired)
     }
 
-    /// Retires one snapshot. The directory needs no fsync: it does no harm if the snapshot is back
-    /// after a crash.
+    /// Renames one snapshot to `*.deleted`. The directory needs no fsync: it does no harm if the
+    /// snapshot reappears after a crash.
     pub(crate) fn retire_snapshot(&self, id: OffsetAndEpoch) -> Result<Retired> {
         let mut retired = Retired::default();
         let path = self.dir.join(checkpoint_name(id));
@@ -111,8 +119,8 @@ impl Log {
 
     fn retire_segment(&self, segment: &Segment, retired: &mut Retired) -> Result<()> {
         retire(&segment.path, &mut retired.segment_files)?;
-        // The rename must be durable before the next one: a gap in the log would look like a lost
-        // segment.
+        // Make this rename durable before the next segment is renamed. If the renames reached the
+        // disk out of order, the gap would look like a lost segment.
         atomic::sync_dir(&self.dir)?;
         for extension in ["index", "timeindex"] {
             let path = segment.path.with_extension(extension);
@@ -121,8 +129,8 @@ impl Log {
         Ok(())
     }
 
-    /// Retires the snapshots older than `oldest_kept`, and the producer snapshots whose offsets
-    /// `is_obsolete` selects.
+    /// Renames to `*.deleted` the snapshots older than `oldest_kept`, and the producer snapshots
+    /// whose offsets `is_obsolete` selects.
     fn retire_obsolete_snapshots(
         &self,
         oldest_kept: OffsetAndEpoch,
@@ -141,17 +149,17 @@ impl Log {
     }
 }
 
-/// Drops the epochs that end before the new log start offset `start`, and lets the first remaining
-/// one begin there. Returns whether anything changed.
-fn start_epochs_at(epochs: &mut Vec<(Epoch, Offset)>, start: Offset) -> bool {
-    let started_before = epochs.partition_point(|(_, epoch_start)| *epoch_start <= start);
-    let Some(first_kept) = started_before.checked_sub(1) else {
+/// Drops the epochs that end before the new log start offset `log_start`, and lets the first
+/// remaining epoch begin there. Returns whether anything changed.
+fn start_epochs_at(epochs: &mut Vec<(Epoch, Offset)>, log_start: Offset) -> bool {
+    let epochs_before = epochs.partition_point(|(_, epoch_start)| *epoch_start <= log_start);
+    let Some(first_kept_index) = epochs_before.checked_sub(1) else {
         return false;
     };
 
-    let has_changed = first_kept > 0 || epochs[first_kept].1 != start;
-    epochs[first_kept].1 = start;
-    epochs.drain(..first_kept);
+    let has_changed = first_kept_index > 0 || epochs[first_kept_index].1 != log_start;
+    epochs[first_kept_index].1 = log_start;
+    epochs.drain(..first_kept_index);
     has_changed
 }
 

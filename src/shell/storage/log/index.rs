@@ -1,10 +1,12 @@
-//! The offset index and the time index of a segment. Reads use them in memory; the files are for
-//! the Java controller and for tools.
+//! The offset index and the time index of a segment. A node's own reads use the in-memory index;
+//! the files are written for the Java controller and for tools.
 //!
-//! `.index` has 8-byte entries (offset relative to the segment's base u32, position u32), one per
-//! 4096 bytes of log; the offset is the last one of the batch at that position. `.timeindex` has
-//! 12-byte entries (timestamp i64, relative offset u32), with ascending timestamps, and one more
-//! when the segment is closed. A start builds both from the log; `reader/seek.rs` reads `.index`.
+//! * `.index` has one 8-byte entry per 4096 bytes of log: the last offset of a batch relative to
+//!   the segment's base offset (u32), and the batch's file position (u32).
+//! * `.timeindex` has 12-byte entries with ascending timestamps: a timestamp (i64) and a relative
+//!   offset (u32). A final entry is added when the segment is closed.
+//!
+//! A start rebuilds both files from the log. `reader/seek.rs` reads `.index`.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -69,23 +71,24 @@ impl Index {
     /// Indexes a batch that was appended at `position`. Returns the new entry of the offset index,
     /// if one was due.
     pub(crate) fn push(&mut self, header: &BatchHeader, position: u64) -> Option<Entry> {
-        let relative = u32::try_from(header.last_offset().0.saturating_sub(self.base.0)).ok();
+        let relative_offset =
+            u32::try_from(header.last_offset().0.saturating_sub(self.base.0)).ok();
         let position = u32::try_from(position).ok();
         let timestamp = header.max_timestamp.0;
 
         self.first_timestamp.get_or_insert(timestamp);
-        if let Some(relative) = relative
+        if let Some(relative_offset) = relative_offset
             && self.max_timestamp.is_none_or(|(max, _)| timestamp > max)
         {
-            self.max_timestamp = Some((timestamp, relative));
+            self.max_timestamp = Some((timestamp, relative_offset));
         }
 
         let mut new_entry = None;
         if self.bytes_since_entry > INTERVAL_BYTES
-            && let (Some(relative), Some(position)) = (relative, position)
+            && let (Some(relative_offset), Some(position)) = (relative_offset, position)
         {
             let entry = Entry {
-                relative_offset: relative,
+                relative_offset,
                 position,
             };
             self.entries.push(entry);
@@ -97,10 +100,10 @@ impl Index {
         new_entry
     }
 
-    /// Encodes the entries after the first `skipped` ones, and returns the bytes for `.index` and
-    /// for `.timeindex`.
-    fn encode(&self, skipped: EntryCounts) -> (Vec<u8>, Vec<u8>) {
-        let offsets = self.entries.iter().skip(skipped.offsets);
+    /// Encodes the entries after the first `skipped_counts` ones, and returns the bytes for
+    /// `.index` and for `.timeindex`.
+    fn encode(&self, skipped_counts: EntryCounts) -> (Vec<u8>, Vec<u8>) {
+        let offsets = self.entries.iter().skip(skipped_counts.offsets);
         let offset_bytes = offsets
             .flat_map(|entry| {
                 [
@@ -111,7 +114,7 @@ impl Index {
             .flatten()
             .collect();
 
-        let times = self.times.iter().skip(skipped.times);
+        let times = self.times.iter().skip(skipped_counts.times);
         let time_bytes = times
             .flat_map(|(time, offset)| [&time.to_be_bytes()[..], &offset.to_be_bytes()].concat())
             .collect();
@@ -120,15 +123,15 @@ impl Index {
 
     /// Adds the highest timestamp to the time index, unless that would break its ascending order.
     fn push_time_entry(&mut self) {
-        if let Some((timestamp, relative)) = self.max_timestamp
+        if let Some((timestamp, relative_offset)) = self.max_timestamp
             && self
                 .times
                 .last()
                 .is_none_or(|(last_timestamp, last_offset)| {
-                    timestamp > *last_timestamp && relative > *last_offset
+                    timestamp > *last_timestamp && relative_offset > *last_offset
                 })
         {
-            self.times.push((timestamp, relative));
+            self.times.push((timestamp, relative_offset));
         }
     }
 }
@@ -151,25 +154,28 @@ pub(crate) struct IndexFiles {
 
 impl IndexFiles {
     /// Replaces the content of both files with `index`.
-    pub(crate) fn create(log: &Path, index: &Index) -> Result<Self> {
-        let [offsets, times] = index_paths(log);
+    pub(crate) fn create(segment_path: &Path, index: &Index) -> Result<Self> {
+        let [offset_index_path, time_index_path] = index_paths(segment_path);
         let mut files = Self {
-            offsets: File::create(&offsets).context("create", &offsets)?,
-            times: File::create(&times).context("create", &times)?,
+            offsets: File::create(&offset_index_path).context("create", &offset_index_path)?,
+            times: File::create(&time_index_path).context("create", &time_index_path)?,
             written: EntryCounts::default(),
         };
-        files.append(log, index)?;
+        files.append(segment_path, index)?;
         Ok(files)
     }
 
-    /// Appends the entries that the files lack. They need no fsync, because a start rebuilds them.
-    pub(crate) fn append(&mut self, log: &Path, index: &Index) -> Result<()> {
-        let [offsets, times] = index_paths(log);
+    /// Appends the entries of `index` that are not in the files yet. There is no fsync, because a
+    /// start rebuilds the files.
+    pub(crate) fn append(&mut self, segment_path: &Path, index: &Index) -> Result<()> {
+        let [offset_index_path, time_index_path] = index_paths(segment_path);
         let (offset_bytes, time_bytes) = index.encode(self.written);
         self.offsets
             .write_all(&offset_bytes)
-            .context("write", &offsets)?;
-        self.times.write_all(&time_bytes).context("write", &times)?;
+            .context("write", &offset_index_path)?;
+        self.times
+            .write_all(&time_bytes)
+            .context("write", &time_index_path)?;
         self.written = EntryCounts {
             offsets: index.entries.len(),
             times: index.times.len(),
@@ -178,24 +184,29 @@ impl IndexFiles {
     }
 
     /// Writes the final time index entry of a closed segment, and fsyncs both files.
-    pub(crate) fn close(mut self, log: &Path, index: &mut Index) -> Result<()> {
+    pub(crate) fn close(mut self, segment_path: &Path, index: &mut Index) -> Result<()> {
         index.push_time_entry();
-        self.append(log, index)?;
-        let [offsets, times] = index_paths(log);
-        self.offsets.sync_data().context("sync", &offsets)?;
-        self.times.sync_data().context("sync", &times)
+        self.append(segment_path, index)?;
+        let [offset_index_path, time_index_path] = index_paths(segment_path);
+        self.offsets
+            .sync_data()
+            .context("sync", &offset_index_path)?;
+        self.times.sync_data().context("sync", &time_index_path)
     }
 }
 
-fn index_paths(log: &Path) -> [PathBuf; 2] {
-    ["index", "timeindex"].map(|extension| log.with_extension(extension))
+fn index_paths(segment_path: &Path) -> [PathBuf; 2] {
+    ["index", "timeindex"].map(|extension| segment_path.with_extension(extension))
 }
 
 /// Rewrites the index files of a closed segment if they differ from `index`.
-pub(crate) fn repair(log: &Path, index: &mut Index) -> Result<()> {
+pub(crate) fn repair(segment_path: &Path, index: &mut Index) -> Result<()> {
     index.push_time_entry();
-    let (offsets, times) = index.encode(EntryCounts::default());
-    for (path, bytes) in index_paths(log).iter().zip([offsets, times]) {
+    let (offset_bytes, time_bytes) = index.encode(EntryCounts::default());
+    for (path, bytes) in index_paths(segment_path)
+        .iter()
+        .zip([offset_bytes, time_bytes])
+    {
         // Compare the size first, so that a huge file is not read into memory.
         let has_same_size = fs::metadata(path).is_ok_and(|file| file.bytes == bytes.len() as u64);
         if !has_same_size || fs::read(path).ok().as_ref() != Some(&bytes) {

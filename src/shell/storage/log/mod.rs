@@ -3,8 +3,8 @@
 //! Invariants:
 //! * Each segment starts where the previous one ends, and all but the last are fsynced.
 //! * `end` is the offset after the last written batch.
-//! * Bytes after the length that the last segment shows to readers belong to a failed write, after
-//!   which the process stops.
+//! * The last segment's file is longer than the length visible to readers only during a write, or
+//!   after a failed write, which stops the process.
 
 pub(crate) mod clean;
 pub(super) mod index;
@@ -37,7 +37,7 @@ pub(crate) struct SegmentLimits {
     pub(crate) segment_ms: i64,
 }
 
-/// A segment as the recovery at a start has read it, with its size and its rebuilt index.
+/// A segment that was read during recovery at startup, with its size and its rebuilt index.
 #[derive(Debug)]
 pub(crate) struct ScannedSegment {
     pub(crate) base: Offset,
@@ -54,8 +54,8 @@ pub(crate) struct Log {
     reader: LogReader,
     /// The last segment, to which batches are appended.
     active: Arc<Segment>,
-    /// The index files of the active segment. `None` once that segment was closed and no new one
-    /// was opened.
+    /// The index files of the active segment. `None` after that segment was closed, until a new
+    /// segment is opened.
     index_files: Option<IndexFiles>,
     /// The in-memory index of the active segment.
     index: Index,
@@ -72,27 +72,35 @@ impl Log {
     pub(crate) fn open(
         dir: &Path,
         limits: SegmentLimits,
-        mut scanned: Vec<ScannedSegment>,
+        mut scanned_segments: Vec<ScannedSegment>,
         start: Offset,
         epochs: Vec<(Epoch, Offset)>,
         end: Offset,
     ) -> Result<Self> {
-        let last = scanned.pop().unwrap_or_else(|| ScannedSegment {
+        let last_segment = scanned_segments.pop().unwrap_or_else(|| ScannedSegment {
             base: start,
             bytes: 0,
             index: Index::new(start),
         });
 
-        let mut segments = Vec::with_capacity(scanned.len() + 1);
-        for mut closed in scanned {
-            index::repair(&log_path(dir, closed.base), &mut closed.index)?;
-            let entries = closed.index.entries();
-            let segment = Segment::open(dir, closed.base, closed.bytes, entries)?;
+        let mut segments = Vec::with_capacity(scanned_segments.len() + 1);
+        for mut closed_segment in scanned_segments {
+            index::repair(
+                &log_path(dir, closed_segment.base),
+                &mut closed_segment.index,
+            )?;
+            let entries = closed_segment.index.entries();
+            let segment = Segment::open(dir, closed_segment.base, closed_segment.bytes, entries)?;
             segments.push(Arc::new(segment));
         }
 
-        let active = Segment::open(dir, last.base, last.bytes, last.index.entries())?;
-        let index_files = IndexFiles::create(&active.path, &last.index)?;
+        let active = Segment::open(
+            dir,
+            last_segment.base,
+            last_segment.bytes,
+            last_segment.index.entries(),
+        )?;
+        let index_files = IndexFiles::create(&active.path, &last_segment.index)?;
         atomic::sync_dir(dir)?;
 
         let active = Arc::new(active);
@@ -103,7 +111,7 @@ impl Log {
             reader: LogReader::new(segments),
             active,
             index_files: Some(index_files),
-            index: last.index,
+            index: last_segment.index,
             end,
             epochs,
             needs_sync: false,
@@ -137,10 +145,10 @@ impl Log {
     pub(crate) fn append(&mut self, mut batches: Bytes) -> Result<()> {
         self.check_not_tampered_with()?;
 
-        // Batches for the same segment are written with one call. `unwritten` is the byte range of
-        // those that are checked but not written yet.
+        // Consecutive batches for the same segment are written with one call. `unwritten_range` is
+        // the part of `all_batches` that is checked but not written yet.
         let all_batches = batches.clone();
-        let mut unwritten = 0..0;
+        let mut unwritten_range = 0..0;
         while !batches.is_empty() {
             let batch = match Batch::take_from(&mut batches) {
                 Ok(Some(batch)) => batch,
@@ -150,31 +158,32 @@ impl Log {
             let header = *batch.header();
             self.check_continues_log(&header)?;
 
-            if self.must_roll(&header, unwritten.len() as u64) {
-                self.write(&all_batches.slice(unwritten.clone()))?;
-                unwritten.start = unwritten.end;
+            if self.must_roll(&header, unwritten_range.len() as u64) {
+                self.write(&all_batches.slice(unwritten_range.clone()))?;
+                unwritten_range.start = unwritten_range.end;
                 self.roll()?;
             }
 
-            unwritten.end += header.size();
+            unwritten_range.end += header.size();
             self.end = header.end_offset();
             if self.last_epoch() < Some(header.epoch) {
-                // A truncation can leave an epoch without records, which the new one replaces.
+                // A truncation can leave an epoch entry that starts at the log end and has no
+                // records. Replace it with the new epoch.
                 self.epochs.retain(|(_, start)| *start < header.base_offset);
                 self.epochs.push((header.epoch, header.base_offset));
             }
         }
-        self.write(&all_batches.slice(unwritten))
+        self.write(&all_batches.slice(unwritten_range))
     }
 
-    /// Checks that nobody has removed, replaced or written the active segment. Call this before any
-    /// change in the directory; [`Self::append`] does so itself.
+    /// Checks that no other process has removed, replaced or written to the active segment. Call
+    /// this before any change in the directory; [`Self::append`] calls it itself.
     pub(crate) fn check_not_tampered_with(&self) -> Result<()> {
         check_segment_untouched(&self.active, self.active.bytes())
     }
 
-    /// Checks that a batch starts at the log end offset and has no older epoch. The core has
-    /// checked that too, but such a batch would damage the log permanently.
+    /// Checks that a batch starts at the log end offset, and that its epoch is not below the log's
+    /// last epoch. The core checks this too, but a violation would damage the log permanently.
     fn check_continues_log(&self, header: &BatchHeader) -> Result<()> {
         if header.base_offset != self.end {
             return Err(self.inconsistent_write(&format!(
@@ -200,35 +209,37 @@ impl Log {
             return false;
         }
 
-        let age_ms = self
-            .index
-            .first_timestamp()
-            .map_or(0, |first| header.max_timestamp.0.saturating_sub(first));
+        let age_ms = self.index.first_timestamp().map_or(0, |first_timestamp| {
+            header.max_timestamp.0.saturating_sub(first_timestamp)
+        });
         bytes + header.size() as u64 > self.limits.segment_bytes
             || age_ms > self.limits.segment_ms
             || self.index.is_offset_out_of_range(header.last_offset())
     }
 
-    /// Writes checked batches to the active segment, shows them to readers and indexes them.
+    /// Writes checked batches to the active segment, makes them visible to readers and indexes
+    /// them.
     fn write(&mut self, batches: &Bytes) -> Result<()> {
         if batches.is_empty() {
             return Ok(());
         }
 
         let segment = Arc::clone(&self.active);
-        let start = segment.bytes();
+        let start_position = segment.bytes();
         self.needs_sync = true;
         segment
             .file
-            .write_all_at(batches, start)
+            .write_all_at(batches, start_position)
             .context("write", &segment.path)?;
 
         // Readers may see a batch only after all of its bytes are written.
         let mut indexed_bytes = 0;
         while let Some(Ok(header)) = batches.get(indexed_bytes..).map(BatchHeader::parse) {
-            let entry = self.index.push(&header, start + indexed_bytes as u64);
+            let entry = self
+                .index
+                .push(&header, start_position + indexed_bytes as u64);
             indexed_bytes += header.size();
-            segment.publish(start + indexed_bytes as u64, entry);
+            segment.publish(start_position + indexed_bytes as u64, entry);
         }
         if let Some(index_files) = &mut self.index_files {
             index_files.append(&segment.path, &self.index)?;
@@ -267,8 +278,8 @@ impl Log {
         Ok(())
     }
 
-    /// Fsyncs the active segment, completes its index files, and marks its end with a producer
-    /// snapshot.
+    /// Fsyncs the active segment and completes its index files. Then writes an empty producer
+    /// snapshot, whose name records the log end offset.
     fn close_active_segment(&mut self) -> Result<()> {
         self.sync()?;
         if let Some(index_files) = self.index_files.take() {
@@ -304,10 +315,10 @@ impl Log {
             }
 
             while segments.len() > 1
-                && let Some(last) = segments.pop_if(|segment| segment.base >= end)
+                && let Some(last_segment) = segments.pop_if(|segment| segment.base >= end)
             {
-                removed_bytes += last.bytes();
-                remove_segment(&last.path)?;
+                removed_bytes += last_segment.bytes();
+                remove_segment(&last_segment.path)?;
                 atomic::sync_dir(&self.dir)?;
             }
 
@@ -324,9 +335,9 @@ impl Log {
         Ok(removed_bytes)
     }
 
-    /// Removes all traces of offsets after `end` from the producer snapshots and
-    /// `leader-epoch-checkpoint`. This must precede a truncation: otherwise, after a crash in
-    /// between, the shorter log would look as if it had lost records.
+    /// Deletes the producer snapshots beyond the offset `end`, and the entries of
+    /// `leader-epoch-checkpoint` from `end` on. Call this before truncating the log: after a crash,
+    /// such entries would make the shorter log look as if it had lost records.
     fn remove_traces_after(&mut self, end: Offset) -> Result<()> {
         for name in sorted_names(&self.dir)? {
             if offset_in_name(&name, "snapshot").is_some_and(|offset| offset > end) {
@@ -347,8 +358,8 @@ impl Log {
         let mut scanned_end = segment.base;
         let mut scan = BatchScan::new(&segment.file, 0, segment.bytes());
         while scanned_end < end {
-            let next = scan.next().context("read", &segment.path)?;
-            let ScanResult::Batch(position, batch) = next else {
+            let scan_result = scan.next().context("read", &segment.path)?;
+            let ScanResult::Batch(position, batch) = scan_result else {
                 return Err(self.inconsistent_write("a batch to be kept cannot be read"));
             };
             if batch.end_offset() > end {
@@ -370,10 +381,10 @@ impl Log {
 
     /// The error for a command that is inconsistent with the log, which only a bug in kraftd can
     /// cause.
-    fn inconsistent_write(&self, what: &str) -> StorageFault {
+    fn inconsistent_write(&self, problem: &str) -> StorageFault {
         let message = format!(
-            "The log in {} ends at offset {} and a write is inconsistent with it: {what}; this is \
-             a bug of kraftd: report it and restart the node.",
+            "The log in {} ends at offset {} and a write is inconsistent with it: {problem}; this \
+             is a bug of kraftd: report it and restart the node.",
             self.dir.display(),
             self.end
         );
@@ -383,9 +394,9 @@ impl Log {
 
 /// Deletes a segment and then its indexes. If a crash leaves an index without its segment, the next
 /// start deletes it.
-pub(crate) fn remove_segment(log: &Path) -> Result<()> {
+pub(crate) fn remove_segment(segment_path: &Path) -> Result<()> {
     for extension in ["log", "index", "timeindex"] {
-        atomic::remove(&log.with_extension(extension))?;
+        atomic::remove(&segment_path.with_extension(extension))?;
     }
     Ok(())
 }
@@ -395,14 +406,14 @@ pub(crate) fn remove_segment(log: &Path) -> Result<()> {
 pub(crate) const EMPTY_PRODUCER_SNAPSHOT: [u8; 10] = [0, 1, 0x48, 0x67, 0x4b, 0xc7, 0, 0, 0, 0];
 
 /// Checks that the segment's path still leads to the open file, and that no other process wrote to
-/// it. In a removed or replaced directory, acknowledged records would be lost. A second writer,
-/// which is possible if an operator deleted the lock file, would damage the log.
+/// the file. Records appended to a removed or replaced file would be acknowledged and then lost. A
+/// second writer would damage the log; it can exist if an operator deleted the lock file.
 fn check_segment_untouched(segment: &Segment, expected_bytes: u64) -> Result<()> {
     let path = &segment.path;
     let open_file = segment.file.metadata().context("read", path)?;
-    let refuse = |what: &str| {
+    let refuse = |problem: &str| {
         let message = format!(
-            "{} {what} while it was in use; nothing more is written to the directory. If files \
+            "{} {problem} while it was in use; nothing more is written to the directory. If files \
              were restored, start once with --restored, or set the environment variable \
              KRAFTD_RESTORED to the current time.",
             path.display()

@@ -1,8 +1,8 @@
 //! Segment files, and reads of the log.
 //!
 //! The disk thread appends, rolls and truncates, while another thread reads. They share the list of
-//! segments and the published length of each. Below that length are complete batches that do not
-//! change. The list is locked only for a change of it and during a read, so a truncation waits for
+//! segments and each segment's published length, up to which it has complete batches that do not
+//! change. The list is locked only while it is changed and during a read, so a truncation waits for
 //! the current read.
 
 use std::io;
@@ -34,9 +34,9 @@ pub(crate) struct Segment {
     pub(crate) base: Offset,
     pub(crate) path: PathBuf,
     pub(crate) file: File,
-    /// The published length: readers may read the file up to here.
+    /// The length that is visible to readers. The file has complete batches up to here.
     bytes: AtomicU64,
-    /// The offset index of the published batches.
+    /// The offset index of the batches that are visible to readers.
     entries: RwLock<Vec<Entry>>,
 }
 
@@ -70,17 +70,18 @@ impl Segment {
         self.bytes.store(bytes, Ordering::Release);
     }
 
-    /// Replaces the published length and the index entries, before the file is truncated.
+    /// Replaces the length and the index entries that readers see. Call this before truncating the
+    /// file.
     pub(crate) fn reset(&self, bytes: u64, entries: &[Entry]) {
         self.bytes.store(bytes, Ordering::Release);
         *self.entries.write().unwrap_or_else(PoisonError::into_inner) = entries.to_vec();
     }
 
-    /// The file position of the first batch that ends at or after the offset `from`. `None` if the
-    /// segment has no such batch.
-    fn find_position(&self, from: Offset) -> Result<Option<u64>> {
+    /// The file position of the first batch that ends at or after the offset `start_offset`. `None`
+    /// if the segment has no such batch.
+    fn find_position(&self, start_offset: Offset) -> Result<Option<u64>> {
         let end = self.bytes();
-        let relative_offset = from.0.saturating_sub(self.base.0);
+        let relative_offset = start_offset.0.saturating_sub(self.base.0);
 
         // The index is sparse, so start at its last entry at or before the offset, and scan the
         // batch headers from there.
@@ -99,7 +100,7 @@ impl Segment {
                 .context("read", &self.path)?;
             let header =
                 BatchHeader::parse(&bytes).map_err(|fault| self.damaged(position, &fault))?;
-            if header.last_offset() >= from {
+            if header.last_offset() >= start_offset {
                 return Ok(Some(position));
             }
             position += header.size() as u64;
@@ -107,22 +108,23 @@ impl Segment {
         Ok(None)
     }
 
-    /// Reads complete batches from `position` on that start before the offset `until`, and checks
-    /// their CRCs. Returns up to `bytes_max` bytes, but at least one batch.
-    fn read(&self, position: u64, until: Offset, bytes_max: usize) -> Result<Bytes> {
+    /// Reads complete batches from `position` on that start before the offset `end_offset`, and
+    /// checks their CRCs. Returns up to `bytes_max` bytes, but at least one batch.
+    fn read(&self, position: u64, end_offset: Offset, bytes_max: usize) -> Result<Bytes> {
         let bytes_left = self.bytes().saturating_sub(position);
         let bytes = bytes_left.min(bytes_max.clamp(HEADER_BYTES, READ_BYTES_MAX) as u64);
         let mut buffer = read_at(&self.file, position, bytes).context("read", &self.path)?;
 
         // The first batch is returned whole even if it exceeds the limit, so that a fetch always
         // makes progress.
-        let first = BatchHeader::parse(&buffer).map_err(|fault| self.damaged(position, &fault))?;
-        if first.size() as u64 > bytes_left {
+        let first_header =
+            BatchHeader::parse(&buffer).map_err(|fault| self.damaged(position, &fault))?;
+        if first_header.size() as u64 > bytes_left {
             return Err(self.damaged(position, &BatchFault::Truncated));
         }
-        if first.size() > buffer.len() {
-            buffer =
-                read_at(&self.file, position, first.size() as u64).context("read", &self.path)?;
+        if first_header.size() > buffer.len() {
+            buffer = read_at(&self.file, position, first_header.size() as u64)
+                .context("read", &self.path)?;
         }
 
         let mut rest = buffer.clone();
@@ -130,7 +132,7 @@ impl Segment {
         loop {
             match Batch::take_from(&mut rest) {
                 Ok(Some(batch)) => {
-                    if batch.base_offset() >= until
+                    if batch.base_offset() >= end_offset
                         || (valid_bytes > 0 && valid_bytes + batch.size() > bytes_max)
                     {
                         break;
@@ -173,19 +175,24 @@ impl LogReader {
     }
 
     /// Reads batches from one segment, as [`kraftd_core::disk::Command::Read`] specifies.
-    pub(crate) fn read(&self, from: Offset, until: Offset, bytes_max: usize) -> Result<Bytes> {
+    pub(crate) fn read(
+        &self,
+        start_offset: Offset,
+        end_offset: Offset,
+        bytes_max: usize,
+    ) -> Result<Bytes> {
         let segments = self.segments.read().unwrap_or_else(PoisonError::into_inner);
-        let segments_before = segments.partition_point(|segment| segment.base <= from);
-        let Some(first) = segments_before.checked_sub(1) else {
+        let segments_before = segments.partition_point(|segment| segment.base <= start_offset);
+        let Some(first_index) = segments_before.checked_sub(1) else {
             return Ok(Bytes::new());
         };
 
-        for segment in &segments[first..] {
-            if segment.base >= until {
+        for segment in &segments[first_index..] {
+            if segment.base >= end_offset {
                 break;
             }
-            if let Some(position) = segment.find_position(from)? {
-                return segment.read(position, until, bytes_max);
+            if let Some(position) = segment.find_position(start_offset)? {
+                return segment.read(position, end_offset, bytes_max);
             }
         }
         Ok(Bytes::new())
