@@ -9,20 +9,21 @@ use kraftd_common::{Failure, FailureKind};
 const BUFFERS_AHEAD: usize = 2;
 
 /// Runs `fill` on a second thread and passes each filled buffer to `consume`, until `fill` returns
-/// false. Consumed buffers go back to `fill`, so that the thread that allocated their content also
-/// frees it.
+/// false. Consumed buffers go back to `fill` for reuse, so that their content is freed by the same
+/// thread that allocated it.
 ///
 /// # Errors
-/// The first error in the order of the data: `consume` still gets the buffer of a failed `fill`.
+/// When `fill` or `consume` fails. A partly filled buffer is still consumed before the error of
+/// `fill` is returned, so the error that comes first in the data wins.
 pub fn read_ahead<T: Default + Send, E: From<Failure> + Send>(
     mut fill: impl FnMut(&mut T) -> Result<bool, E> + Send,
     mut consume: impl FnMut(&T) -> Result<(), E>,
 ) -> Result<(), E> {
-    let (filled_sender, filled) = sync_channel(BUFFERS_AHEAD);
-    let (used_sender, used) = channel();
+    let (filled_sender, filled_receiver) = sync_channel(BUFFERS_AHEAD);
+    let (used_sender, used_receiver) = channel();
 
     let fill_buffers = move || loop {
-        let mut buffer = used.try_recv().unwrap_or_default();
+        let mut buffer = used_receiver.try_recv().unwrap_or_default();
         let has_more = fill(&mut buffer);
         if filled_sender.send(buffer).is_err() || !has_more? {
             return Ok(());
@@ -36,7 +37,7 @@ pub fn read_ahead<T: Default + Send, E: From<Failure> + Send>(
             FailureKind::Invalid.with(format!("Cannot start a thread: {error}"))
         })?;
 
-        let consume_result = filled.into_iter().try_for_each(|buffer| {
+        let consume_result = filled_receiver.into_iter().try_for_each(|buffer| {
             consume(&buffer)?;
             // The send fails if the filling thread has ended, which is no error.
             let _ = used_sender.send(buffer);

@@ -12,7 +12,7 @@ use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::listing;
 use crate::storage::log::segment::log_path;
 
-/// The size limit of one read. The batch that reaches it is the last one returned.
+/// A read stops adding batches once they have this many bytes in total.
 const READ_BYTES_MAX: usize = 1 << 20;
 
 /// A read position in the log of a running node.
@@ -32,34 +32,35 @@ impl Cursor {
         }
     }
 
-    /// Reads the next batches from the offset `from` up to `until` (exclusive). Returns none if
-    /// they are not written yet, or already deleted. `from` must not decrease between calls, and
-    /// the records below `until` must be committed.
-    pub fn read(&mut self, from: Offset, until: Offset) -> Result<Vec<Batch>> {
-        let batches = self.read_segment(from, until)?;
-        if !batches.is_empty() || from >= until {
+    /// Reads the next batches from the offset `start_offset` up to `end_offset` (exclusive).
+    /// Returns none if they are not written yet, or already deleted. `start_offset` must not
+    /// decrease between calls, and the records below `end_offset` must be committed.
+    pub fn read(&mut self, start_offset: Offset, end_offset: Offset) -> Result<Vec<Batch>> {
+        let batches = self.read_segment(start_offset, end_offset)?;
+        if !batches.is_empty() || start_offset >= end_offset {
             return Ok(batches);
         }
 
-        // The open segment does not have `from`, so look for the one that does.
-        let bases = listing::list(&self.dir)?.logs.into_iter();
-        let current = self.place.as_ref().map(|(segment, _)| segment.offset());
-        let base = bases.filter(|base| *base <= from).max();
-        // Open the current segment again only if it has no committed record yet: a truncation may
-        // have replaced it.
-        let Some(base) = base.filter(|base| Some(*base) != current || *base == from) else {
+        // The open segment does not have `start_offset`, so look for the one that does.
+        let segment_bases = listing::list(&self.dir)?.logs.into_iter();
+        let current_base = self.place.as_ref().map(|(segment, _)| segment.offset());
+        let base = segment_bases.filter(|base| *base <= start_offset).max();
+        // If that is the segment that is already open, reopen it only if it has no committed record
+        // yet. A truncation may have replaced such a segment with a new file of the same name.
+        let Some(base) = base.filter(|base| Some(*base) != current_base || *base == start_offset)
+        else {
             return Ok(batches);
         };
 
         let segment = MetadataFile::segment(&log_path(&self.dir, base), Some(base))?;
         self.place = segment.map(|segment| {
-            let first = seek::batch_before(&self.dir, &segment, from);
-            (segment, first.map_or(0, |place| place.position))
+            let start_batch = seek::batch_before(&self.dir, &segment, start_offset);
+            (segment, start_batch.map_or(0, |place| place.position))
         });
-        self.read_segment(from, until)
+        self.read_segment(start_offset, end_offset)
     }
 
-    fn read_segment(&mut self, mut from: Offset, until: Offset) -> Result<Vec<Batch>> {
+    fn read_segment(&mut self, mut start_offset: Offset, end_offset: Offset) -> Result<Vec<Batch>> {
         let mut batches = Vec::new();
         let mut bytes = 0;
         let Some((MetadataFile { file, path, .. }, position)) = &mut self.place else {
@@ -68,22 +69,22 @@ impl Cursor {
 
         let size = file.metadata().context("read", path)?.bytes;
         let mut scan = BatchScan::new(file, *position, size.max(*position));
-        while from < until && bytes < READ_BYTES_MAX {
-            let next = match scan.next() {
+        while start_offset < end_offset && bytes < READ_BYTES_MAX {
+            let scan_result = match scan.next() {
                 // The node has truncated uncommitted records since the size was read.
                 Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => break,
-                next => next.context("read", path)?,
+                scan_result => scan_result.context("read", path)?,
             };
-            let ScanResult::Batch(_, batch) = next else {
+            let ScanResult::Batch(_, batch) = scan_result else {
                 break;
             };
-            if batch.base_offset() > from || batch.end_offset() > until {
+            if batch.base_offset() > start_offset || batch.end_offset() > end_offset {
                 break;
             }
 
             *position = scan.position();
-            if batch.end_offset() > from {
-                from = batch.end_offset();
+            if batch.end_offset() > start_offset {
+                start_offset = batch.end_offset();
                 bytes += batch.size();
                 batches.push(batch);
             }

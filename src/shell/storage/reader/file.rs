@@ -12,8 +12,8 @@ use crate::storage::fs::{File, atomic};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     Segment {
-        /// The base offset. It comes from the file name, or else from the first batch, or else is
-        /// 0.
+        /// The base offset from the file name. If the name has none, the first batch's base offset,
+        /// or 0 without a valid first batch.
         base: Offset,
     },
     Checkpoint {
@@ -26,23 +26,25 @@ pub enum Role {
 /// A log segment or checkpoint that is open for reading.
 #[derive(Debug)]
 pub struct MetadataFile {
-    /// The path at which the file was opened. It may have been renamed or deleted since. For a file
-    /// in a temporary copy, this is the name of its source.
+    /// The path at which the file was opened; the file may have been renamed or deleted since. For
+    /// a file in a temporary copy, such as an unpacked backup, this is the name that the user
+    /// knows.
     pub path: PathBuf,
     pub role: Role,
     /// The size of the file when it was opened.
     pub bytes: u64,
     pub(in crate::storage) file: File,
-    /// Whether this is the last segment, and `kraftd-commit` shows how far it was fsynced at least.
-    /// Only then may complete batches after sectors of zeros count as a torn write.
+    /// Whether this is the last segment and an up-to-date `kraftd-commit` gives a lower bound for
+    /// its fsynced part. Only then may zeroed sectors followed by complete batches count as a torn
+    /// write rather than as damage.
     pub(super) has_commit_mark: bool,
 }
 
 impl MetadataFile {
     /// Opens a segment; `None` if it does not exist.
     pub(in crate::storage) fn segment(path: &Path, base: Option<Offset>) -> Result<Option<Self>> {
-        Self::open(path, |first_batch| Role::Segment {
-            base: base.unwrap_or_else(|| first_batch().offset),
+        Self::open(path, |read_first_batch_position| Role::Segment {
+            base: base.unwrap_or_else(|| read_first_batch_position().offset),
         })
     }
 
@@ -51,16 +53,16 @@ impl MetadataFile {
         path: &Path,
         id: Option<OffsetAndEpoch>,
     ) -> Result<Option<Self>> {
-        Self::open(path, |first_batch| Role::Checkpoint {
+        Self::open(path, |read_first_batch_position| Role::Checkpoint {
             id: id.unwrap_or_else(|| OffsetAndEpoch {
                 offset: Offset::ZERO,
-                ..first_batch()
+                ..read_first_batch_position()
             }),
         })
     }
 
-    /// Opens the file. `choose_role` gets a function that reads the base offset and epoch of the
-    /// first batch, which it needs only if the file name does not have them.
+    /// Opens the file, and calls `choose_role` to classify it. That callback gets a function that
+    /// reads the base offset and epoch of the first batch, for file names that lack them.
     fn open(
         path: &Path,
         choose_role: impl FnOnce(&dyn Fn() -> OffsetAndEpoch) -> Role,
@@ -70,14 +72,14 @@ impl MetadataFile {
         };
         let bytes = file.metadata().context("read", path)?.bytes;
 
-        let first_batch = || match BatchScan::new(&file, 0, bytes).next() {
+        let read_first_batch_position = || match BatchScan::new(&file, 0, bytes).next() {
             Ok(ScanResult::Batch(_, batch)) => OffsetAndEpoch {
                 offset: batch.base_offset(),
                 epoch: batch.epoch(),
             },
             _ => OffsetAndEpoch::default(),
         };
-        let role = choose_role(&first_batch);
+        let role = choose_role(&read_first_batch_position);
 
         Ok(Some(Self {
             path: path.to_path_buf(),

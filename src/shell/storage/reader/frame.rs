@@ -1,5 +1,5 @@
-//! The structure of a checkpoint (KIP-630): its first record is the only header, its last record a
-//! footer, and every batch has the epoch in the file's name.
+//! The structure of a checkpoint (KIP-630). Its first record is the only header, its last record is
+//! a footer, and every batch has the epoch that the file name has.
 
 use kraftd_core::records::batch::Batch;
 use kraftd_core::records::control::ControlRecord;
@@ -8,16 +8,19 @@ use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 /// The highest valid offset in a checkpoint's file name. No log ever reaches a higher one.
 pub(crate) const OFFSET_MAX: Offset = Offset(i64::MAX >> 1);
 
-/// Why a batch cannot be at its place in a checkpoint.
+/// The way in which a batch violates the structure of a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum StructureError {
     #[error("a batch follows the footer")]
     BatchAfterFooter,
     #[error(
-        "a batch has epoch {of_batch}, but the file name has epoch {of_name}: if the file was \
-         renamed or copied, move it away"
+        "a batch has epoch {batch_epoch}, but the file name has epoch {name_epoch}: if the file \
+         was renamed or copied, move it away"
     )]
-    EpochMismatch { of_batch: Epoch, of_name: Epoch },
+    EpochMismatch {
+        batch_epoch: Epoch,
+        name_epoch: Epoch,
+    },
     #[error("the first record is not a header")]
     MissingHeader,
     #[error("the file name has offset {0}, which no log reaches: move the file away")]
@@ -55,8 +58,8 @@ impl CheckpointStructure {
         }
         if batch.epoch() != self.id.epoch {
             return Err(StructureError::EpochMismatch {
-                of_batch: batch.epoch(),
-                of_name: self.id.epoch,
+                batch_epoch: batch.epoch(),
+                name_epoch: self.id.epoch,
             });
         }
         if self.has_footer {
@@ -72,7 +75,8 @@ impl CheckpointStructure {
             };
         }
 
-        // The records are not collected, because a small compressed batch can contain millions.
+        // Check the records one by one instead of collecting them, because a small compressed batch
+        // can contain millions.
         for (index, record) in batch.records().enumerate() {
             let control = record.ok().and_then(|record| {
                 ControlRecord::decode(record.key.as_ref(), record.value.as_ref()).ok()

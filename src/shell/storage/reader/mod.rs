@@ -1,5 +1,5 @@
-//! A read-only view of metadata files: those of a directory in use, those of a copy, or a single
-//! file.
+//! Reads metadata files without changing them: a directory that a node is using, a copy of such a
+//! directory, or a single file.
 //!
 //! Nothing here changes a file or uses `.lock`. All files are opened together and stay open, so a
 //! process that rolls, renames or deletes segments does not disturb a reader. Bytes that are

@@ -1,5 +1,5 @@
-//! Returns the metadata records that rebuild the state at an offset or a time: those of the newest
-//! checkpoint that ends at or before it, then those of the log.
+//! Returns the metadata records that rebuild the state at a target offset or time. First come the
+//! records of the newest checkpoint that ends at or before the target, then the log's records.
 
 use std::path::PathBuf;
 
@@ -25,14 +25,14 @@ pub enum Target {
     Time(Timestamp),
 }
 
-/// The records that a replay must take from the log, as far as the log has them. A checkpoint would
-/// give the same state, but not the history.
+/// How far back a replay should read individual records from the log instead of loading a
+/// checkpoint. Both give the same state, but only the log shows the history of changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogReach {
     /// All records from this offset or time on.
     Since(Target),
-    /// The records of the log's last `ms` milliseconds. To get them, the replay starts at most
-    /// `extra_records` before the newest checkpoint.
+    /// The records of the log's last `ms` milliseconds. To get them, the replay may start from an
+    /// older checkpoint, at most `extra_records` offsets before the newest checkpoint.
     Last { ms: i64, extra_records: i64 },
 }
 
@@ -43,25 +43,29 @@ impl From<Target> for LogReach {
 }
 
 impl LogReach {
-    /// Chooses the newest starting point that precedes the records in reach, or else the oldest
-    /// one. The target can be reached from each of `usable`.
+    /// Chooses where the replay starts, among the `usable_points` from which its target can be
+    /// reached. Takes the newest point before the records that should come from the log, or the
+    /// oldest point if none is early enough.
     fn choose<'a>(
         self,
-        mut usable: Vec<StartingPoint<'a>>,
+        mut usable_points: Vec<StartingPoint<'a>>,
         log: &LogSurvey,
     ) -> Option<StartingPoint<'a>> {
         let since = match self {
             Self::Since(since) => since,
             Self::Last { ms, extra_records } => {
-                let newest = *usable.iter().max_by_key(|point| point.id())?;
-                usable.retain(|point| newest.first.0 - point.first.0 <= extra_records);
-                Target::Time(Timestamp(newest.end_time(log).0.saturating_sub(ms)))
+                let newest_point = *usable_points.iter().max_by_key(|point| point.id())?;
+                usable_points.retain(|point| newest_point.first.0 - point.first.0 <= extra_records);
+                Target::Time(Timestamp(newest_point.end_time(log).0.saturating_sub(ms)))
             }
         };
 
-        let early = usable.iter().filter(|point| point.precedes(since));
-        let oldest = usable.iter().min_by_key(|point| point.id());
-        early.max_by_key(|point| point.id()).or(oldest).copied()
+        let early_points = usable_points.iter().filter(|point| point.precedes(since));
+        let oldest_point = usable_points.iter().min_by_key(|point| point.id());
+        early_points
+            .max_by_key(|point| point.id())
+            .or(oldest_point)
+            .copied()
     }
 }
 
@@ -72,7 +76,8 @@ impl Source {
         self.replay_since(Target::Newest, target)
     }
 
-    /// Like [`Self::replay`], but the records within `reach` come from the log.
+    /// Like [`Self::replay`], but starts from an older checkpoint if needed, so that the records
+    /// which `reach` selects are read from the log.
     pub fn replay_since(&self, reach: impl Into<LogReach>, target: Target) -> Result<Replay<'_>> {
         Replay::new(self, reach.into(), target)
     }
@@ -89,8 +94,8 @@ pub struct ReplayedRecord {
     pub record: VersionedRecord,
 }
 
-/// A state from which a replay can start, the empty one or a checkpoint, with the valid batches
-/// that follow it.
+/// A state from which a replay can start (the empty state or a checkpoint), and the valid batches
+/// of the log that follow it.
 #[derive(Clone, Copy, Debug)]
 struct StartingPoint<'a> {
     /// The checkpoint with its id and the timestamp of the newest record that it covers.
@@ -119,14 +124,16 @@ impl StartingPoint<'_> {
             })
     }
 
-    /// The timestamp of the last valid batch after the checkpoint, or else that of the checkpoint.
+    /// The timestamp of the last valid batch after the checkpoint. Without such a batch, the
+    /// timestamp of the newest record that the checkpoint covers.
     fn end_time(&self, log: &LogSurvey) -> Timestamp {
         let log_time = self.run.map(|index| log.valid_ranges[index].last_timestamp);
         let checkpoint_time = self.checkpoint.map(|(_, _, last_timestamp)| last_timestamp);
         log_time.or(checkpoint_time).unwrap_or_default()
     }
 
-    /// The first offset that comes from the log, and the timestamp at that point.
+    /// The first offset that a replay from here reads from the log, and the timestamp at that
+    /// offset.
     fn start(&self, log: &LogSurvey) -> Option<(Offset, Timestamp)> {
         match self.checkpoint {
             Some((_, id, last_timestamp)) => Some((id.offset, last_timestamp)),
@@ -136,17 +143,17 @@ impl StartingPoint<'_> {
 }
 
 /// All states from which a replay can start. The errors of invalid checkpoints are added to
-/// `skipped`.
+/// `checkpoint_faults`.
 fn starting_points<'a>(
     source: &'a Source,
     log: &LogSurvey,
-    skipped: &mut Vec<StorageFault>,
+    checkpoint_faults: &mut Vec<StorageFault>,
 ) -> Vec<StartingPoint<'a>> {
     let mut starting_points = Vec::new();
     if let Some(index) = log
         .valid_ranges
         .iter()
-        .position(|run| run.first == Offset::ZERO)
+        .position(|range| range.first == Offset::ZERO)
     {
         starting_points.push(StartingPoint {
             checkpoint: None,
@@ -169,15 +176,14 @@ fn starting_points<'a>(
         let last_timestamp = match snapshot::verify(file) {
             Ok(summary) => summary.last_timestamp,
             Err(fault) => {
-                skipped.push(fault);
+                checkpoint_faults.push(fault);
                 continue;
             }
         };
 
-        let run = log
-            .valid_ranges
-            .iter()
-            .position(|run| run.first <= id.offset && id.offset <= run.end && !run.is_behind(id));
+        let run = log.valid_ranges.iter().position(|range| {
+            range.first <= id.offset && id.offset <= range.end && !range.is_behind(id)
+        });
         starting_points.push(StartingPoint {
             checkpoint: Some((file, id, last_timestamp)),
             first: id.offset.prev(),
@@ -190,14 +196,14 @@ fn starting_points<'a>(
     starting_points
 }
 
-/// The last offset that a node would have after starting on these files. A start drops a log that
-/// is behind a checkpoint.
+/// The last offset that a node would have after starting on these files. If a checkpoint is ahead
+/// of the log, the node drops the log and continues from the checkpoint's end.
 fn newest_offset(starting_points: &[StartingPoint<'_>], log: &LogSurvey) -> Option<Offset> {
-    let restart = log.valid_ranges.last().and_then(|run| {
+    let snapshot_ahead_of_log = log.valid_ranges.last().and_then(|range| {
         let snapshot_ids = starting_points.iter().filter_map(StartingPoint::id);
-        snapshot_ids.filter(|id| run.is_behind(*id)).max()
+        snapshot_ids.filter(|id| range.is_behind(*id)).max()
     });
-    match restart {
+    match snapshot_ahead_of_log {
         Some(id) => Some(id.offset.prev()),
         None => starting_points.iter().map(|point| point.last).max(),
     }
@@ -210,11 +216,11 @@ fn offset_at_time(
     log: &LogSurvey,
     time: Timestamp,
 ) -> Option<Offset> {
-    let ends = starting_points.iter().filter_map(|point| {
+    let checkpoint_last_offsets = starting_points.iter().filter_map(|point| {
         let (_, id, last_timestamp) = point.checkpoint?;
         (last_timestamp <= time).then(|| id.offset.prev())
     });
-    ends.chain(log.offset_at_time).max()
+    checkpoint_last_offsets.chain(log.offset_at_time).max()
 }
 
 /// An iterator over the metadata records up to a target, in order. It ends after an error.
@@ -247,8 +253,8 @@ impl<'a> Replay<'a> {
             _ => None,
         };
         let log = survey(source, time)?;
-        let mut skipped = Vec::new();
-        let starting_points = starting_points(source, &log, &mut skipped);
+        let mut checkpoint_faults = Vec::new();
+        let starting_points = starting_points(source, &log, &mut checkpoint_faults);
 
         let target_offset = match target {
             Target::Newest => newest_offset(&starting_points, &log),
@@ -259,27 +265,32 @@ impl<'a> Replay<'a> {
         let reaches_target = |point: &&StartingPoint<'_>| {
             target_offset.is_some_and(|offset| point.first <= offset && offset <= point.last)
         };
-        let usable = starting_points.iter().filter(reaches_target);
-        let oldest = usable.clone().min_by_key(|point| point.id());
-        let point = reach.choose(usable.copied().collect(), &log);
+        let usable_points = starting_points.iter().filter(reaches_target);
+        let oldest_point = usable_points.clone().min_by_key(|point| point.id());
+        let point = reach.choose(usable_points.copied().collect(), &log);
 
-        let is_empty =
-            starting_points.is_empty() && log.valid_ranges.is_empty() && skipped.is_empty();
+        let is_empty = starting_points.is_empty()
+            && log.valid_ranges.is_empty()
+            && checkpoint_faults.is_empty();
         match (point, target_offset) {
             (Some(point), Some(target_offset)) => Ok(Self {
-                oldest: oldest.and_then(|oldest| oldest.start(&log)),
-                ..Self::start(source, &log, Some(point), target_offset, skipped)
+                oldest: oldest_point.and_then(|point| point.start(&log)),
+                ..Self::start(source, &log, Some(point), target_offset, checkpoint_faults)
             }),
-            // Files without any record are no error: their newest state is the empty one.
-            _ if target == Target::Newest && is_empty => {
-                Ok(Self::start(source, &log, None, Offset(-1), skipped))
-            }
+            // Files without any record are not an error: their newest state is the empty state.
+            _ if target == Target::Newest && is_empty => Ok(Self::start(
+                source,
+                &log,
+                None,
+                Offset(-1),
+                checkpoint_faults,
+            )),
             _ => Err(not_covered(
                 source,
                 target,
                 &starting_points,
                 &log,
-                &skipped,
+                &checkpoint_faults,
             )),
         }
     }
@@ -292,11 +303,11 @@ impl<'a> Replay<'a> {
         skipped: Vec<StorageFault>,
     ) -> Self {
         // Damage matters only if it directly follows the last replayed record.
-        let run = point
+        let range = point
             .and_then(|point| point.run)
             .map(|index| &log.valid_ranges[index]);
-        let damage = match run {
-            Some(run) if run.end.prev() == last => run.damage.clone(),
+        let damage = match range {
+            Some(range) if range.end.prev() == last => range.damage.clone(),
             Some(_) => None,
             None => log.damage.clone(),
         };
@@ -306,13 +317,13 @@ impl<'a> Replay<'a> {
 
         // Read the log from the segment that contains `next_offset`, unless the checkpoint alone
         // reaches the target.
-        let started_before = source
+        let segments_before = source
             .segments
             .partition_point(|segment| segment.offset() <= next_offset);
         let segments = if last < next_offset {
             &[][..]
         } else {
-            &source.segments[started_before.saturating_sub(1)..]
+            &source.segments[segments_before.saturating_sub(1)..]
         };
         let files = checkpoint.iter().map(|(file, ..)| *file).chain(segments);
 
@@ -344,7 +355,8 @@ impl<'a> Replay<'a> {
         self.last
     }
 
-    /// The time at which the log ends, even if the target is earlier.
+    /// The timestamp at the end of the replayable log, even if the replay stops at an earlier
+    /// target.
     pub const fn end_time(&self) -> Timestamp {
         self.end_time
     }
@@ -371,8 +383,8 @@ impl<'a> Replay<'a> {
         &self.skipped
     }
 
-    /// The damage in the log directly after [`Self::last_offset`]. After a torn tail no records are
-    /// missing, after other damage they are.
+    /// The damage in the log directly after [`Self::last_offset`]. If it is only a torn tail, no
+    /// records are missing; any other kind means that later records are.
     pub fn damage(&self) -> Option<&Damage> {
         self.damage.as_deref()
     }
@@ -382,8 +394,9 @@ impl<'a> Replay<'a> {
         (self.total_bytes, self.bytes_read)
     }
 
-    /// The epoch and timestamp of the last batch that was replayed from the log, or before that, of
-    /// the last batch that the checkpoint covers. `None` if there is neither.
+    /// The epoch and timestamp of the last batch that was replayed from the log. Until there is
+    /// such a batch, the epoch and timestamp at the checkpoint's end. `None` if there is no
+    /// checkpoint either.
     pub const fn newest(&self) -> Option<(Epoch, Timestamp)> {
         self.newest
     }
@@ -429,10 +442,10 @@ impl<'a> Replay<'a> {
         Ok(None)
     }
 
-    /// Appends records until `steps` has this length, or no record is left. That copies each record
-    /// less often than the iterator does.
-    pub fn fill(&mut self, steps: &mut Vec<ReplayedRecord>, length: usize) -> Result<()> {
-        while steps.len() < length {
+    /// Appends replayed records to `output` until it has `length` entries, or no record is left.
+    /// This is faster than the iterator, which copies each record more often.
+    pub fn fill(&mut self, output: &mut Vec<ReplayedRecord>, length: usize) -> Result<()> {
+        while output.len() < length {
             let Some((path, position, records)) = &mut self.records else {
                 let Some((path, position, batch)) = self.next_batch()? else {
                     break;
@@ -448,33 +461,36 @@ impl<'a> Replay<'a> {
                 continue;
             };
 
-            let invalid = |problem: String| {
+            let invalid_batch_fault = |problem: String| {
                 let message = format!(
                     "{}: the batch at byte {position}: {problem}.",
                     path.display()
                 );
                 StorageFault::new(FaultKind::Unsupported, path, message)
             };
-            let raw = record.map_err(|fault| invalid(fault.to_string()))?;
+            let raw_record = record.map_err(|fault| invalid_batch_fault(fault.to_string()))?;
 
             // The records of a checkpoint are all replayed at the last offset that it covers.
             let offset = match self.checkpoint {
                 Some(id) if self.snapshot.is_some() => id.offset.prev(),
-                _ => raw.offset,
+                _ => raw_record.offset,
             };
             if offset > self.last {
                 continue;
             }
 
             let time = self.newest.map(|(_, time)| time).unwrap_or_default();
-            match VersionedRecord::decode(raw.value.as_deref().unwrap_or_default()) {
-                Ok(record) => steps.push(ReplayedRecord {
+            match VersionedRecord::decode(raw_record.value.as_deref().unwrap_or_default()) {
+                Ok(record) => output.push(ReplayedRecord {
                     offset,
                     time,
                     record,
                 }),
                 Err(fault) => {
-                    return Err(invalid(format!("record at offset {}: {fault}", raw.offset)));
+                    return Err(invalid_batch_fault(format!(
+                        "record at offset {}: {fault}",
+                        raw_record.offset
+                    )));
                 }
             }
         }
@@ -489,46 +505,47 @@ impl Iterator for Replay<'_> {
         if self.has_failed {
             return None;
         }
-        let mut steps = Vec::new();
-        let step = self.fill(&mut steps, 1).map(|()| steps.pop());
-        self.has_failed = step.is_err();
-        step.transpose()
+        let mut output = Vec::new();
+        let next_record = self.fill(&mut output, 1).map(|()| output.pop());
+        self.has_failed = next_record.is_err();
+        next_record.transpose()
     }
 }
 
-/// The error for a target that the files cannot rebuild. It names the offsets that they can.
+/// The error for a target whose state the files cannot rebuild. The message lists the offset ranges
+/// that the files do cover.
 fn not_covered(
     source: &Source,
     target: Target,
     starting_points: &[StartingPoint<'_>],
     log: &LogSurvey,
-    skipped: &[StorageFault],
+    checkpoint_faults: &[StorageFault],
 ) -> StorageFault {
     /// The first and the last offset of a range, and the timestamps of its first and last batch.
     type Range = (Offset, Offset, Option<(Timestamp, Timestamp)>);
 
     // Merge the overlapping ranges of offsets that the starting points reach.
-    let mut covered: Vec<Range> = Vec::new();
-    let mut sorted: Vec<&StartingPoint<'_>> = starting_points.iter().collect();
-    sorted.sort_by_key(|point| (point.first, point.last));
-    for point in sorted {
-        let run = point.run.map(|index| &log.valid_ranges[index]);
-        let times = run.map(|run| (run.first_timestamp, run.last_timestamp));
-        match covered.last_mut() {
+    let mut covered_ranges: Vec<Range> = Vec::new();
+    let mut sorted_points: Vec<&StartingPoint<'_>> = starting_points.iter().collect();
+    sorted_points.sort_by_key(|point| (point.first, point.last));
+    for point in sorted_points {
+        let range = point.run.map(|index| &log.valid_ranges[index]);
+        let times = range.map(|range| (range.first_timestamp, range.last_timestamp));
+        match covered_ranges.last_mut() {
             Some((_, last, known_times)) if point.first <= *last => {
                 *last = point.last.max(*last);
                 *known_times = known_times.or(times);
             }
-            _ => covered.push((point.first, point.last, times)),
+            _ => covered_ranges.push((point.first, point.last, times)),
         }
     }
 
-    let wanted = match target {
+    let target_text = match target {
         Target::Newest => "any state".to_owned(),
         Target::Offset(offset) => format!("offset {offset}"),
         Target::Time(time) => format!("the moment {}", format_time(time)),
     };
-    let ranges: Vec<String> = covered.into_iter().map(format_range).collect();
+    let ranges: Vec<String> = covered_ranges.into_iter().map(format_range).collect();
     let coverage = if ranges.is_empty() {
         "it covers no offset".to_owned()
     } else {
@@ -537,17 +554,17 @@ fn not_covered(
 
     // Invalid checkpoints and damage explain why the files cover no more.
     let mut parts = vec![coverage];
-    parts.extend(skipped.iter().map(|fault| fault.what.clone()));
+    parts.extend(checkpoint_faults.iter().map(|fault| fault.what.clone()));
     let damages = log
         .valid_ranges
         .iter()
-        .filter_map(|run| run.damage.as_deref());
+        .filter_map(|range| range.damage.as_deref());
     let damages = damages.chain(log.damage.as_deref()).take(3);
     parts.extend(damages.map(|damage| damage.description.clone()));
 
     let path = &source.path;
     let message = format!(
-        "{} does not cover {wanted}: {}.",
+        "{} does not cover {target_text}: {}.",
         path.display(),
         parts.join("; ")
     );

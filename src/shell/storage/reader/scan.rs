@@ -3,11 +3,12 @@
 //! Invalid bytes are a **torn tail** if a crash can have left them: they end the log, and no
 //! complete batch follows. Everything else is damage: the bytes were valid once.
 //!
-//! One crash looks like damage: the sectors of one unsynced write reach the disk in any order, so a
-//! complete batch can follow sectors that were never written. Such sectors are all zeros, which a
-//! flipped bit does not cause, and they are near the end. A disk that loses a sector later leaves
-//! the same, and only kraftd's files tell the two apart. So in a log that the Java controller
-//! wrote, a complete batch after invalid bytes always shows damage.
+//! One kind of crash looks like damage. The sectors of an unsynced write reach the disk in any
+//! order, so a complete batch can follow sectors that were never written. Such sectors are near the
+//! end of the log and contain only zeros, which a flipped bit would not cause. But a disk that
+//! loses a sector later leaves the same pattern, and only kraftd's own state files tell the two
+//! cases apart. So in a log that the Java controller wrote, a complete batch after invalid bytes
+//! always counts as damage.
 
 use std::io;
 use std::ops::Range;
@@ -27,14 +28,15 @@ use crate::storage::fs::File;
 /// How many bytes are read at a time, unless a batch is larger.
 const WINDOW_BYTES: u64 = 1 << 20;
 
-/// The most bytes whose checksums a search for the next valid batch computes. See [`find_batch`].
+/// The checksum budget, in bytes, for finding the next valid batch after invalid bytes. See
+/// [`find_batch`].
 pub(crate) const SEARCH_BYTES_MAX: u64 = 256 << 20;
 
 /// The smallest unit that a disk writes. A page of the page cache has several sectors.
 const SECTOR_BYTES: u64 = 512;
 
-/// The most bytes that are written between two fsyncs, and so the most that can follow a sector
-/// that a crash left unwritten.
+/// The most bytes that are written between two fsyncs. A sector that a crash left unwritten is
+/// therefore at most this far from the end of the file.
 const UNSYNCED_BYTES_MAX: u64 = 2 * BATCH_BYTES_MAX as u64;
 
 /// What a [`BatchScan`] finds at its position.
@@ -81,16 +83,16 @@ impl<'a> BatchScan<'a> {
                 return Ok(ScanResult::End);
             }
 
-            let needed = match peek(&self.window) {
+            let bytes_needed = match peek(&self.window) {
                 Peek::Batch(_) => return Ok(self.take_batch()),
                 Peek::Garbage(fault) => return Ok(ScanResult::Invalid(self.position, fault)),
                 Peek::Partial { bytes_needed } => bytes_needed as u64,
             };
 
-            if needed > bytes_left {
+            if bytes_needed > bytes_left {
                 return Ok(ScanResult::Invalid(self.position, BatchFault::Truncated));
             }
-            let bytes = needed.max(WINDOW_BYTES).min(bytes_left);
+            let bytes = bytes_needed.max(WINDOW_BYTES).min(bytes_left);
             self.extend_window(usize::try_from(bytes).map_err(io::Error::other)?)?;
         }
     }
@@ -100,9 +102,9 @@ impl<'a> BatchScan<'a> {
         let bytes_read = self.window.len();
         let mut window = match std::mem::take(&mut self.window).try_into_mut() {
             Ok(window) => window,
-            Err(shared) => {
+            Err(shared_window) => {
                 let mut window = BytesMut::with_capacity(bytes);
-                window.extend_from_slice(&shared);
+                window.extend_from_slice(&shared_window);
                 window
             }
         };
@@ -117,14 +119,14 @@ impl<'a> BatchScan<'a> {
     /// Verifies the complete batch at the start of the window, and advances past it if it is valid.
     fn take_batch(&mut self) -> ScanResult {
         let mut rest = self.window.clone();
-        let verified = match Batch::take_from(&mut rest) {
+        let verified_batch = match Batch::take_from(&mut rest) {
             Ok(Some(batch)) => batch.verify_crc().map(|()| batch),
             Ok(None) => Err(BatchFault::Truncated),
             Err(fault) => Err(fault),
         };
 
         let position = self.position;
-        match verified {
+        match verified_batch {
             Ok(batch) => {
                 self.position += batch.size() as u64;
                 self.window = rest;
@@ -145,9 +147,11 @@ pub(crate) fn read_at(file: &File, position: u64, bytes: u64) -> io::Result<Byte
 }
 
 /// Searches `file[from..end]` for a batch with a valid checksum and a base offset of at least
-/// `min_offset`. Length fields inside invalid bytes mean nothing, so every position is tried. If
-/// the checksums would cover more than `budget` bytes, the search returns the current candidate
-/// unverified and sets the budget to 0. So in doubt, the invalid bytes count as damage.
+/// `min_offset`. Length fields inside invalid bytes mean nothing, so every position is tried.
+///
+/// `budget` is the number of bytes that may still be checksummed. If a candidate exceeds it, the
+/// search sets it to 0 and returns that candidate unverified. The caller then treats the invalid
+/// bytes as damage rather than as a torn tail, which is the safe choice.
 pub(crate) fn find_batch(
     file: &File,
     from: u64,
@@ -159,10 +163,10 @@ pub(crate) fn find_batch(
     while start + HEADER_BYTES as u64 <= end {
         let bytes = (end - start).min(WINDOW_BYTES);
         let window = read_at(file, start, bytes)?;
-        let positions = window.len() - HEADER_BYTES + 1;
+        let position_count = window.len() - HEADER_BYTES + 1;
 
         // Only a position with Kafka's magic byte in the right place can start a batch.
-        let magic_bytes = &window[MAGIC_AT..MAGIC_AT + positions];
+        let magic_bytes = &window[MAGIC_AT..MAGIC_AT + position_count];
         for index in memchr::memchr_iter(MAGIC as u8, magic_bytes) {
             let Ok(header) = BatchHeader::parse(&window[index..]) else {
                 continue;
@@ -184,17 +188,17 @@ pub(crate) fn find_batch(
             }
         }
 
-        start = skip_hole(file, start + positions as u64);
+        start = skip_hole(file, start + position_count as u64);
     }
     Ok(None)
 }
 
-/// The first position from `position` on where a batch can start, skipping a hole of a sparse file,
-/// which can be larger than the disk. A batch can start at the end of a hole, but its magic byte is
-/// then in the data after it.
+/// The first position at or after `position` where a batch can start. Skips a hole in a sparse
+/// file, which can be too large to read. A batch's leading zero bytes can lie in the hole, but its
+/// magic byte cannot, so the result is up to `MAGIC_AT` bytes before the hole's end.
 fn skip_hole(file: &File, position: u64) -> u64 {
     match file.next_data(position) {
-        Some(data) => position.max(data.saturating_sub(MAGIC_AT as u64)),
+        Some(data_position) => position.max(data_position.saturating_sub(MAGIC_AT as u64)),
         None => u64::MAX - HEADER_BYTES as u64, // The rest is a hole.
     }
 }
@@ -206,29 +210,31 @@ pub(crate) struct LaterBatch {
     pub(crate) file_index: usize,
     pub(crate) position: u64,
     pub(crate) offset: Offset,
-    /// Whether the invalid bytes before the batch are a torn tail nonetheless: they are at the end
-    /// of the log, and contain sectors that were never written.
+    /// Whether the invalid bytes count as a torn write even though this batch follows them. They do
+    /// if they are near the end of the log and contain sectors that were never written.
     pub(crate) is_torn: bool,
 }
 
-/// Searches for a complete batch after the invalid bytes at `position` in the first of `files`,
-/// which are in log order, each with its size. `expected` is the offset that belongs at `position`.
-/// See [`find_batch`] for `budget`, and `MetadataFile::has_commit_mark` for that argument.
+/// Searches for a complete batch after the invalid bytes at `position` in the first of `files`. The
+/// files are in log order, each with its size. `expected_offset` is the offset that the batch at
+/// `position` should have. See also [`find_batch`] for `budget`, and
+/// `MetadataFile::has_commit_mark`.
 pub(crate) fn find_later_batch(
     files: &[(&File, u64)],
     position: u64,
-    expected: Offset,
+    expected_offset: Offset,
     has_commit_mark: bool,
     budget: &mut u64,
 ) -> io::Result<Option<LaterBatch>> {
     for (file_index, (file, bytes)) in files.iter().enumerate() {
         let from = if file_index == 0 { position + 1 } else { 0 };
-        let Some((batch_position, header)) = find_batch(file, from, *bytes, expected, budget)?
+        let Some((batch_position, header)) =
+            find_batch(file, from, *bytes, expected_offset, budget)?
         else {
             continue;
         };
         let is_torn = has_commit_mark
-            && has_unwritten_sector(file, *bytes, position..batch_position, expected)?;
+            && has_unwritten_sector(file, *bytes, position..batch_position, expected_offset)?;
         return Ok(Some(LaterBatch {
             file_index,
             position: batch_position,
@@ -240,15 +246,16 @@ pub(crate) fn find_later_batch(
 }
 
 /// Whether a sector that overlaps `range` is all zeros, as if a crash had left it unwritten. `file`
-/// is the last segment and has `size` bytes. The batch with the offset `expected` belongs at the
-/// start of `range`.
+/// is the last segment and has `size` bytes. The batch with the offset `expected_offset` belongs at
+/// the start of `range`.
 pub(crate) fn has_unwritten_sector(
     file: &File,
     size: u64,
     range: Range<u64>,
-    expected: Offset,
+    expected_offset: Offset,
 ) -> io::Result<bool> {
-    // An unwritten sector must be complete in the file, and within the last unsynced write.
+    // A crash explains a zeroed sector only if the whole sector lies inside the file, and close
+    // enough to its end to be part of the last unsynced write.
     let rest_of_sector = SECTOR_BYTES - range.start % SECTOR_BYTES;
     if !(rest_of_sector..=UNSYNCED_BYTES_MAX).contains(&(size - range.start)) {
         return Ok(false);
@@ -259,11 +266,12 @@ pub(crate) fn has_unwritten_sector(
     let (first_sector, later_bytes) = bytes.split_at(rest_of_sector as usize);
     let is_zero = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
 
-    // A batch starts with its base offset, whose high bytes are zeros. So zeros in the first sector
-    // prove something only if it reaches a nonzero byte of the offset, or the magic byte.
-    let offset = expected.0.to_be_bytes();
-    let must_have_content =
-        first_sector.len() > MAGIC_AT || !is_zero(&offset[..first_sector.len().min(offset.len())]);
+    // The first sector may hold only the first bytes of the batch, the high bytes of its base
+    // offset, which are zeros anyway. So zeros there are suspicious only if the sector extends to a
+    // nonzero byte of the offset, or to the magic byte.
+    let offset_bytes = expected_offset.0.to_be_bytes();
+    let must_have_content = first_sector.len() > MAGIC_AT
+        || !is_zero(&offset_bytes[..first_sector.len().min(offset_bytes.len())]);
     let mut later_sectors = later_bytes.chunks_exact(SECTOR_BYTES as usize);
     Ok((must_have_content && is_zero(first_sector)) || later_sectors.any(is_zero))
 }

@@ -14,8 +14,8 @@ use crate::storage::log::segment::log_path;
 
 const ENTRY_BYTES: u64 = 8;
 
-/// The index is used only to skip at least this many bytes, because the first read of a scan covers
-/// that much anyway.
+/// The index is used only if it lets the reader skip at least this many bytes. A scan from byte 0
+/// gets that many with its first read anyway.
 const SKIPPED_BYTES_MIN: u64 = 1 << 20;
 
 /// The file position and the base offset of a valid batch in its segment.
@@ -47,7 +47,8 @@ pub(super) fn batch_before(
         return None;
     }
 
-    // The index may be wrong, so check that a suitable batch is there.
+    // The index may be wrong, so check that a valid batch is at that position and begins at or
+    // before `offset`.
     let mut scan = BatchScan::new(&segment.file, position, segment.bytes);
     let Ok(ScanResult::Batch(_, batch)) = scan.next() else {
         return None;
@@ -62,7 +63,7 @@ pub(super) fn batch_before(
 /// Binary search for the last index entry whose relative offset is at most `relative_offset`.
 fn last_entry_until(index: &File, relative_offset: i64) -> Option<Entry> {
     let mut candidates = 0..index.metadata().ok()?.bytes / ENTRY_BYTES;
-    let mut best = None;
+    let mut best_entry = None;
 
     while !candidates.is_empty() {
         let middle = candidates.start.midpoint(candidates.end);
@@ -71,21 +72,21 @@ fn last_entry_until(index: &File, relative_offset: i64) -> Option<Entry> {
         if is_padding || i64::from(entry.relative_offset) > relative_offset {
             candidates.end = middle;
         } else {
-            best = Some(entry);
+            best_entry = Some(entry);
             candidates.start = middle + 1;
         }
     }
-    best
+    best_entry
 }
 
 fn read_entry(index: &File, number: u64) -> Option<Entry> {
     let mut bytes = [0; ENTRY_BYTES as usize];
     index.read_exact_at(&mut bytes, number * ENTRY_BYTES).ok()?;
 
-    let packed = u64::from_be_bytes(bytes);
+    let entry_bits = u64::from_be_bytes(bytes);
     Some(Entry {
-        relative_offset: (packed >> 32) as u32,
-        position: packed as u32,
+        relative_offset: (entry_bits >> 32) as u32,
+        position: entry_bits as u32,
     })
 }
 

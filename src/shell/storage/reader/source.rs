@@ -18,7 +18,8 @@ use crate::storage::misplaced;
 use crate::storage::named::NamedPath;
 use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 
-/// The most attempts to list and open a directory whose files are deleted between the two steps.
+/// How often to try to list a directory and open its files. An attempt fails if a listed file is
+/// deleted before it is opened.
 const LISTINGS_MAX: u32 = 100;
 
 /// What kind of directory or file the path of a [`Source`] refers to.
@@ -61,11 +62,11 @@ impl Source {
         Self::open_named(path.into())
     }
 
-    fn open_named(named: NamedPath<'_>) -> Result<Self> {
-        let path = named.path;
+    fn open_named(named_path: NamedPath<'_>) -> Result<Self> {
+        let path = named_path.path;
         let metadata = fs::metadata(path).context("open", path)?;
         if metadata.kind == Kind::Directory {
-            return Ok(Self::open_directory(named)?.with_display_names(named));
+            return Ok(Self::open_directory(named_path)?.with_display_names(named_path));
         }
         if metadata.kind != Kind::File {
             return Err(not_metadata(path, "is neither a directory nor a file"));
@@ -86,8 +87,8 @@ impl Source {
             let file = MetadataFile::checkpoint(path, checkpoint_id(name))?;
             source.checkpoints.extend(file);
         } else {
-            let what = "is neither a segment (*.log) nor a checkpoint (*.checkpoint)";
-            return Err(not_metadata(path, what));
+            let problem = "is neither a segment (*.log) nor a checkpoint (*.checkpoint)";
+            return Err(not_metadata(path, problem));
         }
 
         if source.files().next().is_none() {
@@ -96,38 +97,38 @@ impl Source {
         Ok(source)
     }
 
-    /// Replaces the paths with the names that the user knows. The files are already open, so their
-    /// paths are needed only for messages.
-    fn with_display_names(mut self, named: NamedPath<'_>) -> Self {
-        if named.name == named.path {
+    /// Replaces the paths inside a temporary copy, such as an unpacked backup, with the names that
+    /// the user knows. The files are already open, so their paths are needed only for messages.
+    fn with_display_names(mut self, named_path: NamedPath<'_>) -> Self {
+        if named_path.name == named_path.path {
             return self;
         }
 
-        self.path = named.name.to_path_buf();
+        self.path = named_path.name.to_path_buf();
         let checkpoints = self.bootstrap.iter_mut().chain(&mut self.checkpoints);
         for file in checkpoints.chain(&mut self.segments) {
-            file.path = named.name_of(&file.path);
+            file.path = named_path.name_of(&file.path);
         }
         self
     }
 
-    fn open_directory(named: NamedPath<'_>) -> Result<Self> {
-        let path = named.path;
-        let partition = path.join(PARTITION_DIR);
-        let bootstrap = path.join(BOOTSTRAP_FILE);
+    fn open_directory(named_path: NamedPath<'_>) -> Result<Self> {
+        let path = named_path.path;
+        let partition_dir = path.join(PARTITION_DIR);
+        let bootstrap_path = path.join(BOOTSTRAP_FILE);
 
-        if !fs::is_dir(&partition) && is_partition(path)? {
+        if !fs::is_dir(&partition_dir) && is_partition(path)? {
             return Self::open_files(path, path, SourceKind::PartitionDirectory);
         }
-        if !fs::is_dir(&partition) && !fs::is_file(&bootstrap) {
-            misplaced::check(named, &[])?;
-            let what = format!("contains no {PARTITION_DIR}, and no segments or checkpoints");
-            return Err(not_metadata(named.name, &what));
+        if !fs::is_dir(&partition_dir) && !fs::is_file(&bootstrap_path) {
+            misplaced::check(named_path, &[])?;
+            let problem = format!("contains no {PARTITION_DIR}, and no segments or checkpoints");
+            return Err(not_metadata(named_path.name, &problem));
         }
 
-        let mut source = Self::open_files(path, &partition, SourceKind::LogDirectory)?;
-        if fs::is_file(&bootstrap) {
-            source.bootstrap = MetadataFile::checkpoint(&bootstrap, None)?;
+        let mut source = Self::open_files(path, &partition_dir, SourceKind::LogDirectory)?;
+        if fs::is_file(&bootstrap_path) {
+            source.bootstrap = MetadataFile::checkpoint(&bootstrap_path, None)?;
         }
         Ok(source)
     }
@@ -148,7 +149,8 @@ impl Source {
     }
 
     /// Opens the segments and checkpoints in the partition's directory `dir`. Unlike
-    /// [`Self::open`], it accepts a missing or empty directory, as a start must.
+    /// [`Self::open`], it accepts a missing or empty directory, which a node can find when it
+    /// starts.
     pub fn open_partition(dir: &Path) -> Result<Self> {
         Self::open_files(dir, dir, SourceKind::PartitionDirectory)
     }
@@ -191,16 +193,16 @@ impl Source {
             }
         }
 
-        if let Some(last) = self.segments.last_mut() {
-            last.has_commit_mark = self.listing.has_current_commit;
+        if let Some(last_segment) = self.segments.last_mut() {
+            last_segment.has_commit_mark = self.listing.has_current_commit;
         }
         Ok(true)
     }
 
     /// Passes on the result of opening a file. If the entry is not a regular file, adds the error
     /// to `unusable` and returns `None`.
-    fn unless_unusable<T>(&mut self, opened: Result<T>) -> Result<Option<T>> {
-        match opened {
+    fn unless_unusable<T>(&mut self, open_result: Result<T>) -> Result<Option<T>> {
+        match open_result {
             Err(fault) if fault.kind == FaultKind::Damaged => {
                 self.unusable.push(fault);
                 Ok(None)
@@ -258,8 +260,8 @@ fn is_partition(dir: &Path) -> Result<bool> {
         return Ok(true);
     }
     let files = listing::list(dir)?;
-    let has_state = fs::exists(&dir.join(QUORUM_STATE_FILE));
-    Ok(has_state || !files.logs.is_empty() || !files.checkpoints.is_empty())
+    let has_quorum_state = fs::exists(&dir.join(QUORUM_STATE_FILE));
+    Ok(has_quorum_state || !files.logs.is_empty() || !files.checkpoints.is_empty())
 }
 
 fn not_metadata(path: &Path, problem: &str) -> StorageFault {

@@ -30,7 +30,8 @@ pub(super) struct ValidRange {
 }
 
 impl ValidRange {
-    /// Whether a start would drop the log and restart it at the checkpoint.
+    /// Whether `checkpoint` is ahead of this range, so that a node would drop the log at startup
+    /// and continue from the checkpoint.
     pub(super) fn is_behind(&self, checkpoint: OffsetAndEpoch) -> bool {
         is_ahead(checkpoint, Some(self.epoch), self.end)
     }
@@ -45,7 +46,7 @@ pub(super) struct LogSurvey {
     pub(super) valid_ranges: Vec<ValidRange>,
     /// The last offset of the last batch whose timestamp is at or before the requested time.
     pub(super) offset_at_time: Option<Offset>,
-    /// Where the batch that follows each snapshot is, by the snapshot's end offset.
+    /// For each snapshot's end offset, the file position of the batch that begins at that offset.
     pub(super) after_snapshots: BTreeMap<Offset, BatchPlace>,
     /// The damage before the first valid batch, if any.
     pub(super) damage: Option<Box<Damage>>,
@@ -66,19 +67,21 @@ impl LogSurvey {
             return;
         }
 
-        // In a damaged log, the batch can be in another segment than a replay begins with.
-        let mut latest_first = source.segments.iter().rev();
-        let expected = latest_first.find(|other| other.offset() <= offset);
-        if expected.is_some_and(|expected| std::ptr::eq(expected, segment)) {
+        // A replay will use this position in the last segment whose base offset is at most
+        // `offset`. In a damaged log the batch can be in a different segment, and then its position
+        // is useless.
+        let mut segments_newest_first = source.segments.iter().rev();
+        let replay_segment = segments_newest_first.find(|other| other.offset() <= offset);
+        if replay_segment.is_some_and(|replay_segment| std::ptr::eq(replay_segment, segment)) {
             let place = BatchPlace { position, offset };
             self.after_snapshots.entry(offset).or_insert(place);
         }
     }
 }
 
-/// Where the pass can begin in the first segment. A replay begins at offset 0 or at a snapshot. So
-/// if the start of the log was deleted, the records before the oldest snapshot can be skipped, and
-/// the segment can still have a gigabyte of those.
+/// The first batch that the survey must read in the first segment; `None` to read from byte 0. If
+/// the log does not start at offset 0, every replay begins at a snapshot. The records before the
+/// oldest snapshot, which can fill a gigabyte, can then be skipped.
 fn first_needed_batch(source: &Source) -> Option<BatchPlace> {
     let segment = source.segments.first()?;
     if segment.offset() == Offset::ZERO {
@@ -87,15 +90,15 @@ fn first_needed_batch(source: &Source) -> Option<BatchPlace> {
 
     // Include the last record that the snapshot covers: it shows whether the log continues the
     // snapshot.
-    let mut ends = source.checkpoints.iter().map(MetadataFile::offset);
-    let oldest = ends.find(|end| *end > Offset::ZERO)?;
-    seek::batch_before(&source.dir, segment, oldest.prev())
+    let mut snapshot_ends = source.checkpoints.iter().map(MetadataFile::offset);
+    let oldest_snapshot_end = snapshot_ends.find(|end| *end > Offset::ZERO)?;
+    seek::batch_before(&source.dir, segment, oldest_snapshot_end.prev())
 }
 
 /// Reads the log once. If `time` is given, also finds the last offset at that time.
 pub(super) fn survey(source: &Source, time: Option<Timestamp>) -> Result<LogSurvey> {
     let mut survey = LogSurvey::default();
-    let mut is_in_run = false;
+    let mut is_in_range = false;
     for item in LogWalk::starting_at(&source.segments, first_needed_batch(source)) {
         let (segment, item) = item?;
         let batch = match item {
@@ -105,20 +108,20 @@ pub(super) fn survey(source: &Source, time: Option<Timestamp>) -> Result<LogSurv
             }
             Item::Damage(damage) => {
                 match survey.valid_ranges.last_mut() {
-                    Some(run) if is_in_run => run.damage = Some(damage),
+                    Some(range) if is_in_range => range.damage = Some(damage),
                     Some(_) => {}
                     None => survey.damage = Some(damage),
                 }
-                is_in_run = false;
+                is_in_range = false;
                 continue;
             }
         };
 
         let timestamp = batch.max_timestamp();
-        if is_in_run && let Some(run) = survey.valid_ranges.last_mut() {
-            run.end = batch.end_offset();
-            run.epoch = batch.epoch();
-            run.last_timestamp = timestamp;
+        if is_in_range && let Some(range) = survey.valid_ranges.last_mut() {
+            range.end = batch.end_offset();
+            range.epoch = batch.epoch();
+            range.last_timestamp = timestamp;
         } else if survey.valid_ranges.len() == RUNS_MAX {
             return Ok(survey);
         } else {
@@ -131,7 +134,7 @@ pub(super) fn survey(source: &Source, time: Option<Timestamp>) -> Result<LogSurv
                 damage: None,
             });
         }
-        is_in_run = true;
+        is_in_range = true;
 
         if time.is_some_and(|time| timestamp <= time) {
             survey.offset_at_time = Some(batch.last_offset());

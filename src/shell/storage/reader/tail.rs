@@ -10,11 +10,11 @@ use super::scan::{BatchScan, ScanResult};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::log::segment::log_path;
 
-/// The size limit of one read. The batch that reaches it is the last one returned.
+/// A read stops adding batches once they span this many bytes.
 const READ_BYTES_MAX: u64 = 1 << 20;
 
-/// A read position in the log of another process. It holds no file open, so it never reads a
-/// deleted one.
+/// A read position in the log of another process. It reopens the segment for each read, so it never
+/// reads from a deleted file.
 #[derive(Debug)]
 pub struct Tail {
     dir: PathBuf,
@@ -52,10 +52,13 @@ impl Tail {
         let new_batches = self.read_segment()?;
 
         // If the segment has nothing new, the log may have rolled to the next one.
-        if let (Some([]), Some((_, last))) = (new_batches.as_deref(), &self.last) {
-            let mut next = Self::new(&self.dir, last.end_offset());
-            if let Some(batches) = next.read_segment()?.filter(|batches| !batches.is_empty()) {
-                *self = next;
+        if let (Some([]), Some((_, last_batch))) = (new_batches.as_deref(), &self.last) {
+            let mut next_segment_tail = Self::new(&self.dir, last_batch.end_offset());
+            if let Some(batches) = next_segment_tail
+                .read_segment()?
+                .filter(|batches| !batches.is_empty())
+            {
+                *self = next_segment_tail;
                 return Ok(Some(batches));
             }
         }

@@ -36,13 +36,13 @@ pub enum Item {
 /// The kind of damage that a [`Walk`] has found in a segment or checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DamageKind {
-    /// Invalid bytes at the end of the log that a crash or a write in progress explains.
+    /// Invalid bytes at the end of the log, which a crash or a write in progress can have left.
     TornTail,
     /// Invalid bytes that no crash explains: they were valid once and have been corrupted.
     Rot,
-    /// A batch or segment starts at another offset than expected. The batch follows as an item.
+    /// A batch or segment starts at an unexpected offset. The walk still returns the batch next.
     Gap,
-    /// A batch has a lower epoch than the one before. The batch follows as an item.
+    /// A batch has a lower epoch than the previous batch. The walk still returns the batch next.
     EpochDecrease,
     /// A checkpoint is cut off or has an invalid structure or name.
     Incomplete,
@@ -56,14 +56,14 @@ pub struct Damage {
     /// The offset that the log should have had at `position`.
     pub offset: Offset,
     pub kind: DamageKind,
-    /// Why the bytes are not a batch; `None` for a valid batch in the wrong place.
+    /// Why the bytes are not a valid batch. `None` if the batch itself is valid but misplaced.
     pub fault: Option<BatchFault>,
     /// The batch header at `position`, if its numbers are plausible.
     pub header: Option<BatchHeader>,
     /// The number of bytes from `position` to the end of the file.
     pub bytes_left: u64,
-    /// The file, position and base offset of the next complete batch. After a long search, it can
-    /// be a batch whose checksum was not verified.
+    /// The file, position and base offset of the next complete batch. If the search for it used up
+    /// its checksum budget, this batch's checksum was not verified.
     pub next_batch: Option<(PathBuf, u64, Offset)>,
     /// The description of the damage, in one sentence without a full stop.
     pub description: String,
@@ -72,8 +72,8 @@ pub struct Damage {
 /// A walk gives up on a file after it has reported damage this many times.
 const DAMAGES_MAX: u32 = 1000;
 
-/// How often a file may be truncated during a walk. Beyond that, its reported size is taken to be
-/// unreliable.
+/// How often a walk tolerates that the file turns out shorter than its reported size, as after a
+/// truncation by another process. Beyond that, the short read is returned as an error.
 const TRUNCATIONS_MAX: u32 = 100;
 
 /// An iterator over the batches and the damage in one file. It ends after an IO error.
@@ -101,8 +101,8 @@ pub struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    /// Walks the first of `files`. For a segment, `epoch` is that of the last batch in the previous
-    /// segment.
+    /// Walks the first of `files`. For a segment, `epoch` is the epoch of the last batch in the
+    /// previous segment.
     pub(in crate::storage) fn new(files: &'a [MetadataFile], epoch: Option<Epoch>) -> Self {
         let file = &files[0];
         let (next_offset, frame) = match file.role {
@@ -135,17 +135,17 @@ impl<'a> Walk<'a> {
 
     /// Reads the next batch or invalid bytes, and queues the resulting items.
     fn step(&mut self) -> Result<()> {
-        let next = match self.scan.next() {
+        let scan_result = match self.scan.next() {
             Err(error)
                 if error.kind() == io::ErrorKind::UnexpectedEof
                     && self.truncations_seen < TRUNCATIONS_MAX =>
             {
                 return self.continue_after_truncation();
             }
-            next => next.context("read", self.path())?,
+            scan_result => scan_result.context("read", self.path())?,
         };
 
-        match next {
+        match scan_result {
             ScanResult::End => {
                 self.is_done = true;
                 if self.frame.is_some_and(|frame| !frame.is_complete()) {
@@ -178,9 +178,9 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Whether the wrong base offset of the batch at `position` comes from a torn write. No
-    /// checksum covers that offset, so the batch looks valid if only the sector with its first
-    /// bytes was never written.
+    /// Whether the wrong base offset of the batch at `position` comes from a torn write. The
+    /// batch's checksum does not cover its base offset. So the batch still looks valid if the only
+    /// unwritten sector is the one that ends inside that field.
     fn is_offset_torn(&self, position: u64) -> Result<bool> {
         // A torn write can only be in the last segment.
         if self.is_checkpoint || self.files.len() > 1 {
@@ -210,20 +210,25 @@ impl<'a> Walk<'a> {
         let path = self.path().display();
         let base_offset = header.base_offset;
         if base_offset != self.next_offset {
-            let sentence = format!(
+            let description = format!(
                 "{path}: the batch at byte {position} starts at offset {base_offset} instead of {}",
                 self.next_offset
             );
-            self.report(self.damage(position, DamageKind::Gap, Some(*header), sentence));
+            self.report(self.damage(position, DamageKind::Gap, Some(*header), description));
         }
 
         if let Some(epoch) = self.epoch.filter(|epoch| header.epoch < *epoch) {
-            let sentence = format!(
+            let description = format!(
                 "{path}: the batch at byte {position} (offset {base_offset}) has epoch {}, but \
                  follows epoch {epoch}",
                 header.epoch
             );
-            self.report(self.damage(position, DamageKind::EpochDecrease, Some(*header), sentence));
+            self.report(self.damage(
+                position,
+                DamageKind::EpochDecrease,
+                Some(*header),
+                description,
+            ));
         }
     }
 
@@ -236,8 +241,9 @@ impl<'a> Walk<'a> {
     ) {
         self.frame = None;
         let path = self.path().display();
-        let sentence = format!("{path} is not a complete checkpoint: at byte {position} {problem}");
-        self.report(self.damage(position, DamageKind::Incomplete, header, sentence));
+        let description =
+            format!("{path} is not a complete checkpoint: at byte {position} {problem}");
+        self.report(self.damage(position, DamageKind::Incomplete, header, description));
     }
 
     /// Reports the invalid bytes at `position`, and continues at the next valid batch of the file,
@@ -250,7 +256,7 @@ impl<'a> Walk<'a> {
             .chain(later_files)
             .collect();
         let has_commit_mark = self.file().has_commit_mark;
-        let later = find_later_batch(
+        let later_batch = find_later_batch(
             &files,
             position,
             self.next_offset,
@@ -261,33 +267,34 @@ impl<'a> Walk<'a> {
 
         // A valid batch after the invalid bytes rules out an interrupted write, unless the sectors
         // of that write reached the disk out of order.
-        let kind = match later {
+        let kind = match later_batch {
             None if self.is_checkpoint => DamageKind::Incomplete,
-            Some(later) if !later.is_torn || self.is_checkpoint => DamageKind::Rot,
+            Some(later_batch) if !later_batch.is_torn || self.is_checkpoint => DamageKind::Rot,
             _ => DamageKind::TornTail,
         };
 
         let bytes = (HEADER_BYTES as u64).min(self.end - position);
         let header = read_at(&self.file().file, position, bytes).ok();
-        let sentence = self.describe(position, &fault, kind, later);
+        let description = self.describe(position, &fault, kind, later_batch);
         self.report(Damage {
             fault: Some(fault),
             header: header.and_then(|bytes| BatchHeader::parse(&bytes).ok()),
-            next_batch: later.map(|batch| {
+            next_batch: later_batch.map(|batch| {
                 (
                     self.files[batch.file_index].path.clone(),
                     batch.position,
                     batch.offset,
                 )
             }),
-            ..self.damage(position, kind, None, sentence)
+            ..self.damage(position, kind, None, description)
         });
 
-        // Once the search budget is used up, the batch that was found is not verified.
-        match later {
-            Some(later) if later.file_index == 0 && self.search_budget > 0 => {
-                self.scan = BatchScan::new(&self.file().file, later.position, self.end);
-                self.next_offset = later.offset;
+        // Continue at the later batch only if it is in this file and its checksum was verified. It
+        // was not if the search budget is used up.
+        match later_batch {
+            Some(later_batch) if later_batch.file_index == 0 && self.search_budget > 0 => {
+                self.scan = BatchScan::new(&self.file().file, later_batch.position, self.end);
+                self.next_offset = later_batch.offset;
             }
             _ => {
                 self.is_done = true;
@@ -302,21 +309,21 @@ impl<'a> Walk<'a> {
         position: u64,
         fault: &BatchFault,
         kind: DamageKind,
-        later: Option<LaterBatch>,
+        later_batch: Option<LaterBatch>,
     ) -> String {
         let path = self.path().display();
         let place_and_cause = format!("at byte {position} (offset {}): {fault}", self.next_offset);
         let bytes_left = self.end - position;
 
-        match (kind, later) {
+        match (kind, later_batch) {
             (DamageKind::Rot, Some(batch)) => {
-                let file = match batch.file_index {
+                let file_suffix = match batch.file_index {
                     0 => String::new(),
-                    other => format!(" of {}", self.files[other].path.display()),
+                    file_index => format!(" of {}", self.files[file_index].path.display()),
                 };
                 format!(
                     "{path} is damaged {place_and_cause}; complete batches follow, the first at \
-                     byte {}{file} (offset {})",
+                     byte {}{file_suffix} (offset {})",
                     batch.position, batch.offset
                 )
             }
@@ -334,14 +341,14 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Builds the description of damage at `position`. `header` is given if the batch there is
-    /// valid in itself.
+    /// Builds a [`Damage`] at `position`. `header` is given if the batch there is valid but
+    /// misplaced.
     fn damage(
         &self,
         position: u64,
         kind: DamageKind,
         header: Option<BatchHeader>,
-        sentence: String,
+        description: String,
     ) -> Damage {
         let path = self.path().to_path_buf();
         Damage {
@@ -353,7 +360,7 @@ impl<'a> Walk<'a> {
             fault: None,
             header,
             bytes_left: self.end.saturating_sub(position),
-            description: sentence,
+            description,
         }
     }
 
@@ -400,13 +407,17 @@ impl<'a> LogWalk<'a> {
         }
     }
 
-    /// Like [`Self::new`], but skips to the batch `first` in the first segment, if one is given.
-    pub(super) fn starting_at(segments: &'a [MetadataFile], first: Option<BatchPlace>) -> Self {
+    /// Like [`Self::new`], but skips to the batch `first_batch` in the first segment, if one is
+    /// given.
+    pub(super) fn starting_at(
+        segments: &'a [MetadataFile],
+        first_batch: Option<BatchPlace>,
+    ) -> Self {
         let mut log = Self::new(segments);
         log.start_segment();
 
         if let Some(walk) = &mut log.walk
-            && let Some(BatchPlace { position, offset }) = first
+            && let Some(BatchPlace { position, offset }) = first_batch
         {
             walk.scan = BatchScan::new(&walk.file().file, position, walk.end);
             walk.next_offset = offset;
@@ -416,26 +427,31 @@ impl<'a> LogWalk<'a> {
 
     /// Begins to walk the next segment, and reports a gap before it. `None` if no segment is left.
     fn start_segment(&mut self) -> Option<()> {
-        let (first, remaining) = self.remaining.split_first()?;
-        let previous = self.walk.take();
+        let (segment, remaining) = self.remaining.split_first()?;
+        let previous_walk = self.walk.take();
         let mut walk = Walk::new(
             self.remaining,
-            previous.as_ref().and_then(|walk| walk.epoch),
+            previous_walk.as_ref().and_then(|walk| walk.epoch),
         );
 
-        // If the previous walk stopped before the end of its file, it has already reported that
-        // records are missing.
+        // Check for a gap only if the previous walk reached the end of its segment. Otherwise that
+        // walk has already reported the missing records.
         let is_complete = |walk: &Walk<'_>| !walk.is_done || walk.scan.position() >= walk.end;
-        let expected = previous.filter(is_complete).map(|walk| walk.next_offset);
-        if let Some(expected) = expected.filter(|expected| *expected != walk.next_offset) {
-            let sentence = format!(
-                "{} starts at offset {}, but the segment before it ends at offset {expected}",
-                first.path.display(),
+        let expected_offset = previous_walk
+            .filter(is_complete)
+            .map(|walk| walk.next_offset);
+        if let Some(expected_offset) =
+            expected_offset.filter(|expected_offset| *expected_offset != walk.next_offset)
+        {
+            let description = format!(
+                "{} starts at offset {}, but the segment before it ends at offset \
+                 {expected_offset}",
+                segment.path.display(),
                 walk.next_offset
             );
             walk.report(Damage {
-                offset: expected,
-                ..walk.damage(0, DamageKind::Gap, None, sentence)
+                offset: expected_offset,
+                ..walk.damage(0, DamageKind::Gap, None, description)
             });
         }
 
