@@ -34,58 +34,70 @@ impl RecoveryPlan {
             partition_metadata::write(&dir.join(PARTITION_METADATA_FILE))?;
         }
 
-        let mut scanned = self.log;
-        let torn_bytes = scanned.torn_tail.as_ref().map_or(0, |cut| cut.torn_bytes);
-        if let Some(tail) = &scanned.torn_tail {
+        let mut scanned_log = self.log;
+        let torn_bytes = scanned_log
+            .torn_tail
+            .as_ref()
+            .map_or(0, |tail| tail.torn_bytes);
+        if let Some(tail) = &scanned_log.torn_tail {
             truncate_torn_tail(dir, tail)?;
         }
-        let epochs = checkpoint_epochs(&scanned, &self.snapshots);
+        let epochs = checkpoint_epochs(&scanned_log, &self.snapshots);
         if self.epochs.as_ref() != Some(&epochs) {
             epoch_checkpoint::write(&dir.join(EPOCH_CHECKPOINT_FILE), &epochs)?;
         }
 
-        // All of the log is durable now, so no later start may take damage in it for a torn tail.
-        // The name of a producer snapshot marks the end, unless another file already does.
+        // The whole log is durable now, so a later start must not mistake damage in it for a torn
+        // tail. Record the log end offset in the name of a producer snapshot, unless the commit
+        // offset, the log start or an existing producer snapshot already shows it.
         let commit = self.commit_mark.map(|mark| mark.commit);
-        let known_durable = commit.unwrap_or_default().offset.max(scanned.start);
-        let is_marked = self
+        let known_durable_end = commit.unwrap_or_default().offset.max(scanned_log.start);
+        let has_snapshot_at_end = self
             .source
             .listing
             .producer_snapshot_offsets
-            .contains(&scanned.end);
-        if scanned.end > known_durable && !is_marked && self.restart_at.is_none() {
-            write_producer_snapshot(dir, scanned.end)?;
+            .contains(&scanned_log.end);
+        if scanned_log.end > known_durable_end && !has_snapshot_at_end && self.restart_at.is_none()
+        {
+            write_producer_snapshot(dir, scanned_log.end)?;
         }
 
-        let mut log_bytes = scanned.segments.iter().map(|segment| segment.bytes).sum();
+        let mut log_bytes = scanned_log
+            .segments
+            .iter()
+            .map(|segment| segment.bytes)
+            .sum();
         let mut log = Log::open(
             dir,
             limits,
-            scanned.segments,
-            scanned.start,
+            scanned_log.segments,
+            scanned_log.start,
             epochs,
-            scanned.end,
+            scanned_log.end,
         )?;
         if let Some(id) = self.restart_at {
             restart_at_snapshot(&mut log, id)?;
-            scanned.start = id.offset;
+            scanned_log.start = id.offset;
             log_bytes = 0;
-            scanned.control.clear();
+            scanned_log.control.clear();
         }
 
-        // Raft gets the control records of the newest snapshot, then those of the log after it.
+        // Raft gets the control records of the newest snapshot, followed by the log's control
+        // records after that snapshot.
         let (snapshot_last_offset, snapshot_control) =
             self.snapshot_control.unwrap_or((Offset(-1), Vec::new()));
         let snapshot_control = snapshot_control
             .into_iter()
             .map(|record| (snapshot_last_offset, record));
-        let log_control = scanned
+        let log_control = scanned_log
             .control
             .into_iter()
             .filter(|(offset, _)| *offset > snapshot_last_offset);
 
-        let bootstrap = self.has_bootstrap.then_some(OffsetAndEpoch::BOOTSTRAP);
-        let snapshot_ids = bootstrap.into_iter().chain(self.snapshots.iter().copied());
+        let bootstrap_id = self.has_bootstrap.then_some(OffsetAndEpoch::BOOTSTRAP);
+        let snapshot_ids = bootstrap_id
+            .into_iter()
+            .chain(self.snapshots.iter().copied());
         let stored = snapshot_ids.map(|id| stored_snapshot(dir, id));
         let stored: Vec<StoredSnapshot> = stored.collect::<Result<_>>()?;
 
@@ -93,12 +105,12 @@ impl RecoveryPlan {
             .last()
             .filter(|snapshot| snapshot.id != OffsetAndEpoch::BOOTSTRAP);
         let snapshot_timestamp = newest_snapshot.and_then(|snapshot| snapshot.last_timestamp);
-        let log_timestamp = scanned.last_data_batch.map(|(_, timestamp)| timestamp);
+        let log_timestamp = scanned_log.last_data_batch.map(|(_, timestamp)| timestamp);
         let last_timestamp = log_timestamp.max(snapshot_timestamp);
 
         let recovered = Recovered {
             quorum_state: Some(self.vote.state),
-            log_start: scanned.start,
+            log_start: scanned_log.start,
             log_end: log.end(),
             epochs: log.epochs().to_vec(),
             stored,
@@ -107,7 +119,7 @@ impl RecoveryPlan {
             snapshots: self.snapshots,
             commit: commit.filter(|commit| commit.offset > Offset::ZERO),
             control: snapshot_control.chain(log_control).collect(),
-            epoch_start_times: scanned.epoch_start_times,
+            epoch_start_times: scanned_log.epoch_start_times,
             former_voters: self.former_voters,
             written: last_timestamp.unwrap_or_default(),
             is_unused: self
@@ -131,7 +143,8 @@ fn truncate_torn_tail(dir: &Path, tail: &TornTail) -> Result<()> {
     truncate_and_sync(&segment.file, tail.bytes).context("truncate", &segment.path)
 }
 
-/// Completes or repeats the restart of the log at a fetched snapshot.
+/// Replaces the log with an empty one that starts at the end of the fetched snapshot `id`. This
+/// completes a replacement that a crash interrupted.
 fn restart_at_snapshot(log: &mut Log, id: OffsetAndEpoch) -> Result<()> {
     warn!(
         "Restarting the log, which ends at offset {}, at the newest snapshot {id}",
@@ -158,8 +171,8 @@ fn checkpoint_epochs(log: &ScannedLog, snapshots: &[OffsetAndEpoch]) -> Vec<(Epo
         return log.epochs.clone();
     }
     let mut snapshots = snapshots.iter().rev();
-    let at_start = snapshots.find(|id| id.offset == log.start);
-    at_start
+    let snapshot_at_log_start = snapshots.find(|id| id.offset == log.start);
+    snapshot_at_log_start
         .map(|id| (id.epoch, id.offset))
         .into_iter()
         .collect()

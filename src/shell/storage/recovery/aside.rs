@@ -1,12 +1,12 @@
 //! The subdirectories `damaged-N`, which keep the files that a repair replaces.
 //!
-//! While a repair deletes those files from the partition's directory, the valid batches that it
-//! keeps wait in `OFFSET.repaired-N.deleted`. So a start can finish a repair that a crash
-//! interrupted.
+//! A repair first saves the valid batches in a file named `OFFSET.repaired-N.deleted`, and only
+//! then deletes the old files from the partition's directory. So a start that finds this file can
+//! finish a repair that a crash interrupted.
 //!
 //! The name ends in `.deleted` so that the Java controller and an older kraftd delete the file when
-//! they start. Otherwise a later start would finish the repair, and replace the log that they have
-//! written since.
+//! they start. Otherwise a later start of this release would finish the old repair, and so destroy
+//! the log that the other program has written since.
 
 use std::path::{Path, PathBuf};
 
@@ -28,53 +28,59 @@ pub(super) fn path(dir: &Path, number: u32) -> PathBuf {
 
 /// The lowest N for which `damaged-N` does not exist yet.
 pub(super) fn first_unused_number(dir: &Path) -> u32 {
-    let free = (1..u32::MAX).find(|number| !fs::exists(&path(dir, *number)));
-    free.unwrap_or_default()
+    let unused_number = (1..u32::MAX).find(|number| !fs::exists(&path(dir, *number)));
+    unused_number.unwrap_or_default()
 }
 
-/// Creates the subdirectory `aside`, which the Java controller ignores, and durably hard-links the
-/// files into it. A file that cannot be linked is copied.
-pub(super) fn link_or_copy_into(aside: &Path, files: &[PathBuf]) -> Result<()> {
-    fs::create_dir(aside).context("create directory", aside)?;
+/// Creates the subdirectory `aside_dir` (a `damaged-N`, which the Java controller ignores), and
+/// durably hard-links the files into it. A file that cannot be linked is copied.
+pub(super) fn link_or_copy_into(aside_dir: &Path, files: &[PathBuf]) -> Result<()> {
+    fs::create_dir(aside_dir).context("create directory", aside_dir)?;
     for file in files {
-        let target = aside.join(file.file_name().unwrap_or_default());
+        let target = aside_dir.join(file.file_name().unwrap_or_default());
         let copy = |_| fs::copy(file, &target).and_then(|()| File::open(&target)?.sync_all());
         fs::hard_link(file, &target)
             .or_else(copy)
             .context("copy", file)?;
     }
-    atomic::sync_dir(aside)?;
-    atomic::sync_parent(aside)
+    atomic::sync_dir(aside_dir)?;
+    atomic::sync_parent(aside_dir)
 }
 
-/// Replaces the files that are set aside under `number` with the durable file `batches`, which
-/// becomes the segment at `base`.
-pub(super) fn replace_with(dir: &Path, number: u32, batches: &Path, base: Offset) -> Result<()> {
+/// Deletes the files that were saved in `damaged-{number}` from `dir`, and makes the durable file
+/// `batches_path` the new segment with the base offset `base`.
+pub(super) fn replace_with(
+    dir: &Path,
+    number: u32,
+    batches_path: &Path,
+    base: Offset,
+) -> Result<()> {
     let pending_segment =
         log_path(dir, base).with_extension(format!("{REPAIRED_PREFIX}{number}{DELETED_SUFFIX}"));
-    fs::rename(batches, &pending_segment).context("rename", batches)?;
+    fs::rename(batches_path, &pending_segment).context("rename", batches_path)?;
     finish_replacement(dir)
 }
 
 /// Finishes a [`replace_with`] that has begun: deletes the originals of the files in `damaged-N`,
 /// and renames the kept batches to a segment.
 pub(super) fn finish_replacement(dir: &Path) -> Result<()> {
-    let list = |dir: &Path| {
+    let list_names = |dir: &Path| {
         if fs::is_dir(dir) {
             sorted_names(dir)
         } else {
             Ok(Vec::new())
         }
     };
-    for name in list(dir)? {
+    for name in list_names(dir)? {
         let Some((base, number)) = parse_pending_name(&name) else {
             continue;
         };
 
-        // The name of the kept batches must be durable before the first file is deleted, and the
-        // deletions before the batches become the log.
+        // The order matters after a crash. The name of the file with the kept batches must be
+        // durable before any old file is deleted, and the deletions must be durable before that
+        // file becomes the log.
         atomic::sync_dir(dir)?;
-        for replaced_name in list(&path(dir, number))? {
+        for replaced_name in list_names(&path(dir, number))? {
             atomic::remove(&dir.join(replaced_name))?;
         }
         atomic::sync_dir(dir)?;

@@ -1,7 +1,8 @@
 //! Carries out the operator's choice between two conflicting metadata logs (`--keep-history`).
 //!
-//! `kraftd-vote` records the choice only after the rejected log is moved aside. So a start after a
-//! crash in between either repeats the work, or stays halted as before.
+//! `kraftd-vote` records the choice only after the rejected log is moved aside. After a crash
+//! between the two, the next start repeats the work if it gets the option again, and otherwise
+//! stays halted.
 
 use kraftd_core::raft::{Loss, QuorumState};
 use kraftd_core::types::conflict::{Choice, HistoryConflict};
@@ -14,8 +15,8 @@ use crate::storage::fs::File;
 use crate::storage::log::segment::log_path;
 
 impl RecoveryPlan {
-    /// Applies the choice, if this node is waiting for it. Returns whether the directory has
-    /// changed.
+    /// Applies the operator's `--keep-history` choice, if this node is halted until one of two
+    /// conflicting logs is chosen. Returns whether the directory has changed.
     pub(super) fn apply_history_choice(&self, choice: Choice) -> Result<bool> {
         let old_state = &self.vote.state;
         let open_conflict = old_state
@@ -36,8 +37,8 @@ impl RecoveryPlan {
             return Ok(false);
         };
 
-        // A node that has the chosen log keeps it, but recovers like a restored copy before it
-        // votes. Any other node must fetch the chosen log.
+        // A node that has the chosen log keeps it, but may vote only after the same recovery as a
+        // node restored from a backup. Any other node drops its log and must fetch the chosen log.
         self.make_durable()?;
         let has_chosen_log = [self.node_id, old_state.history_of].contains(&Some(choice.node));
         let loss = if has_chosen_log {
@@ -47,7 +48,8 @@ impl RecoveryPlan {
         };
 
         let state = QuorumState {
-            // The epoch in which the conflict was proved may have two leaders, so leave it.
+            // The epoch in which the conflict was found may have had two leaders, so move on to a
+            // higher epoch.
             epoch: old_state.epoch.max(conflict.epoch).next(),
             loss: Some(loss),
             conflict: Some(HistoryConflict {
@@ -71,7 +73,8 @@ impl RecoveryPlan {
         let loss = Loss::VoteAndRecords;
         self.record_loss(loss)?;
 
-        // If the process crashes here, the next start deletes the file because of its name.
+        // The name ends with `.deleted`, so if the process crashes here, the next start deletes the
+        // file.
         let empty_segment = log_path(dir, Offset::ZERO).with_extension("repair.deleted");
         File::create(&empty_segment).context("create", &empty_segment)?;
 

@@ -17,7 +17,8 @@ const FETCH_AGAIN_ADVICE: &str = "If there are other voters, kraftd fetches the 
     at the next start. Otherwise restore the directory from a valid copy, or start with \
     --accept-lost-log to continue with the metadata before the damage.";
 
-/// The advice for invalid content with a valid checksum, which only a bug of its writer explains.
+/// The advice for invalid content with a valid checksum, which means a bug in the program that
+/// wrote it.
 pub(crate) const WRITER_BUG_ADVICE: &str = "The checksum is valid, so the process that wrote the \
     data has a bug: keep a copy of the directory. Then restore the directory from a backup, or let \
     the node fetch everything from the other voters.";
@@ -35,7 +36,8 @@ pub enum Severity {
     Rot,
 }
 
-/// Whether a finding describes the files, or a limit of this release.
+/// Whether a finding is about the state of the files, or about content that this release is too old
+/// to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FindingKind {
     /// The finding describes the state of the files. Its severity says whether they are damaged.
@@ -59,13 +61,13 @@ pub struct Finding {
     /// What was found, in one sentence that names the file and the place in it.
     pub what: String,
     pub advice: String,
-    /// Whether `what` is the message of an error that already ends with `advice`. `fsck` prints
-    /// that whole message as `what`, so the advice must not be appended again.
+    /// Whether `what` already ends with the text of `advice`, because it is the whole message of a
+    /// [`StorageFault`]. The advice must then not be appended again.
     pub(crate) is_advice_in_what: bool,
-    /// The kind of error if a start refuses the directory because of this.
+    /// If set, a start refuses the directory because of this finding, with an error of this kind.
     pub refusal: Option<FaultKind>,
-    /// Whether the leader can replace the damaged data. Then only a node without other voters
-    /// refuses to start.
+    /// Whether a start can drop the damaged data and fetch it from the leader again. If so, only a
+    /// node without other voters refuses to start.
     pub is_repairable: bool,
     /// Whether `advice` offers `--accept-lost-log` as a fix.
     pub offers_accept_lost_log: bool,
@@ -158,13 +160,13 @@ impl Finding {
 pub(crate) fn content_or_finding<T>(
     findings: &mut Vec<Finding>,
     check: &'static str,
-    read: Result<T>,
+    read_result: Result<T>,
 ) -> Result<Option<T>> {
-    match read {
+    match read_result {
         Err(fault) if fault.kind != FaultKind::Io => {
             findings.push(Finding::from_fault(check, fault));
             Ok(None)
         }
-        read => read.map(Some),
+        read_result => read_result.map(Some),
     }
 }

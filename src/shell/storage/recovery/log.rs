@@ -59,17 +59,18 @@ pub(crate) struct ScannedLog {
     pub(crate) control: Vec<(Offset, ControlRecord)>,
     /// The epoch and timestamp of the last batch with metadata records.
     pub(crate) last_data_batch: Option<(Epoch, Timestamp)>,
-    /// The timestamps around the end offset of each snapshot that ends directly after a batch with
-    /// metadata records. They show whether a snapshot file was renamed.
+    /// By the end offset of a snapshot, the timestamps of the log's data batches directly before
+    /// and after that offset. A snapshot whose header has neither timestamp was renamed.
     pub(crate) timestamps_at_snapshots: BTreeMap<Offset, AdjacentTimestamps>,
-    /// A clause that describes the incomplete end of the log. Unlike `torn_tail`, it is also set
-    /// while another process is writing there.
+    /// Text for error messages that describes the incomplete end of the log. Unlike `torn_tail`, it
+    /// is also set if another process is still writing there.
     pub(super) tail_damage: Option<String>,
     pub(crate) torn_tail: Option<TornTail>,
     /// The control records of the complete batches in a torn tail.
     pub(super) control_in_torn_tail: Vec<ControlRecord>,
-    /// The finding for a gap before an empty last segment that starts at a snapshot. An interrupted
-    /// restart of the log leaves such a gap, so it is reported only if no restart is planned.
+    /// The finding for a gap before an empty last segment that starts at a snapshot's end. A crash
+    /// leaves such a gap while a fetched snapshot replaces the log. So the finding is reported only
+    /// if this start does not complete such a replacement.
     pub(crate) restart_gap: Option<Finding>,
     pub(crate) findings: Vec<Finding>,
     pub(crate) is_damaged: bool,
@@ -81,8 +82,8 @@ pub(crate) struct ScannedLog {
 }
 
 impl ScannedLog {
-    /// Reads all segments. `in_use` says that a process may be writing at the end.
-    pub(super) fn read(source: &Source, in_use: bool) -> Result<Self> {
+    /// Reads all segments. `is_in_use` says that another process may be appending to the log.
+    pub(super) fn read(source: &Source, is_in_use: bool) -> Result<Self> {
         let segments = source.segments.iter().map(|file| ScannedSegment {
             base: file.offset(),
             bytes: 0,
@@ -114,14 +115,15 @@ impl ScannedLog {
                     log.add_batch(source, file, position, &batch)?;
                 }
                 Item::Damage(damage) if damage.kind == DamageKind::TornTail => {
-                    log.add_tail(source, segment_index, &damage, in_use);
+                    log.add_tail(source, segment_index, &damage, is_in_use);
                     break;
                 }
                 Item::Damage(damage) => log.add_damage(source, segment_index, &damage),
             }
         }
 
-        // Complete batches after a torn write are truncated too, but they may name other voters.
+        // Complete batches after a torn write are truncated too. Collect their control records
+        // anyway, because they may show that the quorum has other voters.
         for item in walk {
             if let (_, Item::Batch { batch, .. }) = item?
                 && batch.is_control()
@@ -225,13 +227,15 @@ impl ScannedLog {
         Ok(())
     }
 
-    /// Records the timestamp of a batch with metadata records: as the newest one, and for each
-    /// snapshot that ends directly before or after the batch.
+    /// Stores the timestamp of a batch with metadata records in `last_data_batch`. If a snapshot
+    /// ends directly before or after the batch, also stores it in `timestamps_at_snapshots`.
     fn record_timestamps(&mut self, source: &Source, batch: &Batch) {
         let time = batch.max_timestamp();
         self.last_data_batch = Some((batch.epoch(), time));
-        if let Some(around) = self.timestamps_at_snapshots.get_mut(&batch.base_offset()) {
-            around.after = Some(time);
+        if let Some(adjacent_timestamps) =
+            self.timestamps_at_snapshots.get_mut(&batch.base_offset())
+        {
+            adjacent_timestamps.after = Some(time);
         }
 
         let end = batch.end_offset();
@@ -245,10 +249,10 @@ impl ScannedLog {
         }
     }
 
-    /// Describes what is wrong with the epoch of the batch, which no checksum covers. A leader
-    /// starts its epoch with a LeaderChange record and writes no second one (KIP-595), so a batch
-    /// must have both a new epoch and that record, or neither. The epoch must also be below
-    /// [`Epoch::END`], which no election can follow.
+    /// Describes what is wrong with the batch's epoch, if anything. The batch checksum does not
+    /// cover the epoch. A leader writes exactly one LeaderChange record, at the start of its epoch
+    /// (KIP-595), so the epoch must change at such a record and nowhere else. The epoch must also
+    /// be below [`Epoch::END`], after which no election is possible.
     fn check_epoch(&self, batch: &Batch, is_leader_change: bool) -> Option<String> {
         let epoch = batch.epoch();
         if epoch >= Epoch::END {
@@ -257,16 +261,16 @@ impl ScannedLog {
             ));
         }
 
-        let previous = self.preceding_epoch?;
-        let is_new_epoch = epoch != previous;
+        let previous_epoch = self.preceding_epoch?;
+        let is_new_epoch = epoch != previous_epoch;
         if is_leader_change && !is_new_epoch {
             return Some(format!(
-                "is a leader change in the middle of epoch {previous}"
+                "is a leader change in the middle of epoch {previous_epoch}"
             ));
         }
         if is_new_epoch && !is_leader_change {
             return Some(format!(
-                "has epoch {epoch}, follows epoch {previous} and is not a leader change"
+                "has epoch {epoch}, follows epoch {previous_epoch} and is not a leader change"
             ));
         }
         None
@@ -281,8 +285,8 @@ impl ScannedLog {
         self.preceding_epoch = None;
         self.consecutive_valid_batches = 0;
 
-        // `Log::restart` creates the new, empty segment at the snapshot before it removes the old
-        // ones. A crash in between leaves a gap that is no damage.
+        // `Log::restart` creates the new, empty segment at the snapshot's end before it removes the
+        // old segments. A crash in between leaves a gap that is not damage.
         let is_last = segment_index + 1 == source.segments.len();
         let mut snapshots = source.checkpoints.iter();
         if damage.kind == DamageKind::Gap
@@ -298,9 +302,15 @@ impl ScannedLog {
 
     /// Adds the finding for a torn tail, and plans its truncation unless another process is writing
     /// there.
-    fn add_tail(&mut self, source: &Source, segment_index: usize, damage: &Damage, in_use: bool) {
+    fn add_tail(
+        &mut self,
+        source: &Source,
+        segment_index: usize,
+        damage: &Damage,
+        is_in_use: bool,
+    ) {
         let what = format!("{}.", damage.description);
-        let finding = if in_use {
+        let finding = if is_in_use {
             Finding::new(Severity::Note, TAIL_CHECK, &damage.path, what)
                 .with_advice("The process that uses the directory is writing there.")
         } else {
@@ -313,7 +323,7 @@ impl ScannedLog {
         self.findings.push(finding);
         self.tail_damage = Some(damage.description.clone());
         self.segments.truncate(segment_index + 1);
-        if in_use {
+        if is_in_use {
             return;
         }
 

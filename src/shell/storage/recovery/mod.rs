@@ -7,9 +7,10 @@
 //! other voters can replace are first moved to a subdirectory (`repair`). `fsck` prints the
 //! findings.
 //!
-//! The modules `log` and `snapshots` check the content of those files. These rules also apply:
-//! - Records that are known to have been durable must be there: below the commit offset in
-//!   `kraftd-commit`, the end of a snapshot, and the offset that a clean stop or a start marked.
+//! The modules `log` and `snapshots` check the content of the segments and snapshots. These rules
+//! also apply:
+//! - The log must reach every offset that is known to have been durable: the commit offset in
+//!   `kraftd-commit`, the end of a snapshot, and the log end that a clean stop or a start recorded.
 //! - The voter set in a damaged log does not decide whether there are other voters (`peers`).
 //! - A lost vote is no reason to refuse the directory: Raft recovers from that loss (`vote`).
 //! - A snapshot ahead of the log replaces it only if a leader can have sent it (`takeover`).
@@ -92,7 +93,8 @@ pub struct OpenOptions {
 pub struct RepairOptions {
     /// Whether the config names other controllers. The voter set on disk may name some, too.
     pub has_peers: bool,
-    /// Whether the config names a controller that cannot be this node under another address.
+    /// Whether the config names a controller that is definitely another node, and cannot just be
+    /// another address of this node.
     pub has_certain_peers: bool,
     /// `--accept-lost-log`: the operator accepts that damaged records are lost.
     pub accept_lost_log: bool,
@@ -104,7 +106,7 @@ impl OpenOptions {
     /// Plans the recovery of a start, after a repair if one is needed. `is_metadata_missing` says
     /// that the node was formatted, but has neither a log nor a checkpoint.
     pub(crate) fn plan(&self, is_metadata_missing: bool) -> Result<RecoveryPlan> {
-        let context = ExamineOptions {
+        let examine_options = ExamineOptions {
             node_id: self.node_id,
             cluster_id: Some(&self.cluster_id),
             repair: self.repair,
@@ -113,11 +115,11 @@ impl OpenOptions {
 
         // A crash may have interrupted the repair of an earlier start.
         aside::finish_replacement(&self.dir)?;
-        let mut plan = examine(&self.dir, context)?;
+        let mut plan = examine(&self.dir, examine_options)?;
         if let Some(choice) = self.repair.keep_history
             && plan.apply_history_choice(choice)?
         {
-            plan = examine(&self.dir, context)?;
+            plan = examine(&self.dir, examine_options)?;
         }
 
         // Repair only if that removes every reason to refuse the directory. Otherwise leave the
@@ -137,11 +139,11 @@ impl OpenOptions {
             warn!("{warning}");
         }
         plan.repair()?;
-        examine(&self.dir, context)?.accept(self.repair)
+        examine(&self.dir, examine_options)?.accept(self.repair)
     }
 
-    /// Whether this start may drop damaged records: other controllers can replace them, or the
-    /// operator accepts the loss.
+    /// Whether this start may drop damaged records. It may if other controllers can send them
+    /// again, or if the operator accepts the loss.
     fn may_repair(&self, plan: &RecoveryPlan) -> Result<bool> {
         if plan.has_peers(self.repair) {
             return Ok(true);
@@ -150,7 +152,8 @@ impl OpenOptions {
             return Ok(false);
         }
 
-        // No other node can send the metadata, so some of it must be left on this one.
+        // No other node can send the metadata, so this node must still have a snapshot or the start
+        // of the log to continue from.
         let has_log_from_zero = plan.log.start == Offset::ZERO && plan.log.batches > 0;
         if has_log_from_zero || plan.has_bootstrap || plan.valid_snapshot()?.is_some() {
             return Ok(true);
@@ -172,7 +175,8 @@ pub(crate) struct ExamineOptions<'a> {
     /// Whether another process may be writing to the directory. False at a start, which holds the
     /// lock.
     pub(crate) is_in_use: bool,
-    /// Whether to read all snapshots, instead of stopping at the newest valid one.
+    /// Whether to read all snapshots, instead of only those from the newest down to the first valid
+    /// one.
     pub(crate) read_all: bool,
     pub(crate) repair: RepairOptions,
 }
@@ -188,8 +192,8 @@ pub(crate) struct RecoveryPlan {
     /// The content of `leader-epoch-checkpoint`.
     pub(crate) epochs: Option<Vec<(Epoch, Offset)>>,
     pub(crate) vote: StoredVote,
-    /// The snapshot that is ahead of the log, if any. The start empties the log and continues it
-    /// from there.
+    /// The snapshot that is ahead of the log, if any. The start drops the log and begins a new one
+    /// at this snapshot's end.
     pub(crate) restart_at: Option<OffsetAndEpoch>,
     /// Files that the start deletes, such as temporary files and obsolete snapshots.
     pub(crate) leftovers: Vec<PathBuf>,
@@ -203,28 +207,29 @@ pub(crate) struct RecoveryPlan {
     snapshot_control: Option<(Offset, Vec<ControlRecord>)>,
     has_partition_metadata: bool,
     node_id: Option<NodeId>,
-    /// The voters in `kraftd-voters`. The file is read only while the node lacks records that it
-    /// lost.
+    /// The voters that an earlier repair saved in `kraftd-voters`. The file is read only until the
+    /// node has recovered the records that it lost.
     former_voters: Vec<VoterNode>,
     /// The content of `kraftd-origin`. The file is read only while the log has no records.
     origin: Option<LogOrigin>,
 }
 
 /// Reads the directory and plans its recovery.
-pub(crate) fn examine(dir: &Path, context: ExamineOptions<'_>) -> Result<RecoveryPlan> {
+pub(crate) fn examine(dir: &Path, examine_options: ExamineOptions<'_>) -> Result<RecoveryPlan> {
     // Another process may be writing. These two files lag behind the log, so they are read first:
     // otherwise they could name records that the log did not have when it was read.
-    let mark = commit_file::read(&dir.join(COMMIT_FILE));
+    let commit_mark = commit_file::read(&dir.join(COMMIT_FILE));
     let epochs = epoch_checkpoint::read(&dir.join(EPOCH_CHECKPOINT_FILE));
     let source = Source::open_partition(dir)?;
-    let mut log = ScannedLog::read(&source, context.is_in_use)?;
+    let mut log = ScannedLog::read(&source, examine_options.is_in_use)?;
 
     let mut findings = Vec::new();
     let has_partition_metadata = check_files(&source, &mut findings)?;
 
-    // The repair also replaces these two files, so it removes damage in them.
+    // A repair replaces `kraftd-commit` and `leader-epoch-checkpoint` too, so damage in their
+    // content is repairable.
     let first_new_finding = findings.len();
-    let mark = content_or_finding(&mut findings, "commit-mark", mark)?.flatten();
+    let commit_mark = content_or_finding(&mut findings, "commit-mark", commit_mark)?.flatten();
     let epochs = content_or_finding(&mut findings, "epochs", epochs)?.flatten();
     for finding in &mut findings[first_new_finding..] {
         finding.is_repairable =
@@ -233,13 +238,13 @@ pub(crate) fn examine(dir: &Path, context: ExamineOptions<'_>) -> Result<Recover
 
     let mut vote_findings = Vec::new();
     let mut plan = RecoveryPlan {
-        commit_mark: mark,
+        commit_mark,
         epochs,
-        // A node stores a new epoch before it has records of that epoch, so the vote is read after
-        // the log.
+        // Read the vote after the log. A running node stores a new epoch before it appends records
+        // of that epoch, so in this order the vote never looks older than the log.
         vote: StoredVote::read(&source, &log, &mut vote_findings)?,
         has_partition_metadata,
-        node_id: context.node_id,
+        node_id: examine_options.node_id,
         former_voters: Vec::new(),
         origin: None,
         restart_at: None,
@@ -253,33 +258,34 @@ pub(crate) fn examine(dir: &Path, context: ExamineOptions<'_>) -> Result<Recover
         log: ScannedLog::default(),
     };
 
-    plan.check_cluster(context.cluster_id);
+    plan.check_cluster(examine_options.cluster_id);
     plan.check_presence();
     plan.findings.append(&mut log.findings);
     plan.log = log;
 
-    let newest = plan.check_snapshots(context.read_all)?;
-    if let Some((id, summary)) = &newest {
-        plan.check_restart(*id, summary, context.node_id);
+    let newest_snapshot = plan.check_snapshots(examine_options.read_all)?;
+    if let Some((id, summary)) = &newest_snapshot {
+        plan.check_restart(*id, summary, examine_options.node_id);
     }
 
     if LossSeverity::from(plan.vote.state.loss) == LossSeverity::Lost {
-        let read = voters_file::read(&plan.path(VOTERS_FILE));
+        let voters_result = voters_file::read(&plan.path(VOTERS_FILE));
         plan.former_voters =
-            content_or_finding(&mut vote_findings, "file", read)?.unwrap_or_default();
+            content_or_finding(&mut vote_findings, "file", voters_result)?.unwrap_or_default();
     }
     if plan.log.batches == 0 {
         plan.origin =
             content_or_finding(&mut vote_findings, "file", LogOrigin::read(dir))?.flatten();
     }
 
-    // Of equally serious refusals, a start reports the first. So those about the end of the log are
-    // put before those about the vote and the bootstrap snapshot.
+    // Among equally serious findings, a refused start reports the first in the list. So put the
+    // findings about the end of the log before the findings about the vote and the bootstrap
+    // snapshot.
     let first_new_finding = plan.findings.len();
-    let newest_id = newest.as_ref().map(|(id, _)| *id);
-    plan.select_files(newest)?;
+    let newest_snapshot_id = newest_snapshot.as_ref().map(|(id, _)| *id);
+    plan.select_files(newest_snapshot)?;
     let mut bootstrap_findings = plan.findings.split_off(first_new_finding);
-    plan.check_end(newest_id, context.repair);
+    plan.check_end(newest_snapshot_id, examine_options.repair);
     plan.findings.append(&mut vote_findings);
     plan.findings.append(&mut bootstrap_findings);
 
@@ -297,24 +303,25 @@ fn check_files(source: &Source, findings: &mut Vec<Finding>) -> Result<bool> {
     findings.extend(unusable.map(|fault| Finding::from_fault("file", fault)));
 
     let path = source.dir.join(PARTITION_METADATA_FILE);
-    let exists = content_or_finding(
+    let file_exists = content_or_finding(
         findings,
         "partition-metadata",
         partition_metadata::check(&path),
     )?;
-    if exists == Some(false) && source.has_records() {
+    if file_exists == Some(false) && source.has_records() {
         let what = format!("{} is missing; the next start writes it.", path.display());
         findings.push(Finding::note("partition-metadata", &path, what));
     }
-    Ok(exists == Some(true))
+    Ok(file_exists == Some(true))
 }
 
 impl RecoveryPlan {
     /// Returns the plan if a start may carry it out, and logs the findings that do not prevent it.
     ///
     /// # Errors
-    /// The first finding that prevents the start. One that no repair removes takes precedence. If
-    /// the error offers `--accept-lost-log`, it names all findings that the option waives.
+    /// The first finding that prevents the start, preferring a finding that no repair can fix. If
+    /// the message offers `--accept-lost-log`, it lists all the damage that this option would
+    /// accept.
     pub(crate) fn accept(self, options: RepairOptions) -> Result<Self> {
         let refusals =
             (self.findings.iter()).filter_map(|finding| Some((finding, finding.refusal?)));
@@ -350,9 +357,10 @@ impl RecoveryPlan {
     /// The control records of the log after the newest snapshot.
     fn control_after_snapshot(&self) -> impl DoubleEndedIterator<Item = &ControlRecord> {
         let snapshot_last_offset = self.snapshot_control.as_ref().map(|(offset, _)| *offset);
-        let later = self.log.control.iter();
-        let later = later.filter(move |(offset, _)| Some(*offset) > snapshot_last_offset);
-        later.map(|(_, record)| record)
+        let later_records = self.log.control.iter();
+        let later_records =
+            later_records.filter(move |(offset, _)| Some(*offset) > snapshot_last_offset);
+        later_records.map(|(_, record)| record)
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -393,8 +401,9 @@ impl RecoveryPlan {
         atomic::sync_path(dir.parent().unwrap_or(dir))
     }
 
-    /// Warns if `meta.properties` has another cluster id than `kraftd-commit`. Like the Java
-    /// controller, a start accepts that: it is how operators give a copy of a cluster its own id.
+    /// Warns if the cluster id in `meta.properties` differs from the id in `kraftd-commit`. Like
+    /// the Java controller, kraftd still starts, because operators edit that file to give a cloned
+    /// cluster its own id.
     fn check_cluster(&mut self, cluster_id: Option<&str>) {
         if let (Some(mark), Some(id)) = (&self.commit_mark, cluster_id)
             && mark.cluster_id != id
@@ -430,16 +439,20 @@ impl RecoveryPlan {
     }
 
     /// Decides which snapshots are usable, and returns the newest of them.
-    fn check_snapshots(&mut self, read_all: bool) -> Result<Option<(OffsetAndEpoch, Summary)>> {
-        let selected = SnapshotSelection::select(&self.source, &self.log, read_all)?;
-        self.findings.extend(selected.findings);
-        self.snapshots = selected.ids;
-        self.rejected_snapshots = selected.rejected;
-        Ok(self.snapshots.last().copied().zip(selected.newest))
+    fn check_snapshots(
+        &mut self,
+        read_all_snapshots: bool,
+    ) -> Result<Option<(OffsetAndEpoch, Summary)>> {
+        let selection = SnapshotSelection::select(&self.source, &self.log, read_all_snapshots)?;
+        self.findings.extend(selection.findings);
+        self.snapshots = selection.ids;
+        self.rejected_snapshots = selection.rejected;
+        Ok(self.snapshots.last().copied().zip(selection.newest))
     }
 
-    /// Plans a restart of the log at the newest snapshot if that is ahead of the log. If no leader
-    /// can have sent such a snapshot, adds a refusal instead.
+    /// If the newest snapshot `id` is ahead of the log, plans to drop the log and continue from
+    /// that snapshot. If the snapshot cannot have been fetched from a leader, adds a finding that
+    /// refuses the start instead.
     fn check_restart(&mut self, id: OffsetAndEpoch, summary: &Summary, node_id: Option<NodeId>) {
         let log = &self.log;
         // A node fsyncs its log before it fetches a snapshot. So a torn tail before the end of the
@@ -503,40 +516,46 @@ impl RecoveryPlan {
 
     /// Checks that the log reaches every offset that is known to have been durable, and that its
     /// record at the commit offset has the committed epoch.
-    fn check_end(&mut self, newest: Option<OffsetAndEpoch>, options: RepairOptions) {
-        // Without a restart of the log, a gap before the last segment has no excuse.
+    fn check_end(&mut self, newest_snapshot: Option<OffsetAndEpoch>, options: RepairOptions) {
+        // A gap before the empty last segment is harmless only if the log is about to be replaced
+        // by a snapshot. Otherwise report it.
         if self.restart_at.is_none() {
             self.findings.extend(self.log.restart_gap.take());
         }
 
-        let Some(last) = self.log.segments.last() else {
+        let Some(last_segment) = self.log.segments.last() else {
             return;
         };
-        let path = log_path(&self.source.dir, last.base);
+        let path = log_path(&self.source.dir, last_segment.base);
         let end = self.restart_at.map_or(self.log.end, |id| id.offset);
 
-        // If the Java controller wrote the log, nothing shows how much was committed. So the
-        // unreadable end may have held the records that added other voters.
+        // If the Java controller wrote the log, no file shows how much was committed. An unreadable
+        // end may then have held committed records that added other voters.
         let is_commit_unknown =
             self.log.torn_tail.is_some() && !self.source.listing.has_current_commit;
-        let hidden_voters = (is_commit_unknown && self.log_omits_known_peers(options))
+        let lost_voters_evidence = (is_commit_unknown && self.log_omits_known_peers(options))
             .then(|| "the lost records may have added other controllers as voters".to_owned());
 
-        if let Some(evidence) = self.evidence_of_lost_records(end, newest).or(hidden_voters) {
-            // What looked like a torn tail is damage, so its finding becomes a refusal.
+        if let Some(evidence) = self
+            .evidence_of_lost_records(end, newest_snapshot)
+            .or(lost_voters_evidence)
+        {
+            // Durable records are missing. If the log end was reported as a harmless torn tail,
+            // turn that finding into damage, which prevents the start.
             let mut findings = self.findings.iter_mut();
             if let Some(what) = &self.log.tail_damage
-                && let Some(tail) = findings.rfind(|finding| finding.check == TAIL_CHECK)
+                && let Some(tail_finding) = findings.rfind(|finding| finding.check == TAIL_CHECK)
             {
-                tail.severity = Severity::Rot;
-                tail.what = format!("{what}, but {evidence}: this is damage, not a torn tail.");
-                *tail = tail.clone().repairable();
+                tail_finding.severity = Severity::Rot;
+                tail_finding.what =
+                    format!("{what}, but {evidence}: this is damage, not a torn tail.");
+                *tail_finding = tail_finding.clone().repairable();
                 return;
             }
 
             let what = format!("{} ends at offset {end}, but {evidence}.", path.display());
             let finding = Finding::damage(TAIL_CHECK, &path, what);
-            self.findings.push(finding.at(last.bytes, end));
+            self.findings.push(finding.at(last_segment.bytes, end));
         } else if let (Some(mark), None) = (&self.commit_mark, self.restart_at)
             && let Some(epoch) = self.log.epoch_before(mark.commit.offset)
             && epoch != mark.commit.epoch
@@ -552,15 +571,17 @@ impl RecoveryPlan {
         }
     }
 
-    /// The evidence that the log once had records at or after `end`, as a clause for a message.
-    /// `None` if there is no such evidence.
+    /// Returns text for an error message that says why the log must once have had records at or
+    /// after `end`. `None` if there is no such evidence.
     fn evidence_of_lost_records(
         &self,
         end: Offset,
-        newest: Option<OffsetAndEpoch>,
+        newest_snapshot: Option<OffsetAndEpoch>,
     ) -> Option<String> {
         let log = &self.log;
-        if let Some(id) = newest.filter(|id| log.torn_tail.is_some() && id.offset > log.end) {
+        if let Some(id) =
+            newest_snapshot.filter(|id| log.torn_tail.is_some() && id.offset > log.end)
+        {
             return Some(format!(
                 "{} shows that everything below offset {} was committed",
                 checkpoint_name(id),
@@ -573,20 +594,23 @@ impl RecoveryPlan {
             return Some(format!("everything below offset {commit} was committed"));
         }
 
-        let closed = self.source.listing.producer_snapshot_offsets.last();
-        // A log that a snapshot replaces can be longer than the snapshot, so compare with both
-        // ends.
-        if let Some(closed) = closed.filter(|closed| **closed > end.max(log.end)) {
+        let recorded_end = self.source.listing.producer_snapshot_offsets.last();
+        // If a snapshot is about to replace the log, `end` is the snapshot's end, and the old log
+        // can reach further. Records are missing only if the recorded end is beyond both.
+        if let Some(recorded_end) =
+            recorded_end.filter(|recorded_end| **recorded_end > end.max(log.end))
+        {
             return Some(format!(
-                "the log was closed cleanly at offset {closed}, or had reached that offset at an \
-                 earlier start"
+                "the log was closed cleanly at offset {recorded_end}, or had reached that offset \
+                 at an earlier start"
             ));
         }
 
         // If the log has no records, only `leader-epoch-checkpoint` can show that it once had some.
         let (epoch, start) = *self.epochs.as_ref()?.last()?;
         let had_records = match self.restart_at {
-            // An earlier restart of the log may have left it empty at `start`, which is no loss.
+            // If a snapshot replaced the log before, the log may simply still be empty at `start`.
+            // Nothing is lost then.
             Some(_) => start > log.start || log.start == Offset::ZERO,
             None => start > log.end,
         };
@@ -597,8 +621,9 @@ impl RecoveryPlan {
 
     /// Selects the snapshots to keep, and stores the control records of the newest. Snapshots that
     /// end before the log starts, and an empty bootstrap snapshot, become leftovers.
-    fn select_files(&mut self, newest: Option<(OffsetAndEpoch, Summary)>) -> Result<()> {
-        self.snapshot_control = newest.map(|(id, summary)| (id.offset.prev(), summary.control));
+    fn select_files(&mut self, newest_snapshot: Option<(OffsetAndEpoch, Summary)>) -> Result<()> {
+        self.snapshot_control =
+            newest_snapshot.map(|(id, summary)| (id.offset.prev(), summary.control));
         let start = self.restart_at.map_or(self.log.start, |id| id.offset);
         self.snapshots
             .retain(|id| id.offset >= start && Some(*id) >= self.restart_at);

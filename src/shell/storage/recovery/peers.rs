@@ -1,6 +1,6 @@
-//! Decides whether a node with a damaged log has other voters. The voter set before the damage is
-//! not enough for that: if a quorum has grown from one voter, the start of the log names only that
-//! one.
+//! Decides whether a node with a damaged log has other voters. The last voter set before the damage
+//! is not enough to decide that: if the quorum began with this node alone, the early log names no
+//! other voter.
 
 use kraftd_core::raft::{ControlRecord, VoterNode};
 use kraftd_core::types::{NodeId, ReplicaKey, Uuid};
@@ -16,25 +16,27 @@ impl RecoveryPlan {
         };
         let has_other_node =
             |nodes: &[VoterNode]| nodes.iter().any(|voter| voter.key.id != local_id);
-        let newest = last_voter_set(self.log.control_in_torn_tail.iter()).or_else(|| self.voters());
-        let mut known = newest.unwrap_or_default().to_vec();
+        let newest_voter_set =
+            last_voter_set(self.log.control_in_torn_tail.iter()).or_else(|| self.voters());
+        let mut voters = newest_voter_set.unwrap_or_default().to_vec();
 
         // An earlier repair saved the voters before it moved away the log that named them.
-        if !has_other_node(&known) && !self.former_voters.is_empty() {
+        if !has_other_node(&voters) && !self.former_voters.is_empty() {
             return self.former_voters.clone();
         }
 
-        // The VotersRecord may be lost, but leaders and candidates were voters too.
-        let is_dynamic = newest.is_some() || self.vote.state.kraft_version > 0;
-        if !has_other_node(&known) && is_dynamic {
+        // The VotersRecord that added other nodes may be lost. But any node that was a leader or
+        // got this node's vote, and any node in a LeaderChange record, was a voter too.
+        let is_dynamic = newest_voter_set.is_some() || self.vote.state.kraft_version > 0;
+        if !has_other_node(&voters) && is_dynamic {
             for id in self.ids_from_elections().chain([local_id]) {
-                if known.iter().all(|voter| voter.key.id != id) {
-                    known.push(voter_without_address(id));
+                if voters.iter().all(|voter| voter.key.id != id) {
+                    voters.push(voter_without_address(id));
                 }
             }
         }
-        if has_other_node(&known) {
-            known
+        if has_other_node(&voters) {
+            voters
         } else {
             Vec::new()
         }
@@ -44,7 +46,7 @@ impl RecoveryPlan {
     /// set.
     fn ids_from_elections(&self) -> impl Iterator<Item = NodeId> {
         let states = self.vote.quorum_state_file.iter().chain([&self.vote.state]);
-        let elected = states.flat_map(|state| {
+        let leader_and_voted_ids = states.flat_map(|state| {
             state
                 .leader
                 .into_iter()
@@ -54,32 +56,35 @@ impl RecoveryPlan {
         let records = self
             .control_after_snapshot()
             .chain(&self.log.control_in_torn_tail);
-        let later = records.rev();
-        let later = later.take_while(|record| !matches!(record, ControlRecord::Voters(_)));
-        elected.chain(later.flat_map(|record| match record {
+        let records_after_voter_set = records.rev();
+        let records_after_voter_set = records_after_voter_set
+            .take_while(|record| !matches!(record, ControlRecord::Voters(_)));
+        leader_and_voted_ids.chain(records_after_voter_set.flat_map(|record| match record {
             ControlRecord::LeaderChange { voters, .. } => voters.clone(),
             ControlRecord::KraftVersion(_) | ControlRecord::Voters(_) => Vec::new(),
         }))
     }
 
     fn is_only_voter_of_log(&self) -> bool {
-        let is_local = |only: &VoterNode| Some(only.key.id) == self.node_id;
-        matches!(self.voters(), Some([only]) if is_local(only)) && self.source.has_records()
+        let is_local = |voter: &VoterNode| Some(voter.key.id) == self.node_id;
+        matches!(self.voters(), Some([voter]) if is_local(voter)) && self.source.has_records()
     }
 
-    /// Whether other controllers can replace damaged records.
+    /// Whether the quorum has other controllers, from which this node can fetch damaged records
+    /// again.
     pub(super) fn has_peers(&self, options: RepairOptions) -> bool {
-        // If the log names only this node, an address in the config may just be another name for
-        // it.
-        let is_configured = if self.is_only_voter_of_log() {
+        // If the log names this node as the only voter, an address in the config may just be an
+        // alias of this node, so require one that definitely is not.
+        let has_configured_peers = if self.is_only_voter_of_log() {
             options.has_certain_peers
         } else {
             options.has_peers
         };
-        is_configured || self.known_voters().len() > 1
+        has_configured_peers || self.known_voters().len() > 1
     }
 
-    /// Whether the log makes this node the only voter, although it knows of other controllers.
+    /// Whether the log names this node as the only voter, although the config or other files name
+    /// other controllers.
     pub(super) fn log_omits_known_peers(&self, options: RepairOptions) -> bool {
         self.is_only_voter_of_log() && self.has_peers(options)
     }

@@ -1,10 +1,11 @@
 //! Checks that a log directory has both `meta.properties` and the metadata, as `format` leaves it.
 //!
-//! `kafka-storage format` and `kraftd format` write the first records of a controller: 3.9 to 4.3
-//! to `bootstrap.checkpoint` in the metadata log directory, 4.4 and kraftd to the checkpoint 0-0 in
-//! the partition's directory (KIP-1170). A formatted directory with neither of them, no log and no
-//! later checkpoint lost its metadata: a volume is not mounted, or the directory was deleted or
-//! emptied. Only other voters can replace it.
+//! `kafka-storage format` and `kraftd format` write a controller's bootstrap records. Kafka 3.9 to
+//! 4.3 write them to `bootstrap.checkpoint` in the metadata log directory. Kafka 4.4 and kraftd
+//! write them to the checkpoint with offset 0 and epoch 0 in the partition's directory (KIP-1170).
+//! A formatted directory without either file, without a log and without a later checkpoint has lost
+//! its metadata: a volume is not mounted, or the directory was deleted or emptied. Only other
+//! voters can replace that metadata.
 
 use std::path::{Path, PathBuf};
 
@@ -20,66 +21,70 @@ use crate::storage::misplaced::{self, is_formatted};
 use crate::storage::reader::Source;
 use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 
-/// Refuses to format a log directory without `meta.properties` that contains the metadata of a
-/// cluster, unless that is the cluster `cluster_id`.
+/// Checks a log directory that has no `meta.properties`, before it is formatted. Fails if the
+/// directory already contains metadata, unless that metadata belongs to the cluster `cluster_id`.
 pub fn check_unformatted(root: &Path, cluster_id: Option<&str>) -> Result<()> {
-    let partition = root.join(PARTITION_DIR);
-    if !Source::open_partition(&partition)?.has_records() {
+    let partition_dir = root.join(PARTITION_DIR);
+    if !Source::open_partition(&partition_dir)?.has_records() {
         return Ok(());
     }
     // An unreadable `kraftd-commit` counts as missing: the cluster id is then unknown.
-    let mark = commit_file::read(&partition.join(COMMIT_FILE)).unwrap_or_default();
+    let mark = commit_file::read(&partition_dir.join(COMMIT_FILE)).unwrap_or_default();
     let stored_id = mark.map(|mark| mark.cluster_id);
     if stored_id.is_some() && stored_id.as_deref() == cluster_id {
         return Ok(());
     }
 
-    let owner = stored_id.map_or_else(
+    let cluster_text = stored_id.map_or_else(
         || "a cluster with an unknown id".to_owned(),
         |id| format!("the cluster {id}"),
     );
-    let mismatch = cluster_id.map_or_else(String::new, |id| format!(" and not of {id}"));
+    let mismatch_text = cluster_id.map_or_else(String::new, |id| format!(" and not of {id}"));
     let path = root.join(META_PROPERTIES_FILE);
-    let partition = partition.display();
+    let partition = partition_dir.display();
     let message = format!(
-        "{} is missing, but {partition} contains metadata of {owner}{mismatch}: put the file back \
-         from a backup, or run `kraftd format -g` with the id of that cluster. To start with an \
-         empty directory, move {partition} away first.",
+        "{} is missing, but {partition} contains metadata of {cluster_text}{mismatch_text}: put \
+         the file back from a backup, or run `kraftd format -g` with the id of that cluster. To \
+         start with an empty directory, move {partition} away first.",
         path.display()
     );
     Err(StorageFault::new(FaultKind::Identity, &path, message))
 }
 
-/// Checks that no directory in which the node would start empty is configured one level above or
-/// below its data (`misplaced::check`).
+/// Checks each configured directory in which the node would start empty. Fails if a formatted log
+/// directory lies inside or directly above it, because the config then probably names the wrong
+/// level (`misplaced::check`).
 ///
 /// # Errors
 /// For the first directory whose data may be in its parent or in a subdirectory.
 pub fn check_placement(metadata_log_dir: &Path, log_dirs: &[PathBuf]) -> Result<()> {
-    let others = log_dirs.iter().map(PathBuf::as_path);
-    let all_dirs = Vec::from_iter([metadata_log_dir].into_iter().chain(others));
+    let log_dir_paths = log_dirs.iter().map(PathBuf::as_path);
+    let all_dirs = Vec::from_iter([metadata_log_dir].into_iter().chain(log_dir_paths));
     let log = Source::open_partition(&metadata_log_dir.join(PARTITION_DIR));
-    let is_new = log.is_ok_and(|log| !log.has_records());
+    let has_no_records = log.is_ok_and(|log| !log.has_records());
 
-    let mut empty_dirs =
-        (all_dirs.iter()).filter(|dir| !is_formatted(dir) || is_new && **dir == metadata_log_dir);
+    let mut empty_dirs = (all_dirs.iter())
+        .filter(|dir| !is_formatted(dir) || has_no_records && **dir == metadata_log_dir);
     empty_dirs.try_for_each(|dir| misplaced::check(dir, &all_dirs))
 }
 
-/// The path of the empty marker file which shows that a node has started on a directory with
-/// `bootstrap.checkpoint`. The name contains the directory id, so the marker does not outlast a new
-/// format.
+/// The path of an empty marker file. The file shows that a node has already started on a directory
+/// with `bootstrap.checkpoint`. Its name contains the directory id, so an old marker is ignored
+/// after the directory is formatted again.
 fn started_marker_path(root: &Path) -> Option<PathBuf> {
     let meta = MetaProperties::read(&root.join(META_PROPERTIES_FILE)).ok()??;
     Some(root.join(format!(".kraftd-started-{}", base64url(meta.directory_id?))))
 }
 
-/// Creates the marker file, once the directory has a log. From then on, `bootstrap.checkpoint`
-/// alone no longer counts as the node's metadata.
+/// Creates the `.kraftd-started-*` marker file if the directory has `bootstrap.checkpoint`. Call
+/// this once the directory has a log. From then on, a missing log counts as lost metadata rather
+/// than as a freshly formatted node.
 pub(crate) fn mark_started(root: &Path) -> Result<()> {
     match started_marker_path(root) {
-        Some(marker) if fs::exists(&root.join(BOOTSTRAP_FILE)) && !fs::exists(&marker) => {
-            atomic::replace(&marker, b"")
+        Some(marker_path)
+            if fs::exists(&root.join(BOOTSTRAP_FILE)) && !fs::exists(&marker_path) =>
+        {
+            atomic::replace(&marker_path, b"")
         }
         _ => Ok(()),
     }
@@ -90,8 +95,8 @@ pub(crate) fn mark_started(root: &Path) -> Result<()> {
 /// # Errors
 /// `Missing` when there is neither a log nor a checkpoint nor `bootstrap.checkpoint`.
 pub(crate) fn check_metadata(root: &Path) -> Result<()> {
-    let partition = root.join(PARTITION_DIR);
-    let source = Source::open_partition(&partition)?;
+    let partition_dir = root.join(PARTITION_DIR);
+    let source = Source::open_partition(&partition_dir)?;
 
     // A crash can leave an empty bootstrap snapshot, which holds no metadata.
     let mut checkpoints = source.checkpoints.iter();
@@ -103,12 +108,12 @@ pub(crate) fn check_metadata(root: &Path) -> Result<()> {
 
     // Releases up to 4.3 can format a node with nothing but `bootstrap.checkpoint`.
     if fs::exists(&root.join(BOOTSTRAP_FILE))
-        && !started_marker_path(root).is_some_and(|marker| fs::exists(&marker))
+        && !started_marker_path(root).is_some_and(|marker_path| fs::exists(&marker_path))
     {
         return Ok(());
     }
 
-    let problem = if fs::exists(&partition) {
+    let problem = if fs::exists(&partition_dir) {
         "has no log segment (*.log) and no checkpoint (*.checkpoint)"
     } else {
         "is missing"
@@ -118,10 +123,10 @@ pub(crate) fn check_metadata(root: &Path) -> Result<()> {
     let what = format!(
         "{} {problem}, although {} shows that this node was formatted: the metadata and this \
          node's vote are lost",
-        partition.display(),
+        partition_dir.display(),
         root.join(META_PROPERTIES_FILE).display()
     );
-    let fault = StorageFault::from_clause(FaultKind::Missing, &partition, &what);
+    let fault = StorageFault::from_clause(FaultKind::Missing, &partition_dir, &what);
     Err(fault.with_help_sentence(help))
 }
 

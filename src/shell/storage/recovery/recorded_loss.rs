@@ -1,4 +1,5 @@
-//! The loss that a node recorded in `kraftd-vote`, for the commands that read its directory.
+//! Reads from `kraftd-vote` whether a node has lost its vote or records, for the commands that
+//! inspect its directory.
 //!
 //! A start moves damaged files away. After that, only `kraftd-vote` shows that records are missing.
 
@@ -11,9 +12,9 @@ use crate::storage::formats::vote_file::{self, VOTE_FILE};
 /// A loss of the vote or of records, from which the node has not yet recovered.
 #[derive(Debug)]
 pub struct RecordedLoss {
-    /// Whether the log may lack records that the node acknowledged. If not, the log is a state that
-    /// the node once had: a lost vote changes no record, and a copied directory is merely old, like
-    /// any backup.
+    /// Whether the log may lack records that the node acknowledged. False if only the vote was
+    /// lost, or if the directory is a copy: the log is then exactly as the node had it at some
+    /// point.
     pub lacks_records: bool,
     /// The description of the loss, in one sentence without a full stop.
     pub what: String,
@@ -39,11 +40,11 @@ impl RecordedLoss {
             Ok(Some(_)) | Err(_) => return Err(UnreadableVoteFile { path }),
         };
 
-        // Each node of a new cluster starts empty, so that counts as a loss only once the log has
-        // records.
+        // `Loss::Empty` means that the node started with an empty directory, as every node of a new
+        // cluster does. So report it only once the log has records.
         let loss = loss.filter(|loss| *loss != Loss::Empty || has_records);
         Ok(loss.map(|loss| {
-            let (lacks_records, fact) = match loss {
+            let (lacks_records, status_text) = match loss {
                 Loss::Records(..) | Loss::VoteAndRecords | Loss::Empty => (
                     true,
                     "has not finished its recovery, so committed records may be missing",
@@ -52,7 +53,10 @@ impl RecordedLoss {
             };
             Self {
                 lacks_records,
-                what: format!("{} shows that this node {fact}: {loss}", path.display()),
+                what: format!(
+                    "{} shows that this node {status_text}: {loss}",
+                    path.display()
+                ),
             }
         }))
     }

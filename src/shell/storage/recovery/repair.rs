@@ -37,13 +37,15 @@ impl RecoveryPlan {
         self.record_loss(Loss::Records(epoch, end))?;
 
         let kept_snapshot = self.valid_snapshot()?.unwrap_or(OffsetAndEpoch::BOOTSTRAP);
-        // If the process crashes here, the next start deletes the copy because of its name.
-        let temporary = log_path(dir, kept_snapshot.offset).with_extension("repair.deleted");
-        let end = self.copy_valid_batches(kept_snapshot, &temporary)?;
+        // The name ends with `.deleted`, so if the process crashes here, the next start deletes the
+        // file.
+        let kept_batches_path =
+            log_path(dir, kept_snapshot.offset).with_extension("repair.deleted");
+        let end = self.copy_valid_batches(kept_snapshot, &kept_batches_path)?;
 
         let files = self.damaged_files(kept_snapshot);
-        let number = aside::first_unused_number(dir);
-        let aside_dir = aside::path(dir, number);
+        let repair_number = aside::first_unused_number(dir);
+        let aside_dir = aside::path(dir, repair_number);
         if !files.is_empty() {
             aside::link_or_copy_into(&aside_dir, &files)?;
             tracing::warn!(
@@ -52,7 +54,7 @@ impl RecoveryPlan {
                 aside_dir.display()
             );
         }
-        aside::replace_with(dir, number, &temporary, kept_snapshot.offset)
+        aside::replace_with(dir, repair_number, &kept_batches_path, kept_snapshot.offset)
     }
 
     /// Records a loss durably in `kraftd-vote`. The known voters are saved first, because the log
@@ -78,7 +80,8 @@ impl RecoveryPlan {
                 .iter()
                 .all(|file| file.offset() <= log.end);
 
-        // No checksum covers the offset and epoch of a batch, but a second batch confirms them.
+        // The checksum of a batch does not cover its offset and epoch. Trust the last batch's
+        // values only if they are consistent with a valid batch directly before it.
         let is_end_confirmed = has_intact_tail && log.consecutive_valid_batches >= 2;
         if let Some(epoch) = log.last_epoch()
             && is_end_confirmed
@@ -93,7 +96,7 @@ impl RecoveryPlan {
         findings.any(|finding| finding.path == path && finding.is_repairable)
     }
 
-    /// The newest snapshot that is intact and contradicts nothing.
+    /// The newest snapshot that is intact and consistent with the log.
     pub(super) fn valid_snapshot(&self) -> Result<Option<OffsetAndEpoch>> {
         for file in self.source.checkpoints.iter().rev() {
             if let Some(id) = file.id().filter(|id| self.snapshots.contains(id))
@@ -107,31 +110,32 @@ impl RecoveryPlan {
     }
 
     /// Copies the valid batches that follow `snapshot` to the file `target`, up to the first
-    /// damage, and returns the end offset of the copy. A control batch can begin a new epoch, which
-    /// no checksum covers, so it is copied only if a later data batch confirms the epoch.
+    /// damage, and returns the end offset of the copy. A control batch can begin a new epoch, and
+    /// the checksum does not cover the epoch. So a control batch is copied only if a later data
+    /// batch confirms its epoch.
     fn copy_valid_batches(&self, snapshot: OffsetAndEpoch, target: &Path) -> Result<Offset> {
         let file = File::create(target).context("create", target)?;
         let mut writer = BufWriter::new(file);
         let mut scanned_end = snapshot;
         let mut copied_end = snapshot.offset;
         let mut bytes = 0;
-        let mut unconfirmed: Vec<Batch> = Vec::new();
+        let mut unconfirmed_batches: Vec<Batch> = Vec::new();
 
         for item in self.source.walk_log() {
             let (segment, Item::Batch { position, batch }) = item? else {
                 continue;
             };
-            let mut damage = self.findings.iter().filter(|finding| finding.is_repairable);
+            let mut damage_findings = self.findings.iter().filter(|finding| finding.is_repairable);
             let has_valid_epoch = batch.epoch() == scanned_end.epoch
                 || batch.is_control() && batch.epoch() > scanned_end.epoch;
             let continues_copy = batch.base_offset() == scanned_end.offset
                 && has_valid_epoch
-                && !damage.any(|finding| {
+                && !damage_findings.any(|finding| {
                     finding.path == segment.path && finding.position == Some(position)
                 });
 
-            // Skip everything up to the first batch after the snapshot. From there, any break ends
-            // the copy.
+            // Skip everything up to the first batch after the snapshot. After that, the first batch
+            // that does not continue the copy ends it.
             if !continues_copy && scanned_end == snapshot {
                 continue;
             }
@@ -143,9 +147,9 @@ impl RecoveryPlan {
             scanned_end.offset = batch.end_offset();
             scanned_end.epoch = batch.epoch();
             let is_control = batch.is_control();
-            unconfirmed.push(batch);
+            unconfirmed_batches.push(batch);
             if !is_control {
-                for batch in unconfirmed.drain(..) {
+                for batch in unconfirmed_batches.drain(..) {
                     writer.write_all(batch.bytes()).context("write", target)?;
                 }
                 copied_end = scanned_end.offset;
@@ -157,8 +161,9 @@ impl RecoveryPlan {
         Ok(copied_end)
     }
 
-    /// The files that a repair moves aside: all segments, the files that describe them, and every
-    /// snapshot except an intact `kept_snapshot`.
+    /// The files that a repair moves aside: all segments with their indexes and producer snapshots,
+    /// `kraftd-commit`, `leader-epoch-checkpoint`, and every snapshot except an intact
+    /// `kept_snapshot`.
     pub(super) fn damaged_files(&self, kept_snapshot: OffsetAndEpoch) -> Vec<PathBuf> {
         let source = &self.source;
         let snapshots = source.checkpoints.iter();

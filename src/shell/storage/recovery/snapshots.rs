@@ -21,8 +21,8 @@ const CONTRADICTION_CHECK: &str = "checkpoint-and-log";
 /// The snapshots of a directory, divided into usable and rejected ones.
 #[derive(Debug, Default)]
 pub(super) struct SnapshotSelection {
-    /// The usable snapshots in ascending order, without the bootstrap snapshot. Unless `read_all`
-    /// is set, only the content of the newest was checked.
+    /// The usable snapshots in ascending order, without the bootstrap snapshot. Only the newest
+    /// snapshot's content was checked, unless the caller asked to read all snapshots.
     pub(super) ids: Vec<OffsetAndEpoch>,
     /// The summary of the newest usable snapshot.
     pub(super) newest: Option<Summary>,
@@ -33,10 +33,14 @@ pub(super) struct SnapshotSelection {
 
 impl SnapshotSelection {
     /// Checks the snapshots from the newest down to the first valid one, or all of them if
-    /// `read_all` is set.
-    pub(super) fn select(source: &Source, log: &ScannedLog, read_all: bool) -> Result<Self> {
-        let mut selected = Self::default();
-        let mut rejected = Vec::new();
+    /// `read_all_snapshots` is set.
+    pub(super) fn select(
+        source: &Source,
+        log: &ScannedLog,
+        read_all_snapshots: bool,
+    ) -> Result<Self> {
+        let mut selection = Self::default();
+        let mut rejected_with_findings = Vec::new();
         for file in source.checkpoints.iter().rev() {
             let Some(id) = file.id().filter(|id| *id != OffsetAndEpoch::BOOTSTRAP) else {
                 continue;
@@ -44,30 +48,35 @@ impl SnapshotSelection {
 
             // A start deletes snapshots that end before the log starts.
             let is_before_log_start = id.offset < log.start;
-            if is_before_log_start && !read_all {
+            if is_before_log_start && !read_all_snapshots {
                 break;
             }
 
-            let checked = match check_epoch(file, id, log) {
+            let check_result = match check_epoch(file, id, log) {
                 Some(finding) => Err(finding),
-                None if selected.newest.is_some() && !read_all => Ok(None),
+                None if selection.newest.is_some() && !read_all_snapshots => Ok(None),
                 None => check_content(file, id, log)?.map(Some),
             };
-            match checked {
-                Err(finding) => rejected.push((id, finding)),
+            match check_result {
+                Err(finding) => rejected_with_findings.push((id, finding)),
                 Ok(_) if is_before_log_start => {}
                 Ok(summary) => {
-                    selected.ids.push(id);
-                    selected.newest = selected.newest.or(summary);
+                    selection.ids.push(id);
+                    selection.newest = selection.newest.or(summary);
                 }
             }
         }
-        selected.ids.reverse();
+        selection.ids.reverse();
 
-        // The metadata is complete only if the log starts at offset 0 or a snapshot covers its
-        // start. A rejected snapshot that would cover it gets its own finding below.
-        let has_complete_start = log.start == Offset::ZERO || !selected.ids.is_empty();
-        if !has_complete_start && rejected.iter().all(|(id, _)| id.offset < log.start) {
+        // The metadata is complete only if the log starts at offset 0 or a snapshot covers
+        // everything before the log start. If that snapshot exists but was rejected, its own
+        // finding below reports the problem.
+        let has_complete_start = log.start == Offset::ZERO || !selection.ids.is_empty();
+        if !has_complete_start
+            && rejected_with_findings
+                .iter()
+                .all(|(id, _)| id.offset < log.start)
+        {
             let dir = &source.dir;
             let what = format!(
                 "{} has no checkpoint from offset {} on, where its log starts: the metadata before \
@@ -76,19 +85,19 @@ impl SnapshotSelection {
                 log.start
             );
             let finding = Finding::damage("log-start", dir, what);
-            selected
+            selection
                 .findings
                 .push(finding.with_refusal(FaultKind::Missing));
         }
 
         // A rejected snapshot does not prevent the start if the log has the same records.
-        selected.rejected = rejected.iter().map(|(id, _)| *id).collect();
+        selection.rejected = rejected_with_findings.iter().map(|(id, _)| *id).collect();
         let is_covered_by_log = |id: OffsetAndEpoch| {
             has_complete_start && !log.is_damaged && !log.epochs.is_empty() && id.offset <= log.end
         };
         let ignored_advice = "kraftd ignores this snapshot, because the log has the same records: \
             check the disk, then delete the file.";
-        for (id, finding) in rejected {
+        for (id, finding) in rejected_with_findings {
             let finding = if is_covered_by_log(id) {
                 finding.with_advice(ignored_advice)
             } else if finding.check == "control-record" {
@@ -99,14 +108,15 @@ impl SnapshotSelection {
             } else {
                 finding.repairable()
             };
-            selected.findings.push(finding);
+            selection.findings.push(finding);
         }
-        Ok(selected)
+        Ok(selection)
     }
 }
 
-/// Reports a snapshot whose epoch differs from that of the log's record before its end offset. Such
-/// a snapshot belongs to another log, unless it is ahead and the log restarts at it.
+/// Reports a snapshot whose epoch differs from the epoch of the log record just before the
+/// snapshot's end offset. Such a snapshot belongs to another log. The exception is a snapshot that
+/// is ahead of the log and so replaces it.
 fn check_epoch(file: &MetadataFile, id: OffsetAndEpoch, log: &ScannedLog) -> Option<Finding> {
     let epoch = log.epoch_before(id.offset)?;
     (epoch != id.epoch && !is_ahead(id, log.last_epoch(), log.end)).then(|| {
@@ -146,7 +156,7 @@ fn check_content(
 /// invalid.
 fn summarize(file: &MetadataFile) -> Result<std::result::Result<Summary, Finding>> {
     match snapshot::summarize(file) {
-        Ok(read) => Ok(read.map_err(|damage| {
+        Ok(summary_or_damage) => Ok(summary_or_damage.map_err(|damage| {
             let what = format!("{}.", damage.description);
             Finding::new(Severity::Rot, "checkpoint", &file.path, what)
                 .at(damage.position, damage.offset)
@@ -160,17 +170,18 @@ fn summarize(file: &MetadataFile) -> Result<std::result::Result<Summary, Finding
     }
 }
 
-/// Detects a snapshot that was renamed or copied to the name of another one. The header must have
-/// the timestamp of the log's last batch before the snapshot's end. If the Java controller wrote it
-/// at the start of a metadata transaction, it has that of the next batch.
+/// Detects a snapshot file that was renamed or copied to another snapshot's name. The timestamp in
+/// the header must equal the timestamp of the log's last batch before the snapshot's end offset.
+/// The next batch's timestamp is accepted too, because the Java controller stores it when it takes
+/// a snapshot at the start of a metadata transaction.
 pub(super) fn check_name(
     file: &MetadataFile,
     id: OffsetAndEpoch,
     summary: &Summary,
-    around: AdjacentTimestamps,
+    log_timestamps: AdjacentTimestamps,
 ) -> Option<Finding> {
     let header_timestamp = summary.last_timestamp;
-    if header_timestamp == around.before || Some(header_timestamp) == around.after {
+    if header_timestamp == log_timestamps.before || Some(header_timestamp) == log_timestamps.after {
         return None;
     }
 
@@ -180,7 +191,7 @@ pub(super) fn check_name(
         file.path.display(),
         id.offset,
         header_timestamp.0,
-        around.before.0
+        log_timestamps.before.0
     );
     Some(Finding::new(
         Severity::Wrong,

@@ -1,17 +1,19 @@
 //! Decides whether a snapshot that is ahead of the log may replace the log.
 //!
-//! A node whose log the leader cannot continue fetches the leader's snapshot, renames it to its
-//! final name and restarts its log after it (KIP-630). A crash in between leaves a complete
-//! snapshot beside a complete log that ends before it or has an older epoch. The next start
-//! completes the restart, which drops the log. A renamed or copied snapshot and a log that lost
-//! records look the same, so the start refuses the directory if anything contradicts the restart. A
-//! snapshot that was really fetched can be fetched again.
+//! If a follower's log cannot be continued from the leader's log, the follower fetches the leader's
+//! snapshot, renames it to its final name and starts an empty log after it (KIP-630). A crash
+//! before that last step leaves a complete snapshot beside a log that ends earlier or has an older
+//! epoch. The next start then completes the step, which drops the log.
+//!
+//! A renamed or copied snapshot, and a log that lost records, look the same. So the start refuses
+//! the directory if any evidence says that the snapshot was not fetched. That is the safe choice,
+//! because a snapshot that really was fetched can be fetched again.
 
 use kraftd_core::raft::{Loss, QuorumState, VoterNode};
 use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, Timestamp};
 
-/// Whether the snapshot `id` is ahead of the log, so that the log must restart at it. The Java
-/// controller has the same rule.
+/// Whether the snapshot `id` is ahead of the log, so that the log must be dropped and continue from
+/// the snapshot's end. The Java controller has the same rule.
 pub(crate) fn is_ahead(id: OffsetAndEpoch, last_epoch: Option<Epoch>, log_end: Offset) -> bool {
     match last_epoch {
         None => id.offset > log_end,
@@ -19,7 +21,8 @@ pub(crate) fn is_ahead(id: OffsetAndEpoch, last_epoch: Option<Epoch>, log_end: O
     }
 }
 
-/// The facts about the log and the node that can rule out that a leader sent a snapshot.
+/// The facts about the log and the node that can show that a snapshot was not fetched from a
+/// leader.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RestartEvidence<'a> {
     /// The log end offset, which is exclusive.
@@ -30,7 +33,7 @@ pub(crate) struct RestartEvidence<'a> {
     pub(crate) last_data_batch: Option<(Epoch, Timestamp)>,
     pub(crate) node_id: Option<NodeId>,
     pub(crate) quorum_state: Option<&'a QuorumState>,
-    /// The newest voter set in the log, or else the one in the snapshot.
+    /// The newest voter set in the log, or the snapshot's voter set if the log has none.
     pub(crate) voters: Option<&'a [VoterNode]>,
 }
 
@@ -49,9 +52,9 @@ impl RestartEvidence<'_> {
         }
     }
 
-    /// The reason why the snapshot `id` cannot come from an interrupted restart of the log. `None`
-    /// if it can, or if the log contains the snapshot's end. `snapshot_timestamp` is the timestamp
-    /// of the snapshot's newest record.
+    /// Returns the reason why the snapshot `id` cannot have been fetched from a leader just before
+    /// a crash. `None` if it can have been, or if the log contains the snapshot's end.
+    /// `snapshot_timestamp` is the timestamp of the snapshot's newest record.
     pub(crate) fn contradiction(
         &self,
         id: OffsetAndEpoch,
@@ -75,8 +78,8 @@ impl RestartEvidence<'_> {
             return Some("this node is the only voter, so no leader can have sent it".to_owned());
         }
 
-        // The snapshot continues the log's last epoch, so its records cannot be older than the
-        // log's.
+        // If the snapshot has the same epoch as the log's last data batch, it covers later records,
+        // so its timestamp cannot be older than that batch's.
         let (_, log_timestamp) = self
             .last_data_batch
             .filter(|(epoch, _)| *epoch == id.epoch)?;

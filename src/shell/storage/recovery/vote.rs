@@ -24,86 +24,89 @@ pub(crate) struct StoredVote {
     pub(crate) quorum_state_file: Option<QuorumState>,
     /// The state that the node starts with, merged from `quorum-state` and `kraftd-vote`.
     pub(super) state: QuorumState,
-    /// Whether a controller has run on the directory before, as one of the two files shows.
+    /// Whether a controller has run on the directory before: `quorum-state` or `kraftd-vote`
+    /// exists.
     pub(super) has_run: bool,
 }
 
 impl StoredVote {
-    /// Reads both files and adds the findings about them. If they do not prove the last vote, the
-    /// state records it as lost.
+    /// Reads `quorum-state` and `kraftd-vote`, and adds the findings about them. If the node's last
+    /// vote cannot be known from them, the returned state marks the vote as lost.
     pub(super) fn read(
         source: &Source,
         log: &ScannedLog,
         findings: &mut Vec<Finding>,
     ) -> Result<Self> {
         let path = source.dir.join(QUORUM_STATE_FILE);
-        let read = quorum_state::read(&path);
-        let exists = !matches!(read, Ok(None));
-        let file = match read {
-            // Damaged content does not prevent the start: either the copy has the vote, or the node
-            // recovers from its loss.
+        let read_result = quorum_state::read(&path);
+        let file_exists = !matches!(read_result, Ok(None));
+        let file_state = match read_result {
+            // A damaged `quorum-state` does not prevent the start. Either `kraftd-vote` has the
+            // vote, or the node recovers from having lost it.
             Err(fault) if fault.kind == FaultKind::Damaged && fs::is_file(&path) => {
                 let mut finding = Finding::from_fault(CHECK, fault);
                 finding.refusal = None;
                 findings.push(finding);
                 None
             }
-            read => content_or_finding(findings, CHECK, read)?.flatten(),
+            read_result => content_or_finding(findings, CHECK, read_result)?.flatten(),
         };
 
-        let copy = content_or_finding(findings, "file", vote_file::read(&source.dir))?.flatten();
-        let has_run = exists || copy.is_some();
-        let copy = copy.unwrap_or_default();
-        findings.extend(describe_copy(&source.dir.join(VOTE_FILE), &copy));
+        let vote_copy =
+            content_or_finding(findings, "file", vote_file::read(&source.dir))?.flatten();
+        let has_run = file_exists || vote_copy.is_some();
+        let vote_copy = vote_copy.unwrap_or_default();
+        findings.extend(describe_copy(&source.dir.join(VOTE_FILE), &vote_copy));
 
-        let mut state = merge_with_copy(file.clone().unwrap_or_default(), &copy.state);
+        let mut state = merge_with_copy(file_state.clone().unwrap_or_default(), &vote_copy.state);
         let is_new_directory = !has_run && !source.has_records();
-        if !exists && !is_new_directory {
-            findings.push(describe_missing(&path, &copy));
+        if !file_exists && !is_new_directory {
+            findings.push(describe_missing(&path, &vote_copy));
         }
 
         // A node that does not know its last vote could vote twice in an epoch, so it must recover
         // first. That includes an empty directory, which may replace a lost disk.
-        let outdated = check_epoch(&path, state.epoch, log);
-        let is_vote_known = file.is_some() || copy.is_current;
+        let old_epoch_finding = check_epoch(&path, state.epoch, log);
+        let is_vote_known = file_state.is_some() || vote_copy.is_current;
         if is_new_directory {
             state.loss = Some(Loss::Empty);
-        } else if !is_vote_known || outdated.is_some() {
+        } else if !is_vote_known || old_epoch_finding.is_some() {
             state.leader = None;
             state.voted = None;
             state.loss = Some(Loss::Vote.after(state.loss));
         }
         if is_vote_known {
-            findings.extend(outdated);
+            findings.extend(old_epoch_finding);
         }
 
         Ok(Self {
-            quorum_state_file: file,
+            quorum_state_file: file_state,
             state,
             has_run,
         })
     }
 }
 
-/// Merges the state from `quorum-state` with that from `kraftd-vote`. The higher epoch wins. Within
-/// an epoch a node never changes its leader or its vote, so each file can only add to the other.
-fn merge_with_copy(mut file: QuorumState, copy: &QuorumState) -> QuorumState {
-    if copy.epoch > file.epoch {
-        file.epoch = copy.epoch;
-        file.leader = None;
-        file.voted = None;
+/// Merges the state from `quorum-state` (`file_state`) with the state from `kraftd-vote`
+/// (`copy_state`). The higher epoch wins. Within an epoch a node never changes its leader or its
+/// vote, so a value that one file lacks is taken from the other.
+fn merge_with_copy(mut file_state: QuorumState, copy_state: &QuorumState) -> QuorumState {
+    if copy_state.epoch > file_state.epoch {
+        file_state.epoch = copy_state.epoch;
+        file_state.leader = None;
+        file_state.voted = None;
     }
-    if copy.epoch == file.epoch {
-        // If the two files disagree, trust the copy: only it has a checksum.
-        file.leader = copy.leader.or(file.leader);
-        file.voted = copy.voted.or(file.voted);
+    if copy_state.epoch == file_state.epoch {
+        // If the two files disagree, trust `kraftd-vote`, because only that file has a checksum.
+        file_state.leader = copy_state.leader.or(file_state.leader);
+        file_state.voted = copy_state.voted.or(file_state.voted);
     }
 
     // `quorum-state` has Kafka's format, which lacks these fields.
-    file.loss = copy.loss;
-    file.conflict = copy.conflict;
-    file.history_of = copy.history_of;
-    file
+    file_state.loss = copy_state.loss;
+    file_state.conflict = copy_state.conflict;
+    file_state.history_of = copy_state.history_of;
+    file_state
 }
 
 /// The finding for a `kraftd-vote` that is damaged, or records conflicting logs or an unfinished
@@ -137,7 +140,8 @@ fn describe_copy(path: &Path, copy: &VoteCopy) -> Option<Finding> {
     Some(Finding::note("vote-copy", path, what).with_advice(advice))
 }
 
-/// The finding for a missing `quorum-state`. It is only a note if `kraftd-vote` is current.
+/// The finding for a missing `quorum-state`. It is only a note if `kraftd-vote` is known to have
+/// the last vote.
 fn describe_missing(path: &Path, copy: &VoteCopy) -> Finding {
     let path_text = path.display();
     if copy.is_current {
@@ -161,11 +165,11 @@ fn check_epoch(path: &Path, state_epoch: Epoch, log: &ScannedLog) -> Option<Find
     );
     let finding = Finding::new(Severity::Wrong, CHECK, path, what);
 
-    // No checksum covers the epoch of a batch, but a second batch confirms it. Without one, the log
-    // itself may be damaged.
+    // The checksum of a batch does not cover its epoch. Trust the log's last epoch only if a data
+    // batch has it too, after the LeaderChange batch. Otherwise the log itself may be damaged.
     let is_epoch_confirmed = log
         .last_data_batch
-        .is_some_and(|(newest, _)| newest == epoch);
+        .is_some_and(|(data_epoch, _)| data_epoch == epoch);
     if is_epoch_confirmed {
         Some(finding.with_advice(LOST_VOTE_ADVICE))
     } else {

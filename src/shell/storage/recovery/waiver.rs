@@ -1,7 +1,7 @@
-//! What a start says about the damage that `--accept-lost-log` waives.
+//! The messages of a start about the damage that `--accept-lost-log` accepts.
 //!
-//! The option waives all repairable findings at once. So the refusal names all of them, and so does
-//! the log of a start that repairs them.
+//! The option accepts all repairable damage at once. So the error of a refused start lists all of
+//! that damage, and so do the warnings of a start that repairs it.
 
 use kraftd_core::types::format::count;
 
@@ -16,11 +16,15 @@ const LOSS_WARNING: &str = "the damaged records and all later ones are lost, unl
     snapshot contains them";
 
 impl RecoveryPlan {
-    /// The message with which a start refuses the directory, if the advice of the finding `first`
-    /// offers `--accept-lost-log`.
-    pub(super) fn refusal_with_option(&self, first: &Finding, options: RepairOptions) -> String {
+    /// The error message of a refused start, for the case that the advice of `refusing_finding`
+    /// offers `--accept-lost-log`. It lists all damage, and says what that option would lose.
+    pub(super) fn refusal_with_option(
+        &self,
+        refusing_finding: &Finding,
+        options: RepairOptions,
+    ) -> String {
         let mut sentences = self.describe_damage();
-        sentences.push(first.advice.clone());
+        sentences.push(refusing_finding.advice.clone());
         sentences.push(format!("With that option, {LOSS_WARNING}."));
 
         // `--accept-lost-log` also applies to the recovery that follows the repair.
@@ -47,19 +51,21 @@ impl RecoveryPlan {
         warnings
     }
 
-    /// A sentence for each serious finding up to the limit, and one that counts the rest. A damaged
-    /// snapshot alone is no reason to refuse, but it increases the loss, so it counts too.
+    /// Returns one sentence for each serious finding, up to [`NAMED_FINDINGS_MAX`], and a last
+    /// sentence that counts the rest. A damaged snapshot alone does not prevent a start, but it is
+    /// listed too, because it increases what a repair loses.
     fn describe_damage(&self) -> Vec<String> {
         let is_serious =
             |finding: &&Finding| finding.refusal.is_some() || finding.severity > Severity::Torn;
-        let mut serious = Vec::from_iter(self.findings.iter().filter(is_serious));
-        serious.sort_by_key(|finding| finding.refusal.is_none());
+        let mut serious_findings = Vec::from_iter(self.findings.iter().filter(is_serious));
+        serious_findings.sort_by_key(|finding| finding.refusal.is_none());
 
-        let named = serious.iter().take(NAMED_FINDINGS_MAX);
-        let mut sentences = Vec::from_iter(named.map(|finding| finding.what.clone()));
-        if serious.len() > NAMED_FINDINGS_MAX {
-            let rest = count(serious.len() - NAMED_FINDINGS_MAX, "more problem");
-            sentences.push(format!("The directory has {rest}."));
+        let listed_findings = serious_findings.iter().take(NAMED_FINDINGS_MAX);
+        let mut sentences = Vec::from_iter(listed_findings.map(|finding| finding.what.clone()));
+        if serious_findings.len() > NAMED_FINDINGS_MAX {
+            let remaining_count_text =
+                count(serious_findings.len() - NAMED_FINDINGS_MAX, "more problem");
+            sentences.push(format!("The directory has {remaining_count_text}."));
         }
         sentences
     }
