@@ -1,9 +1,9 @@
 //! The bootstrap records of a cluster, which `format` left for its first controller.
 //!
-//! Releases up to 4.3 wrote them to `bootstrap.checkpoint` beside the partition's directory. 4.4
-//! writes them to the bootstrap snapshot (offset 0, epoch 0) inside it (KIP-1170), where the voters
-//! have been since KIP-853. If that snapshot has metadata records, they replace those of the other
-//! file.
+//! Kafka up to 4.3 writes them to `bootstrap.checkpoint` beside the partition's directory. Kafka
+//! 4.4 writes them to the bootstrap snapshot (offset 0, epoch 0) inside that directory (KIP-1170),
+//! which has held the initial voters since KIP-853. If that snapshot has metadata records, the
+//! records in `bootstrap.checkpoint` are ignored.
 
 use std::path::Path;
 
@@ -40,8 +40,8 @@ pub struct Bootstrap {
 }
 
 impl Bootstrap {
-    /// The records that `format` wrote. Without any, a record with the latest production
-    /// `metadata.version`, which is also the Java controller's default.
+    /// Returns the records that `format` wrote. If there are none, returns one record with the
+    /// latest production `metadata.version`, as the Java controller does.
     pub fn records_or_default(&self) -> Vec<VersionedRecord> {
         if !self.records.is_empty() {
             return self.records.clone();
@@ -62,10 +62,10 @@ impl Bootstrap {
 /// `Damaged` when a file is not a snapshot, `Unsupported` for records of a later release.
 pub fn load(metadata_log_dir: &Path) -> Result<Bootstrap> {
     let mut bootstrap = Bootstrap::default();
-    let partition = metadata_log_dir.join(PARTITION_DIR);
+    let partition_dir = metadata_log_dir.join(PARTITION_DIR);
     for path in [
         metadata_log_dir.join(BOOTSTRAP_FILE),
-        snapshot::path(&partition, OffsetAndEpoch::BOOTSTRAP),
+        snapshot::path(&partition_dir, OffsetAndEpoch::BOOTSTRAP),
     ] {
         let Some(file) = SnapshotFile::open_if_present(&path)? else {
             continue;
@@ -108,7 +108,7 @@ fn read(path: &Path, file: &SnapshotFile) -> Result<(Vec<VersionedRecord>, Vec<C
         return Err(StorageFault::new(FaultKind::Damaged, path, message));
     }
 
-    let unreadable = |reason: &dyn std::fmt::Display| {
+    let unreadable_record_fault = |reason: &dyn std::fmt::Display| {
         let message = format!(
             "{} has a record that this release cannot read: {reason}.",
             path.display()
@@ -121,13 +121,13 @@ fn read(path: &Path, file: &SnapshotFile) -> Result<(Vec<VersionedRecord>, Vec<C
     for batch in file.batches() {
         let batch = batch?;
         if batch.is_control() {
-            let decoded = decode_control_records(path, &batch)?;
-            let decoded = decoded.into_iter().map(|(_, record)| record);
-            control.extend(decoded.filter_map(control::from_wire));
+            let control_records = decode_control_records(path, &batch)?;
+            let control_records = control_records.into_iter().map(|(_, record)| record);
+            control.extend(control_records.filter_map(control::from_wire));
             continue;
         }
         for (_, record) in batch.metadata_records() {
-            records.push(record.map_err(|fault| unreadable(&fault))?);
+            records.push(record.map_err(|fault| unreadable_record_fault(&fault))?);
         }
     }
     Ok((records, control))

@@ -44,7 +44,7 @@ pub fn path(dir: &Path, id: OffsetAndEpoch) -> PathBuf {
 #[derive(Debug)]
 pub struct SnapshotFile(MetadataFile);
 
-/// What a checkpoint contains besides its metadata records.
+/// The control records and the header timestamp of a checkpoint, without its metadata records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     pub control: Vec<ControlRecord>,
@@ -55,8 +55,9 @@ pub struct Summary {
 impl SnapshotFile {
     /// Opens the file without checking its content.
     pub fn open(path: &Path) -> Result<Self> {
-        let missing = || StorageFault::io("open", path, &std::io::ErrorKind::NotFound.into());
-        Self::open_if_present(path)?.ok_or_else(missing)
+        let not_found_fault =
+            || StorageFault::io("open", path, &std::io::ErrorKind::NotFound.into());
+        Self::open_if_present(path)?.ok_or_else(not_found_fault)
     }
 
     /// Opens the file; `None` if it does not exist (any more).
@@ -72,7 +73,8 @@ impl SnapshotFile {
         self
     }
 
-    /// Sets the id that the file must have, whatever its name.
+    /// Sets the snapshot id against which the content is checked, instead of the id in the file
+    /// name.
     pub(crate) const fn with_expected_id(mut self, id: OffsetAndEpoch) -> Self {
         self.0.role = Role::Checkpoint { id };
         self
@@ -96,7 +98,7 @@ impl SnapshotFile {
     }
 
     /// Iterates over the batches, and ends after the first error. The snapshot is valid only if the
-    /// iterator ends without one.
+    /// iterator ends without an error.
     pub fn batches(&self) -> impl Iterator<Item = Result<Batch>> {
         let mut walk = Walk::new(slice::from_ref(&self.0), None);
         let mut has_failed = false;
@@ -123,8 +125,8 @@ impl SnapshotFile {
         verify(&self.0)
     }
 
-    /// Reads up to `bytes_max` bytes from `position` for a FetchSnapshot response. The chunk need
-    /// not end with a batch.
+    /// Reads up to `bytes_max` bytes from `position` for a FetchSnapshot response. The chunk can
+    /// end in the middle of a batch.
     pub fn read(&self, position: i64, bytes_max: usize) -> Result<SnapshotChunk> {
         let size = self.bytes();
         let Some(position) = u64::try_from(position)
@@ -194,11 +196,11 @@ pub(crate) enum WriteOutcome {
 ///
 /// # Errors
 /// When the directory cannot be fsynced. The file may then not survive a power cut.
-pub(crate) fn write(dir: &Path, order: &SnapshotOrder, pace: Pace) -> Result<WriteOutcome> {
+pub(crate) fn write(dir: &Path, request: &SnapshotOrder, pace: Pace) -> Result<WriteOutcome> {
     if pace.is_cancelled() {
         return Ok(WriteOutcome::Cancelled);
     }
-    match write_unsynced(dir, order, pace) {
+    match write_unsynced(dir, request, pace) {
         Ok(Some(bytes)) => atomic::sync_dir(dir).map(|()| WriteOutcome::Written(bytes)),
         Ok(None) => Ok(WriteOutcome::Cancelled),
         Err(fault) => Ok(WriteOutcome::Failed(fault)),
@@ -207,7 +209,7 @@ pub(crate) fn write(dir: &Path, order: &SnapshotOrder, pace: Pace) -> Result<Wri
 
 /// Writes and renames the file, but does not fsync the directory. Returns the file's size, or
 /// `None` if the write was cancelled. An error leaves no file.
-fn write_unsynced(dir: &Path, order: &SnapshotOrder, mut pace: Pace) -> Result<Option<u64>> {
+fn write_unsynced(dir: &Path, request: &SnapshotOrder, mut pace: Pace) -> Result<Option<u64>> {
     let SnapshotOrder {
         id,
         last_timestamp,
@@ -215,7 +217,7 @@ fn write_unsynced(dir: &Path, order: &SnapshotOrder, mut pace: Pace) -> Result<O
         control,
         content,
         bytes_expected,
-    } = order;
+    } = request;
     let mut writer = SnapshotWriter::create(dir, *id, *last_timestamp, *timestamp, control)?;
 
     // The callback cannot stop the iteration, so it skips all records after an error or a
@@ -223,8 +225,9 @@ fn write_unsynced(dir: &Path, order: &SnapshotOrder, mut pace: Pace) -> Result<O
     let mut should_continue = writer.check_space(*bytes_expected).map(|()| true);
     content.records(&mut |record| {
         if matches!(should_continue, Ok(true)) {
-            let pushed = writer.push(&record);
-            should_continue = pushed.and_then(|()| writer.throttle(*bytes_expected, &mut pace));
+            let push_result = writer.push(&record);
+            should_continue =
+                push_result.and_then(|()| writer.throttle(*bytes_expected, &mut pace));
         }
     });
 
@@ -327,8 +330,8 @@ impl SnapshotWriter {
         )
     }
 
-    /// Ends the current batch if it is full, and pauses if that is due. Returns false if the
-    /// snapshot was cancelled.
+    /// If the current batch is full, writes it, checks the free disk space, and sleeps briefly if
+    /// `pace` asks for that. Returns false if the snapshot was cancelled.
     fn throttle(&mut self, bytes_expected: u64, pace: &mut Pace) -> Result<bool> {
         if self.batch.count() < BATCH_RECORDS_MAX {
             return Ok(true);
@@ -343,11 +346,12 @@ impl SnapshotWriter {
         Ok(!pace.is_cancelled())
     }
 
-    /// Writes the footer, makes the file durable and read-only, and renames it durably. Returns its
-    /// size.
+    /// Writes the footer, makes the file durable and read-only, and renames it durably. Returns the
+    /// file's size.
     ///
     /// # Errors
-    /// When any of that fails. The file is left only if the fsync of the directory failed.
+    /// When any of these steps fails. No file remains then, unless only the final fsync of the
+    /// directory failed.
     pub fn finish(self) -> Result<u64> {
         let dir = self.dir.clone();
         let bytes = self.finish_unsynced()?;

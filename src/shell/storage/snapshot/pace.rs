@@ -1,8 +1,9 @@
 //! Throttles and cancels the writing of a snapshot.
 //!
-//! No request waits for a snapshot, but requests wait for the log. An fsync of the log waits for
-//! the dirty pages of a large file, and with few cores a request waits for the thread that encodes
-//! the snapshot. So the writer sends its pages to the disk in portions, and pauses after each.
+//! Writing a snapshot at full speed would delay requests in two ways. An fsync of the log would
+//! wait for the snapshot's dirty pages, and with few cores a request would wait for the thread that
+//! encodes the snapshot. So the writer sends its pages to the disk in portions, and pauses after
+//! each portion.
 
 use std::convert::Infallible;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, TryRecvError, channel};
@@ -12,11 +13,11 @@ use crate::storage::fs::File;
 
 /// The number of bytes that are written between two pauses.
 const PORTION_BYTES: u64 = 1 << 20;
-/// The pause after each portion, about three times as long as writing one takes. A snapshot of a
-/// million partitions then takes 2 seconds.
+/// The pause after each [`PORTION_BYTES`] of a snapshot, about three times as long as it takes to
+/// write them. A snapshot of a million partitions then takes 2 seconds.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// Cancels the snapshot when it is dropped.
+/// A handle that cancels the writing of a snapshot when it is dropped.
 #[derive(Debug)]
 pub(crate) struct CancelOnDrop(
     #[expect(dead_code, reason = "the receiver sees that the sender was dropped")]
@@ -51,10 +52,10 @@ impl Pace {
         bytes - self.bytes_at_last_pause >= PORTION_BYTES
     }
 
-    /// Starts the writeback of the last portion and pauses. Returns true if the snapshot was
-    /// cancelled.
+    /// Asks the kernel to start writing the bytes that were added since the last pause, and sleeps.
+    /// Returns true if the snapshot was cancelled.
     pub(super) fn pause(&mut self, file: &File, bytes: u64) -> bool {
-        // If the kernel ignores the advice, the final fsync writes the pages.
+        // `evict` only advises the kernel. If that has no effect, the final fsync writes the pages.
         file.evict(self.bytes_at_last_pause, bytes - self.bytes_at_last_pause);
         self.bytes_at_last_pause = bytes;
 

@@ -13,7 +13,7 @@ use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use crate::storage::fs::{File, atomic};
 use crate::storage::listing::checkpoint_name;
 
-/// A snapshot that is being fetched, with the temporary file that has its first `bytes`.
+/// A snapshot that is being fetched, with the temporary file that holds the bytes received so far.
 #[derive(Debug)]
 pub(crate) struct IncomingSnapshot {
     id: OffsetAndEpoch,
@@ -35,52 +35,58 @@ pub(crate) enum PartOutcome {
 
 impl IncomingSnapshot {
     /// Writes a part of the snapshot. Position 0 starts a new file, and every other part must
-    /// continue `current`.
+    /// continue `snapshot_so_far`.
     ///
     /// # Errors
     /// When the file cannot be written for another reason than a full disk.
     pub(crate) fn write_part(
         dir: &Path,
-        current: Option<Self>,
+        snapshot_so_far: Option<Self>,
         part: &SnapshotPart,
     ) -> Result<PartOutcome> {
-        let written = Self::write(dir, current, part);
-        written.or_else(|fault| to_receive_error(fault).map(PartOutcome::Rejected))
+        let write_result = Self::write(dir, snapshot_so_far, part);
+        write_result.or_else(|fault| to_receive_error(fault).map(PartOutcome::Rejected))
     }
 
-    fn write(dir: &Path, current: Option<Self>, part: &SnapshotPart) -> Result<PartOutcome> {
+    fn write(
+        dir: &Path,
+        snapshot_so_far: Option<Self>,
+        part: &SnapshotPart,
+    ) -> Result<PartOutcome> {
         let OffsetAndEpoch { offset, epoch } = part.id;
-        let invalid = |message| Ok(PartOutcome::Rejected(ReceiveError::Invalid(message)));
+        let reject_as_invalid = |message| Ok(PartOutcome::Rejected(ReceiveError::Invalid(message)));
 
-        let mut receiving = match current {
-            previous if part.position == 0 => {
-                drop(previous); // This deletes its file, which can have the same name.
+        let mut incoming_snapshot = match snapshot_so_far {
+            previous_snapshot if part.position == 0 => {
+                drop(previous_snapshot); // Deletes its file, which can have the same name.
                 Self::start(dir, part)?
             }
-            Some(receiving) if receiving.id == part.id && receiving.bytes == part.position => {
-                receiving
+            Some(incoming_snapshot)
+                if incoming_snapshot.id == part.id && incoming_snapshot.bytes == part.position =>
+            {
+                incoming_snapshot
             }
-            previous => {
-                return invalid(format!(
+            previous_snapshot => {
+                return reject_as_invalid(format!(
                     "a part of the snapshot {offset}-{epoch} starts at byte {}, but {} bytes were \
                      received",
                     part.position,
-                    previous.map_or(0, |receiving| receiving.bytes)
+                    previous_snapshot.map_or(0, |incoming_snapshot| incoming_snapshot.bytes)
                 ));
             }
         };
 
-        let file = &receiving.file;
-        file.write_all_at(&part.bytes, receiving.bytes)
-            .context("write", receiving.temporary.path())?;
-        receiving.bytes += part.bytes.len() as u64;
+        let file = &incoming_snapshot.file;
+        file.write_all_at(&part.bytes, incoming_snapshot.bytes)
+            .context("write", incoming_snapshot.temporary.path())?;
+        incoming_snapshot.bytes += part.bytes.len() as u64;
 
-        match receiving.bytes.cmp(&part.size) {
-            Ordering::Less => Ok(PartOutcome::Incomplete(receiving)),
-            Ordering::Equal => Ok(PartOutcome::Complete(receiving)),
-            Ordering::Greater => invalid(format!(
+        match incoming_snapshot.bytes.cmp(&part.size) {
+            Ordering::Less => Ok(PartOutcome::Incomplete(incoming_snapshot)),
+            Ordering::Equal => Ok(PartOutcome::Complete(incoming_snapshot)),
+            Ordering::Greater => reject_as_invalid(format!(
                 "the snapshot {offset}-{epoch} was announced with {} bytes, but {} were received",
-                part.size, receiving.bytes
+                part.size, incoming_snapshot.bytes
             )),
         }
     }
@@ -91,8 +97,8 @@ impl IncomingSnapshot {
 
     /// Creates the temporary file, if the disk has space for the whole snapshot.
     fn start(dir: &Path, part: &SnapshotPart) -> Result<Self> {
-        // The temporary name differs from that of a local snapshot, because this node may be
-        // writing one with the same id.
+        // Use a different temporary name than for a snapshot that this node writes itself, because
+        // both can have the same id at the same time.
         let name = checkpoint_name(part.id).replace(".checkpoint", "-fetched.checkpoint.part");
         let (temporary, file) = TemporaryFile::create(dir.join(name))?;
         space::check(
@@ -119,7 +125,7 @@ impl IncomingSnapshot {
     ) -> Result<std::result::Result<StoredSnapshot, ReceiveError>> {
         match self.finish_unsynced(dir) {
             // A failed fsync of the directory is always fatal: a power cut could lose the snapshot.
-            Ok(stored) => atomic::sync_dir(dir).map(|()| Ok(stored)),
+            Ok(stored_snapshot) => atomic::sync_dir(dir).map(|()| Ok(stored_snapshot)),
             Err(fault) => to_receive_error(fault).map(Err),
         }
     }
@@ -138,8 +144,8 @@ impl IncomingSnapshot {
     }
 }
 
-/// Converts the errors that are not fatal: invalid data from the sender, and missing space, which
-/// an operator can free.
+/// Converts a storage error to a [`ReceiveError`] if it is not fatal: the sender's data is invalid,
+/// or the disk is full until an operator frees space. Any other error is returned as `Err`.
 fn to_receive_error(fault: StorageFault) -> Result<ReceiveError> {
     match fault.kind {
         FaultKind::Damaged | FaultKind::Unsupported => Ok(ReceiveError::Invalid(fault.to_string())),

@@ -1,9 +1,9 @@
 //! Free disk space that snapshots must leave for the log.
 //!
-//! A snapshot can be written later, but the log cannot wait. A fetched snapshot can have any size
-//! and frees no space at once, so it must leave the whole [`FETCHED_SNAPSHOT_RESERVE_BYTES`]. A
-//! local snapshot lets old segments be deleted, so it only has to leave
-//! [`LOCAL_SNAPSHOT_RESERVE_BYTES`]. Otherwise the log would fill the disk and stop the process.
+//! If the log finds the disk full, the process stops, whereas a snapshot can be retried later. A
+//! fetched snapshot can have any size and frees no space at once, so it must leave the larger
+//! [`FETCHED_SNAPSHOT_RESERVE_BYTES`]. A snapshot that this node writes lets old segments be
+//! deleted, so it only has to leave [`LOCAL_SNAPSHOT_RESERVE_BYTES`].
 
 use std::path::Path;
 
@@ -18,8 +18,8 @@ pub(crate) const FETCHED_SNAPSHOT_RESERVE_BYTES: u64 = 16 << 20;
 /// written.
 pub(crate) const LOCAL_SNAPSHOT_RESERVE_BYTES: u64 = 1 << 20;
 
-/// Checks that `reserve` bytes, or a sixteenth of a small disk, stay free if `file` grows by
-/// `bytes`. Passes if the file system does not report its free space.
+/// Checks that `reserve` bytes stay free on the disk if `file` grows by `bytes`. The reserve is
+/// capped at a sixteenth of the disk. Passes if the file system does not report its free space.
 pub(crate) fn check(file: &File, path: &Path, bytes: u64, reserve: u64) -> Result<()> {
     let disk = file.space();
     disk.map_or(Ok(()), |disk| check_disk(disk, path, bytes, reserve))

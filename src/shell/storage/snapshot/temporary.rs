@@ -13,7 +13,7 @@ pub(super) struct TemporaryFile {
 }
 
 impl TemporaryFile {
-    /// Creates an empty file, in place of any that a crash left.
+    /// Creates an empty file at `path`. Deletes a file that a crash may have left there.
     pub(super) fn create(path: PathBuf) -> Result<(Self, File)> {
         atomic::remove(&path)?;
         let file = File::open_as(&path, Mode::CreateNew(0o666)).context("create", &path)?;
