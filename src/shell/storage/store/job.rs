@@ -12,8 +12,8 @@ use crate::storage::snapshot::pace::Pace;
 use crate::storage::snapshot::receive::IncomingSnapshot;
 use crate::storage::snapshot::{self, SnapshotFile, WriteOutcome};
 
-/// A read or a snapshot task that the store hands to its driver, to be run on another thread or
-/// later.
+/// A read or a snapshot task that the [`Store`](super::Store) hands to its caller, to be run on
+/// another thread or later.
 #[derive(Debug)]
 pub struct Job(pub(super) Work);
 
@@ -158,15 +158,15 @@ impl Job {
                     free_bytes,
                 },
                 WriteOutcome::Cancelled => return Ok(None),
-                // This does not stop the process: the log still has all records, and a disk that is
-                // too full for a snapshot can have space for the log.
+                // A failed snapshot does not stop the process. The log still has all records, and a
+                // disk that is too full for a snapshot can still have space for the log.
                 WriteOutcome::Failed(fault) => Completion::SnapshotNotWritten {
                     id: order.id,
                     reason: fault.to_string(),
                 },
             },
-            Work::CheckSnapshot(dir, id, received) => {
-                let outcome = received.finish(&dir)?;
+            Work::CheckSnapshot(dir, id, fetched_snapshot) => {
+                let outcome = fetched_snapshot.finish(&dir)?;
                 Completion::SnapshotReceived { id, outcome }
             }
         }))

@@ -1,12 +1,13 @@
 //! Executes the core's disk commands, without threads or a clock. In a server, `threads` drives it.
 //!
-//! Queued appends are written together and share one fsync. The commit mark (`kraftd-commit`) is
-//! overwritten after them, only as far as the log is durable, and fsynced once a second. So it can
-//! lag behind the commit offset, but is never ahead of the log.
+//! Queued appends are written together and share one fsync. After them, the commit offset is
+//! written to `kraftd-commit`, but never beyond the fsynced end of the log. That file is fsynced
+//! once a second. So the stored offset can lag behind the real commit offset, but is never ahead of
+//! the log.
 //!
-//! Two writes are deferred to that periodic fsync, so that they do not delay a failover: new epochs
-//! in `leader-epoch-checkpoint`, and a follower's leader in `quorum-state`. Only the Java
-//! controller needs them, and it can start without them.
+//! Two writes are deferred to that periodic fsync, so that they do not delay a failover: a new
+//! epoch in `leader-epoch-checkpoint`, and a follower's new leader in `quorum-state`. Only the Java
+//! controller needs these updates, and it can start without them.
 
 mod job;
 mod retired;
@@ -37,18 +38,19 @@ use super::snapshot::receive::{IncomingSnapshot, PartOutcome};
 
 /// Queued appends share one fsync until they reach this size.
 const GROUP_BYTES_MAX: usize = 8 << 20;
-/// The maximum time between a write of the commit mark and its fsync.
+/// The maximum time between a write to `kraftd-commit` and its fsync.
 const MARK_SYNC_MS: u64 = 1000;
-/// How long a retired segment is kept: Java's `file.delete.delay.ms`, which is fixed for the
-/// metadata log.
+/// How long a segment stays on disk after it was renamed to `*.deleted`. This is Kafka's
+/// `file.delete.delay.ms`, which is fixed for the metadata log.
 const SEGMENT_DELETE_DELAY_MS: u64 = 60_000;
 
-/// The open directory of the metadata partition. Its driver has these duties:
+/// The open directory of the metadata partition. The code that drives the store must do this:
 ///
 /// - Run reads through [`Self::reader`], in their order, and finish them before [`Command::Close`].
 /// - Finish a [`JobKind::CheckSnapshot`] before the next [`Command::ReceiveSnapshot`] at position
 ///   0: the job would rename the new file if it has the same name.
-/// - Finish a [`JobKind::WriteSnapshot`] before the next one starts. The next order cancels it.
+/// - Finish a [`JobKind::WriteSnapshot`] before the next one starts. The next
+///   [`Command::WriteSnapshot`] cancels it.
 /// - Call [`Self::run_due`] at [`Self::next_due`].
 /// - After `Close`, finish the jobs, drop the store, which releases the locks, and only then report
 ///   [`Completion::Closed`]. The store does not report it.
@@ -65,7 +67,8 @@ pub struct Store {
     commit_file: CommitFile,
     /// The open `kraftd-vote`. It is created when this process first saves the election state.
     vote_file: Option<VoteFile>,
-    /// Whether `kraftd-voters` exists. A repair writes it, and it is deleted after the recovery.
+    /// Whether `kraftd-voters` exists. A repair saves the known voters in that file, which is
+    /// deleted once the node has recovered.
     has_former_voters: bool,
     node_id: Option<NodeId>,
     /// The content of `quorum-state`, once this process has written it.
@@ -74,7 +77,8 @@ pub struct Store {
     deferred_quorum_state: Option<QuorumState>,
     /// A commit offset above `durable_end`. It is written once the log is fsynced that far.
     pending_commit: Option<OffsetAndEpoch>,
-    /// When the commit mark must be fsynced and the deferred files written.
+    /// When to fsync `kraftd-commit` and to do the deferred writes of `leader-epoch-checkpoint` and
+    /// `quorum-state`.
     deferred_writes_due: Option<Instant>,
     retired: RetiredFiles,
     /// The snapshot that this node is fetching from the leader.
@@ -97,7 +101,7 @@ impl Store {
             segment_bytes: options.segment_bytes,
             segment_ms: options.segment_ms,
         };
-        let mark = CommitMark {
+        let commit_mark = CommitMark {
             cluster_id: options.cluster_id.clone(),
             ..plan.commit_mark.clone().unwrap_or_default()
         };
@@ -109,7 +113,7 @@ impl Store {
             has_new_epoch: false,
             durable_end: log.end(),
             log,
-            commit_file: CommitFile::open(&options.dir.join(COMMIT_FILE), mark)?,
+            commit_file: CommitFile::open(&options.dir.join(COMMIT_FILE), commit_mark)?,
             vote_file: None,
             has_former_voters: fs::exists(&options.dir.join(VOTERS_FILE)),
             node_id: options.node_id,
@@ -137,10 +141,12 @@ impl Store {
         }
     }
 
-    /// Executes `command`. An append also takes further appends and commit offsets from
-    /// `next_queued`, so that they share its fsync. The first other command from there is returned
-    /// unexecuted. Completions go to `on_completion` as soon as they hold, and slow work goes to
-    /// `on_job`.
+    /// Executes `command`. Each completion is passed to `on_completion` as soon as its work is
+    /// done, and slow work is passed to `on_job`.
+    ///
+    /// An append also takes further appends and commit offsets from `next_queued`, so that they
+    /// share its fsync. If it takes any other command from there, that command is returned
+    /// unexecuted.
     ///
     /// # Errors
     /// When the file system fails, or the command is inconsistent with the log. Both are fatal.
@@ -181,14 +187,17 @@ impl Store {
             Command::ReceiveSnapshot(part) => {
                 self.receive_snapshot(&part, on_completion, on_job)?
             }
-            read @ (Command::Read { .. } | Command::ReadSnapshot { .. }) => {
-                self.reader().job(&read).into_iter().for_each(on_job);
+            read_command @ (Command::Read { .. } | Command::ReadSnapshot { .. }) => {
+                self.reader()
+                    .job(&read_command)
+                    .into_iter()
+                    .for_each(on_job);
             }
             Command::WriteSnapshot(order) => {
-                let (cancel, pace) = pace();
+                let (cancel_handle, pace) = pace();
                 // This drops the previous handle, which cancels that snapshot if it is still being
                 // written.
-                self.snapshot_write = Some(cancel);
+                self.snapshot_write = Some(cancel_handle);
                 on_job(Job(Work::WriteSnapshot {
                     dir: self.dir.clone(),
                     order,
@@ -205,14 +214,14 @@ impl Store {
         Ok(None)
     }
 
-    /// When [`Self::run_due`] next has work: an fsync of the commit mark, or the deletion of a
-    /// retired file.
+    /// The time at which [`Self::run_due`] next has work: an fsync of `kraftd-commit`, or the
+    /// deletion of a `*.deleted` file.
     pub fn next_due(&self) -> Option<Instant> {
-        let due = self
+        let due_times = self
             .deferred_writes_due
             .into_iter()
             .chain(self.retired.next_due());
-        due.min()
+        due_times.min()
     }
 
     /// Does the deferred writes and the deletions that are due at `now`.
@@ -236,7 +245,7 @@ impl Store {
             .get_or_insert_with(|| now.plus_ms(MARK_SYNC_MS));
     }
 
-    /// Fsyncs the commit mark, and brings `leader-epoch-checkpoint` and `quorum-state` up to date.
+    /// Fsyncs `kraftd-commit`, and brings `leader-epoch-checkpoint` and `quorum-state` up to date.
     fn flush_deferred_writes(&mut self) -> Result<()> {
         self.commit_file.sync()?;
 
@@ -272,24 +281,25 @@ impl Store {
         Ok(())
     }
 
-    /// Writes the queued appends after the first one, fsyncs once, and completes them all. Returns
-    /// the command that ended the group, which is not executed yet.
+    /// Group commit: after the caller has written a first append, writes the queued appends, fsyncs
+    /// once, and completes them all. Returns the command that ended the group, which is not
+    /// executed yet.
     fn append_group(
         &mut self,
         now: Instant,
         first_token: Token,
-        mut bytes: usize,
+        mut group_bytes: usize,
         next_queued: &mut dyn FnMut() -> Option<Command>,
         on_completion: &mut dyn FnMut(Completion),
     ) -> Result<Option<Command>> {
         let mut tokens = vec![first_token];
         let mut next_command = None;
-        while bytes < GROUP_BYTES_MAX
+        while group_bytes < GROUP_BYTES_MAX
             && let Some(command) = next_queued()
         {
             match command {
                 Command::Append { token, batches, .. } => {
-                    bytes += batches.len();
+                    group_bytes += batches.len();
                     self.append(now, batches)?;
                     tokens.push(token);
                 }
@@ -301,8 +311,8 @@ impl Store {
             }
         }
 
-        // An append is acknowledged only after the fsync, and only then may the commit mark cover
-        // it.
+        // Fsync first. Only then may the appends be acknowledged, and only then may the offset in
+        // `kraftd-commit` cover them.
         self.log.sync()?;
         self.durable_end = self.log.end();
         for token in tokens {
@@ -324,10 +334,15 @@ impl Store {
         })
     }
 
-    fn move_start(&mut self, now: Instant, token: Token, to: OffsetAndEpoch) -> Result<Completion> {
-        let retired = self.log.move_start(to)?;
-        let removed_bytes = retired.log_bytes;
-        self.delete_later(now, retired);
+    fn move_start(
+        &mut self,
+        now: Instant,
+        token: Token,
+        snapshot_id: OffsetAndEpoch,
+    ) -> Result<Completion> {
+        let retired_files = self.log.move_start(snapshot_id)?;
+        let removed_bytes = retired_files.log_bytes;
+        self.delete_later(now, retired_files);
         Ok(Completion::LogStartMoved {
             token,
             removed_bytes,
@@ -335,16 +350,21 @@ impl Store {
     }
 
     fn delete_snapshot(&mut self, now: Instant, id: OffsetAndEpoch) -> Result<()> {
-        let retired = self.log.retire_snapshot(id)?;
-        self.delete_later(now, retired);
+        let retired_files = self.log.retire_snapshot(id)?;
+        self.delete_later(now, retired_files);
         Ok(())
     }
 
-    fn restart(&mut self, now: Instant, token: Token, at: OffsetAndEpoch) -> Result<Completion> {
-        self.check_committed(at.offset)?;
-        let retired = self.log.restart(at)?;
+    fn restart(
+        &mut self,
+        now: Instant,
+        token: Token,
+        snapshot_id: OffsetAndEpoch,
+    ) -> Result<Completion> {
+        self.check_committed(snapshot_id.offset)?;
+        let retired_files = self.log.restart(snapshot_id)?;
         self.durable_end = self.log.end();
-        self.delete_later(now, retired);
+        self.delete_later(now, retired_files);
         Ok(Completion::LogRestarted { token })
     }
 
@@ -356,8 +376,9 @@ impl Store {
         token: Token,
         state: QuorumState,
     ) -> Result<Completion> {
-        // `kraftd-vote` comes first. Only it records a loss, and without that a start would trust
-        // `quorum-state`.
+        // Write `kraftd-vote` first. It is the only file that records a lost vote or lost records.
+        // If a crash left just the new `quorum-state`, the next start would wrongly trust that
+        // file.
         match &mut self.vote_file {
             Some(vote_file) => vote_file.write(&state)?,
             None => self.vote_file = Some(VoteFile::create(&self.dir, &state)?),
@@ -377,32 +398,35 @@ impl Store {
         Ok(Completion::QuorumStateSaved(token))
     }
 
-    /// Whether `state` differs from `quorum-state` only in that the node that got the local vote
-    /// has become the leader. That write can be deferred: started from the old file, the Java
-    /// controller learns the same leader again. The leader's own write cannot: the Java controller
-    /// would become a candidate in an epoch that this node has led.
+    /// Whether the only change from the written `quorum-state` is that the other node for which
+    /// this node voted has become the leader.
+    ///
+    /// Such a write can be deferred, because a Java controller that starts from the old file just
+    /// learns the same leader again. This node's own election must be written at once: from the old
+    /// file, a Java controller would become a candidate in an epoch that this node has already led.
     fn only_adds_elected_leader(&self, state: &QuorumState) -> bool {
-        let (Some(written), Some(local_id)) = (&self.written_quorum_state, self.node_id) else {
+        let (Some(written_state), Some(local_id)) = (&self.written_quorum_state, self.node_id)
+        else {
             return false;
         };
 
-        let winner = written
+        let voted_peer_id = written_state
             .voted
             .map(|candidate| candidate.id)
             .filter(|id| *id != local_id);
-        let following_winner = QuorumState {
-            leader: winner,
-            voted: state.voted.and(written.voted),
-            ..written.clone()
+        let state_as_follower = QuorumState {
+            leader: voted_peer_id,
+            voted: state.voted.and(written_state.voted),
+            ..written_state.clone()
         };
-        winner.is_some() && written.leader.is_none() && *state == following_winner
+        voted_peer_id.is_some() && written_state.leader.is_none() && *state == state_as_follower
     }
 
     fn delete_later(&mut self, now: Instant, retired: Retired) {
-        let due = now.plus_ms(self.snapshot_delete_delay_ms);
-        self.retired.add(retired.snapshot_files, due);
-        let due = now.plus_ms(SEGMENT_DELETE_DELAY_MS);
-        self.retired.add(retired.segment_files, due);
+        let deletion_time = now.plus_ms(self.snapshot_delete_delay_ms);
+        self.retired.add(retired.snapshot_files, deletion_time);
+        let deletion_time = now.plus_ms(SEGMENT_DELETE_DELAY_MS);
+        self.retired.add(retired.segment_files, deletion_time);
     }
 
     /// Writes a part of a fetched snapshot. After the last part, a job checks the whole file.
@@ -414,24 +438,29 @@ impl Store {
     ) -> Result<()> {
         let id = part.id;
         match IncomingSnapshot::write_part(&self.dir, self.fetched_snapshot.take(), part)? {
-            PartOutcome::Incomplete(receiving) => {
-                let end = receiving.bytes();
-                self.fetched_snapshot = Some(receiving);
+            PartOutcome::Incomplete(incoming_snapshot) => {
+                let end = incoming_snapshot.bytes();
+                self.fetched_snapshot = Some(incoming_snapshot);
                 on_completion(Completion::SnapshotPartWritten { id, end });
             }
             PartOutcome::Rejected(reason) => {
                 let outcome = Err(reason);
                 on_completion(Completion::SnapshotReceived { id, outcome });
             }
-            PartOutcome::Complete(received) => {
-                on_job(Job(Work::CheckSnapshot(self.dir.clone(), id, received)));
+            PartOutcome::Complete(complete_snapshot) => {
+                on_job(Job(Work::CheckSnapshot(
+                    self.dir.clone(),
+                    id,
+                    complete_snapshot,
+                )));
             }
         }
         Ok(())
     }
 
-    /// Advances the commit mark. If the log is not yet durable up to `commit`, the write waits for
-    /// the next fsync: after a crash, a mark beyond the log would look like lost records.
+    /// Writes a higher commit offset to `kraftd-commit`. If the log is not yet durable up to
+    /// `commit`, the write waits for the log's next fsync. Otherwise, after a crash, a commit
+    /// offset beyond the log end would look like lost records.
     fn save_commit(&mut self, now: Instant, commit: OffsetAndEpoch) -> Result<()> {
         if commit.offset > self.durable_end {
             self.pending_commit = Some(commit);

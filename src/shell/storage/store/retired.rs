@@ -8,7 +8,7 @@ use tracing::{info, warn};
 
 use crate::storage::fs::atomic;
 
-/// The retired files, each with the time at which it is to be deleted.
+/// The files that were renamed to `*.deleted`, each with the time at which to delete it.
 #[derive(Debug, Default)]
 pub(super) struct RetiredFiles(Vec<(Instant, PathBuf)>);
 
