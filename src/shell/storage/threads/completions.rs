@@ -10,8 +10,8 @@ use crate::storage::store::Job;
 
 type Callback = Box<dyn FnMut(Completion) + Send>;
 
-/// The callback for completions, shared by the disk's threads. After a failure or the close, it
-/// sends nothing more.
+/// The callback for completions, shared by the disk threads. Once it has received `Failed` or
+/// `Closed`, it is not called again.
 pub(super) struct Completions(Mutex<Option<Callback>>);
 
 impl fmt::Debug for Completions {

@@ -26,8 +26,8 @@ const COMMANDS_MAX: usize = 4096;
 /// The number of queued reads at which [`Disk::submit`] blocks. The core never has that many
 /// outstanding.
 const READS_MAX: usize = 1024;
-/// Lowers the priority of the thread that writes a snapshot. On Linux, each thread has its own nice
-/// value.
+/// The increase of the nice value that lowers the priority of the thread that writes a snapshot. On
+/// Linux, each thread has its own nice value.
 const SNAPSHOT_NICE: i32 = 15;
 
 /// The handle through which the core's commands reach the disk threads.
@@ -106,7 +106,8 @@ impl Disk {
     }
 }
 
-/// The clock that times the periodic fsync of the commit mark and the deletion of retired files.
+/// The clock that times the periodic fsync of `kraftd-commit` and the deletion of `*.deleted`
+/// files.
 #[expect(
     clippy::disallowed_methods,
     reason = "the disk thread paces its own syncs, and no decision of the core depends on it"
@@ -126,8 +127,8 @@ struct Writer {
     snapshot_thread: Option<JoinOnDrop>,
     /// The thread that checks a fetched snapshot.
     check_thread: Option<JoinOnDrop>,
-    /// The last field, and so dropped last: no thread may write to the directory once it is
-    /// unlocked.
+    /// This must be the last field, so that it is dropped after the threads above are joined.
+    /// Dropping the store unlocks the directory, and no thread may write to it after that.
     store: Store,
 }
 
@@ -144,8 +145,8 @@ impl Writer {
         let _guard = PanicGuard(Arc::clone(&completions));
         match self.serve_all(commands) {
             Ok(true) => {
-                // Release the locks before reporting the close: the receiver may open the directory
-                // again.
+                // Release the directory locks before reporting `Closed`, because whoever receives
+                // it may open the directory again.
                 drop(self);
                 completions.send(Completion::Closed);
             }
@@ -158,10 +159,11 @@ impl Writer {
         Instant(u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX))
     }
 
-    /// Executes commands until the end. Returns true after [`Command::Close`], and false if the
+    /// Executes commands in a loop. Returns true after [`Command::Close`], and false if the
     /// [`Disk`] was dropped.
     fn serve_all(&mut self, commands: &Receiver<Command>) -> Result<bool> {
-        // A group of appends ends with a command that is already taken from the queue.
+        // To group appends, `execute` takes further commands from the queue. It returns the first
+        // one that it cannot group, which must be executed next.
         let mut taken_command = None;
         loop {
             let command = match taken_command
@@ -176,8 +178,9 @@ impl Writer {
                 Err(RecvTimeoutError::Disconnected) => return Ok(false),
             };
 
-            // Reads must end before a close. The check of a fetched snapshot must end before a new
-            // fetch reuses the name of its file.
+            // Wait for the queued reads before a close. Before a new snapshot fetch, wait for the
+            // thread that checks the previous fetched snapshot, because the new fetch may reuse its
+            // file name.
             let is_close = matches!(command, Command::Close);
             match &command {
                 Command::Close => self.finish_reads(),
@@ -230,7 +233,8 @@ impl Writer {
 
     /// Writes a snapshot on its own thread: appends and reads do not wait for it.
     fn write_snapshot(&mut self, job: Job) {
-        // This waits for the previous snapshot's thread, which the store has cancelled.
+        // Dropping the handle waits for the previous snapshot's thread. The store has already
+        // cancelled that snapshot.
         self.snapshot_thread = None;
 
         let id = job.snapshot_id().unwrap_or_default();
