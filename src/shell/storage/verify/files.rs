@@ -64,7 +64,8 @@ impl FileChecker<'_> {
         self.report.add(Finding::note(check, path, what));
     }
 
-    /// Notes a `kraftd-commit` with only one valid slot, unless a process may be writing the other.
+    /// Adds a note if only one of the two slots of `kraftd-commit` is valid, unless a running
+    /// process may be writing the other slot.
     fn check_commit_mark(&mut self) -> Result<()> {
         let path = self.plan.source.dir.join(COMMIT_FILE);
         if let Some(mark) = &self.plan.commit_mark
@@ -94,7 +95,7 @@ impl FileChecker<'_> {
         let path_text = path.display();
         let log = &plan.log;
 
-        let Some(listed) = &plan.epochs else {
+        let Some(listed_epochs) = &plan.epochs else {
             // An entry that is not a regular file already has a finding.
             if self.report.has_problem_with(&path) {
                 return Ok(());
@@ -120,37 +121,38 @@ impl FileChecker<'_> {
             return Ok(());
         }
 
-        // When the Java controller deletes the start of the log, the list starts at a checkpoint,
-        // which can be after the start of the first segment. In a directory in use, it may since
-        // have deleted that checkpoint too.
-        let first_listed = listed.first().map_or(log.start, |(_, start)| *start);
+        // After the Java controller has deleted the start of the log, the file's first entry begins
+        // at a snapshot's end offset, which can be after the start of the first segment. If that
+        // controller is running, it may have deleted that snapshot since, so a later snapshot
+        // counts too.
+        let first_listed_offset = listed_epochs.first().map_or(log.start, |(_, start)| *start);
         let mut checkpoints = self
             .report
             .checkpoints
             .iter()
             .filter(|checkpoint| checkpoint.is_intact);
-        let starts_at_checkpoint = first_listed > log.start
+        let starts_at_checkpoint = first_listed_offset > log.start
             && checkpoints.any(|checkpoint| {
-                checkpoint.id.offset == first_listed
-                    || (in_use && checkpoint.id.offset > first_listed)
+                checkpoint.id.offset == first_listed_offset
+                    || (in_use && checkpoint.id.offset > first_listed_offset)
             });
         let log_start = if starts_at_checkpoint {
-            first_listed
+            first_listed_offset
         } else {
             log.start
         };
 
         // A running process may not have written its newest epochs to the file yet.
-        let (wrong_entry, is_behind) = compare_epochs(listed, log, log_start);
+        let (wrong_entry, lacks_log_epochs) = compare_epochs(listed_epochs, log, log_start);
         if let Some((epoch, start)) = wrong_entry
-            && !(in_use && is_behind)
+            && !(in_use && lacks_log_epochs)
         {
             let what = format!(
                 "{path_text} says that epoch {epoch} begins at offset {start}, but the log does \
                  not."
             );
             self.add_error("epochs", &path, what, REWRITE_ADVICE);
-        } else if is_behind && !in_use {
+        } else if lacks_log_epochs && !in_use {
             let what = format!("{path_text} lacks the newest epochs of the log, as after a crash.");
             self.add_note("epochs", &path, what);
         }
@@ -181,8 +183,8 @@ impl FileChecker<'_> {
         let path_text = path.display();
         let meta = meta?;
         if let Err(fault) = misplaced::check(root, &[]) {
-            // As at a start, a log directory nested with this one does not matter once the node has
-            // run here.
+            // Another log directory lies inside or around this one. As at a start, that is harmless
+            // once the node has run on this directory.
             let has_run_here = meta.is_some() && self.plan.source.has_records();
             let severity = if has_run_here {
                 Severity::Note
@@ -195,7 +197,8 @@ impl FileChecker<'_> {
                 ..finding
             });
 
-            // The wrong place explains a missing file, which then needs no finding of its own.
+            // If `meta.properties` is missing, the misplaced directory explains that, so return
+            // without a second finding.
             meta.as_ref()?;
         }
 
@@ -208,7 +211,7 @@ impl FileChecker<'_> {
             return None;
         };
 
-        // As for the Java controller, any text is a valid cluster id.
+        // Like the Java controller, accept any text as a cluster id.
         let has_no_cluster = meta.cluster_id.is_none();
         let cluster_problem = has_no_cluster.then(|| format!("{path_text} has no cluster.id."));
         let node_problem = match meta.node_id {
@@ -231,23 +234,23 @@ impl FileChecker<'_> {
         Some(meta)
     }
 
-    /// Checks that the newest voter set has this node's id together with its directory id, or has
-    /// neither.
+    /// Checks that the newest voter set agrees with `meta.properties`: a voter with this node's id
+    /// must have its directory id, and vice versa.
     fn check_voter_identity(&mut self, meta: &MetaProperties) {
         let path = self.plan.source.dir.with_file_name(META_PROPERTIES_FILE);
         let path_text = path.display();
         let voters = self.plan.voters().unwrap_or_default();
-        let by_node = voters
+        let voter_with_node_id = voters
             .iter()
             .find(|voter| Some(voter.key.id) == meta.node_id && !voter.key.directory.is_nil());
-        let by_directory = voters
+        let voter_with_directory_id = voters
             .iter()
             .find(|voter| Some(voter.key.directory) == meta.directory_id);
 
         let local_directory = meta.directory_id.map(base64url);
-        let what = if let Some(voter) = by_node {
-            let expected = base64url(voter.key.directory);
-            if local_directory.as_ref() == Some(&expected) {
+        let what = if let Some(voter) = voter_with_node_id {
+            let voter_directory = base64url(voter.key.directory);
+            if local_directory.as_ref() == Some(&voter_directory) {
                 return;
             }
             let local_directory = local_directory.map_or_else(
@@ -256,11 +259,11 @@ impl FileChecker<'_> {
             );
             format!(
                 "{path_text} has {local_directory}, but node {} is a voter with directory \
-                 {expected}: with another directory.id the node cannot vote or lead.",
+                 {voter_directory}: with another directory.id the node cannot vote or lead.",
                 voter.key.id
             )
         } else if let (Some(voter), Some(node), Some(local_directory)) =
-            (by_directory, meta.node_id, &local_directory)
+            (voter_with_directory_id, meta.node_id, &local_directory)
         {
             format!(
                 "{path_text} has node.id {node}, but the voter with its directory \
@@ -290,9 +293,9 @@ impl FileChecker<'_> {
         let path_text = path.display();
         let mut problems = self.contradictions(state, meta);
 
-        // The file has no checksum, so an unusual form is the only sign of a changed byte. A
-        // running process may have replaced the file since it was parsed, but only with a text in
-        // the usual form.
+        // The file has no checksum, so a text that no controller would write is the only sign of a
+        // changed byte. A running process may have replaced the file since it was parsed, but its
+        // new text also passes this check.
         let text = atomic::read_small(&path, 1 << 20)?.unwrap_or_default();
         if !quorum_state::is_canonical(&text) {
             problems.push(
@@ -302,9 +305,9 @@ impl FileChecker<'_> {
             );
         }
 
-        let cluster = meta.and_then(|meta| meta.cluster_id.as_deref());
+        let local_cluster_id = meta.and_then(|meta| meta.cluster_id.as_deref());
         if let (Some(stored_id), Some(cluster_id)) =
-            (quorum_state::stored_cluster_id(&text), cluster)
+            (quorum_state::stored_cluster_id(&text), local_cluster_id)
             && stored_id != cluster_id
         {
             problems.push(format!(
@@ -329,8 +332,8 @@ impl FileChecker<'_> {
     fn contradictions(&self, state: &QuorumState, meta: Option<&MetaProperties>) -> Vec<String> {
         let mut problems = Vec::new();
         let log = &self.plan.log;
-        let mut control = log.control.iter().rev();
-        let last_leader_change = control.find_map(|(offset, record)| match record {
+        let mut control_records = log.control.iter().rev();
+        let last_leader_change = control_records.find_map(|(offset, record)| match record {
             ControlRecord::LeaderChange { leader, .. } => {
                 Some((log.epoch_before(offset.next()), leader))
             }
@@ -379,7 +382,7 @@ impl FileChecker<'_> {
             for (check, extension) in [("index", "index"), ("time-index", "timeindex")] {
                 let path = segment.path.with_extension(extension);
 
-                // The limit is well above the 10 MB that an index file of Kafka can have.
+                // The read limit is well above the 10 MB that an index file of Kafka can have.
                 let Ok(Some(bytes)) = atomic::read_small(&path, 64 << 20) else {
                     continue;
                 };
@@ -464,56 +467,57 @@ impl FileChecker<'_> {
     }
 }
 
-/// Compares the entries `listed` in `leader-epoch-checkpoint` with a log that starts at
+/// Compares the entries `listed_epochs` in `leader-epoch-checkpoint` with a log that starts at
 /// `log_start`. Returns the first entry that contradicts the log, and whether the list lacks epochs
 /// of the log.
 fn compare_epochs(
-    listed: &[(Epoch, Offset)],
+    listed_epochs: &[(Epoch, Offset)],
     log: &ScannedLog,
     log_start: Offset,
 ) -> (Option<(Epoch, Offset)>, bool) {
     let is_comparable =
         |(_, start): &&(Epoch, Offset)| *start > log_start || log_start == Offset::ZERO;
-    let in_file: Vec<_> = listed.iter().filter(is_comparable).collect();
-    let in_log: Vec<_> = log.epochs.iter().filter(is_comparable).collect();
-    let pairs = in_file.iter().zip(&in_log);
-    let equal_entries = pairs
+    let file_entries: Vec<_> = listed_epochs.iter().filter(is_comparable).collect();
+    let log_entries: Vec<_> = log.epochs.iter().filter(is_comparable).collect();
+    let pairs = file_entries.iter().zip(&log_entries);
+    let matching_count = pairs
         .take_while(|(listed, actual)| listed == actual)
         .count();
 
-    // The Java controller lists an epoch before it writes that epoch's first batch, so an entry at
-    // the log end, or in a torn tail, is no contradiction.
-    let wrong_entry = in_file[equal_entries..].iter().find(|(_, start)| {
+    // The Java controller lists an epoch before it writes that epoch's first batch. So an entry
+    // that starts at the log end, or in a torn tail, does not contradict the log.
+    let wrong_entry = file_entries[matching_count..].iter().find(|(_, start)| {
         let is_unwritten = *start == log.end || (log.torn_tail.is_some() && *start > log.end);
         !is_unwritten
     });
 
-    // The entry at the log start has the epoch of the checkpoint there or of the first record, so
-    // it cannot be newer than that record.
+    // An entry at the log start offset has the epoch of either the snapshot that ends there or the
+    // log's first record. So its epoch cannot be higher than the first record's.
     let first_epoch = log.epoch_before(log_start.next());
     let is_too_new = |(epoch, start): &&(Epoch, Offset)| {
         *start == log_start
             && log_start > Offset::ZERO
-            && first_epoch.is_some_and(|first| *epoch > first)
+            && first_epoch.is_some_and(|log_epoch| *epoch > log_epoch)
     };
-    let wrong_first_entry = listed.first().filter(is_too_new);
+    let wrong_first_entry = listed_epochs.first().filter(is_too_new);
 
     (
         wrong_entry.copied().or(wrong_first_entry).copied(),
-        equal_entries < in_log.len(),
+        matching_count < log_entries.len(),
     )
 }
 
 /// Whether the entries of an offset index (relative offset, position) ascend, and each position has
-/// a batch that ends at or before the offset. It can end earlier, because a Java follower adds one
-/// entry for several batches: the position of the first, and the last offset of the last.
+/// a batch that ends at or before the entry's offset. The batch can end earlier, because a Java
+/// follower adds one entry for several batches, with the first batch's position and the last
+/// batch's last offset.
 fn is_valid_offset_index(
     segment: &MetadataFile,
     bytes: &[u8],
-    end: Offset,
+    log_end: Offset,
     in_use: bool,
 ) -> Result<bool> {
-    let mut previous_relative = 0;
+    let mut previous_relative_offset = 0;
     let mut previous_position = 0;
     for entry in bytes.chunks_exact(8) {
         let read_u32 = |start| {
@@ -521,20 +525,23 @@ fn is_valid_offset_index(
                 .first_chunk()
                 .map_or(0, |bytes| u32::from_be_bytes(*bytes))
         };
-        let relative = read_u32(0);
+        let relative_offset = read_u32(0);
         let position = read_u32(4);
-        if (relative, position) == (0, 0) {
+        if (relative_offset, position) == (0, 0) {
             break; // The Java controller preallocates the file, so the rest is zeros.
         }
 
-        let offset = segment.offset().plus(i64::from(relative));
+        let offset = segment.offset().plus(i64::from(relative_offset));
         let position = u64::from(position);
-        if in_use && (offset >= end || position >= segment.bytes) {
+        if in_use && (offset >= log_end || position >= segment.bytes) {
             break; // The entry is for a batch that was appended after the log was opened.
         }
 
-        let is_inside = position + HEADER_BYTES as u64 <= segment.bytes && offset < end;
-        if relative <= previous_relative || position <= previous_position || !is_inside {
+        let is_inside_segment = position + HEADER_BYTES as u64 <= segment.bytes && offset < log_end;
+        if relative_offset <= previous_relative_offset
+            || position <= previous_position
+            || !is_inside_segment
+        {
             return Ok(false);
         }
 
@@ -545,7 +552,7 @@ fn is_valid_offset_index(
         if !is_batch {
             return Ok(false);
         }
-        previous_relative = relative;
+        previous_relative_offset = relative_offset;
         previous_position = position;
     }
     Ok(bytes.len().is_multiple_of(8))

@@ -1,4 +1,5 @@
-//! Implements the state that `fsck` replays and compares with the controller's metadata image.
+//! Implements [`State`] with the controller's metadata image, so that `fsck` can replay records and
+//! compare the results.
 
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::replayer::{OnFault, Replayer};
@@ -19,31 +20,35 @@ impl Default for Metadata {
 
 impl Metadata {
     /// The records that a snapshot of the image would have, as sorted text, each with the name of
-    /// its type. An image can hold more than its `metadata.version` can write, and that part is not
+    /// its type. Data that the image's `metadata.version` cannot write is left out, and so is not
     /// compared.
     fn snapshot_records(&self) -> Vec<(String, &'static str)> {
         let mut records = Vec::new();
-        let mut add = |record: VersionedRecord| {
+        let mut add_record = |record: VersionedRecord| {
             records.push((format!("{record:?}"), record.record.name()));
         };
-        let _ = self.0.image().without_open_transaction().emit(&mut add);
+        let _ = self
+            .0
+            .image()
+            .without_open_transaction()
+            .emit(&mut add_record);
         records.sort_unstable();
         records
     }
 }
 
-/// Describes the `records` that `other` lacks: how many they are, and the type of the first. It
-/// shows no values, which can be secret.
+/// Describes the `records` that are not in `other_records`, by their count and the type of the
+/// first. It shows no values, because they can be secret.
 fn describe_missing(
     records: &[(String, &'static str)],
-    other: &[(String, &'static str)],
+    other_records: &[(String, &'static str)],
 ) -> Option<String> {
-    let is_missing = |record: &&(String, _)| other.binary_search(record).is_err();
-    let missing: Vec<_> = records.iter().filter(is_missing).collect();
-    let (_, first) = missing.first()?;
-    Some(match missing.len() {
-        1 => format!("a {first}"),
-        count => format!("{count} records, the first a {first}"),
+    let is_missing = |record: &&(String, _)| other_records.binary_search(record).is_err();
+    let missing_records: Vec<_> = records.iter().filter(is_missing).collect();
+    let (_, first_type_name) = missing_records.first()?;
+    Some(match missing_records.len() {
+        1 => format!("a {first_type_name}"),
+        count => format!("{count} records, the first a {first_type_name}"),
     })
 }
 
@@ -76,21 +81,23 @@ impl State for Metadata {
             return None;
         }
 
-        let from_log = self.snapshot_records();
-        let from_checkpoint = other.snapshot_records();
-        let only_in_log = describe_missing(&from_log, &from_checkpoint)
+        let log_records = self.snapshot_records();
+        let checkpoint_records = other.snapshot_records();
+        let only_in_log = describe_missing(&log_records, &checkpoint_records)
             .map(|records| format!("only replaying the log gives {records}"));
-        let only_in_checkpoint = describe_missing(&from_checkpoint, &from_log)
+        let only_in_checkpoint = describe_missing(&checkpoint_records, &log_records)
             .map(|records| format!("only the checkpoint has {records}"));
 
         match (only_in_log, only_in_checkpoint) {
-            (Some(in_log), Some(in_checkpoint)) => Some(format!("{in_log}; {in_checkpoint}")),
-            (None, None) if from_log.len() != from_checkpoint.len() => Some(format!(
+            (Some(log_text), Some(checkpoint_text)) => {
+                Some(format!("{log_text}; {checkpoint_text}"))
+            }
+            (None, None) if log_records.len() != checkpoint_records.len() => Some(format!(
                 "replaying the log gives {} records and the checkpoint has {}",
-                from_log.len(),
-                from_checkpoint.len()
+                log_records.len(),
+                checkpoint_records.len()
             )),
-            (in_log, in_checkpoint) => in_log.or(in_checkpoint),
+            (log_text, checkpoint_text) => log_text.or(checkpoint_text),
         }
     }
 }

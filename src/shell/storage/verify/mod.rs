@@ -1,8 +1,8 @@
 //! Verifies a metadata directory for `fsck`, without changing it or using its lock.
 //!
-//! The findings of `recovery` come first: they are what a start would find. Then follows everything
-//! that a start does not read. `state` replays all records and compares the result with every
-//! checkpoint. `files` compares the small state files with the log and with each other.
+//! The findings of `recovery` come first: they are what a node would find at startup. The other
+//! checks cover what a start does not read. `state` replays all records and compares the result
+//! with every checkpoint. `files` compares the small state files with the log and with each other.
 
 mod files;
 pub mod metadata;
@@ -28,17 +28,17 @@ use super::recovery::snapshots::check_bootstrap;
 use super::recovery::{self, ExamineOptions, RecoveryPlan, presence};
 use super::snapshot::bootstrap::BOOTSTRAP_FILE;
 
-/// Verifies the log directory, or the directory `__cluster_metadata-0`, at `files`. `progress`
+/// Verifies the log directory, or the directory `__cluster_metadata-0`, at `dir`. `progress`
 /// receives the total bytes and the bytes read.
 ///
 /// # Errors
 /// When there is no such directory or it cannot be read.
 pub fn verify<'a, S: State>(
-    files: impl Into<NamedPath<'a>>,
+    dir: impl Into<NamedPath<'a>>,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Report> {
-    let files = files.into();
-    let path = files.path;
+    let dir = dir.into();
+    let path = dir.path;
     if path.is_file() {
         let message = format!(
             "{} is a file, and only a directory can be verified as a whole; `kraftd dump` reads a \
@@ -57,27 +57,27 @@ pub fn verify<'a, S: State>(
     let mut findings = Vec::new();
     match &location.root {
         Some(root) => {
-            let locked = content_or_finding(&mut findings, "lock", lock::is_held(root))?;
-            in_use = locked.unwrap_or_default();
-            let read = MetaProperties::read(&root.join(META_PROPERTIES_FILE));
-            meta = content_or_finding(&mut findings, "meta-properties", read)?;
-            let opened = MetadataFile::checkpoint(&root.join(BOOTSTRAP_FILE), None);
-            bootstrap = content_or_finding(&mut findings, "file", opened)?.flatten();
+            let is_locked = content_or_finding(&mut findings, "lock", lock::is_held(root))?;
+            in_use = is_locked.unwrap_or_default();
+            let read_result = MetaProperties::read(&root.join(META_PROPERTIES_FILE));
+            meta = content_or_finding(&mut findings, "meta-properties", read_result)?;
+            let open_result = MetadataFile::checkpoint(&root.join(BOOTSTRAP_FILE), None);
+            bootstrap = content_or_finding(&mut findings, "file", open_result)?.flatten();
         }
-        // This fails unless the path is a partition's directory.
-        None => drop(Source::open(files)?),
+        // Open the source only for its error, in case the path is not a partition's directory.
+        None => drop(Source::open(dir)?),
     }
 
-    // Find what a start would find, but read all snapshots.
-    let identity = meta.as_ref().and_then(Option::as_ref);
-    let context = ExamineOptions {
-        node_id: identity.and_then(|meta| meta.node_id),
-        cluster_id: identity.and_then(|meta| meta.cluster_id.as_deref()),
+    // Run the same checks as a node does at startup, except that all snapshots are read.
+    let meta_properties = meta.as_ref().and_then(Option::as_ref);
+    let examine_options = ExamineOptions {
+        node_id: meta_properties.and_then(|meta| meta.node_id),
+        cluster_id: meta_properties.and_then(|meta| meta.cluster_id.as_deref()),
         is_in_use: in_use,
         read_all: true,
         ..ExamineOptions::default()
     };
-    let mut plan = recovery::examine(&location.partition, context)?;
+    let mut plan = recovery::examine(&location.partition, examine_options)?;
     findings.append(&mut plan.findings);
     add_recorded_loss(&mut findings, &plan);
     if let Some(Err(fault)) = location.root.as_deref().map(presence::check_metadata)
@@ -105,23 +105,30 @@ pub fn verify<'a, S: State>(
     Ok(report)
 }
 
-/// Reports a loss that `kraftd-vote` records. For a start that is only a note, because it recovers
-/// from the loss. `fsck` judges the files as they are, so this finding replaces the note.
+/// Adds a finding if `kraftd-vote` says that the node lost its vote or records and has not
+/// recovered yet. It replaces the note from the startup checks: a starting node goes on to recover,
+/// but `fsck` must judge the files as they are now.
 fn add_recorded_loss(findings: &mut Vec<Finding>, plan: &RecoveryPlan) {
-    const CHECK: &str = "vote-copy";
+    const VOTE_COPY_CHECK: &str = "vote-copy";
     let dir = &plan.source.dir;
     // An invalid `kraftd-vote` already has a finding.
     let Ok(Some(loss)) = RecordedLoss::read(dir, plan.log.end > Offset::ZERO) else {
         return;
     };
 
-    findings.retain(|finding| finding.check != CHECK || finding.severity > Severity::Note);
+    findings
+        .retain(|finding| finding.check != VOTE_COPY_CHECK || finding.severity > Severity::Note);
     let severity = if loss.lacks_records {
         Severity::Rot
     } else {
         Severity::Note
     };
-    let finding = Finding::new(severity, CHECK, &dir.join(VOTE_FILE), loss.what + ".");
+    let finding = Finding::new(
+        severity,
+        VOTE_COPY_CHECK,
+        &dir.join(VOTE_FILE),
+        loss.what + ".",
+    );
     findings.push(finding.with_advice(
         "Let kraftd finish the recovery with the other voters. Until then, do not start the Java \
          controller on the directory, and prefer another node as the source of `kraftd recover`.",

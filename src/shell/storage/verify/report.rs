@@ -8,8 +8,8 @@ use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
 use crate::storage::recovery::finding::{Finding, FindingKind, Severity};
 
-/// The metadata that results from replaying records. It is a trait because the checks may not
-/// depend on the image.
+/// The metadata that results from replaying records. It is a trait so that the checks do not depend
+/// on the controller's metadata image.
 pub trait State: Default {
     /// Applies the record at `offset`.
     ///
@@ -23,8 +23,8 @@ pub trait State: Default {
     /// The first offset of an open metadata transaction.
     fn open_transaction(&self) -> Option<Offset>;
 
-    /// Describes in one phrase how this state differs from `other`. `None` if both would write the
-    /// same snapshot.
+    /// Returns a short text for the user that says how this state differs from `other`. `None` if
+    /// both would write the same snapshot.
     fn difference(&self, other: &Self) -> Option<String>;
 }
 
@@ -79,12 +79,13 @@ impl Report {
     /// later release.
     #[must_use]
     pub fn only_needs_newer_release(&self) -> bool {
-        let mut serious = self
+        let mut serious_findings = self
             .findings
             .iter()
             .filter(|finding| finding.severity >= Severity::Wrong)
             .peekable();
-        serious.peek().is_some() && serious.all(|finding| finding.kind == FindingKind::NewerRelease)
+        serious_findings.peek().is_some()
+            && serious_findings.all(|finding| finding.kind == FindingKind::NewerRelease)
     }
 
     pub(super) fn add(&mut self, finding: Finding) {
@@ -100,7 +101,7 @@ impl Report {
         self.findings.len() as u64 + self.omitted_findings
     }
 
-    /// Whether a finding that is more than a note concerns the file at `path`.
+    /// Whether the file at `path` has a finding that is more severe than a note.
     pub(super) fn has_problem_with(&self, path: &Path) -> bool {
         let mut findings = self.findings.iter();
         findings.any(|finding| finding.path == path && finding.severity > Severity::Note)

@@ -24,7 +24,8 @@ use crate::storage::recovery::log::misplaced_record_finding;
 const NEWER_RELEASE_ADVICE: &str = "A later release may have written the record, so this may not \
     be corruption: do not restore anything. Start that release, or a kraftd that knows the record.";
 
-/// Why a record cannot be applied. The message continues "the record at offset N".
+/// Why a record cannot be applied. Each message is written to follow the words "the record at
+/// offset N".
 #[derive(Debug, thiserror::Error)]
 enum RecordError {
     #[error("is a {name} that is invalid there: {cause}")]
@@ -72,19 +73,19 @@ pub(super) fn check<S: State>(
 ) -> Result<()> {
     let source = &plan.source;
     let log = &plan.log;
-    let starts_empty = log.start == Offset::ZERO && !source.segments.is_empty();
+    let starts_at_offset_zero = log.start == Offset::ZERO && !source.segments.is_empty();
     let mut check = StateCheck::<S> {
         total_bytes: source.files().chain(bootstrap).map(|file| file.bytes).sum(),
         plan,
         report,
         progress,
         bytes_read: 0,
-        state: starts_empty.then(S::default),
+        state: starts_at_offset_zero.then(S::default),
         checkpoints_ahead: VecDeque::new(),
     };
 
-    // Bootstrap checkpoints and those before the log start cannot be compared with the log, so they
-    // are only checked in themselves.
+    // Bootstrap checkpoints and checkpoints before the log start cannot be compared with the log,
+    // so only their own content is checked.
     for file in bootstrap.into_iter().chain(&source.checkpoints) {
         if file.offset() == Offset::ZERO || file.offset() < log.start {
             check.load_checkpoint(file)?;
@@ -134,17 +135,17 @@ impl<S: State> StateCheck<'_, S> {
         (self.progress)(self.total_bytes, self.bytes_read);
     }
 
-    /// Checks all checkpoints that end at or before `offset`, and compares the state with those
-    /// that end exactly there. `offset` is the end of a batch, or, if `is_gap` is set, the start of
-    /// the first batch after missing records.
+    /// Checks all checkpoints that end at or before `offset`, and compares the replayed state with
+    /// each one that ends exactly there. `offset` is the end of a batch. If `is_gap` is set, it is
+    /// instead the start of the first batch after missing records.
     fn check_checkpoints_up_to(&mut self, offset: Offset, is_gap: bool) -> Result<()> {
         while let Some(file) = self
             .checkpoints_ahead
             .pop_front_if(|file| file.offset() <= offset)
         {
-            let loaded = self.load_checkpoint(file)?;
+            let loaded_state = self.load_checkpoint(file)?;
             if file.offset() < offset {
-                if !is_gap && loaded.is_some() {
+                if !is_gap && loaded_state.is_some() {
                     let what = format!(
                         "{} ends at offset {}, inside a batch of the log, which ends at {offset}.",
                         file.path.display(),
@@ -152,15 +153,16 @@ impl<S: State> StateCheck<'_, S> {
                     );
                     self.add_contradiction(&file.path, what);
                 }
-            } else if let Some(checkpoint_state) = loaded {
+            } else if let Some(checkpoint_state) = loaded_state {
                 self.compare_with_checkpoint(file, checkpoint_state);
             }
         }
         Ok(())
     }
 
-    /// Compares the state of the log with that of the checkpoint that was just loaded. If the log
-    /// has no state, the replay continues with the checkpoint's.
+    /// Compares the state replayed from the log with the state of the checkpoint that was just
+    /// loaded. If missing or invalid records left no replayed state, the replay continues from the
+    /// checkpoint's state.
     fn compare_with_checkpoint(&mut self, file: &MetadataFile, checkpoint_state: S) {
         let Some(log_state) = &self.state else {
             self.state = Some(checkpoint_state);
@@ -168,13 +170,15 @@ impl<S: State> StateCheck<'_, S> {
         };
 
         let difference = match log_state.open_transaction() {
-            Some(begin) => Some(format!("a transaction is open there since offset {begin}")),
+            Some(begin_offset) => Some(format!(
+                "a transaction is open there since offset {begin_offset}"
+            )),
             None => log_state.difference(&checkpoint_state),
         };
         match difference {
             None => {
-                let last = self.report.checkpoints.last_mut();
-                last.expect("it was just loaded").equals_log = true;
+                let checked_checkpoint = self.report.checkpoints.last_mut();
+                checked_checkpoint.expect("it was just loaded").equals_log = true;
             }
             Some(difference) => {
                 let what = format!(
@@ -200,7 +204,8 @@ impl<S: State> StateCheck<'_, S> {
     fn load_checkpoint(&mut self, file: &MetadataFile) -> Result<Option<S>> {
         let id = file.id().unwrap_or_default();
 
-        // If the recovery has rejected the checkpoint, its records are only counted.
+        // If the startup checks have rejected the checkpoint, only count its records and do not
+        // replay them.
         let is_rejected = match id.offset {
             Offset::ZERO => self.report.has_problem_with(&file.path),
             _ => self.plan.rejected_snapshots.contains(&id),
@@ -242,17 +247,17 @@ impl<S: State> StateCheck<'_, S> {
             self.report.add(finding.with_advice(advice));
         }
 
-        let sound = !is_rejected && self.report.finding_count() == findings_before;
+        let is_intact = !is_rejected && self.report.finding_count() == findings_before;
         self.report.checkpoints.push(CheckedCheckpoint {
             path: file.path.clone(),
             id,
             bytes: file.bytes,
             records,
-            is_intact: sound,
+            is_intact,
             equals_log: false,
         });
         self.report_progress(file.bytes);
-        Ok(if sound { state } else { None })
+        Ok(if is_intact { state } else { None })
     }
 
     /// Decodes the metadata records of a batch and applies them to `state`, which becomes `None`
@@ -266,7 +271,7 @@ impl<S: State> StateCheck<'_, S> {
         state: &mut Option<S>,
     ) {
         for record in batch.records() {
-            let (offset, applied) = match record {
+            let (offset, apply_result) = match record {
                 Err(fault) => (batch.base_offset(), Err(RecordError::Malformed(fault))),
                 Ok(record) => {
                     let value = record.value.unwrap_or_default();
@@ -277,7 +282,7 @@ impl<S: State> StateCheck<'_, S> {
                     )
                 }
             };
-            let Err(error) = applied else {
+            let Err(error) = apply_result else {
                 continue;
             };
 
@@ -300,8 +305,8 @@ impl<S: State> StateCheck<'_, S> {
     /// Checks the invariants of the state at the end of the log, and notes an open transaction.
     fn check_end_state(&mut self) {
         let Some(state) = &self.state else { return };
-        let last = self.plan.source.segments.last();
-        let path = last.map_or(&self.plan.source.dir, |file| &file.path);
+        let last_segment = self.plan.source.segments.last();
+        let path = last_segment.map_or(&self.plan.source.dir, |file| &file.path);
 
         if let Err(violation) = state.check() {
             let what = format!(
@@ -315,10 +320,10 @@ impl<S: State> StateCheck<'_, S> {
             ));
         }
 
-        if let Some(begin) = state.open_transaction() {
+        if let Some(begin_offset) = state.open_transaction() {
             let what = format!(
-                "A metadata transaction is open since offset {begin}; the next active controller \
-                 aborts it."
+                "A metadata transaction is open since offset {begin_offset}; the next active \
+                 controller aborts it."
             );
             self.report.add(Finding::note("transaction", path, what));
         }
@@ -342,8 +347,8 @@ fn apply<S: State>(
     let Some(state) = state else {
         return Ok(());
     };
-    let replayed = state.replay(&record, offset);
-    replayed.map_err(|cause| match cause.kind {
+    let replay_result = state.replay(&record, offset);
+    replay_result.map_err(|cause| match cause.kind {
         FailureKind::TooNew => RecordError::UnknownLevel(cause),
         _ => RecordError::Invalid { name, cause },
     })
