@@ -1,8 +1,9 @@
 //! Opens a node's log directories at a start, with the Java controller's checks in the same order.
 //!
-//! All checks come before the first change, so a refused start leaves the directories unchanged:
-//! `meta.properties` of all directories, the locks, the log, the bootstrap records. Only the repair
-//! of a damaged log comes before the last checks.
+//! It checks `meta.properties` of all directories, takes the locks, and then checks the log and the
+//! bootstrap records. All checks come before the first change, so a refused start leaves the
+//! directories unchanged. The one exception is the repair of a damaged log, which comes before the
+//! last checks.
 
 use std::path::{Path, PathBuf};
 
@@ -54,19 +55,19 @@ pub struct OpenedDirectories<D = Disk> {
 /// Opens the directories like [`open_store`], and starts the disk threads.
 ///
 /// # Errors
-/// Those of [`open_store`], and when a thread cannot be started.
+/// When [`open_store`] fails, or a thread cannot be started.
 pub fn open(
     options: &DirectoryOptions,
     on_completion: impl FnMut(Completion) + Send + 'static,
 ) -> Result<OpenedDirectories> {
-    let opened = open_store(options)?;
+    let directories = open_store(options)?;
     Ok(OpenedDirectories {
-        cluster_id: opened.cluster_id,
-        directory_id: opened.directory_id,
-        log_dirs: opened.log_dirs,
-        bootstrap: opened.bootstrap,
-        disk: Disk::start(opened.disk, on_completion)?,
-        recovered: opened.recovered,
+        cluster_id: directories.cluster_id,
+        directory_id: directories.directory_id,
+        log_dirs: directories.log_dirs,
+        bootstrap: directories.bootstrap,
+        disk: Disk::start(directories.disk, on_completion)?,
+        recovered: directories.recovered,
     })
 }
 
@@ -76,8 +77,8 @@ pub fn open(
 /// The first reason why the node cannot start. The directories are then unchanged, unless the file
 /// system failed during a repair.
 pub fn open_store(options: &DirectoryOptions) -> Result<OpenedDirectories<Store>> {
-    let mut checked = check_directories(options)?;
-    let locks = checked
+    let mut checked_dirs = check_directories(options)?;
+    let locks = checked_dirs
         .dirs
         .iter()
         .map(|(dir, _)| DirLock::acquire(dir))
@@ -86,24 +87,25 @@ pub fn open_store(options: &DirectoryOptions) -> Result<OpenedDirectories<Store>
     let partition_options = OpenOptions {
         dir: options.metadata_log_dir.join(PARTITION_DIR),
         node_id: Some(options.node_id),
-        cluster_id: checked.cluster_id.clone(),
+        cluster_id: checked_dirs.cluster_id.clone(),
         segment_bytes: options.segment_bytes,
         segment_ms: options.segment_ms,
         snapshot_delete_delay_ms: options.snapshot_delete_delay_ms,
         repair: options.repair,
     };
-    let presence = presence::check_metadata(&options.metadata_log_dir);
-    let is_metadata_missing = presence.is_err_and(|fault| fault.kind == FaultKind::Missing);
+    let metadata_presence = presence::check_metadata(&options.metadata_log_dir);
+    let is_metadata_missing =
+        metadata_presence.is_err_and(|fault| fault.kind == FaultKind::Missing);
     let plan = partition_options.plan(is_metadata_missing)?;
 
-    // Missing metadata is refused only after the planning, whose errors say more about a node that
-    // took part in a quorum.
+    // Refuse missing metadata only after `plan` has run. If the node was part of a quorum, `plan`
+    // fails with a more specific error.
     presence::check_metadata(&options.metadata_log_dir)?;
     let bootstrap = bootstrap::load(&options.metadata_log_dir)?;
-    check_voter_directory(options, &checked, &plan)?;
+    check_voter_directory(options, &checked_dirs, &plan)?;
 
     // All checks have passed, so the directories may be changed.
-    let log_dirs = assign_directory_ids(&mut checked.dirs)?;
+    let log_dirs = assign_directory_ids(&mut checked_dirs.dirs)?;
     let directory_id = log_dirs
         .iter()
         .find(|(dir, _)| *dir == options.metadata_log_dir)
@@ -112,7 +114,7 @@ pub fn open_store(options: &DirectoryOptions) -> Result<OpenedDirectories<Store>
     presence::mark_started(&options.metadata_log_dir)?;
 
     Ok(OpenedDirectories {
-        cluster_id: checked.cluster_id,
+        cluster_id: checked_dirs.cluster_id,
         directory_id,
         log_dirs,
         bootstrap,
@@ -131,8 +133,8 @@ struct CheckedDirectories {
 /// Runs the checks that need no lock: all directories must be formatted, for this node and the same
 /// cluster, and writable.
 fn check_directories(options: &DirectoryOptions) -> Result<CheckedDirectories> {
-    let mut formatted = Vec::new();
-    let mut unformatted = Vec::new();
+    let mut formatted_dirs = Vec::new();
+    let mut unformatted_dirs = Vec::new();
     for dir in all_dirs(options) {
         let is_log_dir = options.log_dirs.iter().any(|log_dir| log_dir == dir);
         let config_name = if is_log_dir {
@@ -141,28 +143,32 @@ fn check_directories(options: &DirectoryOptions) -> Result<CheckedDirectories> {
             "metadata.log.dir"
         };
         match MetaProperties::read_from_log_dir(dir, config_name) {
-            Ok(Some(meta)) => formatted.push((dir.to_path_buf(), meta)),
-            Ok(None) => unformatted.push(dir),
+            Ok(Some(meta)) => formatted_dirs.push((dir.to_path_buf(), meta)),
+            Ok(None) => unformatted_dirs.push(dir),
             Err(fault) if dir == options.metadata_log_dir => return Err(fault),
-            // Like the Java controller, a node starts without a log directory that it does not
-            // need.
+            // Like the Java controller, start without an unreadable log directory, unless it is the
+            // metadata log directory.
             Err(fault) => warn!("{fault} Starting without this log directory"),
         }
     }
 
-    // These checks come before the advice to format, which would be wrong if the node's data
-    // exists.
+    // Look for misplaced or existing data first. The errors below advise the user to format, which
+    // would be wrong if the node already has data.
     presence::check_placement(&options.metadata_log_dir, &options.log_dirs)?;
-    if unformatted.contains(&options.metadata_log_dir.as_path()) {
+    if unformatted_dirs.contains(&options.metadata_log_dir.as_path()) {
         presence::check_unformatted(&options.metadata_log_dir, None)?;
     }
-    if formatted.is_empty() {
-        let what = "No readable meta.properties files found".to_owned();
-        return Err(unformatted_fault(options, &options.metadata_log_dir, &what));
+    if formatted_dirs.is_empty() {
+        let problem = "No readable meta.properties files found".to_owned();
+        return Err(unformatted_fault(
+            options,
+            &options.metadata_log_dir,
+            &problem,
+        ));
     }
 
-    let cluster_id = check_agreement(options, &formatted)?;
-    for (dir, _) in &formatted {
+    let cluster_id = check_agreement(options, &formatted_dirs)?;
+    for (dir, _) in &formatted_dirs {
         if *dir != options.metadata_log_dir && fs::exists(&dir.join(PARTITION_DIR)) {
             let message = format!(
                 "Found unexpected metadata location in data directory `{}` (the configured \
@@ -174,29 +180,33 @@ fn check_directories(options: &DirectoryOptions) -> Result<CheckedDirectories> {
             return Err(StorageFault::new(FaultKind::Identity, dir, message));
         }
     }
-    if let Some(dir) = unformatted.first() {
-        let what = format!("No `{META_PROPERTIES_FILE}` found in {}", dir.display());
-        return Err(unformatted_fault(options, dir, &what));
+    if let Some(dir) = unformatted_dirs.first() {
+        let problem = format!("No `{META_PROPERTIES_FILE}` found in {}", dir.display());
+        return Err(unformatted_fault(options, dir, &problem));
     }
 
-    for (dir, _) in &formatted {
+    for (dir, _) in &formatted_dirs {
         check_writable(dir)?;
     }
-    let partition = options.metadata_log_dir.join(PARTITION_DIR);
-    if fs::exists(&partition) {
-        if !fs::is_dir(&partition) {
+    let partition_dir = options.metadata_log_dir.join(PARTITION_DIR);
+    if fs::exists(&partition_dir) {
+        if !fs::is_dir(&partition_dir) {
             let message = format!(
                 "{} is a file instead of a directory: move it away and restore the directory from \
                  a backup.",
-                partition.display()
+                partition_dir.display()
             );
-            return Err(StorageFault::new(FaultKind::Damaged, &partition, message));
+            return Err(StorageFault::new(
+                FaultKind::Damaged,
+                &partition_dir,
+                message,
+            ));
         }
-        check_writable(&partition)?;
+        check_writable(&partition_dir)?;
     }
     Ok(CheckedDirectories {
         cluster_id,
-        dirs: formatted,
+        dirs: formatted_dirs,
     })
 }
 
@@ -215,27 +225,27 @@ fn all_dirs(options: &DirectoryOptions) -> Vec<&Path> {
 /// directory ids. Returns the cluster id.
 fn check_agreement(
     options: &DirectoryOptions,
-    formatted: &[(PathBuf, MetaProperties)],
+    formatted_dirs: &[(PathBuf, MetaProperties)],
 ) -> Result<String> {
     let refuse =
         |path: &Path, message: String| Err(StorageFault::new(FaultKind::Identity, path, message));
 
-    let mut cluster: Option<(&str, &Path)> = None;
-    for (index, (dir, meta)) in formatted.iter().enumerate() {
+    let mut first_cluster_id_and_dir: Option<(&str, &Path)> = None;
+    for (index, (dir, meta)) in formatted_dirs.iter().enumerate() {
         let path = dir.join(META_PROPERTIES_FILE);
         let Some(id) = meta.cluster_id.as_deref() else {
             let line = "the line cluster.id= with the id of the cluster";
             return refuse(&path, missing_property_message("cluster.id", line, &path));
         };
-        let (expected, first) = *cluster.get_or_insert((id, dir));
-        if id != expected {
+        let (expected_id, first_dir) = *first_cluster_id_and_dir.get_or_insert((id, dir));
+        if id != expected_id {
             return refuse(
                 &path,
                 format!(
-                    "Invalid cluster.id in: {}. Expected {expected} (as in {}), but read {id}: \
+                    "Invalid cluster.id in: {}. Expected {expected_id} (as in {}), but read {id}: \
                      these directories belong to two clusters.",
                     path.display(),
-                    first.join(META_PROPERTIES_FILE).display()
+                    first_dir.join(META_PROPERTIES_FILE).display()
                 ),
             );
         }
@@ -249,7 +259,7 @@ fn check_agreement(
             }
         }
 
-        // A directory without an id gets one later.
+        // A directory without an id gets one later, from `assign_directory_ids`.
         let Some(id) = meta.directory_id else {
             continue;
         };
@@ -263,7 +273,7 @@ fn check_agreement(
                 ),
             );
         }
-        if let Some((other, _)) = formatted[..index]
+        if let Some((other_dir, _)) = formatted_dirs[..index]
             .iter()
             .find(|(_, meta)| meta.directory_id == Some(id))
         {
@@ -273,13 +283,13 @@ fn check_agreement(
                     "Duplicate directory ID {} found. It was the ID of {}, but also of {}: one of \
                      them is a copy; remove it.",
                     base64url(id),
-                    other.display(),
+                    other_dir.display(),
                     dir.display()
                 ),
             );
         }
     }
-    let (id, _) = cluster.expect("at least one file was found");
+    let (id, _) = first_cluster_id_and_dir.expect("at least one file was found");
     Ok(id.to_owned())
 }
 
@@ -299,17 +309,17 @@ fn node_id_mismatch_message(stored: NodeId, configured: NodeId, path: &Path) -> 
     )
 }
 
-fn unformatted_fault(options: &DirectoryOptions, dir: &Path, what: &str) -> StorageFault {
-    let config = options
+fn unformatted_fault(options: &DirectoryOptions, dir: &Path, problem: &str) -> StorageFault {
+    let config_path = options
         .config_file
         .as_deref()
         .unwrap_or_else(|| Path::new("server.properties"));
     let message = format!(
-        "{what} (have you formatted the directory {}? Run `kraftd format -t CLUSTER_ID -c {}`. If \
-         controller.quorum.voters is not set, add one of --standalone, --initial-controllers or \
+        "{problem} (have you formatted the directory {}? Run `kraftd format -t CLUSTER_ID -c {}`. \
+         If controller.quorum.voters is not set, add one of --standalone, --initial-controllers or \
          --no-initial-controllers. `kraftd random-uuid` makes a cluster id).",
         dir.display(),
-        config.display()
+        config_path.display()
     );
     StorageFault::new(FaultKind::NotFormatted, dir, message)
 }
@@ -318,14 +328,14 @@ fn check_writable(dir: &Path) -> Result<()> {
     fs::check_writable(dir).context("write to", dir)
 }
 
-/// Refuses a metadata log directory without `directory.id` if the voter set has one for this node.
-/// The directory would get a new id, and the node could never vote again.
+/// Refuses a metadata log directory without `directory.id` if the voter set lists this node with a
+/// directory id. The start would assign a different id, and the node could never vote again.
 fn check_voter_directory(
     options: &DirectoryOptions,
-    checked: &CheckedDirectories,
+    checked_dirs: &CheckedDirectories,
     plan: &RecoveryPlan,
 ) -> Result<()> {
-    let metadata_dir = checked
+    let metadata_dir = checked_dirs
         .dirs
         .iter()
         .find(|(dir, _)| *dir == options.metadata_log_dir);

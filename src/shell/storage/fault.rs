@@ -1,11 +1,11 @@
-//! Errors of the storage module: a kind that callers decide by, the path, and the message.
+//! Errors of the storage module. Each has a kind for callers to match on, a path, and a message.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use kraftd_common::{Failure, FailureKind};
 
-/// The kind of a storage error. Code decides by this, and never by the message.
+/// The kind of a storage error. Callers match on the kind, never on the text of the message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultKind {
     /// The content of a file is invalid, or files contradict each other.
@@ -19,7 +19,7 @@ pub enum FaultKind {
     /// The disk or a quota is full, or the free space is reserved for the log.
     NoSpace,
     NotFormatted,
-    /// This release does not know the version or the record.
+    /// A file has a format version or a record type that this release does not know.
     Unsupported,
 }
 
@@ -52,7 +52,8 @@ impl StorageFault {
         }
     }
 
-    /// An error whose `what` has no full stop, so that another message can quote it as a clause.
+    /// Creates an error from a `what` without a full stop, so that other messages can embed `what`.
+    /// The full stop is added when this error is displayed.
     pub(crate) fn from_clause(kind: FaultKind, path: &Path, what: &str) -> Self {
         Self {
             punctuation: ".",
@@ -60,16 +61,17 @@ impl StorageFault {
         }
     }
 
-    /// Adds what to do after a semicolon, to a message without a full stop.
+    /// Appends the advice `help` after a semicolon. The message must not end with a full stop.
     pub(crate) fn with_help(mut self, help: impl Into<String>) -> Self {
         self.punctuation = "; ";
         self.help = Some(help.into());
         self
     }
 
-    /// Adds what to do as a new sentence, to a message that ends with a full stop.
+    /// Appends the advice `help` as a new sentence, to a message that ends with a full stop.
     pub(crate) fn with_help_sentence(mut self, help: &str) -> Self {
-        // The full stop is a part of `what`, unless that is a clause.
+        // `what` normally includes its full stop. After `from_clause`, the full stop is in
+        // `punctuation` instead, and must be kept.
         self.punctuation = if self.punctuation == "." { ". " } else { " " };
         self.help = Some(help.to_owned());
         self

@@ -20,27 +20,28 @@ pub struct FirstSnapshot<'a> {
     pub records: &'a [VersionedRecord],
 }
 
-/// Formats `root`. Only the metadata log directory of a controller has a `snapshot`.
+/// Formats the log directory `root`. `snapshot` is given only for a controller's metadata log
+/// directory.
 ///
 /// # Errors
 /// When the file system fails. Formatting can be repeated as long as `meta.properties` is missing.
 pub fn write(
     root: &Path,
-    identity: &MetaProperties,
+    meta_properties: &MetaProperties,
     snapshot: Option<FirstSnapshot<'_>>,
 ) -> Result<()> {
     create_dir(root)?;
-    if let Some(first) = snapshot {
-        let partition = root.join(PARTITION_DIR);
-        create_dir(&partition)?;
+    if let Some(bootstrap) = snapshot {
+        let partition_dir = root.join(PARTITION_DIR);
+        create_dir(&partition_dir)?;
         let mut writer = SnapshotWriter::create(
-            &partition,
+            &partition_dir,
             OffsetAndEpoch::BOOTSTRAP,
-            first.time,
-            first.time,
-            first.control,
+            bootstrap.time,
+            bootstrap.time,
+            bootstrap.control,
         )?;
-        for record in first.records {
+        for record in bootstrap.records {
             writer.push(record)?;
         }
         writer.finish()?;
@@ -48,7 +49,7 @@ pub fn write(
 
     // `meta.properties` marks the directory as formatted, so all else must be durable before it.
     atomic::sync_path(root)?;
-    identity.write(&root.join(META_PROPERTIES_FILE))
+    meta_properties.write(&root.join(META_PROPERTIES_FILE))
 }
 
 fn create_dir(dir: &Path) -> Result<()> {

@@ -35,14 +35,15 @@ const SMALL_FILES: [&str; 8] = [
 /// The name prefix of the numbered directories into which a repair moves damaged files.
 pub(crate) const DAMAGED_DIR_PREFIX: &str = "damaged-";
 
-/// The name prefix of the numbered directories that keep a log which `apply` has replaced.
+/// The name prefix of the numbered directories that keep the old log after `kraftd apply` has
+/// replaced it.
 pub const REPLACED_DIR_PREFIX: &str = "replaced-";
 
 /// The directories that a path on the command line refers to.
 #[derive(Clone, Debug)]
 pub struct Location {
-    /// The log directory, with `meta.properties` and `.lock`; `None` for a partition's directory
-    /// that was copied without it.
+    /// The log directory, which has `meta.properties` and `.lock`. `None` if the partition's
+    /// directory was copied without its parent.
     pub root: Option<PathBuf>,
     pub partition: PathBuf,
 }
@@ -50,7 +51,7 @@ pub struct Location {
 impl Location {
     /// Finds both directories from `path`, which may be a log directory or a partition's directory.
     pub fn of(path: &Path) -> Self {
-        let has_meta = |dir: &Path| fs::exists(&dir.join(META_PROPERTIES_FILE));
+        let has_meta_properties = |dir: &Path| fs::exists(&dir.join(META_PROPERTIES_FILE));
         let partition = path.join(PARTITION_DIR);
         if path.file_name().is_some_and(|name| name == PARTITION_DIR) {
             let parent = match path.parent() {
@@ -58,19 +59,19 @@ impl Location {
                 _ => Path::new("."),
             };
             return Self {
-                root: has_meta(parent).then(|| parent.to_path_buf()),
+                root: has_meta_properties(parent).then(|| parent.to_path_buf()),
                 partition: path.to_path_buf(),
             };
         }
 
-        if fs::is_dir(&partition) || has_meta(path) {
+        if fs::is_dir(&partition) || has_meta_properties(path) {
             return Self {
                 root: Some(path.to_path_buf()),
                 partition,
             };
         }
 
-        // Anything else is taken for a partition's directory under another name.
+        // Treat any other path as a partition's directory that was renamed.
         Self {
             root: None,
             partition: path.to_path_buf(),
@@ -85,8 +86,9 @@ pub struct Listing {
     pub logs: BTreeSet<Offset>,
     /// The ids of the finished snapshots, including the bootstrap snapshot.
     pub checkpoints: BTreeSet<OffsetAndEpoch>,
-    /// The offsets in the names of the producer snapshots. At each, a controller closed a segment
-    /// or a start found the end of the log, so the log was durable up to there.
+    /// The offsets in the names of the producer snapshots (`*.snapshot`). Such a file is written
+    /// when a segment is closed or a start finds the log end, so the log was once durable up to
+    /// each offset.
     pub(crate) producer_snapshot_offsets: BTreeSet<Offset>,
     /// The index files and producer snapshots that accompany the segments.
     pub(crate) companion_files: Vec<PathBuf>,
@@ -116,10 +118,12 @@ pub fn list(dir: &Path) -> Result<Listing> {
         return Ok(listing);
     }
 
-    // The Java controller deletes the guard file of `kraftd-vote` when it starts.
+    // The Java controller deletes `GUARD_FILE` when it starts, and does not update `kraftd-commit`.
+    // So if `kraftd-vote` exists without that file, `kraftd-commit` may be outdated.
     let names = sorted_names(dir)?;
-    let has = |file: &str| names.iter().any(|name| name == file);
-    listing.has_current_commit = has(COMMIT_FILE) && (has(GUARD_FILE) || !has(VOTE_FILE));
+    let has_file = |file: &str| names.iter().any(|name| name == file);
+    listing.has_current_commit =
+        has_file(COMMIT_FILE) && (has_file(GUARD_FILE) || !has_file(VOTE_FILE));
 
     let mut indexes = Vec::new();
     for name in names {
@@ -146,8 +150,8 @@ pub fn list(dir: &Path) -> Result<Listing> {
     }
 
     indexes.retain(|(base, _)| !listing.logs.contains(base));
-    let without_log = indexes.into_iter().map(|(_, path)| path);
-    listing.leftovers.extend(without_log);
+    let orphaned_indexes = indexes.into_iter().map(|(_, path)| path);
+    listing.leftovers.extend(orphaned_indexes);
     Ok(listing)
 }
 
@@ -179,7 +183,7 @@ fn parse_fixed_width<T: std::str::FromStr>(digits: &str, width: usize) -> Option
 fn is_leftover(name: &str) -> bool {
     let is_numbered = name
         .get(..20)
-        .is_some_and(|start| start.bytes().all(|byte| byte.is_ascii_digit()));
+        .is_some_and(|prefix| prefix.bytes().all(|byte| byte.is_ascii_digit()));
     (is_numbered && (name.ends_with(".checkpoint.part") || name.ends_with(".deleted")))
         || name
             .strip_suffix(".tmp")

@@ -1,6 +1,6 @@
-//! Detects a configured log directory that is one level above or below the node's data. `cp -r` and
-//! `scp -r` put a copy below an existing directory, and a config can name the parent or a child.
-//! Formatting such a directory would start an empty node.
+//! Detects a configured log directory that is a parent or a child of the directory with the node's
+//! data. This happens when `cp -r` or `scp -r` puts a copy inside an existing directory, or when
+//! the config names the wrong level. Formatting such a directory would start an empty node.
 
 use std::path::{Path, PathBuf};
 
@@ -18,40 +18,50 @@ pub(super) fn is_formatted(dir: &Path) -> bool {
     fs::exists(&dir.join(META_PROPERTIES_FILE))
 }
 
-/// The formatted directories on the nearest level below `dir`, except the node's `configured` ones.
-fn formatted_dirs_below(dir: &Path, configured: &[&Path]) -> Vec<PathBuf> {
-    let mut level = vec![dir.to_path_buf()];
+/// Returns the formatted directories on the nearest level below `dir` that has any. Skips the
+/// node's `configured_dirs`.
+fn formatted_dirs_below(dir: &Path, configured_dirs: &[&Path]) -> Vec<PathBuf> {
+    let mut dirs_on_level = vec![dir.to_path_buf()];
     for _ in 0..DEPTH_MAX {
-        let children = level.iter().flat_map(|parent| {
-            // An unreadable folder, such as lost+found, is no log directory of this user.
+        let children = dirs_on_level.iter().flat_map(|parent| {
+            // Skip an unreadable folder such as lost+found: it cannot be this user's log directory.
             let names = listing::sorted_names(parent).unwrap_or_default();
             names.into_iter().map(|name| parent.join(name))
         });
-        level = Vec::from_iter(
-            children.filter(|child| fs::is_dir(child) && !configured.contains(&&**child)),
+        dirs_on_level = Vec::from_iter(
+            children.filter(|child| fs::is_dir(child) && !configured_dirs.contains(&&**child)),
         );
 
-        let formatted = Vec::from_iter(level.iter().filter(|child| is_formatted(child)).cloned());
-        if !formatted.is_empty() {
-            return formatted;
+        let formatted_dirs = Vec::from_iter(
+            dirs_on_level
+                .iter()
+                .filter(|child| is_formatted(child))
+                .cloned(),
+        );
+        if !formatted_dirs.is_empty() {
+            return formatted_dirs;
         }
     }
     Vec::new()
 }
 
 /// Refuses `dir` if a formatted directory lies inside it, or if `dir` is unformatted and lies
-/// inside one. The node's `configured` log directories do not count.
-pub(crate) fn check<'a>(dir: impl Into<NamedPath<'a>>, configured: &[&Path]) -> Result<()> {
-    let named = dir.into();
-    let dir = named.path;
-    let dir_name = named.name.display();
+/// inside one. The node's `configured_dirs` log directories do not count.
+pub(crate) fn check<'a>(dir: impl Into<NamedPath<'a>>, configured_dirs: &[&Path]) -> Result<()> {
+    let named_dir = dir.into();
+    let dir = named_dir.path;
+    let dir_name = named_dir.name.display();
 
-    let is_other_log_dir = |parent: &&Path| is_formatted(parent) && !configured.contains(parent);
-    let enclosing = dir
+    let is_other_log_dir =
+        |parent: &&Path| is_formatted(parent) && !configured_dirs.contains(parent);
+    let enclosing_log_dir = dir
         .parent()
         .filter(|parent| is_other_log_dir(parent) && !is_formatted(dir));
 
-    let (what, help) = match (formatted_dirs_below(dir, configured).as_slice(), enclosing) {
+    let (what, help) = match (
+        formatted_dirs_below(dir, configured_dirs).as_slice(),
+        enclosing_log_dir,
+    ) {
         ([], None) => return Ok(()),
         ([], Some(parent)) => (
             format!(
@@ -60,11 +70,15 @@ pub(crate) fn check<'a>(dir: impl Into<NamedPath<'a>>, configured: &[&Path]) -> 
             ),
             "use that directory instead, or one outside it.",
         ),
-        ([first, more @ ..], _) => (
+        ([inner_dir, other_inner_dirs @ ..], _) => (
             format!(
                 "{dir_name} contains the log directory {}{}",
-                named.name_of(first).display(),
-                if more.is_empty() { "" } else { " and others" }
+                named_dir.name_of(inner_dir).display(),
+                if other_inner_dirs.is_empty() {
+                    ""
+                } else {
+                    " and others"
+                }
             ),
             "if the inner directory has this node's data, use that directory instead, or replace \
              the outer directory's files with the inner one's. Otherwise move the inner directory \

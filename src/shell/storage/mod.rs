@@ -1,7 +1,7 @@
-//! The files of the metadata log: the core's commands to the disk, the recovery at a start,
-//! reading, backups, and `fsck`.
+//! The files of the metadata log: executing the core's disk commands, recovery at startup, reading,
+//! backups, and `fsck`.
 //!
-//! The core sends commands to `threads`, which executes them with `store`. That writes the
+//! The core sends disk commands to `threads`, which executes them with `store`. `store` writes the
 //! segments (`log`), the snapshots (`snapshot`) and the small state files (`formats`), all through
 //! `fs`. `recovery`, `verify` and the diagnostic commands read the files through `reader`.
 //!

@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-/// A path to read, with the name that messages show for it. The user knows a temporary copy only by
-/// its source, such as a backup file or the address of a cluster. For any other path, the two are
-/// equal.
+/// A path to read, with the name that messages show for it. For a temporary copy, `name` is the
+/// source that the user knows, such as a backup file or the address of a cluster. Otherwise `name`
+/// equals `path`.
 #[derive(Clone, Copy, Debug)]
 pub struct NamedPath<'a> {
     pub path: &'a Path,
@@ -15,9 +15,9 @@ impl NamedPath<'_> {
     /// The name to show for `file`, which is this path or lies below it.
     pub fn name_of(self, file: &Path) -> PathBuf {
         match file.strip_prefix(self.path) {
-            // `join` would append a slash.
-            Ok(inner) if inner.as_os_str().is_empty() => self.name.to_path_buf(),
-            Ok(inner) => self.name.join(inner),
+            // Joining an empty path would append a trailing slash to the name.
+            Ok(relative_path) if relative_path.as_os_str().is_empty() => self.name.to_path_buf(),
+            Ok(relative_path) => self.name.join(relative_path),
             Err(_) => file.to_path_buf(),
         }
     }

@@ -1,5 +1,5 @@
-//! The folders that a broker has renamed to `TOPIC-INDEX.RANDOM-stray` at its start, because its
-//! metadata did not list them as its replicas.
+//! Lists stray partition folders. At its start, a broker renames a folder to
+//! `TOPIC-INDEX.RANDOM-stray` if the metadata does not assign that replica to the broker.
 
 use std::path::Path;
 
