@@ -1,4 +1,4 @@
-//! Whether the replicas outside of the ISR advance, and how fast.
+//! Measures whether the out-of-sync replicas are catching up with their leaders, and how fast.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -9,21 +9,23 @@ use kraftd_core::types::{BrokerEpoch, Instant, NodeId, Uuid};
 use super::job::{Pace, Probe, QueriedOffsets, Task};
 use crate::facts::layout::THROTTLED_REPLICAS_KEYS;
 
-/// The most replicas of one group that are measured.
+/// The most replicas that are measured in one [`ReplicaGroup`].
 const SAMPLE_MAX: usize = 200;
-/// The most leaders that are queried for one group.
+/// The most leaders that are queried for one [`ReplicaGroup`].
 const LEADERS_MAX: usize = 8;
-/// A search for lagging replicas can read all partitions, so the backoff before the next search
-/// grows with the cluster: by 1 ms for this many partitions.
+/// The interval between two searches for lagging replicas is 1 ms for every this many partitions of
+/// the cluster. It grows with the cluster because a search may read all partitions.
 const PARTITIONS_PER_BACKOFF_MS: usize = 20;
-/// The least time between two rounds of queries.
+/// The minimum time between two rounds of queries to lagging followers.
 const ROUND_INTERVAL_MS: u64 = 900;
-/// The most followers that one round queries, for a command and for a running node.
+/// The most followers that a command queries in one round.
 const QUICK_FOLLOWERS_MAX: usize = 12;
+/// The most followers that a controller or observer queries in one round.
 const STEADY_FOLLOWERS_MAX: usize = 3;
-/// The time over which the rate of a follower is computed.
+/// The time window over which a follower's copy rate is computed.
 const WINDOW_MS: u64 = 60_000;
-/// A follower is stuck if it has not advanced for this long. A working one fetches twice a second.
+/// A follower is stuck if its log end offsets have not advanced for this long. A healthy follower
+/// fetches at least twice a second.
 pub(crate) const STUCK_MS: u64 = 12_000;
 /// A throttled follower copies in bursts, so it is stuck only after this longer time.
 const STUCK_IF_THROTTLED_MS: u64 = 60_000;
@@ -37,7 +39,8 @@ struct ReplicaPosition {
     lag: i64,
 }
 
-/// The progress of a group from its first measurement until `time`, in messages.
+/// The cumulative progress of a [`ReplicaGroup`] from its first measurement until `time`, in
+/// messages.
 #[derive(Clone, Copy, Default)]
 struct ProgressTotals {
     time: Instant,
@@ -46,19 +49,21 @@ struct ProgressTotals {
     gained: i64,
 }
 
-/// The lagging replicas of one broker, or those that reassignments add to it.
+/// Out-of-sync replicas of one broker whose progress is reported together. A broker has up to two
+/// groups: one for the replicas that reassignments are adding, and one for all others.
 #[derive(Default)]
 struct ReplicaGroup {
     epoch: BrokerEpoch,
-    /// The replicas that are measured. A position is `None` until both the follower and its leader
-    /// have reported the replica.
+    /// The replicas that are measured, each with its latest offset and lag. The value is `None`
+    /// until both the follower and the leader have returned an offset for the partition.
     sample: BTreeMap<PartitionKey, Option<ReplicaPosition>>,
-    /// The number of the group's replicas that are not in the sample.
+    /// The number of the group's replicas that are not measured, because `sample` is full or covers
+    /// too many leaders.
     unsampled: usize,
     is_throttled: bool,
     /// The totals after each measurement in the last [`WINDOW_MS`], oldest first.
     totals: VecDeque<ProgressTotals>,
-    /// When a replica of the sample last made progress.
+    /// When one of the measured replicas last made progress.
     advanced_at: Option<Instant>,
 }
 
@@ -68,8 +73,8 @@ impl ReplicaGroup {
     }
 
     fn has_copied(&self) -> bool {
-        let ends = self.totals.front().zip(self.totals.back());
-        ends.is_some_and(|(first, last)| last.copied > first.copied)
+        let first_and_last = self.totals.front().zip(self.totals.back());
+        first_and_last.is_some_and(|(first, last)| last.copied > first.copied)
     }
 
     fn lag(&self) -> i64 {
@@ -77,8 +82,9 @@ impl ReplicaGroup {
         lags.fold(0, i64::saturating_add)
     }
 
-    /// Whether the reported replicas lack nothing, while others are unreported. A broker does not
-    /// report a replica before it has created it, and fetches only after it has created all.
+    /// Whether a total lag of 0 is misleading, because some replicas have returned no offset yet.
+    /// That happens while a broker creates new replicas: it has no offset for a replica before
+    /// creating it, and starts to fetch only after creating all of them.
     fn is_lag_unknown(&self) -> bool {
         self.lag() == 0 && self.sample.values().any(Option::is_none)
     }
@@ -103,10 +109,10 @@ impl ReplicaGroup {
             return None;
         }
 
-        // The sample stands for all replicas of the group.
-        let sampled = self.sample.len().max(1) as i64;
+        // Scale the values of the measured replicas up to all replicas of the group.
+        let sample_size = self.sample.len().max(1) as i64;
         let extrapolate =
-            |value: i64| value.saturating_mul(sampled + self.unsampled as i64) / sampled;
+            |value: i64| value.saturating_mul(sample_size + self.unsampled as i64) / sample_size;
         Some(Progress {
             broker,
             epoch: self.epoch.0,
@@ -125,7 +131,7 @@ impl ReplicaGroup {
 /// Measures how the followers outside of the ISR catch up.
 #[derive(Default)]
 pub(super) struct CatchUp {
-    /// The groups by broker id, and by whether reassignments add their replicas.
+    /// The out-of-sync replicas, grouped by broker id and by whether a reassignment is adding them.
     groups: BTreeMap<(i32, bool), ReplicaGroup>,
     next_search: Instant,
     next_round: Instant,
@@ -133,8 +139,8 @@ pub(super) struct CatchUp {
     last_queried: i32,
 }
 
-/// Whether broker `id` has a replica of the partition that is not in the ISR, although it could
-/// fetch from a leader.
+/// Whether broker `id` has an out-of-sync replica of the partition that should be catching up: the
+/// partition has a leader, and the replica is available.
 fn is_lagging(image: &Image, partition: FoundPartition<'_>, id: i32) -> bool {
     let state = partition.state;
     state.leader() >= 0
@@ -144,9 +150,9 @@ fn is_lagging(image: &Image, partition: FoundPartition<'_>, id: i32) -> bool {
 }
 
 impl CatchUp {
-    /// Finds the lagging replicas, and adds them to the samples of their groups as far as those
-    /// have space.
-    fn find_lagging_replicas(&mut self, image: &Image, hidden: &BTreeSet<Uuid>) {
+    /// Finds the lagging replicas, and adds each to the measured replicas of its [`ReplicaGroup`].
+    /// A replica that exceeds the group's limits is only counted.
+    fn find_lagging_replicas(&mut self, image: &Image, hidden_topics: &BTreeSet<Uuid>) {
         for group in self.groups.values_mut() {
             group.unsampled = 0;
             group.is_throttled = false;
@@ -154,7 +160,9 @@ impl CatchUp {
 
         let mut leaders_by_group = BTreeMap::<_, BTreeSet<i32>>::new();
         let partitions = image.partitions_not_fully_in_sync();
-        for partition in partitions.filter(|partition| !hidden.contains(&partition.topic.id())) {
+        for partition in
+            partitions.filter(|partition| !hidden_topics.contains(&partition.topic.id()))
+        {
             let leader = partition.state.leader();
             let replicas = partition.state.replicas().iter();
             for &id in replicas.filter(|id| is_lagging(image, partition, **id)) {
@@ -165,10 +173,13 @@ impl CatchUp {
                     .map(|broker| broker.epoch)
                     .unwrap_or_default();
 
-                // A replica stays in the sample, so that its measurements can be compared.
+                // The limits on replicas and leaders apply only to new replicas. A replica that is
+                // already measured is kept, because its progress is the difference between two
+                // measurements.
                 let leaders = leaders_by_group.entry(group_key).or_default();
-                let fits_leader = leaders.len() < LEADERS_MAX || leaders.contains(&leader);
-                let has_space = fits_leader && group.sample.len() < SAMPLE_MAX;
+                let is_within_leader_limit =
+                    leaders.len() < LEADERS_MAX || leaders.contains(&leader);
+                let has_space = is_within_leader_limit && group.sample.len() < SAMPLE_MAX;
                 if !group.sample.contains_key(&partition.key()) && !has_space {
                     group.unsampled += 1;
                     continue;
@@ -176,27 +187,28 @@ impl CatchUp {
 
                 leaders.insert(leader);
                 group.sample.entry(partition.key()).or_default();
-                let mut throttled_lists = THROTTLED_REPLICAS_KEYS
+                let mut throttled_replica_configs = THROTTLED_REPLICAS_KEYS
                     .iter()
                     .filter_map(|key| partition.topic.config()?.get(key));
-                group.is_throttled |= throttled_lists.any(|list| !list.trim().is_empty());
+                group.is_throttled |= throttled_replica_configs.any(|list| !list.trim().is_empty());
             }
         }
     }
 
-    /// Drops the replicas that no longer lag or are hidden, and the groups that are empty or belong
-    /// to an earlier registration.
-    fn drop_outdated_replicas(&mut self, image: &Image, hidden: &BTreeSet<Uuid>) {
+    /// Stops measuring the replicas that no longer lag or whose topic the principal may not
+    /// describe. Drops the groups that are then empty or belong to an earlier broker epoch.
+    fn drop_outdated_replicas(&mut self, image: &Image, hidden_topics: &BTreeSet<Uuid>) {
         self.groups.retain(|&(id, _), group| {
             let old_size = group.sample.len();
             group.sample.retain(|key, _| {
-                !hidden.contains(&key.topic_id)
+                !hidden_topics.contains(&key.topic_id)
                     && image
                         .find(*key)
                         .is_some_and(|partition| is_lagging(image, partition, id))
             });
 
-            // A replica that has left the sample may have caught up, so the idle time starts again.
+            // A replica that was just dropped may have caught up. That is progress, so restart the
+            // time after which the group counts as stuck.
             if group.sample.len() < old_size {
                 group.advanced_at = None;
             }
@@ -213,7 +225,7 @@ impl CatchUp {
         &mut self,
         image: &Image,
         pace: Pace,
-        hidden: &BTreeSet<Uuid>,
+        hidden_topics: &BTreeSet<Uuid>,
         now: Instant,
     ) -> Vec<(i32, Task)> {
         if now < self.next_round {
@@ -221,30 +233,31 @@ impl CatchUp {
         }
         self.next_round = now.plus_ms(ROUND_INTERVAL_MS);
 
-        self.drop_outdated_replicas(image, hidden);
+        self.drop_outdated_replicas(image, hidden_topics);
         if now >= self.next_search {
             self.next_search =
                 now.plus_ms((image.partition_count() / PARTITIONS_PER_BACKOFF_MS) as u64);
-            self.find_lagging_replicas(image, hidden);
+            self.find_lagging_replicas(image, hidden_topics);
         }
 
-        // The followers take turns: those after the last queried one come first.
-        let mut followers = Vec::from_iter(self.groups.keys().map(|(id, _)| *id));
-        followers.dedup();
-        followers.sort_by_key(|id| *id <= self.last_queried);
-        followers.truncate(match pace {
+        // Query the followers round-robin, starting after the one that was queried last.
+        let mut follower_ids = Vec::from_iter(self.groups.keys().map(|(id, _)| *id));
+        follower_ids.dedup();
+        follower_ids.sort_by_key(|id| *id <= self.last_queried);
+        follower_ids.truncate(match pace {
             Pace::Quick => QUICK_FOLLOWERS_MAX,
             Pace::Steady => STEADY_FOLLOWERS_MAX,
         });
-        self.last_queried = followers.last().copied().unwrap_or(0);
+        self.last_queried = follower_ids.last().copied().unwrap_or(0);
 
-        followers
+        follower_ids
             .into_iter()
             .map(|id| (id, self.task_for(image, id)))
             .collect()
     }
 
-    /// The task that compares each sampled replica of broker `id` with its leader.
+    /// Creates the task that reads the log end offsets of the measured replicas of broker `id`, and
+    /// of their leaders.
     fn task_for(&self, image: &Image, id: i32) -> Task {
         let groups = self.groups.range((id, false)..=(id, true));
         let keys = BTreeSet::from_iter(groups.flat_map(|(_, group)| group.sample.keys()));
@@ -259,16 +272,17 @@ impl CatchUp {
         &mut self,
         id: i32,
         probes: &[Probe],
-        ends: &QueriedOffsets,
+        queried_offsets: &QueriedOffsets,
         now: Instant,
     ) {
         for (_, group) in self.groups.range_mut((id, false)..=(id, true)) {
-            let mut total = group.totals.back().copied().unwrap_or_default();
+            let mut new_totals = group.totals.back().copied().unwrap_or_default();
 
             for probe in probes {
                 let leader = probe.peers[0];
-                let Some((end, leader_end)) =
-                    ends.offset_at(probe, id).zip(ends.offset_at(probe, leader))
+                let Some((end, leader_end)) = queried_offsets
+                    .offset_at(probe, id)
+                    .zip(queried_offsets.offset_at(probe, leader))
                 else {
                     continue;
                 };
@@ -277,29 +291,30 @@ impl CatchUp {
                 };
 
                 let lag = (leader_end - end).max(0);
-                total.time = now;
-                let Some(old) = position.replace(ReplicaPosition { end, lag }) else {
-                    // A follower that is still creating its replicas makes progress too.
+                new_totals.time = now;
+                let Some(old_position) = position.replace(ReplicaPosition { end, lag }) else {
+                    // This is the replica's first offset, so the follower may have just created it.
+                    // That counts as progress.
                     group.advanced_at = Some(now);
                     continue;
                 };
-                if old.end != end {
+                if old_position.end != end {
                     group.advanced_at = Some(now);
                 }
 
-                // A new replica jumps from 0 to the leader's log start offset without copying
-                // anything.
-                if old.end > 0 && end >= old.end {
-                    total.copied = total.copied.saturating_add(end - old.end);
-                    total.gained = total.gained.saturating_add(old.lag - lag);
+                // Do not count a step from offset 0 as copying: a new replica jumps from 0 to the
+                // leader's log start offset. Do not count a truncation either.
+                if old_position.end > 0 && end >= old_position.end {
+                    new_totals.copied = new_totals.copied.saturating_add(end - old_position.end);
+                    new_totals.gained = new_totals.gained.saturating_add(old_position.lag - lag);
                 }
             }
 
-            let was_measured = total.time == now;
+            let was_measured = new_totals.time == now;
             if was_measured {
                 group.advanced_at.get_or_insert(now);
                 group.totals.retain(|old| now.since(old.time) <= WINDOW_MS);
-                group.totals.push_back(total);
+                group.totals.push_back(new_totals);
             }
         }
     }
@@ -313,16 +328,18 @@ impl CatchUp {
         groups.any(|(_, group)| group.has_copied())
     }
 
-    /// Whether a follower has copied nothing so far, but for too short a time to count as stuck.
-    /// One without lag does not count: it joins the ISR in a moment, which a command does not see.
+    /// Whether a lagging follower has copied nothing so far, but has not been idle for long enough
+    /// to count as stuck. A follower with a lag of 0 is ignored: it is about to join the ISR, which
+    /// a command would not see in its metadata.
     pub(super) fn has_suspicion(&self) -> bool {
         self.groups.values().any(|group| {
-            let is_early = group.idle_ms().is_some_and(|ms| ms < STUCK_MS);
-            is_early && !group.has_copied() && group.lag() > 0
+            let is_idle_briefly = group.idle_ms().is_some_and(|ms| ms < STUCK_MS);
+            is_idle_briefly && !group.has_copied() && group.lag() > 0
         })
     }
 
-    /// The progress of each group that has been measured twice, and recently.
+    /// The progress of each [`ReplicaGroup`] that has at least two measurements, the last of them
+    /// recent.
     pub(super) fn progress(&self, now: Instant) -> Vec<Progress> {
         let groups = self.groups.iter();
         groups

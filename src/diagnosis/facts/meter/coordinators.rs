@@ -1,7 +1,8 @@
-//! Whether a broker serves the groups of the partitions of `__consumer_offsets` that it leads.
+//! Checks that a broker acts as group coordinator for each partition of `__consumer_offsets` that
+//! it leads.
 //!
-//! FindCoordinator would create that topic. So the meter invents one group name for each partition,
-//! and asks the partition's leader to describe that group.
+//! The check makes up one group name for each partition, and asks the partition's leader to
+//! describe that group. It does not use FindCoordinator, which would create the topic.
 
 use std::collections::BTreeMap;
 
@@ -25,25 +26,28 @@ pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const PERIOD_MS: u64 = 30_000;
 /// The interval between queries while a broker returns NOT_COORDINATOR.
 const SUSPECT_PERIOD_MS: u64 = 2_000;
-/// For how long a new leader may return NOT_COORDINATOR.
+/// For how long a new leader may return NOT_COORDINATOR before it is reported as stalled.
 const NOT_COORDINATOR_MS_MAX: u64 = 10_000;
-/// For how long a new leader may load its groups, which depends on the size of the log.
+/// For how long a new leader may be loading its groups before it is reported as stalled. The limit
+/// is generous, because loading a large log takes long.
 const LOADING_MS_MAX: u64 = 600_000;
-/// If `__consumer_offsets` has more partitions, it is not probed. This limits the size of a
-/// request. The topic usually has 50 partitions.
+/// The check is skipped if `__consumer_offsets` has more partitions than this, which limits the
+/// size of a request. The topic usually has 50 partitions.
 const PARTITIONS_MAX: usize = 2_000;
-/// The prefix of the invented group names. The manual names it for use in an ACL.
+/// The prefix of the made-up group names with which coordinators are tested. The manual tells
+/// operators to use this prefix in an ACL.
 pub(crate) const GROUP_PREFIX: &str = "kraftd-probe-";
-/// The length of a name's suffix. Java's string hash has base 31, so seven digits can add any
-/// 32-bit number to it.
+/// The length of the suffix of a made-up group name. The suffix is a number in base 31, like Java's
+/// string hash, and seven digits are enough to produce any 32-bit hash.
 const SUFFIX_DIGITS: u32 = 7;
 /// The character that stands for the digit 0 in the suffix.
 const ZERO_DIGIT: char = 'A';
 
-/// A group name that belongs to partition `index` of `__consumer_offsets`.
+/// Makes up a group name that Kafka maps to partition `index` of `__consumer_offsets`.
 ///
-/// Kafka takes the hash of a group modulo the number of partitions that the broker saw at its
-/// start. This name has the hash `index`, so it belongs to that partition with any such number.
+/// Kafka takes the name's hash modulo the partition count that the broker saw at startup. The hash
+/// of this name is exactly `index`, so the result is the same for any partition count above
+/// `index`.
 fn group_name_for(index: i32) -> String {
     let base_name = format!(
         "{GROUP_PREFIX}{}",
@@ -75,7 +79,7 @@ impl CoordinatorError {
     }
 }
 
-/// The gauge for the group coordinators of one broker.
+/// Tests the group coordinator of one broker.
 #[derive(Default)]
 pub(super) struct Coordinators {
     /// The present errors, by partition index.
@@ -85,14 +89,15 @@ pub(super) struct Coordinators {
 }
 
 impl Coordinators {
-    /// Whether the broker returns NOT_COORDINATOR, but not yet for longer than a new leader may.
+    /// Whether the broker returns NOT_COORDINATOR for a partition, but has not done so for long
+    /// enough to be reported as stalled.
     fn has_suspicion(&self) -> bool {
         let mut errors = self.errors.value().into_iter().flat_map(BTreeMap::values);
         errors.any(|error| error.code == ErrorCode::NotCoordinator && !error.is_overdue())
     }
 
-    /// The coordinator error that `code` means for the probed partition, or `None` for any other
-    /// code.
+    /// Builds the error state of the probed partition from the response's `code`, including how
+    /// long the error has lasted. `None` if `code` is not a coordinator error.
     fn error_for(
         &self,
         probe: GroupProbe,
@@ -107,17 +112,19 @@ impl Coordinators {
             return None;
         }
 
-        // The duration of an error restarts with another error code or a new leader epoch.
+        // Count the error's duration from zero again if the error code or the leader epoch has
+        // changed.
         let mut stall = probe.partition;
-        let previous = self
+        let previous_error = self
             .errors
             .value()
             .and_then(|errors| errors.get(&stall.index));
-        let since = match previous {
-            Some(previous)
-                if previous.code == code && previous.stall.leader_epoch == stall.leader_epoch =>
+        let since = match previous_error {
+            Some(previous_error)
+                if previous_error.code == code
+                    && previous_error.stall.leader_epoch == stall.leader_epoch =>
             {
-                previous.since
+                previous_error.since
             }
             _ => now,
         };
@@ -139,8 +146,9 @@ impl Gauge for Coordinators {
             .image
             .topic_by_name(OFFSETS_TOPIC)?
             .found_partitions();
-        let led = partitions.filter(|partition| partition.state.leader() == context.broker);
-        let probes = Vec::from_iter(led.map(|partition| GroupProbe {
+        let led_partitions =
+            partitions.filter(|partition| partition.state.leader() == context.broker);
+        let probes = Vec::from_iter(led_partitions.map(|partition| GroupProbe {
             group: group_name_for(partition.index.0),
             partition: stall_of(partition),
         }));
@@ -184,11 +192,11 @@ impl Gauge for Coordinators {
             return;
         };
 
-        let overdue = errors.values().filter(|error| error.is_overdue());
-        let overdue = Vec::from_iter(overdue.map(|error| error.stall.clone()));
-        let gap = (overdue.len() < errors.len())
+        let overdue_errors = errors.values().filter(|error| error.is_overdue());
+        let stalls = Vec::from_iter(overdue_errors.map(|error| error.stall.clone()));
+        let incomplete_reason = (stalls.len() < errors.len())
             .then(|| Reason::Other("a coordinator is still loading".to_owned()));
-        facts.stalled_coordinators = Fact::new(overdue, gap);
+        facts.stalled_coordinators = Fact::new(stalls, incomplete_reason);
     }
 
     fn restart(&mut self, _: bool, _: &GaugeContext<'_>) {
@@ -234,7 +242,8 @@ pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
     }
 }
 
-/// A [`Stall`] that names this partition, without any measurement yet.
+/// Creates a [`Stall`] that identifies this partition and its leader epoch. The caller fills in the
+/// measurements.
 pub(super) fn stall_of(partition: FoundPartition<'_>) -> Stall {
     Stall {
         topic: partition.topic.name().to_owned(),

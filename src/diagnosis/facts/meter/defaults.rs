@@ -1,8 +1,8 @@
-//! What one broker applies where the metadata sets no value.
+//! Computes the defaults that a broker applies to configs that the metadata does not set.
 //!
-//! Only the description of the broker itself shows that. The description of a topic lists the
-//! broker's value as a synonym of `retention.ms` only if that value has the unit milliseconds, and
-//! most brokers set `log.retention.hours`.
+//! The defaults must come from DescribeConfigs for the broker, and not for a topic. For example, a
+//! topic's `retention.ms` lists the broker's value as a synonym only if it is set in milliseconds,
+//! and most brokers set `log.retention.hours`.
 
 use std::collections::BTreeMap;
 
@@ -14,66 +14,73 @@ use crate::facts::broker::ConfigDifference;
 /// A broker's default for each topic config, by the name of the topic config.
 pub(crate) type TopicDefaults = BTreeMap<&'static str, String>;
 
-/// The topic defaults that a broker applies. `described` has its effective configs, without
+/// The topic defaults that a broker applies. `broker_configs` has its effective configs, without
 /// synonyms.
-pub(crate) fn of_topics(described: &Layers) -> TopicDefaults {
-    from_places(described, |_| true)
+pub(crate) fn of_topics(broker_configs: &Layers) -> TopicDefaults {
+    from_places(broker_configs, |_| true)
 }
 
-/// The topic defaults that a broker would apply without any dynamic config. `described` has its
-/// configs with their synonyms.
-pub(crate) fn of_static_config(described: &Layers) -> TopicDefaults {
-    from_places(described, |place| {
+/// The topic defaults that a broker would apply without any dynamic config. `broker_configs` has
+/// its configs with their synonyms.
+pub(crate) fn of_static_config(broker_configs: &Layers) -> TopicDefaults {
+    from_places(broker_configs, |place| {
         matches!(place, Place::File | Place::Default)
     })
 }
 
-/// The topic defaults from the values whose source passes `is_included`.
-fn from_places(described: &Layers, is_included: fn(Place) -> bool) -> TopicDefaults {
-    let default = |key: &Key| {
+/// Computes the topic defaults from only those broker config values whose source passes
+/// `is_included`.
+fn from_places(broker_configs: &Layers, is_included: fn(Place) -> bool) -> TopicDefaults {
+    let default_of = |key: &Key| {
         // A topic config without a broker config to fall back on always has Kafka's default.
         if key.fallbacks.is_empty() {
             return key.default.map(str::to_owned);
         }
-        first_value(described, key.fallbacks, is_included)
+        first_value(broker_configs, key.fallbacks, is_included)
     };
 
     let defaults = TOPIC_KEYS
         .iter()
-        .filter_map(|key| Some((key.name, default(key)?)));
+        .filter_map(|key| Some((key.name, default_of(key)?)));
     defaults.collect()
 }
 
-/// The value that a broker would apply without the dynamic config in `difference`. `described` has
-/// the broker's configs with their synonyms.
+/// The value that a broker would apply if the dynamic config in `difference` were removed.
+/// `broker_configs` has the broker's configs with their synonyms.
 pub(super) fn value_without_dynamic_config(
-    described: &Layers,
+    broker_configs: &Layers,
     difference: &ConfigDifference,
 ) -> Option<String> {
     let name = difference.key.as_str();
     let own_name = [name];
-    let mut synonyms = TOPIC_KEYS.iter().map(|key| key.fallbacks);
-    let names = synonyms.find(|names| names.first() == Some(&name));
+    let mut synonym_lists = TOPIC_KEYS.iter().map(|key| key.fallbacks);
+    let synonym_names = synonym_lists.find(|synonym_names| synonym_names.first() == Some(&name));
 
-    // The broker can have kept a cluster-wide value too, which its own value hides. A cluster-wide
-    // value of the metadata does not count, because the broker lists it even after a refusal.
-    let hides_cluster =
+    // A stale per-broker value may override a cluster-wide value that the broker has also kept, and
+    // that would apply next. If the metadata does set a value, ignore the cluster-wide value,
+    // because the broker lists it even after rejecting it.
+    let may_have_stale_cluster_value =
         difference.source == Some(Place::Broker) && difference.metadata_value.is_empty();
-    first_value(described, names.unwrap_or(&own_name), |place| match place {
-        Place::File | Place::Default => true,
-        Place::Cluster => hides_cluster,
-        Place::Broker | Place::Topic => false,
-    })
+    first_value(
+        broker_configs,
+        synonym_names.unwrap_or(&own_name),
+        |place| match place {
+            Place::File | Place::Default => true,
+            Place::Cluster => may_have_stale_cluster_value,
+            Place::Broker | Place::Topic => false,
+        },
+    )
 }
 
-/// The value of the first of `names` that has one, in the unit of the first name.
+/// Returns the value of the first config in `names` that has a value from an included source. Hours
+/// and minutes are converted to milliseconds.
 fn first_value(
-    described: &Layers,
+    broker_configs: &Layers,
     names: &[&str],
     is_included: impl Fn(Place) -> bool,
 ) -> Option<String> {
     let layer = names.iter().find_map(|name| {
-        let mut layers = described.get(*name)?.iter();
+        let mut layers = broker_configs.get(*name)?.iter();
         layers.find(|layer| layer.key == *name && is_included(layer.place))
     });
     layer.map(in_milliseconds)
@@ -83,7 +90,8 @@ fn first_value(
 fn in_milliseconds(layer: &Layer) -> String {
     let factor = keys::factor(&layer.key);
     match layer.value.trim().parse::<i64>() {
-        // Each negative retention means "no limit", but a topic accepts only -1.
+        // Any negative retention of a broker means "no limit". Return -1 for it, the only negative
+        // value that a topic accepts.
         Ok(number) if factor > 1 || layer.key == "log.retention.ms" => {
             number.saturating_mul(factor).max(-1).to_string()
         }

@@ -1,5 +1,6 @@
-//! Measures the volumes of one broker. To report the sizes of topics, a broker must list all its
-//! replicas, so they are requested only for an urgent volume.
+//! Measures the disk usage and growth of one broker's volumes. Topic sizes are requested only if a
+//! volume is nearly full or filling fast, because the broker must list all its replicas to report
+//! them.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -20,48 +21,60 @@ use crate::facts::missing::Missing;
 use crate::facts::subject::Subject;
 
 const PART_NAME: &str = "disks";
-/// A process that has measured for less time may have only one sample of each disk, and so no rate.
+/// How long a process must have measured to have its own growth rates. Before that, it may have
+/// only one sample of each disk.
 const RATE_WATCH_MS_MIN: u64 = 2_000;
-/// Below the warning level, lasting growth is urgent if it fills the volume within this time.
+/// A volume below the warning level is still urgent if its long-term growth fills it within this
+/// time.
 const FULL_SOON_MS: u64 = 6 * 3_600_000;
-/// Below the warning level, any growth is worth a mention if it fills the volume within this time.
+/// A volume below the warning level gets advice if its current growth, even a short burst, would
+/// fill it within this time.
 const BURST_MS: u64 = 10 * 60_000;
-/// Steady growth is urgent at any level if it fills the volume in this time. By default, that is
-/// before retention has surely run again.
+/// A volume is urgent at any disk usage if steady growth fills it within this time. With Kafka's
+/// default check interval, retention may not run again before then.
 const IMMINENT_MS: u64 = 5 * 60_000;
-/// Imminent growth stays urgent while it fills the volume within this time. The distance to
-/// [`IMMINENT_MS`] keeps a forecast near that limit from changing the verdict with each query.
+/// A volume that was about to fill within [`IMMINENT_MS`] stays urgent while it is forecast to fill
+/// within this longer time. This hysteresis keeps the verdict from changing with each query.
 const STILL_IMMINENT_MS: u64 = 3 * IMMINENT_MS;
-/// For how long growth must be steady to count as imminent.
+/// For how long growth must be steady before a volume is reported as about to fill.
 const CONFIRM_MS: u64 = 30_000;
-/// The shorter confirmation time of a command, which measures only for seconds.
+/// Replaces [`CONFIRM_MS`] for a command, which measures only for seconds.
 const QUICK_CONFIRM_MS: u64 = 12_000;
 /// A command waits for the growth rate of a volume that is within this many percentage points of
 /// the warning level.
 const NEAR_WARNING_PERCENT: i64 = 10;
-/// Once the growth of the topics is known, their sizes are read only once in this many periods.
+/// Once the growth of the topics is known, their sizes are requested only once in this many query
+/// intervals.
 const PERIODS_BETWEEN_SIZES: u64 = 12;
-/// How many of a directory's largest topics are kept to compute their growth.
+/// The number of a directory's largest topics whose sizes are kept to compute their growth.
 const TOPICS_KEPT: usize = 300;
-/// How many topics, copies, paths and spare volumes are reported for one volume.
+/// The length limit of each list reported for a volume: topics, future replicas, log directories,
+/// and other volumes with free space.
 const TOPICS_SHOWN: usize = 3;
-/// The volumes count as unknown once the next response is overdue by this time.
+/// A broker's disk usage counts as unknown if no response has arrived this long after the next
+/// query was due.
 const OVERDUE_MS: u64 = 20_000;
-/// The interval between queries while a directory is offline. For each query, the broker logs each
-/// offline directory with a stack trace.
+/// The interval between queries while a log directory is offline. It is long because each query
+/// makes the broker log a stack trace for each offline directory.
 const OFFLINE_PERIOD_MS: u64 = 60_000;
-/// A volume that is this full, or that is full within `ABOUT_TO_FILL_MS`, explains a failure that
-/// follows.
+/// A volume with at least this disk usage counts as the cause if its log directory or broker fails
+/// afterwards.
 pub(crate) const FULL_PERCENT: i64 = 98;
+/// A volume that is forecast to fill within this time is treated as if it had reached
+/// [`FULL_PERCENT`].
 const ABOUT_TO_FILL_MS: u64 = 120_000;
 
-/// How close a volume is to being full, for a warning at `warn_percent`.
+/// Judges how close a volume is to being full. `warn_percent` is the warning level: the disk usage
+/// at which a volume causes a warning.
 pub trait Urgency {
-    /// The time until the volume is full. A short burst on a half-empty volume is no forecast.
+    /// The estimated time until the volume is full. Below `warn_percent`, the estimate uses only
+    /// long-term growth, and ignores short bursts.
     fn forecast_ms(&self, warn_percent: i64) -> Option<u64>;
-    /// Whether the volume deserves a finding. Below the warning level, a burst gets only advice.
+    /// Whether the volume should be reported at all: it is urgent, or its current growth would fill
+    /// it within minutes.
     fn is_notable(&self, warn_percent: i64) -> bool;
-    /// Whether the volume has reached the warning level, or lasting growth fills it within hours.
+    /// Whether disk usage has reached `warn_percent`, or long-term growth will fill the volume
+    /// within hours.
     fn is_urgent(&self, warn_percent: i64) -> bool;
 }
 
@@ -95,23 +108,25 @@ struct WatchedDirectory {
     trend: Trend,
     /// The result of [`Trend::steady_rate`] after the last sample.
     steady_rate: Option<i64>,
-    /// The rate of confirmed growth that fills the volume within minutes, or 0.
+    /// The growth in bytes per second if it is confirmed to fill the volume within minutes.
+    /// Otherwise 0.
     imminent_rate: i64,
     sizes: Option<DirectorySizes>,
 }
 
-/// The content of a directory at the last query of the sizes.
+/// The sizes of a log directory's contents when they were last queried.
 #[derive(Default)]
 struct DirectorySizes {
     /// The largest topics, up to [`TOPICS_KEPT`].
     topics: Vec<TopicSize>,
-    /// The topics that a finding names.
+    /// The few topics to show to the user: the fastest growing ones, and the largest.
     shown: Vec<TopicSize>,
-    /// The future replicas that moves from the broker's other log directories are writing.
+    /// The sizes of the future replicas, which the broker is copying here from its other log
+    /// directories.
     copies: Vec<TopicSize>,
     /// The used space of the whole volume.
     used: GrowingSize,
-    /// The size of all replicas and copies in the directory.
+    /// The total size of all current and future replicas in the directory.
     kafka_data: GrowingSize,
 }
 
@@ -123,21 +138,22 @@ struct GrowingSize {
 }
 
 impl GrowingSize {
-    /// The present size `bytes`, with its growth since the size `before`, which was read `span_ms`
-    /// earlier. Without an earlier size, the rate is 0.
-    fn measured(before: Option<i64>, bytes: i64, span_ms: i64) -> Self {
-        let growth = bytes.saturating_sub(before.unwrap_or(bytes));
+    /// Pairs the current size `bytes` with its growth rate since `previous_bytes`, which was read
+    /// `span_ms` earlier. Without a previous size, the rate is 0.
+    fn measured(previous_bytes: Option<i64>, bytes: i64, span_ms: i64) -> Self {
+        let growth = bytes.saturating_sub(previous_bytes.unwrap_or(bytes));
         let rate = growth.saturating_mul(1_000) / span_ms.max(1);
         Self { bytes, rate }
     }
 }
 
-/// The sort key that puts the fastest growing topic first, and of equal ones the largest.
+/// A sort key that puts the fastest growing topic first, and breaks ties by putting the larger
+/// topic first.
 fn growth_order(topic: &TopicSize) -> impl Ord + use<> {
     Reverse((topic.rate, topic.bytes))
 }
 
-/// The topics that grow most, and the largest one.
+/// Selects the topics to show to the user: the fastest growing ones, and the largest.
 fn topics_to_show(mut topics: Vec<TopicSize>) -> Vec<TopicSize> {
     topics.sort_by_key(growth_order);
 
@@ -152,7 +168,8 @@ fn topics_to_show(mut topics: Vec<TopicSize>) -> Vec<TopicSize> {
     topics
 }
 
-/// Adds the sizes of topics in one directory to those of its volume.
+/// Adds the size and growth rate of each of `topics` to the entry with the same name in `sums`,
+/// which is created if needed.
 fn add_sizes(sums: &mut Vec<TopicSize>, topics: &[TopicSize]) {
     for topic in topics {
         match sums.iter_mut().find(|sum| sum.name == topic.name) {
@@ -177,8 +194,8 @@ fn bytes_by_topic(topics: &[TopicSize]) -> BTreeMap<&str, i64> {
 }
 
 impl DirectorySizes {
-    /// Moves the sizes out of `directory`, and computes their growth since `old`, which is
-    /// `span_ms` older.
+    /// Moves the topic sizes out of `directory`, and computes their growth since the sizes in
+    /// `old`, which were read `span_ms` earlier.
     fn new(directory: &mut Directory, old: Option<&Self>, span_ms: i64) -> Self {
         let copies = std::mem::take(&mut directory.copies).into_iter();
         let copies = Vec::from_iter(copies.map(|(name, bytes)| TopicSize {
@@ -191,7 +208,8 @@ impl DirectorySizes {
         let old_copies = bytes_by_topic(old.map_or(&[], |old| &old.copies));
         let new_copies = bytes_by_topic(&copies);
 
-        // A topic that was not kept had at most the size of the smallest one that was.
+        // Only the largest topics were kept from the last query. Any other topic was at most as
+        // large as the smallest kept topic.
         let unlisted_bytes_max = if old_topics.len() == TOPICS_KEPT {
             old_topics.values().min().copied().unwrap_or(0)
         } else {
@@ -203,16 +221,21 @@ impl DirectorySizes {
             let sizes = replicas.iter().map(|(_, bytes)| *bytes);
             let bytes = sizes.fold(0, i64::saturating_add);
 
-            // A finished copy becomes a replica, which is no growth.
-            let copied = |copies: &BTreeMap<&str, i64>| copies.get(&*name).copied().unwrap_or(0);
-            let finished = (copied(&old_copies) - copied(&new_copies)).max(0);
-            let before = old_topics
+            // A future replica that has finished copying becomes a normal replica. Its bytes were
+            // on the volume before, so they do not count as growth.
+            let future_replica_bytes =
+                |copies: &BTreeMap<&str, i64>| copies.get(&*name).copied().unwrap_or(0);
+            let promoted_bytes =
+                (future_replica_bytes(&old_copies) - future_replica_bytes(&new_copies)).max(0);
+            let previous_bytes = old_topics
                 .get(&*name)
                 .copied()
                 .unwrap_or(unlisted_bytes_max);
-            let before = old.map(|_| before.saturating_add(finished));
+            let previous_bytes = old.map(|_| previous_bytes.saturating_add(promoted_bytes));
             TopicSize {
-                rate: GrowingSize::measured(before, bytes, span_ms).rate.max(0),
+                rate: GrowingSize::measured(previous_bytes, bytes, span_ms)
+                    .rate
+                    .max(0),
                 name,
                 bytes,
                 ..TopicSize::default()
@@ -220,71 +243,75 @@ impl DirectorySizes {
         }));
 
         let all_bytes = topics.iter().chain(&copies).map(|topic| topic.bytes);
-        let kafka_data = all_bytes.fold(0, i64::saturating_add);
-        let used = directory.total - directory.free;
+        let kafka_bytes = all_bytes.fold(0, i64::saturating_add);
+        let used_bytes = directory.total - directory.free;
         let topics = largest(topics, TOPICS_KEPT);
         Self {
             shown: topics_to_show(topics.clone()),
             topics,
             copies: largest(copies, TOPICS_KEPT),
-            used: GrowingSize::measured(old.map(|old| old.used.bytes), used, span_ms),
+            used: GrowingSize::measured(old.map(|old| old.used.bytes), used_bytes, span_ms),
             kafka_data: GrowingSize::measured(
                 old.map(|old| old.kafka_data.bytes),
-                kafka_data,
+                kafka_bytes,
                 span_ms,
             ),
         }
     }
 }
 
-/// Describes the volume that all `directories` share. `first` is one of them, and provides the
-/// usage and the growth.
+/// Describes the volume that all `directories` share. The volume's disk usage and growth are taken
+/// from `first_directory`, which is one of them.
 fn describe_volume(
     broker: i32,
-    first: &WatchedDirectory,
+    first_directory: &WatchedDirectory,
     directories: &[&WatchedDirectory],
 ) -> Disk {
-    let mut disk = first.disk(broker);
-    let paths = directories.iter().map(|watched| watched.last.path.clone());
+    let mut disk = first_directory.disk(broker);
+    let paths = directories
+        .iter()
+        .map(|directory| directory.last.path.clone());
     disk.paths = paths.take(TOPICS_SHOWN).collect();
 
     let all_sizes: Option<Vec<_>> = directories
         .iter()
-        .map(|watched| watched.sizes.as_ref())
+        .map(|directory| directory.sizes.as_ref())
         .collect();
-    let (Some(first_sizes), Some(all_sizes)) = (&first.sizes, all_sizes) else {
+    let (Some(first_sizes), Some(all_sizes)) = (&first_directory.sizes, all_sizes) else {
         return disk;
     };
 
-    // The used space that no replica or copy explains belongs to other files.
-    let mut other = first_sizes.used;
+    // Subtract Kafka's replicas from the used space, to get the size of all other files on the
+    // volume.
+    let mut other_files = first_sizes.used;
     for sizes in all_sizes {
         add_sizes(&mut disk.topics, &sizes.shown);
         add_sizes(
             &mut disk.copies,
             &sizes.copies[..sizes.copies.len().min(TOPICS_SHOWN)],
         );
-        other.bytes = other.bytes.saturating_sub(sizes.kafka_data.bytes);
-        other.rate = other.rate.saturating_sub(sizes.kafka_data.rate);
+        other_files.bytes = other_files.bytes.saturating_sub(sizes.kafka_data.bytes);
+        other_files.rate = other_files.rate.saturating_sub(sizes.kafka_data.rate);
     }
 
     Disk {
         topics: topics_to_show(disk.topics),
         copies: largest(disk.copies, TOPICS_SHOWN),
-        other_bytes: other.bytes.max(0),
-        // Deleted segments leave their replica a minute before they leave the volume.
-        other_rate: other.rate.min(first_sizes.used.rate).max(0),
+        other_bytes: other_files.bytes.max(0),
+        // Cap this at the growth of the whole volume. A deleted segment stays on disk for a minute
+        // after it has left its replica's size, which would look like growth of other files.
+        other_rate: other_files.rate.min(first_sizes.used.rate).max(0),
         ..disk
     }
 }
 
-/// Sorts the volumes of one broker by urgency, and lists for each urgent one the other volumes that
-/// have space.
+/// Sorts the volumes of one broker, urgent ones first. Gives each urgent volume a list of the
+/// broker's other volumes that have space below the warning level.
 fn sorted_with_spares(mut volumes: Vec<Disk>, warn_percent: i64) -> Vec<Disk> {
     volumes.sort_by_key(|disk| (!disk.is_urgent(warn_percent), -disk.percent()));
 
-    let not_urgent = volumes.iter().filter(|disk| !disk.is_urgent(warn_percent));
-    let mut spares = Vec::from_iter(not_urgent.filter_map(|disk| {
+    let healthy_volumes = volumes.iter().filter(|disk| !disk.is_urgent(warn_percent));
+    let mut spares = Vec::from_iter(healthy_volumes.filter_map(|disk| {
         let bytes_below_warning = disk.total / 100 * warn_percent - disk.used();
         if bytes_below_warning <= 0 {
             return None;
@@ -314,39 +341,40 @@ impl WatchedDirectory {
             total: self.last.total,
             free: self.last.free,
             rate: self.trend.rate(),
-            // Imminent growth counts as lasting at once, because the volume would be full before
-            // several runs of retention could confirm it.
+            // Growth that fills the volume within minutes counts as long-term growth at once. The
+            // volume would be full before several runs of retention could confirm it.
             lasting_rate: self.trend.lasting_rate().max(self.imminent_rate),
             ..Disk::default()
         }
     }
 
-    /// Adds a new description of the directory. Growth is confirmed once it has been steady for
-    /// `confirm_ms`.
+    /// Records the broker's latest description of the directory, and updates the growth rates.
+    /// Growth counts as confirmed once it has been steady for `confirm_ms`.
     fn update(&mut self, directory: Directory, confirm_ms: u64, now: Instant) {
         self.trend
             .add(directory.total - directory.free, directory.total, now);
         self.steady_rate = self.trend.steady_rate(confirm_ms);
         self.last = directory;
 
-        // Only the confirmation needs steady growth. A pause, a burst or a small deletion
-        // afterwards does not save the volume, so from then on the mean rate decides.
+        // Raising the alarm requires steady growth. Once it is raised, it stays while the mean rate
+        // still fills the volume soon, because a short pause or a small deletion does not remove
+        // the danger.
         let disk = self.disk(0);
         let mean_rate = self.trend.mean_rate(confirm_ms);
-        let continues = self.imminent_rate > 0
+        let is_still_imminent = self.imminent_rate > 0
             && disk
                 .full_ms(mean_rate)
                 .is_some_and(|ms| ms < STILL_IMMINENT_MS);
 
         self.imminent_rate = match self.steady_rate {
             Some(rate) if is_imminent(&disk, rate) => rate,
-            _ if continues => mean_rate,
+            _ if is_still_imminent => mean_rate,
             _ => 0,
         };
     }
 
-    /// Whether only a longer measurement can tell a burst from growth that fills the volume in
-    /// minutes.
+    /// Whether the current growth would fill the volume within minutes, but must be measured for
+    /// longer to rule out a short burst. False if the volume is urgent anyway.
     fn awaits_confirmation(&self, warn_percent: i64) -> bool {
         let disk = self.disk(0);
         self.steady_rate.is_none() && is_imminent(&disk, disk.rate) && !disk.is_urgent(warn_percent)
@@ -357,7 +385,7 @@ fn is_imminent(disk: &Disk, rate: i64) -> bool {
     disk.full_ms(rate).is_some_and(|ms| ms < IMMINENT_MS)
 }
 
-/// The gauge for the log directories of one broker.
+/// Measures the disk usage of one broker's log directories.
 #[derive(Default)]
 pub(super) struct Disks {
     /// The online directories, by path.
@@ -371,7 +399,7 @@ pub(super) struct Disks {
     /// The number of directories in the last response, including the offline ones.
     directory_count: Option<usize>,
     next_sizes_query: Instant,
-    /// The volumes that were about to be full when the broker last reported them.
+    /// The volumes that were full or about to fill when the broker last reported them.
     filled: Vec<Disk>,
 }
 
@@ -379,12 +407,12 @@ impl Disks {
     fn is_urgent(&self, warn_percent: i64) -> bool {
         self.directories
             .values()
-            .any(|watched| watched.disk(0).is_urgent(warn_percent))
+            .any(|watched_directory| watched_directory.disk(0).is_urgent(warn_percent))
     }
 
     fn awaits_confirmation(&self, warn_percent: i64) -> bool {
         let mut directories = self.directories.values();
-        directories.any(|watched| watched.awaits_confirmation(warn_percent))
+        directories.any(|watched_directory| watched_directory.awaits_confirmation(warn_percent))
     }
 
     fn add_answer(
@@ -400,45 +428,52 @@ impl Disks {
         };
 
         self.directory_count = Some(directories.len());
-        let offline = Vec::from_iter(directories.extract_if(.., |directory| directory.is_offline));
-        if !offline.is_empty() {
+        let offline_directories =
+            Vec::from_iter(directories.extract_if(.., |directory| directory.is_offline));
+        if !offline_directories.is_empty() {
             self.next_query = now.plus_ms(period_ms.max(OFFLINE_PERIOD_MS));
         }
         self.valid_until = self.next_query.plus_ms(OVERDUE_MS);
 
-        // Sizes that have not been refreshed for two periods after they were due are dropped.
+        // Drop the topic sizes if their refresh is overdue by more than two query intervals.
         let are_sizes_old = !with_sizes && now.since(self.next_sizes_query) > 2 * period_ms;
-        let mut old = std::mem::take(&mut self.directories);
+        let mut old_directories = std::mem::take(&mut self.directories);
         for directory in directories {
-            let mut watched = old.remove(&directory.path).unwrap_or_default();
-            watched.update(directory, confirm_ms, now);
+            let mut watched_directory = old_directories.remove(&directory.path).unwrap_or_default();
+            watched_directory.update(directory, confirm_ms, now);
             if with_sizes {
                 let span_ms = now.since(self.sizes_read_at.unwrap_or(now)).cast_signed();
-                let sizes = DirectorySizes::new(&mut watched.last, watched.sizes.as_ref(), span_ms);
-                watched.sizes = Some(sizes);
+                let sizes = DirectorySizes::new(
+                    &mut watched_directory.last,
+                    watched_directory.sizes.as_ref(),
+                    span_ms,
+                );
+                watched_directory.sizes = Some(sizes);
             } else if are_sizes_old {
-                watched.sizes = None;
+                watched_directory.sizes = None;
                 self.sizes_read_at = None;
             }
-            self.directories.insert(watched.last.path.clone(), watched);
+            self.directories
+                .insert(watched_directory.last.path.clone(), watched_directory);
         }
 
         if with_sizes {
-            // The growth of the topics needs two samples, so the second one follows after one
-            // period.
+            // Computing the topics' growth needs two samples, so take the second sample after only
+            // one query interval.
             let is_first_sample = self.sizes_read_at.is_none();
-            let periods = if is_first_sample {
+            let period_count = if is_first_sample {
                 1
             } else {
                 PERIODS_BETWEEN_SIZES
             };
             self.sizes_read_at = Some(now);
-            self.next_sizes_query = now.plus_ms(periods * period_ms);
+            self.next_sizes_query = now.plus_ms(period_count * period_ms);
         }
 
-        // A full volume can take its directories offline. It then stays listed as the cause.
+        // A full volume can take its log directories offline. Keep such a volume in the list while
+        // they are offline, so that it can be reported as the cause.
         self.filled.retain(|disk| {
-            offline
+            offline_directories
                 .iter()
                 .any(|directory| disk.paths.contains(&directory.path))
         });
@@ -451,20 +486,25 @@ impl Disks {
         }));
     }
 
-    /// Groups the directories by their volume.
+    /// Groups the log directories by volume, and describes each volume.
     ///
     /// # Errors
-    /// The reason why the volumes are unknown.
+    /// Fails if the broker has described no online directory, or if its last response is too old.
     fn volumes(&self, broker: i32, now: Instant) -> Result<Vec<Disk>, Reason> {
         if self.directories.is_empty() || now > self.valid_until {
             return Err(self.failure.clone().unwrap_or(Reason::Unanswered));
         }
 
-        let mut rest = Vec::from_iter(self.directories.values());
+        let mut ungrouped_directories = Vec::from_iter(self.directories.values());
         let mut volumes = Vec::new();
-        while let Some(&first) = rest.first() {
-            let sharing = rest.extract_if(.., |other| other.last.shares_volume(&first.last));
-            volumes.push(describe_volume(broker, first, &Vec::from_iter(sharing)));
+        while let Some(&first_directory) = ungrouped_directories.first() {
+            let same_volume_directories = ungrouped_directories
+                .extract_if(.., |other| other.last.shares_volume(&first_directory.last));
+            volumes.push(describe_volume(
+                broker,
+                first_directory,
+                &Vec::from_iter(same_volume_directories),
+            ));
         }
         Ok(volumes)
     }
@@ -476,8 +516,8 @@ impl Gauge for Disks {
     }
 
     fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
-        // A command ends as soon as the growth is confirmed, so it must read the topics' sizes
-        // before.
+        // A command exits as soon as fast growth is confirmed. So it must request the topic sizes
+        // while the confirmation is still pending.
         let is_confirming =
             context.plan.pace == Pace::Quick && self.awaits_confirmation(context.warn_percent);
         let needs_sizes = is_confirming || self.is_urgent(context.warn_percent);
@@ -490,10 +530,11 @@ impl Gauge for Disks {
             return;
         };
 
-        // The growth of a broker that copies replicas ends with the copying, so it is not lasting.
+        // While the broker is catching up on replicas, its growth is temporary, and must not count
+        // as long-term growth.
         if context.is_copying {
-            for watched in self.directories.values_mut() {
-                watched.trend.reset_lasting_growth();
+            for watched_directory in self.directories.values_mut() {
+                watched_directory.trend.reset_lasting_growth();
             }
         }
 
@@ -519,8 +560,8 @@ impl Gauge for Disks {
 
     fn add_to(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
         let broker = context.broker;
-        let filled = self.filled.iter().cloned();
-        facts.nearly_full_disks = filled.map(|disk| Disk { broker, ..disk }).collect();
+        let full_disks = self.filled.iter().cloned();
+        facts.nearly_full_disks = full_disks.map(|disk| Disk { broker, ..disk }).collect();
         facts.directory_count = self.directory_count;
         if context.is_active() {
             let volumes = self.volumes(broker, context.now);
@@ -530,7 +571,8 @@ impl Gauge for Disks {
         }
     }
 
-    /// Keeps only the full volumes, which can explain why the broker has stopped.
+    /// Discards all measurements except the list of full volumes, which can explain why the broker
+    /// has stopped.
     fn restart(&mut self, _: bool, _: &GaugeContext<'_>) {
         *self = Self {
             filled: std::mem::take(&mut self.filled),
@@ -560,11 +602,13 @@ impl Gauge for Disks {
     }
 }
 
-/// `report::encode` selects the volumes itself, because all brokers compete for the report's space.
+/// `encode` does not write the list of volumes. The quorum leader's report has limited space, so
+/// `report::encode` chooses which volumes to include from all brokers.
 impl ReportedFact for Disks {
     fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
-        let cut = entry.lacks_disks.then_some(&Reason::Cut);
-        entry.coverage.disks_gap = entry.write_gap(PART_NAME, cut.or_else(|| facts.disks.gap()));
+        let omission_reason = entry.lacks_disks.then_some(&Reason::Cut);
+        entry.coverage.disks_gap =
+            entry.write_gap(PART_NAME, omission_reason.or_else(|| facts.disks.gap()));
         let directory_count = facts
             .directory_count
             .and_then(|directory_count| directory_count.try_into().ok());
@@ -583,7 +627,7 @@ impl ReportedFact for Disks {
     }
 
     fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
-        let of_this_broker = |disks: &[Disk]| {
+        let disks_of_this_broker = |disks: &[Disk]| {
             Vec::from_iter(
                 disks
                     .iter()
@@ -591,7 +635,7 @@ impl ReportedFact for Disks {
                     .cloned(),
             )
         };
-        let disks = of_this_broker(&entry.readings.disks);
+        let disks = disks_of_this_broker(&entry.readings.disks);
         let gap = entry.read_gap(PART_NAME, &entry.coverage.disks_gap);
         facts.disks = if disks.is_empty() {
             Fact::Missing(gap.unwrap_or(Reason::Unanswered))
@@ -601,11 +645,11 @@ impl ReportedFact for Disks {
 
         let directory_count = entry.coverage.directories.try_into().ok();
         facts.directory_count = directory_count.filter(|directory_count| *directory_count > 0);
-        facts.nearly_full_disks = of_this_broker(&entry.readings.filled);
+        facts.nearly_full_disks = disks_of_this_broker(&entry.readings.filled);
     }
 
-    /// This process has the newer disk usage, while the leader usually has the longer history of
-    /// its growth.
+    /// Keeps the local disk usage, which is newer. Takes the growth rates from the quorum leader's
+    /// report if the leader has measured for longer.
     fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
         if let (Fact::Known(disks), Some(reported_disks)) =
             (&mut local.disks, reported.disks.value())
@@ -624,26 +668,28 @@ impl ReportedFact for Disks {
     }
 }
 
-/// Completes a volume with what the leader's longer measurement shows. `has_rate` says whether this
-/// process has measured a growth rate itself.
-fn add_history(disk: &mut Disk, reported_disks: &[Disk], has_rate: bool) {
-    let Some(reported) = reported_disks
+/// Adds the growth rates and topic sizes from the quorum leader's longer measurement to a locally
+/// measured `disk`. `has_local_rate` says whether this process has measured a growth rate itself.
+fn add_history(disk: &mut Disk, reported_disks: &[Disk], has_local_rate: bool) {
+    let Some(reported_disk) = reported_disks
         .iter()
-        .find(|reported| reported.paths == disk.paths)
+        .find(|reported_disk| reported_disk.paths == disk.paths)
     else {
         return;
     };
-    disk.lasting_rate = reported.lasting_rate;
+    disk.lasting_rate = reported_disk.lasting_rate;
 
-    // The leader's mean over a minute is better, unless the growth has just begun or ended.
-    let is_urgent_without_growth = reported.rate == 0 && !reported.topics.is_empty();
-    let similar_rates = reported.rate / 2..reported.rate.saturating_mul(3) / 2;
-    if !has_rate || is_urgent_without_growth || similar_rates.contains(&disk.rate) {
-        disk.rate = reported.rate;
+    // Prefer the leader's rate, which is averaged over a minute. Keep a local rate that is very
+    // different, because the growth has then just begun or ended, unless the leader saw an urgent
+    // volume that does not grow.
+    let is_urgent_without_growth = reported_disk.rate == 0 && !reported_disk.topics.is_empty();
+    let similar_rates = reported_disk.rate / 2..reported_disk.rate.saturating_mul(3) / 2;
+    if !has_local_rate || is_urgent_without_growth || similar_rates.contains(&disk.rate) {
+        disk.rate = reported_disk.rate;
     }
 
     if disk.topics.is_empty() {
-        disk.topics.clone_from(&reported.topics);
+        disk.topics.clone_from(&reported_disk.topics);
     }
 }
 

@@ -1,5 +1,6 @@
-//! Whether a broker accepts a new connection. An open connection shows nothing about that: it
-//! outlives a wrong advertised address, a wrong password and the expiry of a certificate.
+//! Tests whether a broker accepts new connections. An existing connection cannot show that, because
+//! it keeps working after the advertised address or the password has become wrong, or the
+//! certificate has expired.
 
 use kraftd_common::certificate::{Handshake, Validity};
 use kraftd_common::reason::{CallStep, Reason};
@@ -14,30 +15,32 @@ use crate::facts::missing::Missing;
 use crate::facts::subject::Subject;
 
 const PART_NAME: &str = "certificate";
-/// The interval between two connections. It is long because each costs the broker a handshake and
-/// an authentication, and the broker logs each refusal.
+/// The interval between two test connections. It is long because each connection costs the broker a
+/// handshake and an authentication, and the broker logs each failed one.
 const PERIOD_MS: u64 = 60_000;
 const RETRY_INTERVAL_MS: u64 = 5_000;
 
-/// The gauge that opens new connections to one broker.
+/// Periodically opens a new connection to one broker, to test the listener and its certificate.
 #[derive(Default)]
 pub(super) struct NewConnections {
-    /// The result of the last connection. A failure is stored only from the second one in a row.
+    /// The result of the last connection attempt. A failure is stored only if the attempt before it
+    /// has failed too.
     result: Option<Result<Handshake, Reason>>,
     has_failed: bool,
     next_query: Instant,
 }
 
 impl BrokerFacts {
-    /// Adds the result of a new connection. An expired certificate does not count as a failed
-    /// connection, because it has a check of its own.
-    pub fn add_handshake(&mut self, result: Result<Handshake, Reason>, is_at_entrance: bool) {
+    /// Records the result of a new connection: the certificate's validity and, with
+    /// `is_client_listener`, whether clients can connect. An expired certificate does not count as
+    /// a failed connection, because a separate check reports it.
+    pub fn add_handshake(&mut self, result: Result<Handshake, Reason>, is_client_listener: bool) {
         let validity = match result {
             Err(Reason::Failed(call)) if call.is_expired => Ok(Validity::Ended),
             result => result.map(|handshake| handshake.validity),
         };
 
-        if is_at_entrance {
+        if is_client_listener {
             self.new_connection = validity.clone().map(drop).into();
         }
         self.certificate = validity.into();
@@ -63,10 +66,11 @@ impl Gauge for NewConnections {
 
         let delay_ms = match &result {
             Err(_) if is_first_failure => RETRY_INTERVAL_MS,
-            // An attempt that has not reached the broker costs it nothing.
+            // Retry soon, because an attempt that has not reached the broker causes no load or log
+            // line there.
             Err(Reason::Failed(call)) if call.step <= CallStep::Connect => RETRY_INTERVAL_MS,
             Err(_) => PERIOD_MS,
-            // A certificate that is about to expire is checked again when it does.
+            // If the certificate expires before the next regular test, test again when it expires.
             Ok(handshake) => handshake.left_ms.clamp(RETRY_INTERVAL_MS / 2, PERIOD_MS),
         };
         self.next_query = context.now.plus_ms(delay_ms);
@@ -95,8 +99,8 @@ impl Gauge for NewConnections {
     }
 }
 
-/// The report has only the certificate. Whether the leader can connect says nothing about the
-/// listener that clients use.
+/// The quorum leader reports only the certificate's validity, and not whether it could connect. It
+/// may use another listener than the clients do.
 impl ReportedFact for NewConnections {
     fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
         entry.coverage.certificate_gap = entry.write_gap(PART_NAME, facts.certificate.gap());
@@ -110,10 +114,12 @@ impl ReportedFact for NewConnections {
     fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
         let gap = entry.read_gap(PART_NAME, &entry.coverage.certificate_gap);
         facts.certificate = match (gap, entry.coverage.certificate_end_ms) {
-            (Some(why), _) => Fact::Missing(why),
+            (Some(reason), _) => Fact::Missing(reason),
             (None, ..0) => Fact::Known(Validity::Ended),
             (None, 0) => Fact::Known(Validity::Lasts),
-            (None, ms) => Fact::Known(Validity::Ends { at: Timestamp(ms) }),
+            (None, expiry_ms) => Fact::Known(Validity::Ends {
+                at: Timestamp(expiry_ms),
+            }),
         };
     }
 
@@ -128,13 +134,13 @@ impl ReportedFact for NewConnections {
     }
 }
 
-/// The gap of a broker to which no connection was attempted. A failed attempt is a result, not a
-/// gap.
+/// Returns [`Reason::NotAsked`] if no new connection to the broker was attempted. Returns `None`
+/// after any attempt, because a failed attempt is a test result too.
 fn attempt_gap(broker: &BrokerFacts) -> Option<&Reason> {
     broker
         .new_connection
         .gap()
-        .filter(|why| **why == Reason::NotAsked)
+        .filter(|reason| **reason == Reason::NotAsked)
 }
 
 pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
@@ -143,14 +149,15 @@ pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
         return subject.missing_at_brokers(attempt_gap);
     }
 
-    // If the brokers have only one listener, any response has come through the one that clients
-    // use. So the query of the disks counts as an attempt, even if it was denied.
+    // If each broker has only one listener, every response has come through the listener that
+    // clients use. So a response to the query of the log directories, even a denial, shows that a
+    // client can connect.
     subject.missing_at_brokers(|broker| {
         attempt_gap(broker)?;
         broker
             .disks
             .gap()
-            .filter(|why| !matches!(why, Reason::Denied(_)))
+            .filter(|reason| !matches!(reason, Reason::Denied(_)))
     })
 }
 

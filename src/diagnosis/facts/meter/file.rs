@@ -1,5 +1,5 @@
-//! Reads the configs of a broker after its start, and after each dynamic change. For a fenced
-//! broker, the same query shows whether its process still runs.
+//! Reads the configs of a broker after it has started, and after each dynamic config change. The
+//! same query is sent to a fenced broker, to find out whether its process is still running.
 
 use kraftd_common::layers::Question;
 use kraftd_common::reason::{PortSymptom, Reason};
@@ -18,7 +18,8 @@ use crate::facts::subject::Subject;
 
 const PART_NAME: &str = "settings";
 const PORT_PART: &str = "port";
-/// The word for each symptom of a port. The words are part of the report's format.
+/// How the quorum leader's report spells each way in which a connection to a broker's port can
+/// fail. Other processes parse these words, so they must not change.
 const PORT_WORDS: [(PortSymptom, &str); 3] = [
     (PortSymptom::Refuses, "refuses"),
     (PortSymptom::Silent, "silent"),
@@ -26,15 +27,15 @@ const PORT_WORDS: [(PortSymptom, &str); 3] = [
 ];
 /// The time that a broker gets to apply a config change, or to exit after it was fenced.
 const SETTLE_MS: u64 = 2_000;
-/// The interval between queries grows up to this time. They do not stop, because a broker can apply
-/// a change late.
+/// The interval between two queries grows up to this limit. The queries never stop, because a
+/// broker may apply a config change late.
 const INTERVAL_MS_MAX: u64 = 3_600_000;
-/// The longest interval without the metadata log, where no record shows a change of a broker's
-/// configs.
+/// The longest interval between two queries if this process cannot read the metadata log. It is
+/// short because only a query then reveals a config change.
 const INTERVAL_WITHOUT_LOG_MS: u64 = 60_000;
 const PROPERTY_BYTES_MAX: usize = 500;
 
-/// The gauge for the configs of one broker.
+/// Reads the configs of one broker, and detects whether a fenced broker still responds.
 #[derive(Default)]
 pub(super) struct BrokerConfigs {
     pub(super) settings: Fact<Settings>,
@@ -46,8 +47,8 @@ pub(super) struct BrokerConfigs {
     /// `None` before the first tick.
     dynamic: Option<[Option<ConfigMap>; 2]>,
     next_query: Instant,
-    /// The growing interval between the queries after a dynamic change. `None` until the first
-    /// change.
+    /// The interval between two queries after a dynamic config change. It grows with each query,
+    /// and is `None` until the first change.
     interval_ms: Option<u64>,
 }
 
@@ -63,8 +64,8 @@ impl BrokerFacts {
         self.has_authorizer = match &settings {
             Fact::Missing(Reason::Denied(_)) => Some(true),
             _ => {
-                let class = settings.value().and_then(|configs| configs.get(AUTHORIZER));
-                class.map(|name| !name.is_empty())
+                let class_name = settings.value().and_then(|configs| configs.get(AUTHORIZER));
+                class_name.map(|name| !name.is_empty())
             }
         };
         self.settings = settings;
@@ -74,13 +75,19 @@ impl BrokerFacts {
 impl Gauge for BrokerConfigs {
     fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
         // A change of a dynamic config makes the last response outdated.
-        let dynamic = context.dynamic_configs();
-        if self.dynamic.as_ref().is_some_and(|last| *last != dynamic) {
+        let current_configs = context.dynamic_configs();
+        if self
+            .dynamic
+            .as_ref()
+            .is_some_and(|last| *last != current_configs)
+        {
             self.interval_ms = Some(SETTLE_MS);
             self.next_query = self.next_query.min(context.now.plus_ms(SETTLE_MS));
         }
-        self.dynamic = Some(dynamic);
-        // A command has already read the configs of the active brokers.
+        self.dynamic = Some(current_configs);
+
+        // A command reads the configs of the active brokers before it starts the meter, so it
+        // queries only fenced brokers here.
         let reads_active_broker = context.is_active() && context.plan.pace == Pace::Steady;
         (reads_active_broker || context.phase == BrokerPhase::Fenced).then_some(self.next_query)
     }
@@ -93,7 +100,7 @@ impl Gauge for BrokerConfigs {
         let Outcome::Described(result) = outcome else {
             return;
         };
-        let result = result.map(|described| described.broker);
+        let result = result.map(|description| description.broker);
         let is_fenced = context.phase == BrokerPhase::Fenced;
         let has_answered = matches!(result, Ok(_) | Err(Reason::Denied(_)));
 
@@ -101,33 +108,33 @@ impl Gauge for BrokerConfigs {
         if is_fenced {
             self.port = result.as_ref().err().and_then(Reason::symptom);
             if has_answered {
-                let property = result
+                let controllers_property = result
                     .as_ref()
                     .ok()
                     .and_then(controllers)
                     .filter(|property| property.value.len() <= PROPERTY_BYTES_MAX)
                     .map(|property| format!("{}={}", property.key, property.value));
-                self.cut_off = Some(property.unwrap_or_default());
+                self.cut_off = Some(controllers_property.unwrap_or_default());
             }
         }
 
-        let longest_ms = if context.offset.is_some() {
+        let max_interval_ms = if context.offset.is_some() {
             INTERVAL_MS_MAX
         } else {
             INTERVAL_WITHOUT_LOG_MS
         };
-        self.interval_ms = self.interval_ms.map(|ms| (ms * 8).min(longest_ms));
+        self.interval_ms = self.interval_ms.map(|ms| (ms * 8).min(max_interval_ms));
         let delay_ms = if is_fenced {
             SETTLE_MS
         } else if has_answered {
-            self.interval_ms.unwrap_or(longest_ms)
+            self.interval_ms.unwrap_or(max_interval_ms)
         } else {
             context.period_ms
         };
         self.next_query = context.now.plus_ms(delay_ms);
 
-        // The static config of a running process does not change, so the last response stays valid
-        // after a failure.
+        // If the query has failed, keep the configs from the last response. They are still useful,
+        // because the static config of a running process does not change.
         if has_answered || self.settings.value().is_none() {
             self.settings = result.map(|layers| settings::of_broker(&layers)).into();
         }
@@ -158,7 +165,8 @@ impl Gauge for BrokerConfigs {
         }
     }
 
-    /// Only the timeout of the first query tells a frozen broker from an unreachable machine.
+    /// A command waits for the first query of a fenced broker to end, because only the way in which
+    /// it fails distinguishes a frozen broker from an unreachable machine.
     fn wait(&self, context: &GaugeContext<'_>) -> Wait {
         let is_unanswered = self.next_query == Instant(0);
         if context.plan.times_responses && context.phase == BrokerPhase::Fenced && is_unanswered {
@@ -178,20 +186,20 @@ impl ReportedFact for BrokerConfigs {
             return;
         }
 
-        let port = PORT_WORDS
+        let symptom_and_word = PORT_WORDS
             .iter()
             .find(|(symptom, _)| Some(*symptom) == facts.port_symptom);
-        if let Some((_, word)) = port {
+        if let Some((_, word)) = symptom_and_word {
             entry.write_part(PORT_PART, None, vec![vec![(*word).to_owned()]]);
         }
 
         if facts.has_authorizer == Some(true) {
             entry.readings.authorizing.push(entry.broker);
         }
-        if let Some(line) = &facts.cut_off {
+        if let Some(property) = &facts.cut_off {
             entry.readings.cut_off.push(CutOff {
                 broker: entry.broker,
-                line: line.clone(),
+                line: property.clone(),
                 ..CutOff::default()
             });
         }
@@ -199,7 +207,7 @@ impl ReportedFact for BrokerConfigs {
 
     fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
         let settings = match entry.read_gap(PART_NAME, &entry.coverage.settings_gap) {
-            Some(why) => Fact::Missing(why),
+            Some(reason) => Fact::Missing(reason),
             None => Fact::Known(entry.coverage.settings.clone()),
         };
         facts.set_settings(settings);
@@ -214,11 +222,13 @@ impl ReportedFact for BrokerConfigs {
             .find(|cut_off| cut_off.broker == entry.broker);
         facts.cut_off = cut_off.map(|cut_off| cut_off.line.clone());
 
-        let rows = entry.read_part(PORT_PART, |words| {
+        let symptoms = entry.read_part(PORT_PART, |words| {
             let (symptom, _) = PORT_WORDS.iter().find(|(_, word)| words == [*word])?;
             Some(*symptom)
         });
-        facts.port_symptom = rows.value().and_then(|rows| rows.first().copied());
+        facts.port_symptom = symptoms
+            .value()
+            .and_then(|symptoms| symptoms.first().copied());
     }
 
     fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {

@@ -1,6 +1,9 @@
-//! The traits that each kind of fact implements in its own file: for its query and schedule, its
-//! encoding and its merge. That file also says why the fact can be missing, for its row in
-//! `needs.rs`.
+//! Defines a *gauge*: an object that measures one kind of fact at one broker, such as its disk
+//! usage or its response time.
+//!
+//! A gauge implements two traits. [`Gauge`] schedules its queries and processes their results.
+//! [`ReportedFact`] passes the fact from the quorum leader to other processes. The gauge's file
+//! also has a function that tells `needs.rs` why the fact is missing.
 
 use std::collections::BTreeSet;
 
@@ -11,13 +14,14 @@ use super::job::{Outcome, Plan, Task};
 use crate::facts::broker::BrokerFacts;
 use crate::facts::entry::{EntryReader, EntryWriter};
 
-/// The metadata and the time, which a meter gets in each tick.
+/// The current metadata and time, which the caller passes to each call of the meter.
 #[derive(Clone, Copy)]
 pub struct MeterInput<'a> {
     pub image: &'a Image,
-    /// The last offset that the image has; `None` without the metadata log.
+    /// The offset of the last metadata record in `image`. `None` if this process cannot read the
+    /// metadata log.
     pub offset: Option<Offset>,
-    /// The disk usage, in percent, from which a volume is urgent.
+    /// The disk usage, in percent, at which a volume causes a warning.
     pub warn_percent: i64,
     pub now: Instant,
 }
@@ -41,11 +45,11 @@ pub(super) struct GaugeContext<'a> {
     pub(super) plan: &'a Plan,
     pub(super) broker: i32,
     pub(super) phase: BrokerPhase,
-    /// The interval at which frequent queries go to one broker.
+    /// The interval between two routine queries of one broker, such as those of its disk usage.
     pub(super) period_ms: u64,
     /// The topics on which the principal lacks DESCRIBE.
     pub(super) hidden: &'a BTreeSet<Uuid>,
-    /// Whether the principal has been denied so often that queries of offsets are suspended.
+    /// Whether offset queries are suspended, because brokers have denied too many of them.
     pub(super) are_offsets_suspended: bool,
     pub(super) highest_configs: HighestConfigs,
     /// Whether lagging or new replicas on the broker are copying messages from their leaders.
@@ -60,8 +64,8 @@ impl GaugeContext<'_> {
     /// The dynamic configs that apply to this broker: the cluster-wide defaults, and its own.
     pub(super) fn dynamic_configs(&self) -> [Option<ConfigMap>; 2] {
         let defaults = self.image.config(&ConfigResource::all_brokers());
-        let per_broker = self.image.node_config(NodeId(self.broker));
-        [defaults.cloned(), per_broker.cloned()]
+        let broker_configs = self.image.node_config(NodeId(self.broker));
+        [defaults.cloned(), broker_configs.cloned()]
     }
 
     pub(super) fn reads_offsets(&self) -> bool {
@@ -69,13 +73,14 @@ impl GaugeContext<'_> {
     }
 }
 
-/// How much longer a command must measure, from the shortest to the longest time.
+/// How much longer a command must keep measuring before it prints its result. The variants are
+/// ordered from the shortest wait to the longest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Wait {
     No,
-    /// The first results leave questions that a few more queries can answer.
+    /// A few more queries are needed to complete the first results.
     Briefly,
-    /// Only the full measuring time can confirm or refute a suspicion.
+    /// A problem is suspected, and confirming or refuting it can take the full measuring time.
     Long,
 }
 
@@ -85,41 +90,45 @@ pub(super) trait Gauge {
     /// calls this in each tick, so the gauge can also update its schedule here.
     fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant>;
 
-    /// Returns the query that is due. If there is one, [`Self::handle_outcome`] follows before the
-    /// next call.
+    /// Starts the query that is due, and returns it as a task. After a task has been returned, the
+    /// meter calls [`Self::handle_outcome`] before it calls this method again.
     fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task>;
 
-    /// Takes the outcome of a query, and schedules the next one.
+    /// Processes the outcome of a query, and schedules the next query.
     fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &GaugeContext<'_>);
 
     /// Adds what the gauge has measured to the broker's facts.
     fn add_to(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>);
 
-    /// Forgets what no longer holds after the broker got a new registration or phase.
+    /// Discards the measurements that are outdated now that the broker has a new epoch or phase.
     fn restart(&mut self, is_same_process: bool, context: &GaugeContext<'_>);
 
     /// Retries a failed query by `time` at the latest, because the principal may have been granted
     /// a permission.
     fn retry_by(&mut self, time: Instant);
 
-    /// How much longer a command must measure for the sake of this gauge.
+    /// How much longer a command must keep measuring until this gauge has a reliable result.
     fn wait(&self, _context: &GaugeContext<'_>) -> Wait {
         Wait::No
     }
 
-    /// The least time between two queries of this gauge across all brokers. With it, a sweep over
-    /// all partitions or topics costs a node the same whatever the number of brokers.
+    /// The minimum time between two queries by gauges of this type, even to different brokers. It
+    /// keeps the query rate of a scan over all partitions or topics independent of the number of
+    /// brokers.
     fn spacing_ms(&self) -> u64 {
         0
     }
 }
 
-/// How one kind of fact is written to the leader's report, read from it, and merged.
+/// Passes one kind of broker fact through the report in which the quorum leader publishes its
+/// measurements. The leader encodes the fact. Another process decodes it, and merges it with its
+/// own measurement.
 pub(super) trait ReportedFact {
     fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>);
 
     fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts);
 
-    /// Combines the fact that the leader has reported with the one that this process has measured.
+    /// Updates `local`, which this process has measured, with the fact that the quorum leader has
+    /// reported.
     fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts);
 }

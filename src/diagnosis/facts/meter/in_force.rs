@@ -1,9 +1,9 @@
-//! Whether the effective configs of a broker are those in the metadata log. A broker can keep the
-//! configs of a deleted topic, get a removed config back from its snapshot, and refuse all
-//! cluster-wide configs at its start.
+//! Checks whether the effective configs of a broker match the metadata log. They can differ because
+//! a broker can keep the configs of a deleted topic, restore a removed config from its snapshot, or
+//! reject all cluster-wide configs at startup.
 //!
-//! A first reading that differs is only a suspicion. The difference counts once a second reading
-//! has shown it again, from a broker that has applied all that the log had at the first one.
+//! A broker may just be behind, so a difference is reported only once a second query confirms it.
+//! By that query, the broker must have applied all records that the log had at the first query.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,25 +26,27 @@ use crate::facts::missing::{Missing, missing_metadata_log};
 use crate::facts::subject::Subject;
 
 const PART_NAME: &str = "in-force";
-/// The time that a broker gets to apply a change, which it shows before it has acted on it.
+/// The time that a broker gets to apply a config change. The broker's metadata shows a change
+/// before the change takes effect.
 const SETTLE_MS: u64 = 2_000;
-/// The interval between the readings of a difference, from the second one on.
+/// The interval at which a config difference is checked again, after the first recheck.
 const REREAD_INTERVAL_MS: u64 = 10_000;
-/// The time from the end of one sweep over all topics of a broker to the start of the next.
+/// The time from the end of one scan of all topics on a broker to the start of the next scan.
 const SWEEP_INTERVAL_MS: u64 = 60_000;
-/// The interval between the readings of a broker's own configs.
+/// The interval between two queries of the broker-level configs.
 const BROKER_CONFIGS_INTERVAL_MS: u64 = 3_600_000;
-/// The most topics in one query of a running node, which sends one such query in `SPACING_MS` to
-/// the whole cluster.
+/// The most topics in one query by a controller or observer.
 const STEADY_BATCH_MAX: usize = 50;
+/// The minimum time between two config queries by a controller or observer, across all brokers.
 const SPACING_MS: u64 = 1_000;
 /// The most topics in one query of a command.
 const QUICK_BATCH_MAX: usize = 250;
-/// The most suspects and differences of one broker, which limits the memory and the size of the
+/// For one broker, the most topics with config differences that are tracked, and the most
+/// differences that are reported. This limits memory use and the size of the quorum leader's
 /// report.
 const SUSPECTS_MAX: usize = 20;
 const VALUE_CHARS_MAX: usize = 200;
-/// The places of dynamic configs, with their names in a report.
+/// The levels at which a dynamic config can be set, with their names in the quorum leader's report.
 const SOURCES: [(Place, &str); 3] = [
     (Place::Topic, "topic"),
     (Place::Broker, "broker"),
@@ -64,11 +66,12 @@ impl ConfigDifference {
             && self.source == other.source
     }
 
-    /// Whether the difference still applies: the subject's log has reached the offset of the
-    /// reading, and still has the same value.
+    /// Whether the difference is still valid for the metadata being diagnosed. That metadata must
+    /// have reached the offset at which the difference was seen, and still have the same config
+    /// value.
     pub(crate) fn still_applies(&self, subject: &Subject<'_>, broker: i32) -> bool {
         let image = subject.image();
-        let value = match &*self.topic {
+        let current_value = match &*self.topic {
             "" => logged_broker_value(image, broker, &self.key),
             name => match image.topic_by_name(name) {
                 Some(topic) => topic.config().and_then(|configs| configs.get(&self.key)),
@@ -76,12 +79,12 @@ impl ConfigDifference {
             },
         };
 
-        let has_reached = subject
+        let has_reached_offset = subject
             .facts
             .source
             .offset
             .is_some_and(|end| end.0 >= self.offset);
-        has_reached && truncated(value) == self.metadata_value
+        has_reached_offset && truncated(current_value) == self.metadata_value
     }
 }
 
@@ -90,8 +93,8 @@ fn truncated(value: Option<&str>) -> String {
     characters.take(VALUE_CHARS_MAX).collect()
 }
 
-/// The dynamic value in the metadata log that a broker must apply: its own, or else the
-/// cluster-wide default.
+/// The value of the dynamic config `key` that the metadata log sets for a broker: the per-broker
+/// value, or else the cluster-wide default.
 fn logged_broker_value<'a>(image: &'a Image, broker: i32, key: &str) -> Option<&'a str> {
     let value_of = |resource| image.config(&resource)?.get(key);
     if let Some(value) = value_of(ConfigResource::broker(NodeId(broker))) {
@@ -107,67 +110,69 @@ fn logged_broker_value<'a>(image: &'a Image, broker: i32, key: &str) -> Option<&
 }
 
 /// Whether the effective value of a config differs from the one in the metadata log.
-fn values_differ(key: &Key, in_force: Option<&str>, logged: Option<&str>) -> bool {
-    // A broker resolves the variables of its config providers, so their values cannot be compared.
-    if logged.is_some_and(|text| text.contains("${")) {
+fn values_differ(key: &Key, effective_value: Option<&str>, metadata_value: Option<&str>) -> bool {
+    // A value with a config provider variable cannot be compared, because the broker reports the
+    // resolved value.
+    if metadata_value.is_some_and(|text| text.contains("${")) {
         return false;
     }
 
-    // A broker reports a value as it has parsed it, not as it was written.
+    // Compare the parsed values, because a broker reports a value in normalized form.
     let parse = |text: &str| key.read(text).map_err(|_| text.trim().to_lowercase());
-    in_force.map(parse) != logged.map(parse)
+    effective_value.map(parse) != metadata_value.map(parse)
 }
 
-/// Compares the configs that a broker has described at `offset` with the metadata log. An empty
-/// `topic` stands for the broker's own configs.
+/// Returns the differences between the metadata log and the configs of `topic` that a broker has
+/// described while its metadata was at `offset`. An empty `topic` means the broker-level configs.
 fn compare(
     topic: &str,
-    described: &Layers,
+    described_configs: &Layers,
     offset: i64,
     context: &GaugeContext<'_>,
 ) -> Vec<ConfigDifference> {
-    let kind = if topic.is_empty() { BROKER } else { TOPIC };
+    let resource_type = if topic.is_empty() { BROKER } else { TOPIC };
 
-    let differences = described.iter().filter_map(|(name, layers)| {
-        let key = keys::find_in(kind, name)?;
-        if keys::is_secret(kind, name) {
+    let differences = described_configs.iter().filter_map(|(name, layers)| {
+        let key = keys::find_in(resource_type, name)?;
+        if keys::is_secret(resource_type, name) {
             return None;
         }
 
-        let logged = if kind == TOPIC {
+        let metadata_value = if resource_type == TOPIC {
             context
                 .image
                 .topic_config(topic)
                 .and_then(|configs| configs.get(name))
         } else {
-            // The checks `setting-invalid` and `setting-not-dynamic` report the values that no
-            // broker applies.
-            let logged = logged_broker_value(context.image, context.broker, name);
+            // Skip read-only configs and invalid values, which no broker applies. The checks
+            // `setting-not-dynamic` and `setting-invalid` report those.
+            let metadata_value = logged_broker_value(context.image, context.broker, name);
             let is_unreadable = |text| why_unreadable(context.image, name, text).is_some();
-            if key.mode == Mode::ReadOnly || logged.is_some_and(is_unreadable) {
+            if key.mode == Mode::ReadOnly || metadata_value.is_some_and(is_unreadable) {
                 return None;
             }
-            logged
+            metadata_value
         };
 
-        // A value that a topic inherits is not its own. A static value of a broker matters only if
-        // the log has a value that should replace it.
-        let effective = layers.first().filter(|layer| {
-            if kind == TOPIC {
+        // For a topic, compare only a topic-level value, and not one inherited from the broker. For
+        // a broker, compare a static or default value only if the metadata log has a dynamic value
+        // that should have replaced it.
+        let effective_layer = layers.first().filter(|layer| {
+            if resource_type == TOPIC {
                 layer.place == Place::Topic
             } else {
-                logged.is_some() || matches!(layer.place, Place::Broker | Place::Cluster)
+                metadata_value.is_some() || matches!(layer.place, Place::Broker | Place::Cluster)
             }
         });
 
-        let in_force = effective.map(|layer| layer.value.as_str());
-        values_differ(key, in_force, logged).then(|| ConfigDifference {
+        let effective_value = effective_layer.map(|layer| layer.value.as_str());
+        values_differ(key, effective_value, metadata_value).then(|| ConfigDifference {
             topic: topic.to_owned(),
             key: name.clone(),
-            effective_value: truncated(in_force),
-            metadata_value: truncated(logged),
+            effective_value: truncated(effective_value),
+            metadata_value: truncated(metadata_value),
             default: None,
-            source: effective
+            source: effective_layer
                 .map(|layer| layer.place)
                 .filter(|place| source_name(*place).is_some()),
             offset,
@@ -176,35 +181,37 @@ fn compare(
     differences.collect()
 }
 
-/// The differences in the configs of one topic, or in the broker's own configs.
+/// The config differences of one topic, or of the broker-level configs, and whether a second query
+/// has confirmed them.
 struct Suspect {
     differences: Vec<ConfigDifference>,
-    /// The last offset of the metadata log at the first reading.
+    /// The last offset of the metadata log when these differences were first seen.
     log_offset: i64,
     is_confirmed: bool,
     next_reading: Instant,
 }
 
-/// The gauge that compares the effective configs of one broker with the metadata log.
+/// Compares the effective configs of one broker with the metadata log.
 #[derive(Default)]
 pub(super) struct EffectiveConfigs {
-    /// The suspects by topic name. The empty name stands for the broker's own configs.
+    /// The confirmed and unconfirmed differences, by topic name. The empty name is for the
+    /// broker-level configs.
     suspects: BTreeMap<String, Suspect>,
     /// The dynamic configs at the last tick: the cluster-wide defaults, and the broker's own.
     dynamic: [Option<ConfigMap>; 2],
     topic_defaults: TopicDefaults,
-    /// The [`ConfigDifference::default`] of each of the broker's own configs that differs, by
-    /// config name.
+    /// For each broker-level config that differs, by name: the value that the broker would use
+    /// without the dynamic config. See [`ConfigDifference::default`].
     broker_defaults: BTreeMap<String, Option<String>>,
     next_broker_query: Instant,
     next_sweep: Instant,
-    /// The topics that the running sweep has not read yet.
+    /// The topics that the current scan has not queried yet.
     queue: Vec<Arc<str>>,
-    /// The number of topics for the next request. It grows from one, because a broker logs each
-    /// topic that the principal may not describe.
+    /// The number of topics for the next request. It starts at one and grows, because a broker logs
+    /// each topic that the principal may not describe.
     batch_size: usize,
     has_swept: bool,
-    /// Whether the broker has denied DESCRIBE_CONFIGS on a topic in the latest sweep.
+    /// Whether the broker has denied DESCRIBE_CONFIGS on a topic in the latest scan of its topics.
     has_denied_topic: bool,
     failure: Option<Reason>,
     backoff: Pause,
@@ -216,18 +223,19 @@ impl EffectiveConfigs {
         context.is_active() && context.plan.reads_settings && context.offset.is_some()
     }
 
-    /// Takes the next batch of topics from the sweep, and starts a new sweep if none is running.
+    /// Takes the next batch of topics to query from the queue. If the queue is empty, first refills
+    /// it with the topics that have a replica on the broker.
     fn take_next_topics(&mut self, context: &GaugeContext<'_>) -> Vec<String> {
         if self.queue.is_empty() {
             let partitions = context
                 .image
                 .partitions_with_replica(NodeId(context.broker));
-            let wanted = partitions.map(|partition| partition.topic).filter(|topic| {
+            let wanted_topics = partitions.map(|partition| partition.topic).filter(|topic| {
                 let only_topic = context.plan.topic.as_deref();
                 only_topic.is_none_or(|name| name == topic.name())
                     && !context.hidden.contains(&topic.id())
             });
-            let names = BTreeSet::from_iter(wanted.map(|topic| topic.shared_name()));
+            let names = BTreeSet::from_iter(wanted_topics.map(|topic| topic.shared_name()));
             self.queue = Vec::from_iter(names);
             self.has_denied_topic = false;
         }
@@ -243,7 +251,7 @@ impl EffectiveConfigs {
             .split_off(self.queue.len().saturating_sub(batch_size));
 
         if self.queue.is_empty() {
-            // Free the queue's memory until the next sweep.
+            // Free the queue's memory until the next scan.
             self.queue = Vec::new();
             self.next_sweep = context.now.plus_ms(SWEEP_INTERVAL_MS);
             self.has_swept |= batch.is_empty();
@@ -251,8 +259,8 @@ impl EffectiveConfigs {
         batch.iter().map(ToString::to_string).collect()
     }
 
-    /// Returns the topics of a failed request to the sweep, except for suspects, which stay due
-    /// anyway.
+    /// Puts the topics of a failed request back in the queue. Topics with a known difference are
+    /// skipped, because they have their own schedule.
     fn requeue(&mut self, topics: &[String], now: Instant) {
         for name in topics
             .iter()
@@ -263,7 +271,7 @@ impl EffectiveConfigs {
         }
     }
 
-    /// The differences in the broker's own configs.
+    /// The differences in the broker-level configs.
     fn broker_differences(&self) -> &[ConfigDifference] {
         self.suspects
             .get("")
@@ -291,8 +299,8 @@ impl EffectiveConfigs {
         }
     }
 
-    /// Records the `differences` that a reading of topic `name` has shown while the broker's
-    /// metadata was at `offset`. An empty name stands for the broker's own configs.
+    /// Records the `differences` that a query has shown for topic `name` while the broker's
+    /// metadata was at `offset`. An empty name means the broker-level configs.
     fn record_reading(
         &mut self,
         name: &str,
@@ -300,20 +308,20 @@ impl EffectiveConfigs {
         offset: i64,
         context: &GaugeContext<'_>,
     ) {
-        let previous = self.suspects.remove(name);
+        let previous_suspect = self.suspects.remove(name);
         let is_full = self.suspects.len() >= SUSPECTS_MAX && !name.is_empty();
         if differences.is_empty() || is_full {
             return;
         }
 
-        let unchanged = previous.filter(|previous| {
-            let mut pairs = previous.differences.iter().zip(&differences);
-            previous.differences.len() == differences.len()
+        let unchanged_suspect = previous_suspect.filter(|previous_suspect| {
+            let mut pairs = previous_suspect.differences.iter().zip(&differences);
+            previous_suspect.differences.len() == differences.len()
                 && pairs.all(|(old, new)| old.is_same(new))
         });
-        let Some(mut suspect) = unchanged else {
-            // The default of a config depends on the source of its effective value, which may have
-            // changed.
+        let Some(mut suspect) = unchanged_suspect else {
+            // The differences are new or have changed. Discard the cached defaults, because a
+            // default depends on the level at which the effective value is set.
             if name.is_empty() {
                 self.broker_defaults.clear();
             }
@@ -327,13 +335,15 @@ impl EffectiveConfigs {
             return;
         };
 
-        // The differences keep the offset at which they first showed.
+        // Keep the metadata offset of the query that first showed these differences. The stored
+        // differences all have that same offset, so take it from the first one.
         for difference in &mut differences {
             difference.offset = suspect.differences[0].offset;
         }
         suspect.differences = differences;
 
-        // A sweep can read the topic before the next reading is due, which confirms nothing.
+        // A second query confirms the differences only if the broker has had time to apply the
+        // config. The regular scan of all topics can query this topic earlier than that.
         if suspect.next_reading <= context.now {
             suspect.is_confirmed |= offset >= suspect.log_offset;
             suspect.next_reading = context.now.plus_ms(REREAD_INTERVAL_MS);
@@ -349,7 +359,8 @@ impl EffectiveConfigs {
     ) {
         let offset = answer.offset;
 
-        // The broker's configs with their synonyms show what its dynamic configs hide.
+        // A response with the broker's configs and their synonyms shows the values that its dynamic
+        // configs override.
         if *question == Question::BROKER {
             let broker_defaults = self.broker_differences().iter().map(|difference| {
                 let default = defaults::value_without_dynamic_config(&answer.broker, difference);
@@ -359,7 +370,7 @@ impl EffectiveConfigs {
             return;
         }
 
-        // Any other question without topics asks for the broker's effective configs.
+        // Any other request without topics has asked for the effective broker-level configs.
         if question.topics.is_empty() {
             self.next_broker_query = context.now.plus_ms(BROKER_CONFIGS_INTERVAL_MS);
             self.topic_defaults = defaults::of_topics(&answer.broker);
@@ -391,7 +402,7 @@ impl EffectiveConfigs {
 
     /// Why the list of confirmed differences may be incomplete.
     fn gap(&self, context: &GaugeContext<'_>) -> Option<Reason> {
-        let other = |clause: &str| Reason::Other(clause.to_owned());
+        let other_reason = |explanation: &str| Reason::Other(explanation.to_owned());
         if let Some(failure) = &self.failure {
             Some(failure.clone())
         } else if self.has_denied_topic {
@@ -399,9 +410,11 @@ impl EffectiveConfigs {
         } else if !context.hidden.is_empty() {
             Some(Reason::Denied(Right::DescribeTopics))
         } else if !self.has_swept {
-            Some(other("not all topics have been compared yet"))
+            Some(other_reason("not all topics have been compared yet"))
         } else if self.has_unconfirmed_suspect() {
-            Some(other("a difference is not confirmed by a second poll yet"))
+            Some(other_reason(
+                "a difference is not confirmed by a second poll yet",
+            ))
         } else {
             None
         }
@@ -409,36 +422,39 @@ impl EffectiveConfigs {
 }
 
 impl Gauge for EffectiveConfigs {
-    /// An unconfirmed suspect and the broker's own configs come before the sweeps of all brokers.
+    /// Reports the time 0 if the broker-level configs or an unconfirmed difference are due. The
+    /// meter starts the oldest query first, so those queries overtake the topic scans of all
+    /// brokers.
     fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
-        let dynamic = context.dynamic_configs();
-        if dynamic != self.dynamic {
-            self.dynamic = dynamic;
+        let current_configs = context.dynamic_configs();
+        if current_configs != self.dynamic {
+            self.dynamic = current_configs;
             self.topic_defaults.clear();
             self.broker_defaults.clear();
             self.next_broker_query = self.next_broker_query.min(context.now.plus_ms(SETTLE_MS));
         }
 
-        // A confirmed difference is not urgent. It can last for days, and must not keep other
-        // brokers waiting.
-        let mut unconfirmed = self
+        // Rechecking a confirmed difference is not urgent. The difference can last for days, and
+        // its queries must not delay the queries of other brokers.
+        let mut unconfirmed_suspects = self
             .suspects
             .values()
             .filter(|suspect| !suspect.is_confirmed);
         let is_urgent = self.next_broker_query <= context.now
             || self.lacks_broker_defaults()
-            || unconfirmed.any(|suspect| suspect.next_reading <= context.now);
+            || unconfirmed_suspects.any(|suspect| suspect.next_reading <= context.now);
         let due_at = if is_urgent {
             Instant(0)
         } else {
-            let repeats = self.suspects.values().map(|suspect| suspect.next_reading);
-            repeats.fold(self.next_sweep.plus_ms(1), Instant::min)
+            let recheck_times = self.suspects.values().map(|suspect| suspect.next_reading);
+            recheck_times.fold(self.next_sweep.plus_ms(1), Instant::min)
         };
         (Self::is_wanted(context) && self.backoff_until <= context.now).then_some(due_at)
     }
 
     fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
-        // Only the synonyms show the static config that a dynamic one hides.
+        // Ask with synonyms, because only they show the static value that a dynamic config
+        // overrides.
         if self.lacks_broker_defaults() {
             return Some(Task::Describe(Question::BROKER));
         }
@@ -449,8 +465,8 @@ impl Gauge for EffectiveConfigs {
             .filter(|(_, suspect)| suspect.next_reading <= context.now);
         let mut topics = Vec::from_iter(due_suspects.map(|(name, _)| name.clone()));
         if self.next_broker_query <= context.now || topics.contains(&String::new()) {
-            // Synonyms are left out, because with them a broker also shows values that it has
-            // refused.
+            // Ask without synonyms, because with synonyms a broker also lists values that it has
+            // rejected.
             return Some(Task::Describe(Question {
                 with_synonyms: false,
                 ..Question::BROKER
@@ -473,8 +489,8 @@ impl Gauge for EffectiveConfigs {
         };
         self.failure = result.as_ref().err().cloned();
 
-        // A broker logs each denied topic, so a running node backs off after one as after a
-        // failure.
+        // A broker logs each denied topic. So a controller or observer treats a denied topic as a
+        // failure, and backs off.
         let mut topic_results = result.iter().flat_map(|answer| answer.topics.values());
         let is_denied = context.plan.pace == Pace::Steady
             && topic_results.any(|topic| matches!(topic, Err(ErrorCode::TopicAuthorizationFailed)));
@@ -490,11 +506,11 @@ impl Gauge for EffectiveConfigs {
 
     fn add_to(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
         if Self::is_wanted(context) {
-            let confirmed = self
+            let confirmed_suspects = self
                 .suspects
                 .values()
                 .filter(|suspect| suspect.is_confirmed);
-            let differences = confirmed.flat_map(|suspect| &suspect.differences);
+            let differences = confirmed_suspects.flat_map(|suspect| &suspect.differences);
             let differences = differences.map(|difference| self.with_default(difference));
             facts.config_differences =
                 Fact::new(differences.take(SUSPECTS_MAX).collect(), self.gap(context));
@@ -551,19 +567,20 @@ impl ReportedFact for EffectiveConfigs {
 
     fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
         facts.config_differences = entry.read_part(PART_NAME, |words| {
-            let [topic, key, in_force, logged, default, offset] = words.first_chunk()?.clone();
+            let [topic, key, effective_value, metadata_value, default, offset] =
+                words.first_chunk()?.clone();
 
-            // A row of release 0.6.0 ends here. Its default is ignored, because it can be Kafka's
-            // default although the broker has another.
-            let word = |position: usize| words.get(position).map(String::as_str);
-            let source = SOURCES.iter().find(|(_, name)| Some(*name) == word(6));
-            let has_default = word(7) == Some("true");
+            // Release 0.6.0 writes only these six fields. Its `default` is ignored, because it can
+            // be Kafka's default although the broker is configured with another value.
+            let word_at = |position: usize| words.get(position).map(String::as_str);
+            let source = SOURCES.iter().find(|(_, name)| Some(*name) == word_at(6));
+            let has_default = word_at(7) == Some("true");
 
             Some(ConfigDifference {
                 topic,
                 key,
-                effective_value: in_force,
-                metadata_value: logged,
+                effective_value,
+                metadata_value,
                 default: has_default.then_some(default),
                 source: source.map(|(place, _)| *place),
                 offset: offset.parse().ok()?,
@@ -571,8 +588,8 @@ impl ReportedFact for EffectiveConfigs {
         });
     }
 
-    /// If this process has a complete reading, that one counts, because it is newer. This matters
-    /// just after a fix.
+    /// Uses the quorum leader's differences only if the local comparison is incomplete. The local
+    /// result is newer, which matters just after an operator has fixed a config.
     fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
         if local.config_differences.gap().is_some() {
             local
@@ -583,9 +600,9 @@ impl ReportedFact for EffectiveConfigs {
 }
 
 pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
-    let missing_log = missing_metadata_log(subject);
-    if !missing_log.is_empty() || subject.image().partition_count() == 0 {
-        return missing_log;
+    let log_missing_reasons = missing_metadata_log(subject);
+    if !log_missing_reasons.is_empty() || subject.image().partition_count() == 0 {
+        return log_missing_reasons;
     }
     subject.missing_at_brokers(|broker| broker.config_differences.gap())
 }

@@ -1,4 +1,4 @@
-//! The jobs that a meter hands out and their outcomes, as plain data.
+//! The broker queries that a meter asks its caller to run, and their outcomes, as plain data.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +14,11 @@ use kraftd_core::types::{BrokerEpoch, ErrorCode, Uuid};
 
 /// The interval between two calls of [`super::Meter::start_due_jobs`].
 pub const TICK_MS: u64 = 250;
-/// A follower is late if it lacks a message that its leader already had this long ago.
+/// A follower counts as late if it still lacks a message this long after the message was seen in
+/// the leader's log.
 pub const LATE_MS: u64 = 40;
 
-/// What a meter measures, and how fast.
+/// The options of a meter: which facts it measures, and how often it queries the brokers.
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub pace: Pace,
@@ -27,9 +28,11 @@ pub struct Plan {
     pub reads_log_ends: bool,
     pub reads_settings: bool,
     pub times_responses: bool,
-    /// Whether the user has named the listener that this meter uses, so that clients use it too.
+    /// Whether the meter connects through a listener that the user has named. Clients are assumed
+    /// to use that listener too.
     pub uses_client_listener: bool,
-    /// Whether the listener uses TLS. Only a new connection shows its present certificate.
+    /// Whether the listener uses TLS. If so, the meter opens new connections, because only a new
+    /// handshake shows a broker's current certificate.
     pub has_tls: bool,
     /// The only topic that the user has asked about, if there is one.
     pub topic: Option<String>,
@@ -53,29 +56,29 @@ impl Default for Plan {
 /// How often a meter queries the brokers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pace {
-    /// The pace of a controller or an observer, whose cost must not grow with the cluster.
+    /// A low query rate, for a controller or an observer. They measure continuously, so their query
+    /// rate must not grow with the cluster.
     Steady,
-    /// The pace of a command, for which a person waits.
+    /// A high query rate, for a command, whose user is waiting for the result.
     Quick,
 }
 
 impl Pace {
-    /// The interval at which frequent queries go to one broker, in a cluster of so many `brokers`.
-    pub(super) fn period_ms(self, brokers: usize) -> u64 {
+    /// The interval between two routine queries of one broker, such as those of its disk usage.
+    pub(super) fn period_ms(self, broker_count: usize) -> u64 {
         match self {
-            Self::Steady => (200 * brokers as u64).max(5_000),
+            Self::Steady => (200 * broker_count as u64).max(5_000),
             Self::Quick => 1_000,
         }
     }
 }
 
-/// A task for one registration of a broker.
+/// A query to send to one broker. Its outcome counts only while the broker still has this `epoch`.
 #[derive(Debug)]
 pub struct Job {
     pub broker: i32,
     pub epoch: BrokerEpoch,
-    /// The index of the gauge that gets the outcome. A broker has at most one running job for each
-    /// slot.
+    /// Identifies the gauge that gets the outcome. At most one job runs for each broker and slot.
     pub(super) slot: usize,
     pub task: Task,
 }
@@ -91,35 +94,39 @@ pub enum Task {
     Connect,
     /// Measure how long the broker takes for a cheap request.
     TimeResponse,
-    /// Read the leader's log end offsets, and after [`LATE_MS`] its high watermarks. Where a high
-    /// watermark is still lower, read the log end offsets of the peers, which are the followers.
+    /// Find late followers of this broker. Read its log end offsets, wait [`LATE_MS`], and read its
+    /// high watermarks. For a few of the partitions whose high watermark is still below that log
+    /// end offset, also read the log end offsets of the followers ([`Probe::peers`]).
     Visit(Vec<Probe>),
-    /// Read the follower's log end offsets, and those of the peers, which are the leaders.
+    /// Measure the lag of this broker as a follower. Read its log end offsets, and the log end
+    /// offsets of the partitions' leaders ([`Probe::peers`]).
     CatchUp(Vec<Probe>),
-    /// Describe these groups. After a coordinator error, check that the broker still leads their
-    /// partitions.
+    /// Describe these groups. If a group gets a coordinator error, check that the broker still
+    /// leads the group's partition of `__consumer_offsets`.
     Groups(Vec<GroupProbe>),
-    /// Read the high watermarks, the last stable offsets, and the log start offsets of the
-    /// partitions that a transaction blocks.
+    /// Find open transactions. Read the partitions' high watermarks and last stable offsets. For
+    /// the partitions with an open transaction, also read the log start offsets.
     Stability(Vec<Probe>),
 }
 
-/// An invented group, and the partition of `__consumer_offsets` to which it belongs.
+/// A made-up group name with which to test a coordinator, and the partition of `__consumer_offsets`
+/// to which that name maps.
 #[derive(Debug)]
 pub struct GroupProbe {
     pub group: String,
     pub partition: Stall,
 }
 
-/// The offsets that show open transactions. A partition has one if its last stable offset is below
-/// the high watermark that was read before.
+/// The offsets that reveal open transactions. A partition has an open transaction if its last
+/// stable offset is below its high watermark, which is read first.
 pub struct TransactionOffsets {
     pub watermarks: QueriedOffsets,
     pub stable: QueriedOffsets,
     pub starts: QueriedOffsets,
 }
 
-/// A partition whose offsets a task reads, at the job's broker and at `peers`.
+/// A partition whose offsets a task reads, both from the job's broker and from the brokers in
+/// `peers`.
 #[derive(Clone, Debug)]
 pub struct Probe {
     pub partition: QueriedPartition,
@@ -167,12 +174,12 @@ impl Outcome {
 /// The offsets that one job has read.
 #[derive(Debug, Default)]
 pub struct QueriedOffsets {
-    /// The offsets by partition and broker. For a follower, the high watermark can stand in for its
-    /// log end offset.
+    /// The offsets, by partition and broker id. If the leader's high watermark shows that a
+    /// follower has caught up, that watermark is stored in place of the follower's log end offset.
     pub offsets: BTreeMap<(PartitionKey, i32), i64>,
     /// The topics on which the principal was denied DESCRIBE.
     pub denied: BTreeSet<Uuid>,
-    /// Why the query of the job's own broker has failed.
+    /// The error, if the query to [`Job::broker`] itself has failed.
     pub failure: Option<Reason>,
     pub round_trip_ms: Option<u64>,
 }

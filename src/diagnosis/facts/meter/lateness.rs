@@ -1,5 +1,6 @@
-//! The rule for a slow broker: it is often late as a follower, on several leaders, while their
-//! other followers are not. So equally slow disks and a starved cluster name no broker.
+//! Decides which brokers are slow followers. A broker is slow if it often replicates late from
+//! several leaders, while the other followers of those leaders are on time. So no broker is
+//! reported if all have equally slow disks, or if the whole cluster is overloaded.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -9,35 +10,38 @@ use kraftd_core::types::{Instant, NodeId};
 
 /// The time for which the samples of a follower are kept.
 const WINDOW_MS: u64 = 20_000;
-/// A broker stops counting as slow this long after its last delay.
+/// A broker stops counting as slow this long after it was last late.
 const RECENT_MS: u64 = 5_000;
 /// A slow follower is late in at least this share of its samples.
 const LATE_PERCENT_MIN: usize = 25;
 /// A slow follower is late at least this many times as often as the other followers.
 const LATE_FACTOR_MIN: usize = 4;
-/// A slow follower is late in at least this many different seconds. A pause of its JVM is shorter.
+/// A slow follower is late in at least this many different seconds, so that a single JVM pause does
+/// not make it count as slow.
 const LATE_SECONDS_MIN: usize = 8;
 const LEADERS_SHOWN: usize = 5;
-/// A broker is distant if even its fastest response took this much longer than that of the nearest
-/// broker.
+/// A broker counts as far away if its shortest round trip from this process is at least this much
+/// longer than the shortest round trip to any broker.
 const DISTANT_MS: u64 = 10;
 
-/// Whether a follower was late in one visit of a leader.
+/// Whether a follower was late to replicate in one offset query of its leader.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Delay {
     #[default]
     None,
-    /// All other followers of the partition were late too, as under a bulk load.
+    /// The follower was late, but so were all other followers of the partition, as happens under a
+    /// bulk load.
     Shared,
-    /// The follower was late, and the delay was not shared by other followers of the partition.
+    /// The follower was late, and it is the partition's only in-sync follower or another follower
+    /// was on time.
     Own,
 }
 
-/// What one visit of a leader has shown of one of its followers.
+/// What one offset query of a leader has shown about one of its followers.
 #[derive(Default)]
 pub(super) struct FollowerResult {
     pub(super) delay: Delay,
-    /// The other followers of the partitions that this one follows.
+    /// The other brokers that follow the same partitions as this follower.
     pub(super) co_followers: BTreeSet<i32>,
 }
 
@@ -55,19 +59,24 @@ struct LatePercents {
     others: usize,
 }
 
-/// How often the follower and the others were late, if the follower stands out.
+/// Returns how often the follower and the other followers were late in `samples`. `None` unless the
+/// follower was late much more often than the others.
 fn outlier_percents(samples: &[&Sample]) -> Option<LatePercents> {
-    let late_samples = samples.iter().filter(|sample| sample.is_late).count();
-    let follower = (100 * late_samples).checked_div(samples.len())?;
+    let late_count = samples.iter().filter(|sample| sample.is_late).count();
+    let follower_percent = (100 * late_count).checked_div(samples.len())?;
     let others_sum: usize = samples.iter().map(|sample| sample.others_percent).sum();
-    let others = others_sum / samples.len();
+    let others_percent = others_sum / samples.len();
 
-    let stands_out =
-        late_samples >= 3 && follower >= LATE_PERCENT_MIN && follower >= LATE_FACTOR_MIN * others;
-    stands_out.then_some(LatePercents { follower, others })
+    let is_outlier = late_count >= 3
+        && follower_percent >= LATE_PERCENT_MIN
+        && follower_percent >= LATE_FACTOR_MIN * others_percent;
+    is_outlier.then_some(LatePercents {
+        follower: follower_percent,
+        others: others_percent,
+    })
 }
 
-/// The recent delays of all followers.
+/// Tracks how often each follower has recently been late to replicate.
 #[derive(Default)]
 pub(super) struct Lateness {
     /// The samples of each follower, oldest first.
@@ -83,7 +92,8 @@ impl Lateness {
         self.followers.remove(&broker);
     }
 
-    /// Adds the `results` of one visit of `leader`, by follower id.
+    /// Records which followers were late in one offset query of `leader`. The keys of `results` are
+    /// follower ids.
     pub(super) fn add(
         &mut self,
         leader: i32,
@@ -92,8 +102,8 @@ impl Lateness {
         now: Instant,
     ) {
         if let Some(ms) = round_trip_ms {
-            let fastest = self.fastest_ms.entry(leader).or_insert(ms);
-            *fastest = ms.min(*fastest);
+            let shortest_ms = self.fastest_ms.entry(leader).or_insert(ms);
+            *shortest_ms = ms.min(*shortest_ms);
         }
 
         let is_late = |id: &i32| {
@@ -110,7 +120,8 @@ impl Lateness {
             return;
         }
         for (follower, result) in results {
-            // With two replicas, only the followers of other partitions can be compared.
+            // Compare with the other followers of the same partitions. With a replication factor of
+            // 2 there are none, so compare with all other followers of this leader.
             let is_compared = |id: &&i32| {
                 if result.co_followers.is_empty() {
                     *id != follower
@@ -118,10 +129,13 @@ impl Lateness {
                     result.co_followers.contains(id)
                 }
             };
-            let others = results.keys().filter(is_compared);
+            let compared_followers = results.keys().filter(is_compared);
             let others_percent = match result.delay {
                 Delay::Shared => 100,
-                _ => 100 * others.clone().filter(|id| is_late(id)).count() / others.count().max(1),
+                _ => {
+                    100 * compared_followers.clone().filter(|id| is_late(id)).count()
+                        / compared_followers.count().max(1)
+                }
             };
 
             let samples = self.followers.entry(*follower).or_default();
@@ -146,17 +160,19 @@ impl Lateness {
         !self.followers.is_empty()
     }
 
-    /// The followers that were late a moment ago, with their samples.
+    /// The followers that were late within the last [`RECENT_MS`], each with all its samples.
     fn suspects(&self, now: Instant) -> impl Iterator<Item = (i32, Vec<&Sample>)> {
-        let is_recent = move |sample: &Sample| sample.is_late && now.since(sample.time) < RECENT_MS;
-        let recent = self
+        let is_recently_late =
+            move |sample: &Sample| sample.is_late && now.since(sample.time) < RECENT_MS;
+        let late_followers = self
             .followers
             .iter()
-            .filter(move |(_, samples)| samples.iter().any(is_recent));
-        recent.map(|(id, samples)| (*id, samples.iter().collect()))
+            .filter(move |(_, samples)| samples.iter().any(is_recently_late));
+        late_followers.map(|(id, samples)| (*id, samples.iter().collect()))
     }
 
-    /// Whether a follower stands out, but the evidence is not sufficient yet to call it slow.
+    /// Whether a follower is late much more often than the others, but there are not enough samples
+    /// yet to report it as slow.
     pub(super) fn has_suspicion(&self, now: Instant) -> bool {
         self.suspects(now).any(|(id, samples)| {
             outlier_percents(&samples).is_some() && confirmed_slowness(id, samples).is_none()
@@ -170,21 +186,22 @@ impl Lateness {
             Vec::from_iter(suspects.filter_map(|(id, samples)| confirmed_slowness(id, samples)));
         let slow_ids = BTreeSet::from_iter(slow_followers.iter().map(|slow| slow.broker));
 
-        // Distance explains the delay if all these leaders are in other racks, and either the
-        // follower's whole rack is slow or its round trip is long.
+        // Network distance explains a slow follower if all leaders at which it was late are in
+        // other racks. In addition, all followers in its rack must be slow, or its round trip time
+        // must be long.
         let rack_of = |id: i32| image.broker(NodeId(id))?.rack.as_deref();
         for slow in &mut slow_followers {
             let rack = rack_of(slow.broker);
-            let same_rack =
+            let followers_in_rack =
                 Vec::from_iter(self.followers.keys().filter(|id| rack_of(**id) == rack));
-            let is_whole_rack_slow =
-                same_rack.len() > 1 && same_rack.iter().all(|id| slow_ids.contains(id));
+            let is_whole_rack_slow = followers_in_rack.len() > 1
+                && followers_in_rack.iter().all(|id| slow_ids.contains(id));
 
-            let round_trips = self
+            let follower_and_nearest_ms = self
                 .fastest_ms
                 .get(&slow.broker)
                 .zip(self.fastest_ms.values().min());
-            let is_far = round_trips
+            let is_far = follower_and_nearest_ms
                 .is_some_and(|(follower_ms, nearest_ms)| *follower_ms >= nearest_ms + DISTANT_MS);
 
             slow.is_distant = rack.is_some()
@@ -196,11 +213,13 @@ impl Lateness {
     }
 }
 
-/// The slowness of a follower, if its samples show it for long enough and on more than one leader.
+/// Describes the follower `broker` as slow if its samples show that it was late for long enough,
+/// and at more than one leader. Otherwise returns `None`.
 fn confirmed_slowness(broker: i32, mut samples: Vec<&Sample>) -> Option<Slowness> {
-    let percents = outlier_percents(&samples)?;
+    let late_percents = outlier_percents(&samples)?;
 
-    // A delay that all other followers had too is no evidence against this one.
+    // Skip the samples in which all other followers were late too, because they do not show that
+    // this follower is at fault.
     let mut late_seconds = BTreeSet::new();
     let mut delays_by_leader = BTreeMap::<i32, usize>::new();
     for sample in samples
@@ -211,8 +230,8 @@ fn confirmed_slowness(broker: i32, mut samples: Vec<&Sample>) -> Option<Slowness
         *delays_by_leader.entry(sample.leader).or_default() += 1;
     }
 
-    // The follower must stand out even without its worst leader. Otherwise the cause can be one
-    // network link, or one busy partition.
+    // The follower must still be an outlier after ignoring the leader at which it was late most
+    // often. Otherwise the cause may be a single network link or a single busy partition.
     let (worst_leader, _) = delays_by_leader.iter().max_by_key(|(_, count)| **count)?;
     samples.retain(|sample| sample.leader != *worst_leader);
 
@@ -221,8 +240,8 @@ fn confirmed_slowness(broker: i32, mut samples: Vec<&Sample>) -> Option<Slowness
     is_confirmed.then(|| Slowness {
         broker,
         leaders: delays_by_leader.into_keys().collect(),
-        late_percent: percents.follower as i32,
-        others_percent: percents.others as i32,
+        late_percent: late_percents.follower as i32,
+        others_percent: late_percents.others as i32,
         ..Slowness::default()
     })
 }

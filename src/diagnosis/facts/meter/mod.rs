@@ -1,8 +1,10 @@
-//! Measures what the metadata does not show: disks, slow brokers, the progress of followers, and
-//! fenced brokers that run. The controller, the observer and the commands use the same meter.
+//! Queries the brokers for what the metadata does not show: disk usage, slow brokers, the progress
+//! of followers, and fenced brokers that are still running. The controller, the observer and the
+//! commands all use the same [`Meter`].
 //!
-//! [`Meter::start_due_jobs`] returns jobs, the shell runs them, and [`Meter::handle_outcome`] takes
-//! their results. Each kind of fact has one file, and a row in `gauges!`.
+//! The meter does no I/O. [`Meter::start_due_jobs`] returns queries as jobs, the caller runs them,
+//! and [`Meter::handle_outcome`] takes their results. A *gauge* measures one kind of fact at one
+//! broker. Each type of gauge has its own file, and is listed in the `gauges!` call below.
 
 mod catch_up;
 pub(super) mod coordinators;
@@ -42,13 +44,13 @@ use super::settings::TRANSACTION_MAX_TIMEOUT;
 
 /// The most jobs that run at once, which limits the number of sockets.
 const RUNNING_JOBS_MAX: usize = 48;
-/// After this many results with a denied topic, queries of offsets are suspended for a while,
-/// because a broker logs each denial.
+/// After this many query results in which a topic was denied, the meter suspends its offset queries
+/// for a while, because a broker logs each denial.
 const DENIALS_MAX: usize = 3;
 
 macro_rules! gauges {
     ($($name:ident: $gauge:ty,)*) => {
-        /// The gauges of one broker.
+        /// The gauges of one broker, each of which measures one kind of fact.
         #[derive(Default)]
         struct Gauges { $($name: $gauge,)* }
 
@@ -74,7 +76,8 @@ macro_rules! gauges {
             $(<$gauge>::decode(entry, facts);)*
         }
 
-        /// Adds the leader's report to the facts of this process.
+        /// Adds the facts that the quorum leader has reported about a broker to the facts that this
+        /// process has measured.
         pub(super) fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
             ReplicationGauge::merge(local, reported);
             $(<$gauge>::merge(local, reported);)*
@@ -83,8 +86,8 @@ macro_rules! gauges {
     };
 }
 
-// `ReplicationGauge` has no row: it compares the brokers with each other, so one instance serves
-// them all.
+// `ReplicationGauge` is not in this list of per-broker gauges. It compares the brokers with each
+// other, so there is only one instance for the whole cluster.
 gauges! {
     configs: file::BrokerConfigs,
     entrance: entrance::NewConnections,
@@ -95,7 +98,7 @@ gauges! {
     responses: responses::Responses,
 }
 
-/// The gauges of one broker, with the registration and the phase that they measure.
+/// The gauges of one broker, with the broker epoch and phase to which their measurements belong.
 struct MeteredBroker {
     epoch: BrokerEpoch,
     phase: BrokerPhase,
@@ -109,10 +112,10 @@ struct SharedState {
     replication: ReplicationGauge,
     /// The topics on which the principal lacks DESCRIBE.
     hidden: BTreeSet<Uuid>,
-    /// The number of results with a denied topic since the denials were last forgotten.
+    /// The number of query results in which a topic was denied, since the last reset.
     denials: usize,
     denial_backoff: Pause,
-    /// When the denials are forgotten, so that the hidden topics are tried again.
+    /// When `denials` and `hidden` are reset, so that the denied topics are queried again.
     denials_expire_at: Instant,
     highest_configs: HighestConfigs,
 }
@@ -120,7 +123,7 @@ struct SharedState {
 impl SharedState {
     fn context<'a>(
         &'a self,
-        present: MeterInput<'a>,
+        input: MeterInput<'a>,
         broker: i32,
         phase: BrokerPhase,
     ) -> GaugeContext<'a> {
@@ -129,7 +132,7 @@ impl SharedState {
             offset,
             warn_percent,
             now,
-        } = present;
+        } = input;
 
         GaugeContext {
             image,
@@ -166,20 +169,21 @@ impl SharedState {
 pub struct Meter {
     shared: SharedState,
     brokers: BTreeMap<i32, MeteredBroker>,
-    /// The jobs that are running, each as its broker, broker epoch and [`Job::slot`].
+    /// The jobs that are running, each as its broker id, broker epoch and [`Job::slot`].
     running: BTreeSet<(i32, BrokerEpoch, usize)>,
-    /// For each gauge, the earliest time of its next query at any broker; see
+    /// For each type of gauge, the earliest time at which it may query any broker again; see
     /// [`Gauge::spacing_ms`].
     next_query_at: [Instant; GAUGE_COUNT],
 }
 
 impl Meter {
-    /// A meter whose clock starts at 0. The principal lacks DESCRIBE on the `hidden` topics.
-    pub fn new(plan: Plan, hidden: BTreeSet<Uuid>) -> Self {
+    /// Creates a meter whose clock starts at 0. `denied_topics` are the topics on which the
+    /// principal is already known to lack DESCRIBE.
+    pub fn new(plan: Plan, denied_topics: BTreeSet<Uuid>) -> Self {
         Self {
             shared: SharedState {
                 plan,
-                hidden,
+                hidden: denied_topics,
                 ..SharedState::default()
             },
             ..Self::default()
@@ -190,17 +194,17 @@ impl Meter {
     pub fn forget_denials(&mut self, now: Instant) {
         self.shared.forget_denials();
 
-        let soon = now.plus_ms(self.shared.plan.pace.period_ms(self.brokers.len()));
+        let retry_deadline = now.plus_ms(self.shared.plan.pace.period_ms(self.brokers.len()));
         let brokers = self.brokers.values_mut();
-        for gauge in brokers.flat_map(|metered| metered.gauges.all_mut()) {
-            gauge.retry_by(soon);
+        for gauge in brokers.flat_map(|metered_broker| metered_broker.gauges.all_mut()) {
+            gauge.retry_by(retry_deadline);
         }
     }
 
-    /// Adds and removes brokers as the image does, and restarts the gauges of those that have a new
-    /// registration or phase.
-    fn follow_brokers(&mut self, present: MeterInput<'_>) {
-        let image = present.image;
+    /// Updates the set of measured brokers to match the metadata image. Restarts the gauges of each
+    /// broker whose epoch or phase has changed.
+    fn follow_brokers(&mut self, input: MeterInput<'_>) {
+        let image = input.image;
         let is_first_image = self.brokers.is_empty();
         if self.brokers.len() > image.brokers().len() {
             self.brokers
@@ -212,89 +216,87 @@ impl Meter {
             let epoch = broker.epoch;
             let phase = BrokerPhase::of(Some(broker));
 
-            // The brokers of the first image have not just started, so they get no time to warm up.
+            // A broker that registers later has just started, and gets a warm-up period. The
+            // brokers in the first image are assumed to have been running already.
             let is_new = !is_first_image && !self.brokers.contains_key(&id);
-            let metered = self.brokers.entry(id).or_insert_with(|| MeteredBroker {
+            let metered_broker = self.brokers.entry(id).or_insert_with(|| MeteredBroker {
                 epoch,
                 phase,
                 gauges: Gauges::default(),
             });
 
-            let is_same_process = metered.epoch == epoch;
-            if is_new || !is_same_process || metered.phase != phase {
-                self.shared.replication.restart(id, present.now);
-                let context = self.shared.context(present, id, phase);
-                for gauge in metered.gauges.all_mut() {
+            let is_same_process = metered_broker.epoch == epoch;
+            if is_new || !is_same_process || metered_broker.phase != phase {
+                self.shared.replication.restart(id, input.now);
+                let context = self.shared.context(input, id, phase);
+                for gauge in metered_broker.gauges.all_mut() {
                     gauge.restart(is_same_process, &context);
                 }
-                metered.epoch = epoch;
-                metered.phase = phase;
+                metered_broker.epoch = epoch;
+                metered_broker.phase = phase;
             }
         }
     }
 
     /// Starts the jobs that are due, and returns them for the caller to run. Call this every
     /// [`job::TICK_MS`].
-    pub fn start_due_jobs(&mut self, present: MeterInput<'_>) -> Vec<Job> {
-        self.follow_brokers(present);
-        if self.shared.denials > 0 && present.now > self.shared.denials_expire_at {
+    pub fn start_due_jobs(&mut self, input: MeterInput<'_>) -> Vec<Job> {
+        self.follow_brokers(input);
+        if self.shared.denials > 0 && input.now > self.shared.denials_expire_at {
             self.shared.forget_denials();
         }
 
-        let mut jobs = self.start_replication_jobs(present);
+        let mut jobs = self.start_replication_jobs(input);
 
-        let mut overdue = Vec::new();
-        for (&broker, metered) in &mut self.brokers {
-            let context = self.shared.context(present, broker, metered.phase);
-            for (slot, gauge) in metered.gauges.all_mut().into_iter().enumerate() {
+        let mut due_queries = Vec::new();
+        for (&broker, metered_broker) in &mut self.brokers {
+            let context = self.shared.context(input, broker, metered_broker.phase);
+            for (slot, gauge) in metered_broker.gauges.all_mut().into_iter().enumerate() {
                 let due_at = gauge.poll_due_time(&context);
                 if let Some(due_at) = due_at
                     && due_at <= context.now
-                    && !self.running.contains(&(broker, metered.epoch, slot))
+                    && !self.running.contains(&(broker, metered_broker.epoch, slot))
                 {
-                    overdue.push((due_at, slot, broker));
+                    due_queries.push((due_at, slot, broker));
                 }
             }
         }
 
-        // The limits may not let all overdue queries start, so the oldest goes first.
-        overdue.sort_unstable();
-        for (_, slot, broker) in overdue {
-            jobs.extend(self.start_gauge_job(broker, slot, present));
+        // The limits on the number and rate of queries may not let all of them start, so the query
+        // that has been due longest goes first.
+        due_queries.sort_unstable();
+        for (_, slot, broker) in due_queries {
+            jobs.extend(self.start_gauge_job(broker, slot, input));
         }
         jobs
     }
 
-    /// Starts the next query of one gauge, unless a limit forbids that or the gauge has none.
-    fn start_gauge_job(
-        &mut self,
-        broker: i32,
-        slot: usize,
-        present: MeterInput<'_>,
-    ) -> Option<Job> {
-        if self.running.len() >= RUNNING_JOBS_MAX || present.now < self.next_query_at[slot] {
+    /// Starts the next query of the gauge with index `slot`. Returns `None` if too many jobs are
+    /// running, if this type of gauge has sent a query too recently, or if it has nothing to ask.
+    fn start_gauge_job(&mut self, broker: i32, slot: usize, input: MeterInput<'_>) -> Option<Job> {
+        if self.running.len() >= RUNNING_JOBS_MAX || input.now < self.next_query_at[slot] {
             return None;
         }
 
-        let metered = self.brokers.get_mut(&broker)?;
-        let context = self.shared.context(present, broker, metered.phase);
-        let gauge = &mut *metered.gauges.all_mut()[slot];
+        let metered_broker = self.brokers.get_mut(&broker)?;
+        let context = self.shared.context(input, broker, metered_broker.phase);
+        let gauge = &mut *metered_broker.gauges.all_mut()[slot];
         let task = gauge.start_task(&context)?;
 
         if context.plan.pace == Pace::Steady {
             self.next_query_at[slot] = context.now.plus_ms(gauge.spacing_ms());
         }
-        self.running.insert((broker, metered.epoch, slot));
+        self.running.insert((broker, metered_broker.epoch, slot));
         Some(Job {
             broker,
-            epoch: metered.epoch,
+            epoch: metered_broker.epoch,
             slot,
             task,
         })
     }
 
     /// Starts the queries of log end offsets that find slow and lagging followers.
-    fn start_replication_jobs(&mut self, present: MeterInput<'_>) -> Vec<Job> {
+    fn start_replication_jobs(&mut self, input: MeterInput<'_>) -> Vec<Job> {
         let shared = &mut self.shared;
         if !shared.plan.reads_log_ends || shared.denials >= DENIALS_MAX {
             return Vec::new();
@@ -302,21 +304,22 @@ impl Meter {
 
         let tasks = shared
             .replication
-            .next_tasks(present, shared.plan.pace, &shared.hidden);
+            .next_tasks(input, shared.plan.pace, &shared.hidden);
         let mut jobs = Vec::new();
         for (broker, task) in tasks {
-            let Some(metered) = self.brokers.get(&broker) else {
+            let Some(metered_broker) = self.brokers.get(&broker) else {
                 continue;
             };
             if self.running.len() >= RUNNING_JOBS_MAX {
                 continue;
             }
 
-            // Visits and catch-up queries use the two slots after those of the gauges.
+            // A broker runs one job for each slot. The gauges use the slots below `GAUGE_COUNT`,
+            // and the two kinds of replication task use the next two.
             let slot = GAUGE_COUNT + usize::from(matches!(task, job::Task::CatchUp(_)));
-            let epoch = metered.epoch;
-            let was_idle = self.running.insert((broker, epoch, slot));
-            if was_idle {
+            let epoch = metered_broker.epoch;
+            let is_slot_free = self.running.insert((broker, epoch, slot));
+            if is_slot_free {
                 jobs.push(Job {
                     broker,
                     epoch,
@@ -328,32 +331,33 @@ impl Meter {
         jobs
     }
 
-    /// Takes the outcome of a job that [`Self::start_due_jobs`] has returned.
-    pub fn handle_outcome(&mut self, job: Job, outcome: Outcome, present: MeterInput<'_>) {
+    /// Processes the outcome of a job that [`Self::start_due_jobs`] has returned.
+    pub fn handle_outcome(&mut self, job: Job, outcome: Outcome, input: MeterInput<'_>) {
         self.running.remove(&(job.broker, job.epoch, job.slot));
 
-        // An outcome from an earlier registration says nothing about the broker's present process.
-        let Some(metered) = self.brokers.get_mut(&job.broker) else {
+        // Ignore the outcome if the broker has unregistered or has a new epoch, because it then
+        // describes an earlier process.
+        let Some(metered_broker) = self.brokers.get_mut(&job.broker) else {
             return;
         };
-        if metered.epoch != job.epoch {
+        if metered_broker.epoch != job.epoch {
             return;
         }
 
         if let Some(topics) = outcome.denied_topics() {
-            self.shared.note_denials(topics, present.now);
+            self.shared.note_denials(topics, input.now);
         }
 
         let has_configs = matches!(outcome, Outcome::Described(_));
-        match metered.gauges.all_mut().into_iter().nth(job.slot) {
+        match metered_broker.gauges.all_mut().into_iter().nth(job.slot) {
             Some(gauge) => {
-                let context = self.shared.context(present, job.broker, metered.phase);
+                let context = self.shared.context(input, job.broker, metered_broker.phase);
                 gauge.handle_outcome(job.task, outcome, &context);
             }
             None => self
                 .shared
                 .replication
-                .handle_outcome(job, outcome, present.now),
+                .handle_outcome(job, outcome, input.now),
         }
         if has_configs {
             self.shared.highest_configs = self.highest_configs();
@@ -362,8 +366,9 @@ impl Meter {
 
     fn highest_configs(&self) -> HighestConfigs {
         let brokers = self.brokers.values();
-        let all_settings = brokers.filter_map(|metered| metered.gauges.configs.settings.value());
-        let highest = |key| {
+        let all_settings =
+            brokers.filter_map(|metered_broker| metered_broker.gauges.configs.settings.value());
+        let highest_value_of = |key| {
             let values = all_settings
                 .clone()
                 .filter_map(|settings| settings.get(key)?.parse().ok());
@@ -371,38 +376,42 @@ impl Meter {
         };
 
         HighestConfigs {
-            transaction_timeout_ms: highest(TRANSACTION_MAX_TIMEOUT),
-            min_isr: highest(MIN_ISR).and_then(|value: u64| value.try_into().ok()),
+            transaction_timeout_ms: highest_value_of(TRANSACTION_MAX_TIMEOUT),
+            min_isr: highest_value_of(MIN_ISR).and_then(|value: u64| value.try_into().ok()),
         }
     }
 
-    /// How much longer a command must measure. `is_measured` says that the quorum's leader has
-    /// already compared the replicas.
-    pub fn wait(&self, present: MeterInput<'_>, is_measured: bool) -> Wait {
-        let gauge_waits = self.brokers.iter().flat_map(|(&broker, metered)| {
-            let context = self.shared.context(present, broker, metered.phase);
-            metered.gauges.all().map(|gauge| gauge.wait(&context))
+    /// How much longer a command must keep measuring before it prints its result.
+    /// `has_leader_measured` says that the quorum leader has already measured replication, so the
+    /// command need not confirm slow or stuck followers itself.
+    pub fn wait(&self, input: MeterInput<'_>, has_leader_measured: bool) -> Wait {
+        let gauge_waits = self.brokers.iter().flat_map(|(&broker, metered_broker)| {
+            let context = self.shared.context(input, broker, metered_broker.phase);
+            metered_broker
+                .gauges
+                .all()
+                .map(|gauge| gauge.wait(&context))
         });
-        let replication_wait = self.shared.replication.wait(present.now, is_measured);
+        let replication_wait = self.shared.replication.wait(input.now, has_leader_measured);
         let job_wait = (!self.running.is_empty()).then_some(Wait::Briefly);
         gauge_waits
             .chain(job_wait)
             .fold(replication_wait, Wait::max)
     }
 
-    /// The facts about each broker, from all outcomes so far.
-    pub fn facts(&self, present: MeterInput<'_>) -> Brokers {
-        let mut replication_results = self.shared.replication.results(present.image, present.now);
+    /// Computes the facts about each broker from all query results so far.
+    pub fn facts(&self, input: MeterInput<'_>) -> Brokers {
+        let mut replication_results = self.shared.replication.results(input.image, input.now);
         let mut brokers = Brokers::new();
-        let mut slowest_ms = BTreeMap::new();
+        let mut slowest_response_ms = BTreeMap::new();
 
-        for (&broker, metered) in &self.brokers {
-            let context = self.shared.context(present, broker, metered.phase);
+        for (&broker, metered_broker) in &self.brokers {
+            let context = self.shared.context(input, broker, metered_broker.phase);
             let mut facts = BrokerFacts {
                 watched_ms: context.now.0.max(1),
                 ..BrokerFacts::default()
             };
-            for gauge in metered.gauges.all() {
+            for gauge in metered_broker.gauges.all() {
                 gauge.add_to(&mut facts, &context);
             }
             self.shared
@@ -410,12 +419,12 @@ impl Meter {
                 .add_to(&mut facts, &mut replication_results, &context);
             brokers.insert(broker, facts);
 
-            if let Some(response_ms) = metered.gauges.responses.slowest_ms(&context) {
-                slowest_ms.insert(broker, response_ms);
+            if let Some(response_ms) = metered_broker.gauges.responses.slowest_ms(&context) {
+                slowest_response_ms.insert(broker, response_ms);
             }
         }
 
-        add_slow_responses(&mut brokers, &slowest_ms);
+        add_slow_responses(&mut brokers, &slowest_response_ms);
         brokers
     }
 }

@@ -1,4 +1,5 @@
-//! How each broker replicates from its leaders: whether it is slow, and whether it catches up.
+//! Measures each broker as a follower: whether it replicates more slowly than other brokers, and
+//! whether its out-of-sync replicas are catching up.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +19,8 @@ use crate::facts::fact::Fact;
 use crate::facts::missing::{Missing, missing_if};
 use crate::facts::subject::Subject;
 
-/// A JVM is slow after its start, so the delays of a broker do not count for this long.
+/// A JVM is slow after its start, so a broker is not reported as slow for this long after it has
+/// registered or changed its phase.
 pub(crate) const WARM_UP_MS: u64 = 30_000;
 const PART_NAME: &str = "replication";
 
@@ -65,42 +67,56 @@ impl ReplicationGauge {
         &mut self,
         MeterInput { image, now, .. }: MeterInput<'_>,
         pace: Pace,
-        hidden: &BTreeSet<Uuid>,
+        hidden_topics: &BTreeSet<Uuid>,
     ) -> Vec<(i32, Task)> {
-        let suspects = self.lateness.leaders_with_delays(now);
-        let mut tasks = self.visits.next_tasks(image, pace, &suspects, hidden);
-        tasks.extend(self.catch_up.next_tasks(image, pace, hidden, now));
+        let suspect_leaders = self.lateness.leaders_with_delays(now);
+        let mut tasks = self
+            .visits
+            .next_tasks(image, pace, &suspect_leaders, hidden_topics);
+        tasks.extend(self.catch_up.next_tasks(image, pace, hidden_topics, now));
         tasks
     }
 
     pub(super) fn handle_outcome(&mut self, job: Job, outcome: Outcome, now: Instant) {
-        let Outcome::Ends(ends) = outcome else { return };
+        let Outcome::Ends(queried_offsets) = outcome else {
+            return;
+        };
 
-        // A broker closes idle connections, so the first failure after a response shows nothing.
+        // Ignore a failure that directly follows a successful query, because the broker may only
+        // have closed an idle connection.
         let state = self.query_states.entry(job.broker).or_default();
         state.failure = if state.has_answered {
             None
         } else {
-            ends.failure.clone()
+            queried_offsets.failure.clone()
         };
-        state.has_answered = ends.failure.is_none();
+        state.has_answered = queried_offsets.failure.is_none();
 
         if let Task::Visit(probes) = &job.task {
-            let mut followers = self.visits.add_offsets(job.broker, probes, &ends);
-            followers.retain(|id, _| {
+            let mut follower_results =
+                self.visits
+                    .add_offsets(job.broker, probes, &queried_offsets);
+            follower_results.retain(|id, _| {
                 self.query_states
                     .get(id)
                     .is_none_or(|state| state.warm_from <= now)
             });
-            self.lateness
-                .add(job.broker, &followers, ends.round_trip_ms, now);
+            self.lateness.add(
+                job.broker,
+                &follower_results,
+                queried_offsets.round_trip_ms,
+                now,
+            );
         } else if let Task::CatchUp(probes) = &job.task {
-            self.catch_up.add_offsets(job.broker, probes, &ends, now);
+            self.catch_up
+                .add_offsets(job.broker, probes, &queried_offsets, now);
         }
     }
 
-    pub(super) fn wait(&self, now: Instant, is_measured: bool) -> Wait {
-        if !is_measured && (self.lateness.has_suspicion(now) || self.catch_up.has_suspicion()) {
+    pub(super) fn wait(&self, now: Instant, has_leader_measured: bool) -> Wait {
+        if !has_leader_measured
+            && (self.lateness.has_suspicion(now) || self.catch_up.has_suspicion())
+        {
             Wait::Long
         } else if self.lateness.has_samples() || self.catch_up.has_followers() {
             Wait::Briefly
@@ -116,7 +132,8 @@ impl ReplicationGauge {
         }
     }
 
-    /// Moves the part of `results` that concerns the context's broker into its facts.
+    /// Adds the slowness and the catch-up progress of `context.broker` to its `facts`. Removes that
+    /// broker's progress entries from `results`.
     pub(super) fn add_to(
         &self,
         facts: &mut BrokerFacts,

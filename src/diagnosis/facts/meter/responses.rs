@@ -1,5 +1,5 @@
-//! How long each broker takes to answer a cheap request. A JVM with long pauses keeps its session
-//! and stays in sync, so nothing else shows that its clients wait.
+//! Measures how long each broker takes to answer a cheap request. A broker with long JVM pauses can
+//! keep its session and stay in the ISR, so nothing else shows that its clients are waiting.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -16,15 +16,16 @@ use crate::facts::missing::Missing;
 use crate::facts::subject::Subject;
 
 const PART_NAME: &str = "responses";
-/// A response is slow if it takes this long, and `PEER_FACTOR` times as long as those of the peers.
+/// A response is slow if it takes at least this long, and at least `PEER_FACTOR` times the median
+/// of the other brokers.
 const SLOW_MS: u64 = 2_000;
 const PEER_FACTOR: u64 = 4;
-/// A response counts for this time, or for three periods of a large cluster.
+/// A response time is kept for this long, or for three query intervals if that is longer.
 const WINDOW_MS: u64 = 15_000;
-/// A command waits for a pending response once it is this much later than twice the slowest recent
-/// one.
+/// A command waits for a pending response once the request has taken this much longer than twice
+/// the broker's slowest recent response.
 const OVERDUE_MS: u64 = 500;
-/// A command starts at most so many of these requests in one tick.
+/// A command sends about this many timed requests in one tick, across all brokers.
 const QUICK_REQUESTS_PER_TICK: u64 = 16;
 
 struct Sample {
@@ -32,14 +33,14 @@ struct Sample {
     response_ms: u64,
 }
 
-/// A request without a response so far.
+/// A request whose response has not arrived yet.
 struct PendingRequest {
     last_tick: Instant,
     /// For how long the request has waited, without the time in which this process was stalled.
     waited_ms: u64,
 }
 
-/// The gauge for the response times of one broker.
+/// Measures the response times of one broker.
 #[derive(Default)]
 pub(super) struct Responses {
     samples: VecDeque<Sample>,
@@ -51,34 +52,36 @@ pub(super) struct Responses {
     warm_from: Instant,
 }
 
-/// Compares the slowest response of each broker with those of its peers. If all brokers are equally
-/// slow, the cause may be the network of this process, so none counts as slow.
-pub fn add_slow_responses(brokers: &mut Brokers, slowest_ms: &BTreeMap<i32, u64>) {
-    let mut sorted_ms = Vec::from_iter(slowest_ms.values().copied());
+/// Records in `brokers` which of them respond much more slowly than the others.
+/// `slowest_ms_by_broker` has each broker's slowest recent response time. If all brokers are
+/// equally slow, none is marked, because the cause may be the network of this process.
+pub fn add_slow_responses(brokers: &mut Brokers, slowest_ms_by_broker: &BTreeMap<i32, u64>) {
+    let mut sorted_ms = Vec::from_iter(slowest_ms_by_broker.values().copied());
     sorted_ms.sort_unstable();
-    // For a broker above the median, this is the lower median of the others.
-    let Some(&peers_ms) = sorted_ms.get(sorted_ms.len().saturating_sub(2) / 2) else {
+    // For any broker in the slower half, this is the lower median of all other brokers. Only such a
+    // broker can be slow, so one value serves for all comparisons.
+    let Some(&peer_median_ms) = sorted_ms.get(sorted_ms.len().saturating_sub(2) / 2) else {
         return;
     };
 
-    for (id, &response_ms) in slowest_ms {
-        let is_slow = response_ms >= SLOW_MS.max(PEER_FACTOR * peers_ms);
-        let slow = is_slow.then_some(SlowResponse {
+    for (id, &response_ms) in slowest_ms_by_broker {
+        let is_slow = response_ms >= SLOW_MS.max(PEER_FACTOR * peer_median_ms);
+        let slow_response = is_slow.then_some(SlowResponse {
             response_ms,
-            peers_ms,
+            peers_ms: peer_median_ms,
         });
-        brokers.entry(*id).or_default().slow_response = Fact::Known(slow);
+        brokers.entry(*id).or_default().slow_response = Fact::Known(slow_response);
     }
 }
 
 impl Responses {
-    /// The time of the broker's slowest recent response. `None` without a recent response.
+    /// The duration of the broker's slowest recent response. `None` without a recent response.
     pub(super) fn slowest_ms(&self, context: &GaugeContext<'_>) -> Option<u64> {
-        let recent = self
+        let recent_samples = self
             .samples
             .iter()
             .filter(|sample| sample.is_recent(context));
-        recent.map(|sample| sample.response_ms).max()
+        recent_samples.map(|sample| sample.response_ms).max()
     }
 }
 
@@ -90,7 +93,8 @@ impl Sample {
 
 impl PendingRequest {
     fn advance(&mut self, now: Instant) {
-        // After a longer gap between two ticks, this process has stalled, and not the broker.
+        // Count at most four ticks. A longer time between two calls means that this process was
+        // stalled, which is not the broker's fault.
         self.waited_ms += now.since(self.last_tick).min(4 * TICK_MS);
         self.last_tick = now;
     }
@@ -99,8 +103,8 @@ impl PendingRequest {
 fn interval_ms(context: &GaugeContext<'_>) -> u64 {
     match context.plan.pace {
         Pace::Steady => context.period_ms,
-        // A command asks as often as it may, so that its short measurement does not miss the pauses
-        // of a broker.
+        // A command sends requests as often as `QUICK_REQUESTS_PER_TICK` allows, so that its short
+        // measurement does not miss a JVM pause.
         Pace::Quick => TICK_MS * (context.image.brokers().len() as u64 / QUICK_REQUESTS_PER_TICK),
     }
 }
@@ -144,16 +148,17 @@ impl Gauge for Responses {
                 }
                 self.failure = None;
             }
-            Outcome::ResponseMs(Err(why)) => self.failure = Some(why),
+            Outcome::ResponseMs(Err(reason)) => self.failure = Some(reason),
             _ => {}
         }
     }
 
-    /// [`add_slow_responses`] replaces this gap if the broker has responded.
+    /// Marks the response time as missing. [`add_slow_responses`] overwrites that afterwards if the
+    /// broker has responded recently.
     fn add_to(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
         if context.plan.times_responses && context.is_active() {
-            let why = self.failure.clone().unwrap_or(Reason::Unanswered);
-            facts.slow_response = Fact::Missing(why);
+            let reason = self.failure.clone().unwrap_or(Reason::Unanswered);
+            facts.slow_response = Fact::Missing(reason);
         }
     }
 
@@ -173,7 +178,8 @@ impl Gauge for Responses {
             return Wait::No;
         };
 
-        // One slow response is enough for the finding.
+        // Wait for an overdue response, unless an earlier response was already slow enough to
+        // report the broker.
         let slowest_ms = self.slowest_ms(context).unwrap_or(0);
         let is_overdue = pending.waited_ms >= OVERDUE_MS + 2 * slowest_ms;
         if is_overdue && slowest_ms < SLOW_MS {
@@ -184,25 +190,33 @@ impl Gauge for Responses {
     }
 }
 
-/// The report has only the times of slow brokers, so that the others can share an entry.
+/// The quorum leader reports response times only for slow brokers. Healthy brokers then have
+/// identical entries, which the report stores once.
 impl ReportedFact for Responses {
     fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
-        let slow = facts.slow_response.value().copied().flatten();
-        let row = slow.map(|slow| vec![slow.response_ms.to_string(), slow.peers_ms.to_string()]);
-        entry.write_part(PART_NAME, facts.slow_response.gap(), Vec::from_iter(row));
+        let slow_response = facts.slow_response.value().copied().flatten();
+        let report_row =
+            slow_response.map(|slow| vec![slow.response_ms.to_string(), slow.peers_ms.to_string()]);
+        entry.write_part(
+            PART_NAME,
+            facts.slow_response.gap(),
+            Vec::from_iter(report_row),
+        );
     }
 
     fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
-        let rows = entry.read_part(PART_NAME, |words| {
+        let slow_responses = entry.read_part(PART_NAME, |words| {
             Some(SlowResponse {
                 response_ms: words.first()?.parse().ok()?,
                 peers_ms: words.get(1)?.parse().ok()?,
             })
         });
-        facts.slow_response = rows.map(|rows| rows.first().copied());
+        facts.slow_response = slow_responses.map(|slow_responses| slow_responses.first().copied());
     }
 
-    /// A prompt response at another time does not refute a slow one.
+    /// Keeps the slower of the two results, local or reported. A broker with JVM pauses is slow
+    /// only at times, so a fast response to one process does not refute a slow response to the
+    /// other.
     fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
         if local.slow_response.value() < reported.slow_response.value() {
             local.slow_response = Fact::default();

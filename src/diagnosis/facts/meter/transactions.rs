@@ -1,5 +1,6 @@
-//! Finds the partitions of one leader whose last stable offset stays behind for longer than any
-//! transaction may last. Only the meter's own clock counts: clients choose their timestamps.
+//! Finds hanging transactions: partitions whose last stable offset is stuck for longer than any
+//! transaction may last. That time is measured with this process's clock, because clients can set
+//! any timestamp on their messages.
 
 use std::collections::BTreeMap;
 
@@ -19,18 +20,18 @@ use crate::facts::missing::Missing;
 use crate::facts::subject::Subject;
 
 const PART_NAME: &str = "transactions";
-/// The time that is added to the transaction timeout. The coordinator looks for expired
-/// transactions every 10 s, and then writes its markers.
+/// A transaction counts as hanging only this long after its timeout. The coordinator needs that
+/// time: it looks for expired transactions every 10 s, and then writes their abort markers.
 const MARGIN_MS: u64 = 30_000;
-/// The most partitions in one query. A broker logs each denied topic, so a query grows to this size
-/// only while none is denied.
+/// The most partitions in one query. Queries start with one partition and grow to this size while
+/// no topic is denied, because a broker logs each denied topic.
 const BATCH_MAX: usize = 1_000;
-/// The bounds of the interval between two sweeps over all partitions, which is otherwise a third of
-/// the transaction timeout.
+/// The interval between two scans of a broker's partitions is a third of the transaction timeout,
+/// clamped to these two bounds.
 const PERIOD_MS_MIN: u64 = 5_000;
 const PERIOD_MS_MAX: u64 = 120_000;
-/// In a large cluster, the interval is at least this long for each partition, so that the meter's
-/// cost does not grow.
+/// The interval between two scans is at least this time multiplied by the cluster's partition
+/// count, so that the query rate does not grow with the cluster.
 const MS_PER_PARTITION: u64 = 2;
 const STALLS_MAX: usize = 20;
 
@@ -42,20 +43,21 @@ struct OpenTransaction {
     last_seen: Instant,
 }
 
-/// The gauge for hanging transactions in the partitions that one broker leads.
+/// Detects hanging transactions in the partitions that one broker leads.
 #[derive(Default)]
 pub(super) struct Transactions {
     open: BTreeMap<PartitionKey, OpenTransaction>,
-    /// Where the running sweep continues. `None` between two sweeps.
+    /// Where the current scan of the broker's partitions continues. `None` between two scans.
     position: Option<ScanPosition>,
     batch_size: usize,
     next_query: Instant,
-    /// Known once a sweep has ended, and missing with the reason if a query has failed.
+    /// `Known` once all partitions have been scanned. `Missing`, with the reason, if a query has
+    /// failed or was denied.
     sweep_result: Fact<()>,
 }
 
-/// The highest `transaction.max.timeout.ms` of the brokers. `None` if it is unknown, and for a
-/// command, which does not measure for that long.
+/// The highest `transaction.max.timeout.ms` of the brokers, if it is known. Always `None` for a
+/// command, which exits long before a transaction could time out.
 fn transaction_timeout_ms(context: &GaugeContext<'_>) -> Option<u64> {
     match context.plan.pace {
         Pace::Steady => context.highest_configs.transaction_timeout_ms,
@@ -70,37 +72,46 @@ impl Transactions {
         offsets: &TransactionOffsets,
         context: &GaugeContext<'_>,
     ) {
-        let defaults = MinIsrDefaults::new(context.image, context.highest_configs.min_isr);
+        let min_isr_defaults = MinIsrDefaults::new(context.image, context.highest_configs.min_isr);
         let rejects_writes = |FoundPartition { topic, state, .. }: FoundPartition<'_>| {
-            state.isr().len() < defaults.with_config(topic.config()).needed(state)
+            state.isr().len() < min_isr_defaults.with_config(topic.config()).needed(state)
         };
 
         for probe in probes {
-            let [watermark, stable, start] =
+            let [high_watermark, last_stable_offset, log_start_offset] =
                 [&offsets.watermarks, &offsets.stable, &offsets.starts]
-                    .map(|ends| ends.offset_at(probe, context.broker));
-            let Some((watermark, stable)) = watermark.zip(stable) else {
+                    .map(|queried_offsets| queried_offsets.offset_at(probe, context.broker));
+            let Some((high_watermark, last_stable_offset)) = high_watermark.zip(last_stable_offset)
+            else {
                 continue;
             };
 
-            // Once retention has reached a transaction, the last stable offset follows the log
-            // start offset, although the transaction is still the same.
-            let previous = self.open.remove(&probe.key());
-            let since = match previous {
-                Some(old) if old.last_stable_offset == stable || start >= Some(stable) => old.since,
+            // It is still the same transaction if the last stable offset is unchanged. It also is
+            // if that offset has only followed the log start offset, which happens once retention
+            // has deleted the transaction's first messages.
+            let previous_transaction = self.open.remove(&probe.key());
+            let since = match previous_transaction {
+                Some(old)
+                    if old.last_stable_offset == last_stable_offset
+                        || log_start_offset >= Some(last_stable_offset) =>
+                {
+                    old.since
+                }
                 _ => context.now,
             };
 
-            // No transaction can end while its partition rejects writes, so that time does not
-            // count.
-            if stable < watermark && !context.image.find(probe.key()).is_none_or(rejects_writes) {
-                let open = OpenTransaction {
-                    last_stable_offset: stable,
-                    high_watermark: watermark,
+            // Track the transaction only while its partition accepts writes. Below min ISR, the
+            // coordinator cannot write the marker that ends it.
+            if last_stable_offset < high_watermark
+                && !context.image.find(probe.key()).is_none_or(rejects_writes)
+            {
+                let transaction = OpenTransaction {
+                    last_stable_offset,
+                    high_watermark,
                     since,
                     last_seen: context.now,
                 };
-                self.open.insert(probe.key(), open);
+                self.open.insert(probe.key(), transaction);
             }
         }
     }
@@ -114,23 +125,25 @@ impl Gauge for Transactions {
         is_wanted.then_some(self.next_query)
     }
 
-    /// Queries the next batch of partitions of the sweep.
+    /// Queries the next batch of the partitions that the broker leads.
     fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
         let image = context.image;
-        let start = self.position.unwrap_or_default();
-        let led = image.partitions_with_leader_from(NodeId(context.broker), start);
-        let mut led = led.filter(|(_, partition)| !context.hidden.contains(&partition.topic.id()));
-        let batch = led.by_ref().take(self.batch_size.max(1));
+        let scan_position = self.position.unwrap_or_default();
+        let led_partitions =
+            image.partitions_with_leader_from(NodeId(context.broker), scan_position);
+        let mut led_partitions =
+            led_partitions.filter(|(_, partition)| !context.hidden.contains(&partition.topic.id()));
+        let batch = led_partitions.by_ref().take(self.batch_size.max(1));
         let probes = Vec::from_iter(batch.map(|(_, partition)| Probe::new(partition, Vec::new())));
-        self.position = led.next().map(|(position, _)| position);
+        self.position = led_partitions.next().map(|(position, _)| position);
 
-        // At the end of a sweep, schedule the next one, and forget the partitions that the broker
+        // After the last batch, schedule the next scan, and forget the partitions that the broker
         // no longer leads.
         if self.position.is_none() {
             let period_ms =
                 (transaction_timeout_ms(context)? / 3).clamp(PERIOD_MS_MIN, PERIOD_MS_MAX);
-            let sweep_ms = MS_PER_PARTITION * image.partition_count() as u64;
-            self.next_query = context.now.plus_ms(period_ms.max(sweep_ms));
+            let size_based_period_ms = MS_PER_PARTITION * image.partition_count() as u64;
+            self.next_query = context.now.plus_ms(period_ms.max(size_based_period_ms));
             let is_led = |partition: FoundPartition<'_>| partition.state.leader() == context.broker;
             self.open
                 .retain(|key, _| image.find(*key).is_some_and(is_led));
@@ -156,8 +169,8 @@ impl Gauge for Transactions {
         };
 
         let queries = [&offsets.watermarks, &offsets.stable, &offsets.starts];
-        if let Some(why) = queries.into_iter().find_map(|ends| ends.failure.clone()) {
-            self.sweep_result = Fact::Missing(why);
+        if let Some(reason) = queries.into_iter().find_map(|query| query.failure.clone()) {
+            self.sweep_result = Fact::Missing(reason);
             self.next_query = context.now.plus_ms(PERIOD_MS_MIN);
             return;
         }
@@ -176,30 +189,33 @@ impl Gauge for Transactions {
             return;
         }
         let Some(timeout_ms) = transaction_timeout_ms(context) else {
-            // The timeout comes from the brokers' configs, so a gap in those explains this one.
+            // The timeout comes from the brokers' configs, so give the reason why those are
+            // missing.
             facts.hanging_transactions =
                 Fact::Missing(facts.settings.gap().cloned().unwrap_or_default());
             return;
         };
 
-        let overdue = self.open.iter().filter(|(_, open)| {
-            open.last_seen.since(open.since) > timeout_ms.saturating_add(MARGIN_MS)
+        let overdue_transactions = self.open.iter().filter(|(_, transaction)| {
+            transaction.last_seen.since(transaction.since) > timeout_ms.saturating_add(MARGIN_MS)
         });
-        let stalls = overdue.filter_map(|(key, open)| {
+        let stalls = overdue_transactions.filter_map(|(key, transaction)| {
             Some(Stall {
-                offset: open.last_stable_offset,
-                blocked: open.high_watermark.saturating_sub(open.last_stable_offset),
-                ms: open.last_seen.since(open.since).cast_signed(),
+                offset: transaction.last_stable_offset,
+                blocked: transaction
+                    .high_watermark
+                    .saturating_sub(transaction.last_stable_offset),
+                ms: transaction.last_seen.since(transaction.since).cast_signed(),
                 ..stall_of(context.image.find(*key)?)
             })
         });
 
-        let gap = match self.sweep_result.gap() {
+        let missing_reason = match self.sweep_result.gap() {
             Some(Reason::NotAsked) => Some(Reason::Unanswered),
-            Some(why) => Some(why.clone()),
+            Some(reason) => Some(reason.clone()),
             None => (!context.hidden.is_empty()).then_some(Reason::Denied(Right::DescribeTopics)),
         };
-        facts.hanging_transactions = Fact::new(stalls.take(STALLS_MAX).collect(), gap);
+        facts.hanging_transactions = Fact::new(stalls.take(STALLS_MAX).collect(), missing_reason);
     }
 
     fn restart(&mut self, _: bool, _: &GaugeContext<'_>) {
@@ -241,8 +257,8 @@ pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
     let mut missing = subject.missing_at_brokers(|broker| broker.hanging_transactions.gap());
     for (reason, _) in &mut missing {
         if *reason == Reason::NotAsked {
-            let clause = "only `kraftd observe` or a controller watches for long enough";
-            *reason = Reason::Other(clause.to_owned());
+            let explanation = "only `kraftd observe` or a controller watches for long enough";
+            *reason = Reason::Other(explanation.to_owned());
         }
     }
     missing

@@ -1,29 +1,33 @@
-//! How fast a volume fills. Retention deletes whole segments, so the used space is a sawtooth, and
-//! only its lows show lasting growth.
+//! Estimates how fast a volume fills. The used space follows a sawtooth curve, because retention
+//! deletes whole segments. So only a rise of the curve's low points shows lasting growth.
 
 use std::collections::VecDeque;
 
 use kraftd_core::types::Instant;
 
-/// The present rate is the mean over this time.
+/// The current growth rate is averaged over this time window.
 const PRESENT_RATE_MS: u64 = 60_000;
 /// Two samples that are closer in time than this give no rate.
 const SPAN_MS_MIN: u64 = 900;
-/// The length of a [`Slice`]. It is longer than the default interval between two runs of retention.
+/// The length of the periods in which the lowest disk usage is recorded (see [`Slice`]). It exceeds
+/// the default `log.retention.check.interval.ms`, so retention runs in each period.
 const SLICE_MS: u64 = 360_000;
 const SLICES_MAX: usize = 16;
-/// Growth counts as lasting if the lows of this many complete slices have risen.
+/// Growth counts as lasting if the lowest disk usage has risen over this many consecutive periods
+/// of [`SLICE_MS`].
 const RISING_SLICES: usize = 3;
-/// The most samples since the last deletion that are kept. That is enough for the longest
-/// confirmation, even at a command's pace.
+/// The most samples that are kept since disk usage last fell. That is enough to confirm steady
+/// growth, even at the high query rate of a command.
 const CLIMB_LEVELS_MAX: usize = 32;
-/// Growth is confirmed if it shows in each of this many parts of the time. A burst spans at most
-/// two.
+/// To confirm steady growth, the time window is split into this many parts, and each must show
+/// growth. A short burst can affect at most two parts.
 const CLIMB_PARTS: usize = 3;
-/// In steady growth, the rates of the `CLIMB_PARTS` differ by at most this factor.
+/// Growth is steady if the fastest and the slowest part of the time window differ by at most this
+/// factor.
 const STEADY_FACTOR: i64 = 4;
 const HOUR_MS: u64 = 3_600_000;
-/// For how many hours the highest levels are kept. The load of many clusters repeats each day.
+/// For how many hours the hourly maximum of disk usage is kept. That covers a full day, because the
+/// load of many clusters has a daily cycle.
 const HOURS_KEPT: u64 = 25;
 
 /// One sample of the used bytes of a volume.
@@ -34,8 +38,8 @@ struct Level {
 }
 
 impl Level {
-    /// The growth until `later` in bytes per second. It is 0 if the level has fallen, or if the
-    /// samples are too close.
+    /// The growth from this sample to `later`, in bytes per second. It is 0 if disk usage has
+    /// fallen, or if the samples are too close in time.
     fn rate_to(self, later: Self) -> i64 {
         match later.time.since(self.time) {
             ..SPAN_MS_MIN => 0,
@@ -44,36 +48,37 @@ impl Level {
     }
 }
 
-/// The summary of the samples in one period of [`SLICE_MS`].
+/// A summary of a volume's disk usage during one period of [`SLICE_MS`].
 struct Slice {
     start: Instant,
     low: Level,
-    /// The highest level that a deletion has followed, with the growth of one more sample.
+    /// The highest disk usage just before a deletion in this period, in bytes, or 0 without a
+    /// deletion. It includes the estimated growth between the last sample and the deletion.
     peak: i64,
-    /// The fastest growth that preceded a deletion in this slice.
+    /// The fastest growth that preceded a deletion in this period, in bytes per second.
     rate: i64,
 }
 
-/// The period since the lows have last fallen, with the thresholds from which its growth counts as
-/// lasting.
+/// The time since disk usage last fell back to an earlier low point, with the thresholds that the
+/// growth in that time must reach to count as lasting.
 #[derive(Default)]
 struct Rise {
     start: Instant,
-    /// The growth in bytes that the rate must explain since `start`.
+    /// The minimum of the growth rate multiplied by the time since `start`, in bytes.
     bytes_min: i64,
-    /// The used bytes that the newest low must reach.
+    /// The minimum of the lowest disk usage in the newest [`Slice`], in bytes.
     level_min: i64,
 }
 
 /// The history of the used space of one volume.
 #[derive(Default)]
 pub(super) struct Trend {
-    /// The samples from which the present rate is computed, oldest first.
+    /// The samples from which the current growth rate is computed, oldest first.
     recent: VecDeque<Level>,
-    /// The newest levels since the last deletion.
+    /// The newest samples since disk usage last fell, oldest first.
     climb: VecDeque<Level>,
     slices: VecDeque<Slice>,
-    /// The highest level of each hour.
+    /// The highest disk usage in each hour.
     hourly_highs: VecDeque<Level>,
     rise: Rise,
     /// The fastest growth between two samples since the last deletion.
@@ -81,112 +86,135 @@ pub(super) struct Trend {
 }
 
 impl Trend {
-    /// Adds a sample of a volume of `total` bytes, of which `used` are in use.
-    pub(super) fn add(&mut self, used: i64, total: i64, time: Instant) {
-        let level = Level { time, used };
+    /// Adds a sample of the volume's disk usage.
+    pub(super) fn add(&mut self, used_bytes: i64, total_bytes: i64, time: Instant) {
+        let sample = Level {
+            time,
+            used: used_bytes,
+        };
 
-        // A lower level shows a deletion. The volume can have grown for one more interval before
-        // it, so the peak includes the growth of the previous interval.
-        let peak = match *self.recent.make_contiguous() {
-            [.., before, last] if used < last.used => {
-                last.used.saturating_add((last.used - before.used).max(0))
-            }
+        // If disk usage has fallen, something was deleted. Estimate the usage just before the
+        // deletion: the volume may have grown after the last sample, by as much as between the last
+        // two samples.
+        let peak_bytes = match *self.recent.make_contiguous() {
+            [.., second_last, last] if used_bytes < last.used => last
+                .used
+                .saturating_add((last.used - second_last.used).max(0)),
             _ => 0,
         };
-        let rate_before_deletion = if peak > 0 {
+        let rate_before_deletion = if peak_bytes > 0 {
             std::mem::take(&mut self.fastest_rate)
         } else {
             0
         };
-        let latest_rate = self.recent.back().map_or(0, |last| last.rate_to(level));
+        let latest_rate = self.recent.back().map_or(0, |last| last.rate_to(sample));
         self.fastest_rate = self.fastest_rate.max(latest_rate);
 
-        self.add_to_slices(level, peak, rate_before_deletion);
-        self.add_to_hourly_highs(level);
-        self.restart_rise_if_fallen(level, total);
-        self.add_to_climb(level);
+        self.add_to_slices(sample, peak_bytes, rate_before_deletion);
+        self.add_to_hourly_highs(sample);
+        self.restart_rise_if_fallen(sample, total_bytes);
+        self.add_to_climb(sample);
 
-        self.recent.push_back(level);
+        self.recent.push_back(sample);
         while self.recent.len() > 2 && time.since(self.recent[1].time) >= PRESENT_RATE_MS {
             self.recent.pop_front();
         }
     }
 
-    fn add_to_hourly_highs(&mut self, level: Level) {
-        let age_ms = |high: &Level| level.time.since(high.time);
+    fn add_to_hourly_highs(&mut self, sample: Level) {
+        let age_ms = |hourly_high: &Level| sample.time.since(hourly_high.time);
         self.hourly_highs
-            .retain(|high| age_ms(high) < HOURS_KEPT * HOUR_MS);
+            .retain(|hourly_high| age_ms(hourly_high) < HOURS_KEPT * HOUR_MS);
         match self.hourly_highs.back_mut() {
-            Some(high) if age_ms(high) < HOUR_MS => high.used = high.used.max(level.used),
-            _ => self.hourly_highs.push_back(level),
+            Some(hourly_high) if age_ms(hourly_high) < HOUR_MS => {
+                hourly_high.used = hourly_high.used.max(sample.used)
+            }
+            _ => self.hourly_highs.push_back(sample),
         }
     }
 
-    /// Starts a new rise at the first sample, and whenever the level is back at the low of the
-    /// previous slice.
-    fn restart_rise_if_fallen(&mut self, level: Level, total: i64) {
+    /// Restarts the period over which lasting growth is measured. That happens at the first sample,
+    /// and whenever disk usage is back at the lowest usage of the previous [`Slice`].
+    fn restart_rise_if_fallen(&mut self, sample: Level, total_bytes: i64) {
         let is_new_rise = match self.slices.iter().nth_back(1) {
-            Some(previous) => level.used <= previous.low.used,
+            Some(previous) => sample.used <= previous.low.used,
             None => self.recent.is_empty(),
         };
         if !is_new_rise {
             return;
         }
 
-        // One tooth of the sawtooth can last for hours. So a rise must take a tenth of the volume,
-        // and exceed each level from which the volume has come back.
-        let highest = self.hourly_highs.iter().map(|high| high.used).max();
+        // Disk usage can grow for hours before retention deletes a segment. So growth counts as
+        // lasting only once it amounts to a tenth of the volume, and disk usage exceeds its maximum
+        // of the last day.
+        let highest_used_bytes = self
+            .hourly_highs
+            .iter()
+            .map(|hourly_high| hourly_high.used)
+            .max();
         self.rise = Rise {
-            start: level.time,
-            bytes_min: total / 10,
-            level_min: (level.used + total / 10).max(highest.unwrap_or(0) + total / 100),
+            start: sample.time,
+            bytes_min: total_bytes / 10,
+            level_min: (sample.used + total_bytes / 10)
+                .max(highest_used_bytes.unwrap_or(0) + total_bytes / 100),
         };
     }
 
-    fn add_to_climb(&mut self, level: Level) {
-        if self.climb.back().is_some_and(|last| level.used < last.used) {
+    fn add_to_climb(&mut self, sample: Level) {
+        if self
+            .climb
+            .back()
+            .is_some_and(|last| sample.used < last.used)
+        {
             self.climb.clear();
         }
         if self.climb.len() == CLIMB_LEVELS_MAX {
             self.climb.pop_front();
         }
-        self.climb.push_back(level);
+        self.climb.push_back(sample);
     }
 
-    /// The rate that the volume has kept up during the last `span_ms`, without any deletion.
+    /// The growth rate in bytes per second that the volume has sustained during the last `span_ms`,
+    /// without any deletion.
     ///
-    /// `None` means "too early to tell": the samples since the last deletion are too few or cover
-    /// less time, so the caller keeps watching. `Some(0)` is a result: the growth was not steady.
+    /// Returns `None` if it is too early to tell, because the samples since the last deletion are
+    /// too few or cover less than `span_ms`. Returns `Some(0)` if the growth was not steady.
     pub(super) fn steady_rate(&self, span_ms: u64) -> Option<i64> {
-        // The window is the shortest run of the newest samples that covers the span, and that has
-        // at least one interval between samples for each part.
+        // Find the shortest window of the newest samples that covers `span_ms`, and that has enough
+        // samples to be split into `CLIMB_PARTS` parts.
         let window_end = self.climb.len().checked_sub(1)?;
         let latest_start = window_end.checked_sub(CLIMB_PARTS)?;
         let end_time = self.climb[window_end].time;
         let covers_span = |start: &usize| end_time.since(self.climb[*start].time) >= span_ms;
         let window_start = (0..=latest_start).rfind(covers_span)?;
 
-        // The parts have about the same number of intervals. Each ends where the next one starts.
-        let intervals = window_end - window_start;
-        let start_of = |part: usize| self.climb[window_start + intervals * part / CLIMB_PARTS];
-        let rates = (0..CLIMB_PARTS).map(|part| start_of(part).rate_to(start_of(part + 1)));
-        let slowest = rates.clone().min()?;
-        let fastest = rates.max()?;
+        // Split the window into parts with about the same number of samples, and compute the growth
+        // rate of each part.
+        let interval_count = window_end - window_start;
+        let first_sample_of =
+            |part: usize| self.climb[window_start + interval_count * part / CLIMB_PARTS];
+        let rates =
+            (0..CLIMB_PARTS).map(|part| first_sample_of(part).rate_to(first_sample_of(part + 1)));
+        let slowest_rate = rates.clone().min()?;
+        let fastest_rate = rates.max()?;
 
-        // The time of a burst must not count for the slower growth after it.
-        if fastest > slowest.saturating_mul(STEADY_FACTOR) {
+        // Very different rates mean a burst followed or preceded by slow growth, which is not
+        // steady.
+        if fastest_rate > slowest_rate.saturating_mul(STEADY_FACTOR) {
             return Some(0);
         }
-        // The present rate leaves out growth that retention has taken back before.
-        Some(slowest.min(self.rate()))
+        // Cap the result at `Self::rate`, which ignores the kind of growth that retention has
+        // reversed before.
+        Some(slowest_rate.min(self.rate()))
     }
 
-    /// The mean rate of the last `span_ms`, however uneven, but at most [`Self::rate`].
+    /// The mean growth rate during the last `span_ms`, whether steady or not, capped at
+    /// [`Self::rate`].
     pub(super) fn mean_rate(&self, span_ms: u64) -> i64 {
         let Some(last) = self.recent.back() else {
             return 0;
         };
-        let covers_span = |level: &&Level| last.time.since(level.time) >= span_ms;
+        let covers_span = |sample: &&Level| last.time.since(sample.time) >= span_ms;
         let first = self
             .recent
             .iter()
@@ -195,18 +223,18 @@ impl Trend {
         first.rate_to(*last).min(self.rate())
     }
 
-    fn add_to_slices(&mut self, level: Level, peak: i64, rate: i64) {
+    fn add_to_slices(&mut self, sample: Level, peak: i64, rate: i64) {
         match self.slices.back_mut() {
-            Some(slice) if level.time.since(slice.start) < SLICE_MS => {
+            Some(slice) if sample.time.since(slice.start) < SLICE_MS => {
                 slice.peak = slice.peak.max(peak);
                 slice.rate = slice.rate.max(rate);
-                if level.used < slice.low.used {
-                    slice.low = level;
+                if sample.used < slice.low.used {
+                    slice.low = sample;
                 }
             }
             _ => self.slices.push_back(Slice {
-                start: level.time,
-                low: level,
+                start: sample.time,
+                low: sample,
                 peak,
                 rate,
             }),
@@ -216,17 +244,18 @@ impl Trend {
         }
     }
 
-    /// Excludes the growth so far from the lasting rate, because it has a known end, like that of a
-    /// reassignment.
+    /// Excludes the growth so far from [`Self::lasting_rate`]. Call this for growth that is known
+    /// to be temporary, such as during a reassignment.
     pub(super) fn reset_lasting_growth(&mut self) {
         self.slices.clear();
     }
 
-    /// The present growth in bytes per second.
+    /// The current growth in bytes per second, ignoring growth that retention is expected to
+    /// reverse.
     ///
-    /// Below a level from which deletions have brought the volume back twice, only lasting growth
-    /// counts. One deletion can be the work of a person, and deletions say nothing about a growth
-    /// that is over twice as fast as before them.
+    /// Retention is expected to reverse it if, in at least two periods, a deletion has followed a
+    /// disk usage at least this high and growth at least half this fast. The result is then
+    /// [`Self::lasting_rate`]. One deletion is not enough, because a person may have made it.
     pub(super) fn rate(&self) -> i64 {
         let Some((first, last)) = self.recent.front().zip(self.recent.back()) else {
             return 0;
@@ -243,19 +272,23 @@ impl Trend {
         }
     }
 
-    /// The growth in bytes per second that outlasts retention: the slowest rise from one low to the
-    /// next. The low of the newest slice can still fall, so that slice can only lower the result.
+    /// The growth in bytes per second that retention does not reverse: the slowest growth from the
+    /// lowest disk usage of one [`Slice`] to the lowest of the next. The newest slice is
+    /// incomplete, but taking the minimum keeps it from inflating the result.
     pub(super) fn lasting_rate(&self) -> i64 {
-        let newest = self.slices.iter().rev().take(RISING_SLICES + 1);
-        let lows = Vec::from_iter(newest.map(|slice| slice.low));
-        if lows.len() <= RISING_SLICES || lows[0].used < self.rise.level_min {
+        let newest_slices = self.slices.iter().rev().take(RISING_SLICES + 1);
+        let lowest_samples = Vec::from_iter(newest_slices.map(|slice| slice.low));
+        if lowest_samples.len() <= RISING_SLICES || lowest_samples[0].used < self.rise.level_min {
             return 0;
         }
 
-        // The rate itself must explain the rise. A bulk load that has ended does not count.
-        let seconds = (lows[0].time.since(self.rise.start) / 1_000).cast_signed();
-        let explains_rise = |rate: &i64| rate.saturating_mul(seconds) >= self.rise.bytes_min;
-        let rates = lows.windows(2).map(|pair| pair[1].rate_to(pair[0]));
+        // This rate must be high enough to add `bytes_min` in the time since the rise began.
+        // Otherwise the rise came from a bulk load that has ended.
+        let rise_seconds = (lowest_samples[0].time.since(self.rise.start) / 1_000).cast_signed();
+        let explains_rise = |rate: &i64| rate.saturating_mul(rise_seconds) >= self.rise.bytes_min;
+        let rates = lowest_samples
+            .windows(2)
+            .map(|pair| pair[1].rate_to(pair[0]));
         rates.min().filter(explains_rise).unwrap_or(0)
     }
 }

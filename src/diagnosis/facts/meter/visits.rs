@@ -1,8 +1,9 @@
-//! Chooses the leaders and partitions that the search for slow brokers samples.
+//! Chooses which leaders and partitions to query in order to detect slow followers.
 //!
-//! A visit is one query of a leader's offsets, and of those of its followers. Leaders take turns,
-//! and one with a late follower gets more visits. Partitions with writes stay in the sample of a
-//! leader, and the others take turns.
+//! A *visit* reads the log end offsets of some partitions at one leader, and checks which followers
+//! reach those offsets in time. The leaders are queried round-robin, and a leader with a late
+//! follower is queried more often. Each query covers the leader's partitions with recent writes,
+//! and the next batch of its other partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,84 +15,95 @@ use super::lateness::{Delay, FollowerResult};
 
 /// The fewest brokers with which followers can be compared: one leader and two followers.
 pub(crate) const BROKERS_MIN: usize = 3;
-/// The most leaders with a late follower that one tick visits out of turn.
+/// The most leaders that one tick queries outside of the round-robin order because they have had a
+/// late follower.
 const SUSPECTS_MAX: usize = 3;
-/// The most partitions with writes that stay in the sample of a leader.
+/// The most partitions with recent writes that are included in every query of a leader.
 const BUSY_MAX: usize = 12;
-/// A partition stops counting as busy after this many visits without a write.
+/// A partition stops counting as busy once this many queries of its leader have shown no write.
 const IDLE_VISITS_MAX: u8 = 20;
 
 /// A partition that has recently had writes.
 struct BusyPartition {
     key: PartitionKey,
-    /// The number of visits since the last write.
+    /// The number of queries of the partition's leader since a write was last seen.
     idle_visits: u8,
 }
 
-/// The state of the visits to one leader.
+/// What is remembered about a partition leader from one offset query to the next.
 #[derive(Default)]
 struct VisitedLeader {
-    /// The value of [`Visits::turn`] at the last visit.
+    /// The value of [`Visits::turn`] when this leader was last chosen for a query.
     last_turn: u64,
-    /// Where the next visit continues in the leader's partitions.
+    /// The position in the leader's partitions at which the next query continues.
     position: ScanPosition,
-    /// The leader's log end offsets at the last visit.
+    /// The leader's log end offsets in the last query.
     ends: BTreeMap<PartitionKey, i64>,
     busy: Vec<BusyPartition>,
 }
 
 impl VisitedLeader {
-    /// The partitions for the next visit of leader `id`: the next `batch_size` of its partitions,
-    /// and the busy ones.
+    /// Chooses the partitions for the next query of leader `id`: the next `batch_size` of its
+    /// partitions, and those with recent writes.
     fn next_probes(
         &mut self,
         image: &Image,
         id: i32,
         batch_size: usize,
-        hidden: &BTreeSet<Uuid>,
+        hidden_topics: &BTreeSet<Uuid>,
     ) -> Vec<Probe> {
-        let mut led = image.partitions_with_leader_from(NodeId(id), self.position);
-        let mut sample = Vec::from_iter(
-            led.by_ref()
+        let mut led_partitions = image.partitions_with_leader_from(NodeId(id), self.position);
+        let mut sampled_partitions = Vec::from_iter(
+            led_partitions
+                .by_ref()
                 .take(batch_size)
                 .map(|(_, partition)| partition),
         );
-        self.position = led.next().map(|(position, _)| position).unwrap_or_default();
-        sample.extend(self.busy.iter().filter_map(|busy| image.find(busy.key)));
+        self.position = led_partitions
+            .next()
+            .map(|(position, _)| position)
+            .unwrap_or_default();
+        sampled_partitions.extend(self.busy.iter().filter_map(|busy| image.find(busy.key)));
 
-        sample.retain(|partition| {
+        sampled_partitions.retain(|partition| {
             partition.state.leader() == id
                 && partition.state.isr().len() > 1
-                && !hidden.contains(&partition.topic.id())
+                && !hidden_topics.contains(&partition.topic.id())
         });
-        sample.sort_by_key(|partition| partition.key());
-        sample.dedup_by_key(|partition| partition.key());
-        sample.into_iter().map(probe_of_followers).collect()
+        sampled_partitions.sort_by_key(|partition| partition.key());
+        sampled_partitions.dedup_by_key(|partition| partition.key());
+        sampled_partitions
+            .into_iter()
+            .map(probe_of_followers)
+            .collect()
     }
 }
 
-/// Schedules the visits of all leaders.
+/// Schedules the offset queries to all partition leaders, and finds the late followers in their
+/// results.
 #[derive(Default)]
 pub(super) struct Visits {
     leaders: BTreeMap<i32, VisitedLeader>,
-    /// The number of ticks with visits so far.
+    /// The number of ticks in which leaders have been chosen so far.
     turn: u64,
-    /// The last leader whose regular turn it was. The next tick continues after it.
+    /// The id of the last leader in the round-robin order that was chosen. The next tick continues
+    /// after that id.
     last_visited: i32,
-    /// Whether a visit has returned offsets since the last denial. Until then, a running node
-    /// samples one partition at a time, so that a principal without permissions causes few denials.
+    /// Whether a query has returned offsets since a topic was last denied. While this is false, a
+    /// controller or observer queries one new partition at a time, so that a principal without
+    /// permissions causes few denials in the brokers' logs.
     has_access: bool,
 }
 
 impl Visits {
-    /// The visits of this tick, each with the leader to query. `suspects` are the leaders that have
-    /// recently had a late follower.
+    /// Returns the offset queries for this tick, each with the id of the leader to send it to.
+    /// `suspect_leaders` are the leaders that have recently had a late follower.
     pub(super) fn next_tasks(
         &mut self,
         image: &Image,
         pace: Pace,
-        suspects: &BTreeSet<i32>,
-        hidden: &BTreeSet<Uuid>,
+        suspect_leaders: &BTreeSet<i32>,
+        hidden_topics: &BTreeSet<Uuid>,
     ) -> Vec<(i32, Task)> {
         if image.brokers().len() < BROKERS_MIN {
             return Vec::new();
@@ -102,27 +114,28 @@ impl Visits {
             Pace::Steady => (1, 1),
         };
 
-        // The active brokers take turns in the order of their ids.
-        let first = NodeId(self.last_visited.saturating_add(1));
-        let in_turn = image
+        // Choose the next active brokers, round-robin in the order of their ids.
+        let first_id = NodeId(self.last_visited.saturating_add(1));
+        let brokers_in_order = image
             .brokers()
-            .range(first..)
-            .chain(image.brokers().range(..first));
-        let active = in_turn.filter(|(_, broker)| broker.is_active());
-        let mut ids = Vec::from_iter(active.take(leader_count).map(|(id, _)| id.0));
-        self.last_visited = ids.last().copied().unwrap_or(0);
+            .range(first_id..)
+            .chain(image.brokers().range(..first_id));
+        let active_brokers = brokers_in_order.filter(|(_, broker)| broker.is_active());
+        let mut leader_ids = Vec::from_iter(active_brokers.take(leader_count).map(|(id, _)| id.0));
+        self.last_visited = leader_ids.last().copied().unwrap_or(0);
 
-        // The suspects that have waited longest get a visit out of turn.
-        let mut other_suspects = Vec::from_iter(suspects.iter().filter(|id| !ids.contains(id)));
+        // Also query some leaders that have had a late follower, least recently queried first.
+        let mut other_suspects =
+            Vec::from_iter(suspect_leaders.iter().filter(|id| !leader_ids.contains(id)));
         other_suspects.sort_by_key(|id| self.leaders.get(id).map(|leader| leader.last_turn));
-        ids.extend(other_suspects.into_iter().take(SUSPECTS_MAX));
+        leader_ids.extend(other_suspects.into_iter().take(SUSPECTS_MAX));
 
         self.turn += 1;
         let mut tasks = Vec::new();
-        for id in ids {
+        for id in leader_ids {
             let leader = self.leaders.entry(id).or_default();
             leader.last_turn = self.turn;
-            let probes = leader.next_probes(image, id, batch_size, hidden);
+            let probes = leader.next_probes(image, id, batch_size, hidden_topics);
             if !probes.is_empty() {
                 tasks.push((id, Task::Visit(probes)));
             }
@@ -130,15 +143,16 @@ impl Visits {
         tasks
     }
 
-    /// Adds the offsets from a visit of leader `id`. Returns whether each follower of a partition
-    /// with writes was late.
+    /// Records the offsets that a query of leader `id` has returned. Returns, by follower id,
+    /// whether the follower was late. Only partitions with recent writes count.
     pub(super) fn add_offsets(
         &mut self,
         id: i32,
         probes: &[Probe],
-        ends: &QueriedOffsets,
+        queried_offsets: &QueriedOffsets,
     ) -> BTreeMap<i32, FollowerResult> {
-        self.has_access = ends.denied.is_empty() && (self.has_access || !ends.offsets.is_empty());
+        self.has_access = queried_offsets.denied.is_empty()
+            && (self.has_access || !queried_offsets.offsets.is_empty());
 
         let leader = self.leaders.entry(id).or_default();
         let previous_ends = std::mem::take(&mut leader.ends);
@@ -152,43 +166,46 @@ impl Visits {
         let mut results = BTreeMap::<i32, FollowerResult>::new();
         for probe in probes {
             let key = probe.key();
-            let Some(end) = ends.offset_at(probe, id) else {
+            let Some(leader_end) = queried_offsets.offset_at(probe, id) else {
                 continue;
             };
-            leader.ends.insert(key, end);
+            leader.ends.insert(key, leader_end);
 
-            let followers = probe
-                .peers
-                .iter()
-                .filter_map(|peer| Some((*peer, ends.offset_at(probe, *peer)? < end)));
-            let has_delay = followers.clone().any(|(_, is_late)| is_late);
-            let has_grown = previous_ends.get(&key).is_some_and(|old| *old < end);
-            if !has_delay && !has_grown {
+            let followers = probe.peers.iter().filter_map(|peer| {
+                Some((*peer, queried_offsets.offset_at(probe, *peer)? < leader_end))
+            });
+            let has_late_follower = followers.clone().any(|(_, is_late)| is_late);
+            let has_grown = previous_ends
+                .get(&key)
+                .is_some_and(|old_end| *old_end < leader_end);
+            if !has_late_follower && !has_grown {
                 continue;
             }
 
-            let just_written = BusyPartition {
+            let busy_partition = BusyPartition {
                 key,
                 idle_visits: 0,
             };
             match leader.busy.iter().position(|busy| busy.key == key) {
-                Some(index) if has_grown => leader.busy[index] = just_written,
+                Some(index) if has_grown => leader.busy[index] = busy_partition,
                 Some(_) => {}
-                // A partition with a delay goes first, so that the limit below does not drop it.
-                None if has_delay && (has_grown || !previous_ends.contains_key(&key)) => {
-                    leader.busy.insert(0, just_written)
+                // Put a partition with a late follower first, so that truncating the list to
+                // `BUSY_MAX` keeps it.
+                None if has_late_follower && (has_grown || !previous_ends.contains_key(&key)) => {
+                    leader.busy.insert(0, busy_partition)
                 }
-                None if has_grown => leader.busy.push(just_written),
-                // A follower that stays behind without new writes has stopped. It is sick or dead,
-                // but not slow.
+                None if has_grown => leader.busy.push(busy_partition),
+                // Skip the partition: a follower that stays behind although there are no new writes
+                // has stopped replicating, which is a different problem from being slow.
                 None => continue,
             }
 
-            let is_shared = probe.peers.len() > 1 && followers.clone().all(|(_, is_late)| is_late);
+            let is_delay_shared =
+                probe.peers.len() > 1 && followers.clone().all(|(_, is_late)| is_late);
             for (follower, is_late) in followers {
                 let delay = if !is_late {
                     Delay::None
-                } else if is_shared {
+                } else if is_delay_shared {
                     Delay::Shared
                 } else {
                     Delay::Own
@@ -206,7 +223,7 @@ impl Visits {
     }
 }
 
-/// A probe whose peers are the partition's followers in the ISR.
+/// Creates a probe that compares the partition's leader with its in-sync followers.
 fn probe_of_followers(partition: FoundPartition<'_>) -> Probe {
     let isr = partition.state.isr().iter().copied();
     let followers = isr.filter(|id| *id != partition.state.leader());
