@@ -1,8 +1,8 @@
 //! `kraftd plan`: computes the reassignments that drain brokers, balance them, or change a
 //! replication factor. `docs/maintenance.md` describes the command.
 //!
-//! Each step of a plan improves the replica or leader counts, and the plan ends when no step does.
-//! So after a plan has been executed, a second one is empty.
+//! The planner keeps making changes that even out the replica or leader counts, and stops when no
+//! change helps. So planning again after a plan has been executed gives an empty plan.
 
 mod placement;
 mod racks;
@@ -36,19 +36,23 @@ pub enum Goal<'a> {
     ReplicationFactor(usize),
 }
 
-/// The arguments of `kraftd plan`, and the facts that the metadata lacks.
+/// The input of `kraftd plan`: its arguments, and the facts about the cluster that are not in the
+/// metadata.
 #[derive(Clone, Copy)]
 pub struct Request<'a> {
     pub goal: Goal<'a>,
-    /// Whether the plan covers the topic with this name. Other topics do not count as load either.
+    /// Whether the plan covers the topic with this name. The replicas of other topics are neither
+    /// moved nor counted as broker load.
     pub includes_topic: &'a dyn Fn(&str) -> bool,
     /// Whether `--disable-rack-aware` is set.
     pub ignores_racks: bool,
     /// The `min.insync.replicas` of the brokers' static config, if it is known.
     pub min_isr: Option<usize>,
-    /// The brokers that count as down, although they are not fenced yet. They get no replicas.
+    /// The brokers that are treated as down although they are not fenced yet. They get no new
+    /// replicas.
     pub silent_brokers: &'a [i32],
-    /// The quorum's state, which has the static config of the active controller.
+    /// The state of the controller quorum, which includes the static config of the active
+    /// controller.
     pub quorum: &'a QuorumView,
 }
 
@@ -60,19 +64,20 @@ pub struct Reassignment<'a> {
 }
 
 impl Reassignment<'_> {
-    /// Checks that the partition is not already being reassigned. This is for a source of metadata
-    /// that hides reassignments, so that old and new replicas look like one list.
+    /// Checks that the partition does not seem to be in a reassignment already. Use this if the
+    /// metadata does not mark reassignments, and lists old and new replicas together.
     ///
     /// # Errors
-    /// Fails if a running replica is not in sync, as the target of a reassignment would be.
+    /// Fails if a replica on an active broker is out of sync, because it may be the target of a
+    /// reassignment.
     pub fn check_not_reassigning(&self, image: &Image) -> Result<(), Failure> {
         let FoundPartition {
             topic,
             index,
             state,
         } = self.partition;
-        let runs = |id: i32| image.broker(NodeId(id)).is_some_and(Broker::is_active);
-        let is_catching_up = |id: &i32| runs(*id) && !state.isr().contains(id);
+        let is_active = |id: i32| image.broker(NodeId(id)).is_some_and(Broker::is_active);
+        let is_catching_up = |id: &i32| is_active(*id) && !state.isr().contains(id);
 
         if state.replicas().iter().any(is_catching_up) {
             return Err(FailureKind::Invalid.with(format!(
@@ -86,8 +91,11 @@ impl Reassignment<'_> {
 
     /// The number of target replicas that the partition does not have yet.
     pub fn new_replica_count(&self) -> usize {
-        let old = self.partition.state.replicas();
-        self.replicas.iter().filter(|id| !old.contains(id)).count()
+        let old_replicas = self.partition.state.replicas();
+        self.replicas
+            .iter()
+            .filter(|id| !old_replicas.contains(id))
+            .count()
     }
 }
 
@@ -107,7 +115,7 @@ pub struct Plan<'a> {
     /// The reassignments, sorted by topic and partition.
     pub moves: Vec<Reassignment<'a>>,
     pub loads: Vec<LoadChange>,
-    /// The sentences that say which partitions do not reach the goal, and why.
+    /// Messages for the user that say which partitions do not reach the goal, and why.
     pub failures: Vec<String>,
     pub warnings: Vec<String>,
 }
@@ -143,13 +151,13 @@ impl<'a> Plan<'a> {
         });
         let partitions: Vec<FoundPartition<'a>> = partitions.collect();
 
-        // Describe the present state of the brokers and the partitions.
-        let leaving = match request.goal {
+        // Build the planner's model of the brokers and partitions as they are now.
+        let leaving_ids = match request.goal {
             Goal::Drain(ids) => ids,
             Goal::Balance | Goal::ReplicationFactor(_) => &[],
         };
         let ids = broker_ids(image, image.partitions());
-        let mut brokers = planned_brokers(image, &ids, leaving, request)?;
+        let mut brokers = planned_brokers(image, &ids, leaving_ids, request)?;
         for broker in &mut brokers {
             broker.spare_bytes = space.spare_bytes(broker.id).unwrap_or(i64::MAX);
         }
@@ -164,14 +172,14 @@ impl<'a> Plan<'a> {
         let mut placement = Placement::new(assignments.collect(), brokers);
         let brokers_before = placement.brokers.clone();
 
-        // Reach the goal.
+        // Move, add or drop replicas as the goal requires.
         match request.goal {
             Goal::Drain(_) => placement.drain(),
             Goal::Balance => placement.balance(),
             Goal::ReplicationFactor(factor) => {
                 placement.set_replication_factor(factor, |index, id| {
-                    // A lower factor keeps the leader before all others, then the replicas that run
-                    // and are in sync.
+                    // Rank the replicas to keep when lowering the replication factor: the leader
+                    // first, then replicas that are in sync or on an active broker.
                     let partition = partitions[index].state;
                     let is_in_sync =
                         partition.isr().contains(&id) && !request.silent_brokers.contains(&id);
@@ -183,7 +191,7 @@ impl<'a> Plan<'a> {
             }
         }
 
-        // Even out the topics and the preferred leaders.
+        // Spread each topic's replicas evenly over the brokers, and then the preferred leaders.
         let is_balance = matches!(request.goal, Goal::Balance);
         let original_replicas = |index: usize| {
             present_assignment(partitions[index], &ids, &brokers_before, request.goal).replicas
@@ -201,7 +209,8 @@ impl<'a> Plan<'a> {
         })
     }
 
-    /// The fewest replicas that any plan must copy to reach the same replica counts.
+    /// A lower bound for the number of replicas that must be copied to reach this plan's replica
+    /// count on each broker.
     pub fn min_new_replicas(&self) -> usize {
         let loads = self.loads.iter();
         loads
@@ -217,7 +226,8 @@ fn reassignments<'a>(
 ) -> Vec<Reassignment<'a>> {
     let id_of = |broker: &usize| placement.brokers[*broker].id;
 
-    // Later steps of the plan can have undone a change.
+    // `is_changed` stays set if a later move has undone the change, so also compare the replica
+    // lists.
     partitions
         .iter()
         .zip(&placement.assignments)
@@ -226,31 +236,37 @@ fn reassignments<'a>(
             partition: *partition,
             replicas: assignment.replicas.iter().map(id_of).collect(),
         })
-        .filter(|planned| *planned.replicas != *planned.partition.state.replicas())
+        .filter(|reassignment| *reassignment.replicas != *reassignment.partition.state.replicas())
         .collect()
 }
 
 fn load_changes(
-    before: &[PlannedBroker],
-    after: &[PlannedBroker],
+    brokers_before: &[PlannedBroker],
+    brokers_after: &[PlannedBroker],
     moves: &[Reassignment<'_>],
     space: &DiskSpace,
 ) -> Vec<LoadChange> {
     let mut received_bytes = BTreeMap::<i32, i64>::new();
-    for planned in moves {
-        let is_new = |id: &&i32| !planned.partition.state.has_replica(**id);
-        for id in planned.replicas.iter().filter(is_new) {
-            let sum = received_bytes.entry(*id).or_default();
-            *sum = sum.saturating_add(space.partition_bytes(planned.partition).unwrap_or(0));
+    for reassignment in moves {
+        let is_new = |id: &&i32| !reassignment.partition.state.has_replica(**id);
+        for id in reassignment.replicas.iter().filter(is_new) {
+            let broker_bytes = received_bytes.entry(*id).or_default();
+            *broker_bytes = broker_bytes
+                .saturating_add(space.partition_bytes(reassignment.partition).unwrap_or(0));
         }
     }
 
-    Vec::from_iter(before.iter().zip(after).map(|(old, new)| LoadChange {
-        broker: old.id,
-        replicas: [old.replica_count, new.replica_count],
-        leaders: [old.leader_count, new.leader_count],
-        received_bytes: received_bytes.get(&old.id).copied().unwrap_or(0),
-    }))
+    Vec::from_iter(
+        brokers_before
+            .iter()
+            .zip(brokers_after)
+            .map(|(old, new)| LoadChange {
+                broker: old.id,
+                replicas: [old.replica_count, new.replica_count],
+                leaders: [old.leader_count, new.leader_count],
+                received_bytes: received_bytes.get(&old.id).copied().unwrap_or(0),
+            }),
+    )
 }
 
 /// Checks that a drain of the broker `id` would move at least one of these partitions.
@@ -279,17 +295,22 @@ pub(super) fn check_drain(
     let mut placement = Placement::new(assignments.collect(), brokers);
     placement.drain();
 
-    let moves_any = placement
+    let has_any_move = placement
         .assignments
         .iter()
         .any(|assignment| assignment.is_changed);
     match partitions.first().zip(placement.assignments.first()) {
-        Some((first, assignment)) if !moves_any => {
+        Some((first_partition, assignment)) if !has_any_move => {
             let lacks_brokers = assignment.replicas.len() > usable_count(&placement);
-            let reason = failure_reason(*first, assignment, &placement.brokers, lacks_brokers);
-            let why = FAILURE_REASONS[reason];
-            let partition = PartitionName::of(first.topic, first.index);
-            Err(FailureKind::Invalid.with(format!("{partition} {why}.")))
+            let reason_index = failure_reason(
+                *first_partition,
+                assignment,
+                &placement.brokers,
+                lacks_brokers,
+            );
+            let reason = FAILURE_REASONS[reason_index];
+            let partition = PartitionName::of(first_partition.topic, first_partition.index);
+            Err(FailureKind::Invalid.with(format!("{partition} {reason}.")))
         }
         _ => Ok(()),
     }
@@ -304,7 +325,8 @@ fn usable_count(placement: &Placement) -> usize {
         .count()
 }
 
-/// The assignment of a partition before the plan. A running reassignment counts as complete.
+/// The assignment of a partition before the plan. For a partition that is being reassigned, this is
+/// the target of that reassignment.
 fn present_assignment(
     partition: FoundPartition<'_>,
     ids: &BrokerIds,
@@ -312,12 +334,16 @@ fn present_assignment(
     goal: Goal<'_>,
 ) -> Assignment {
     let state = partition.state;
-    let removing = state.removing();
-    let kept = state.replicas().iter().filter(|id| !removing.contains(id));
-    let replicas: SmallVec<_> = kept.filter_map(|id| ids.get_index_of(id)).collect();
+    let removing_ids = state.removing();
+    let kept_ids = state
+        .replicas()
+        .iter()
+        .filter(|id| !removing_ids.contains(id));
+    let replicas: SmallVec<_> = kept_ids.filter_map(|id| ids.get_index_of(id)).collect();
 
-    // No reassignment may name an excluded broker. That blocks the partition, unless a lower
-    // replication factor drops that replica.
+    // A reassignment must not include a broker that is down or cordoned. So a partition with a
+    // replica on such a broker cannot change, unless the broker is being drained or a lower
+    // replication factor may drop that replica.
     let is_blocked = !matches!(goal, Goal::ReplicationFactor(_))
         && replicas
             .iter()
@@ -350,22 +376,23 @@ fn broker_ids<'a>(
     ids
 }
 
-/// Describes the brokers `ids` for a plan, without their load. Fails if one of the `leaving`
-/// brokers does not exist, or if only some brokers have a rack.
+/// Creates a [`PlannedBroker`] for each of `ids`, with replica and leader counts of 0. Fails if one
+/// of `leaving_ids` does not exist, or if only some brokers have a rack.
 fn planned_brokers(
     image: &Image,
     ids: &BrokerIds,
-    leaving: &[i32],
+    leaving_ids: &[i32],
     request: Request<'_>,
 ) -> Result<Vec<PlannedBroker>, Failure> {
-    if let Some(id) = leaving.iter().find(|id| !ids.contains(*id)) {
+    if let Some(id) = leaving_ids.iter().find(|id| !ids.contains(*id)) {
         return Err(FailureKind::Invalid.with(format!(
             "Broker {id} is not registered and has no replicas."
         )));
     }
 
-    // If all registered brokers are in one rack, ignore it. An unregistered broker would otherwise
-    // count as a second rack, which no move could keep.
+    // Ignore racks if all registered brokers are in the same rack. Otherwise an unregistered
+    // broker, whose rack is unknown, would count as a second rack, and moving its replicas would
+    // seem to lose that rack.
     let known_racks = BTreeSet::from_iter(image.brokers().values().map(|broker| &broker.rack));
     let uses_racks = !request.ignores_racks && known_racks.len() > 1;
     let rack_of = |id: i32| {
@@ -379,7 +406,7 @@ fn planned_brokers(
 
     let brokers = ids.iter().map(|&id| {
         let registration = image.broker(NodeId(id));
-        let is_leaving = leaving.contains(&id);
+        let is_leaving = leaving_ids.contains(&id);
         let is_assignable = registration
             .is_some_and(|broker| broker.is_active() && broker.has_uncordoned_dir())
             && !request.silent_brokers.contains(&id);
@@ -403,19 +430,20 @@ fn planned_brokers(
     Ok(brokers)
 }
 
-/// A sentence such as "2 partitions (a-0, a-1) will have fewer replicas.", or `None` for an empty
-/// list.
-fn partitions_sentence(listed: &PartitionList, predicate: &str) -> Option<String> {
-    let names = listed.examples();
-    (listed.count > 0).then(|| {
+/// Formats a message such as "2 partitions (a-0, a-1) will have fewer replicas.", in which
+/// `statement` follows the parentheses. `None` if `partitions` is empty.
+fn partitions_sentence(partitions: &PartitionList, statement: &str) -> Option<String> {
+    let names = partitions.examples();
+    (partitions.count > 0).then(|| {
         format!(
-            "{} ({names}) {predicate}.",
-            count(listed.count, "partition")
+            "{} ({names}) {statement}.",
+            count(partitions.count, "partition")
         )
     })
 }
 
-/// Why a partition does not reach the goal, in the order in which [`failure_reason`] tests it.
+/// The possible reasons why a partition does not reach the plan's goal, in the order in which
+/// [`failure_reason`] tests them.
 const FAILURE_REASONS: [&str; 5] = [
     "cannot be reassigned without a leader",
     "cannot be changed until the current reassignment ends",
@@ -426,8 +454,8 @@ const FAILURE_REASONS: [&str; 5] = [
      all partitions, so the failure of one rack can take more replicas offline",
 ];
 
-/// The index in [`FAILURE_REASONS`] of the first reason that applies to a partition. If no other
-/// one applies, the racks are the reason.
+/// The index in [`FAILURE_REASONS`] of the first reason that applies to a partition. The last
+/// reason, rack awareness, is assumed if no other applies.
 fn failure_reason(
     partition: FoundPartition<'_>,
     assignment: &Assignment,
@@ -450,7 +478,7 @@ fn failure_reason(
         .unwrap_or(conditions.len())
 }
 
-/// One sentence for each reason why partitions stay on a leaving broker, or do not get the
+/// Builds one message for each reason why partitions stay on a drained broker, or do not get the
 /// requested replication factor.
 fn failures(
     partitions: &[FoundPartition<'_>],
@@ -458,8 +486,8 @@ fn failures(
     goal: Goal<'_>,
 ) -> Vec<String> {
     let brokers = &placement.brokers;
-    let usable = usable_count(placement);
-    let mut by_reason = <[PartitionList; 5]>::default();
+    let usable_broker_count = usable_count(placement);
+    let mut partitions_by_reason = <[PartitionList; 5]>::default();
     for (partition, assignment) in partitions.iter().zip(&placement.assignments) {
         let replicas = &assignment.replicas;
         let wanted_count = match goal {
@@ -468,14 +496,19 @@ fn failures(
         };
         let has_leaving_broker = replicas.iter().any(|broker| brokers[*broker].is_leaving);
         if has_leaving_broker || replicas.len() != wanted_count {
-            let reason = failure_reason(*partition, assignment, brokers, wanted_count > usable);
-            by_reason[reason].add(LISTED_MAX, *partition);
+            let reason_index = failure_reason(
+                *partition,
+                assignment,
+                brokers,
+                wanted_count > usable_broker_count,
+            );
+            partitions_by_reason[reason_index].add(LISTED_MAX, *partition);
         }
     }
 
-    by_reason
+    partitions_by_reason
         .iter()
         .zip(FAILURE_REASONS)
-        .filter_map(|(listed, reason)| partitions_sentence(listed, reason))
+        .filter_map(|(partition_list, reason)| partitions_sentence(partition_list, reason))
         .collect()
 }

@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 use kraftd_core::types::SplitMix;
 use smallvec::SmallVec;
 
-/// The search for a partition to move prefers one that the plan has not changed yet. After this
-/// many changed candidates, it takes the last of them.
+/// When choosing a partition to move, a balance prefers a partition that the plan has not changed
+/// yet. After finding this many candidates that are all changed, it takes the last candidate.
 const CHANGED_CANDIDATES_MAX: usize = 32;
 
 /// A broker, with the load that the plan has given it so far.
@@ -22,9 +22,10 @@ pub(super) struct PlannedBroker {
     pub(super) rack: usize,
     /// Whether the plan drains this broker.
     pub(super) is_leaving: bool,
-    /// Whether a reassignment may name this broker: it is active and not cordoned.
+    /// Whether a reassignment may include this broker: it is active and not cordoned.
     pub(super) is_assignable: bool,
-    /// Whether the broker may get more replicas and leaders: it is assignable and not leaving.
+    /// Whether the broker may get more replicas and leaders: it is active, not cordoned, and not
+    /// being drained.
     pub(super) is_usable: bool,
     pub(super) replica_count: usize,
     /// The number of partitions whose preferred leader (the first replica) is on this broker.
@@ -40,7 +41,8 @@ impl PlannedBroker {
         self.received_bytes.saturating_add(assignment.replica_bytes) <= self.spare_bytes
     }
 
-    /// Counts one replica more if `delta` is 1, or one fewer if it is -1.
+    /// Adds `delta` (1 or -1) to the broker's replica count, and for a preferred leader also to its
+    /// leader count.
     fn adjust_counts(&mut self, delta: isize, is_preferred_leader: bool) {
         self.replica_count = self.replica_count.saturating_add_signed(delta);
         self.leader_count = self
@@ -48,24 +50,24 @@ impl PlannedBroker {
             .saturating_add_signed(delta * isize::from(is_preferred_leader));
     }
 
-    /// Whether the broker takes no part in the plan: no reassignment may name it, and it is not
-    /// being drained.
+    /// Whether the plan ignores this broker: it is down or cordoned, and is not being drained.
     pub(super) const fn is_excluded(&self) -> bool {
         !self.is_assignable && !self.is_leaving
     }
 }
 
-/// The replica assignment of one partition, as far as the plan has changed it.
+/// The replica assignment of one partition, including the plan's changes so far.
 pub(super) struct Assignment {
     pub(super) replicas: SmallVec<[usize; 4]>,
     /// The size of one replica of the partition, or 0 if it is unknown.
     pub(super) replica_bytes: i64,
-    /// The brokers that have the partition's messages before the plan. Empty if its size is
+    /// The brokers that have the partition's data before the plan. Empty if the partition's size is
     /// unknown.
     pub(super) brokers_with_data: SmallVec<[usize; 4]>,
-    /// Whether this is the first partition of its topic. The others follow it directly.
+    /// Whether this is the first partition of its topic. The topic's other partitions follow
+    /// directly in [`Placement::assignments`].
     pub(super) begins_topic: bool,
-    /// Whether the plan must leave the partition alone. Its replicas still count as load.
+    /// Whether the plan must not change this partition. Its replicas still count as broker load.
     pub(super) is_fixed: bool,
     pub(super) is_changed: bool,
 }
@@ -92,20 +94,22 @@ impl ReplicaMove {
 pub(super) struct Placement {
     pub(super) assignments: Vec<Assignment>,
     pub(super) brokers: Vec<PlannedBroker>,
-    /// The usable brokers as pairs of replica count and broker, so the emptiest one comes first.
+    /// The brokers that may get replicas, as pairs of replica count and broker index. The broker
+    /// with the fewest replicas comes first.
     by_load: BTreeSet<(usize, usize)>,
 }
 
-/// The partitions of which one broker can give its replica away during a balance.
+/// The partitions that a balance may move away from one broker, and the state of the search among
+/// them.
 #[derive(Clone, Default)]
 struct MovablePartitions {
-    /// The partitions are shuffled, so that a new broker gets a part of each topic, and not all of
-    /// the first topics.
+    /// The partition indexes, shuffled so that a new broker gets some partitions of each topic
+    /// instead of all partitions of the first topics.
     partitions: Vec<usize>,
     /// The position in `partitions` at which the next search starts.
     cursor: usize,
-    /// Whether a move to another rack is worth a search. It is not while each of the partitions has
-    /// exactly one replica in each rack.
+    /// Whether any of the partitions might move to another rack. None can if each has exactly one
+    /// replica in every rack, so that search is then skipped.
     may_change_rack: bool,
     /// The racks to which, in this pass, none of the partitions can move.
     rejected_racks: BTreeSet<usize>,
@@ -113,7 +117,7 @@ struct MovablePartitions {
     rejected_brokers: BTreeSet<usize>,
 }
 
-/// The partitions that may get another preferred leader.
+/// Selects which partitions may get another preferred leader.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ReorderScope {
     /// Only the partitions that the plan reassigns anyway.
@@ -138,8 +142,9 @@ impl Placement {
         }
     }
 
-    /// Whether the move leaves the partition spread over racks at least as well as before: the new
-    /// rack has no more of the other replicas than the old rack.
+    /// Whether the move leaves the partition spread over racks at least as well as before. That is
+    /// the case if the target's rack has no more of the partition's other replicas than the
+    /// source's rack.
     pub(super) fn keeps_rack_spread(
         &self,
         ReplicaMove {
@@ -180,13 +185,14 @@ impl Placement {
 
         for (index, delta) in [(from, -1), (to, 1)] {
             let broker = &mut self.brokers[index];
-            let was_listed = self.by_load.remove(&(broker.replica_count, index));
+            let is_usable = self.by_load.remove(&(broker.replica_count, index));
             broker.adjust_counts(delta, is_preferred_leader);
-            if was_listed {
+            if is_usable {
                 self.by_load.insert((broker.replica_count, index));
             }
 
-            // An old replica stays on disk until its copy is complete, so moving it frees no space.
+            // Only a replica that is new to the broker changes its disk usage. An original replica
+            // stays on disk until the reassignment finishes, so moving it away frees no space.
             if !assignment.brokers_with_data.contains(&index) {
                 let bytes = assignment.replica_bytes * delta as i64;
                 broker.received_bytes = broker.received_bytes.saturating_add(bytes);
@@ -204,46 +210,49 @@ impl Placement {
         let brokers = &mut self.brokers;
         let mut partition = 0;
         for topic in self.assignments.chunk_by_mut(|_, next| !next.begins_topic) {
-            // The replicas of this topic on each broker.
+            // Count the replicas of this topic on each broker.
             let mut topic_counts = vec![0_usize; brokers.len()];
             for &broker in topic.iter().flat_map(|assignment| &assignment.replicas) {
                 topic_counts[broker] += 1;
             }
 
             for assignment in topic {
-                let priority = |id| keep_priority(partition, id);
-                let resized =
-                    resized_replicas(assignment, factor, brokers, &topic_counts, priority);
+                let priority_of = |id| keep_priority(partition, id);
+                let new_replicas =
+                    resized_replicas(assignment, factor, brokers, &topic_counts, priority_of);
                 partition += 1;
 
                 // Kafka would refuse an assignment with a broker that is down.
-                let is_valid = resized.len() == factor
-                    && resized.iter().all(|broker| brokers[*broker].is_assignable);
-                if assignment.is_fixed || !is_valid || resized == assignment.replicas {
+                let is_valid = new_replicas.len() == factor
+                    && new_replicas
+                        .iter()
+                        .all(|broker| brokers[*broker].is_assignable);
+                if assignment.is_fixed || !is_valid || new_replicas == assignment.replicas {
                     continue;
                 }
 
-                for (replicas, delta) in [(&assignment.replicas, -1), (&resized, 1)] {
+                for (replicas, delta) in [(&assignment.replicas, -1), (&new_replicas, 1)] {
                     for (position, &broker) in replicas.iter().enumerate() {
                         topic_counts[broker] = topic_counts[broker].saturating_add_signed(delta);
                         brokers[broker].adjust_counts(delta, position == 0);
                     }
                 }
-                for &added in resized
+                for &added_broker in new_replicas
                     .iter()
                     .filter(|broker| !assignment.replicas.contains(broker))
                 {
-                    let received = &mut brokers[added].received_bytes;
-                    *received = received.saturating_add(assignment.replica_bytes);
+                    let broker_bytes = &mut brokers[added_broker].received_bytes;
+                    *broker_bytes = broker_bytes.saturating_add(assignment.replica_bytes);
                 }
-                assignment.replicas = resized;
+                assignment.replicas = new_replicas;
                 assignment.is_changed = true;
             }
         }
         self.by_load = usable_by_load(brokers);
     }
 
-    /// Moves each replica on a leaving broker to the possible target with the fewest replicas.
+    /// Moves each replica off the brokers being drained, to the eligible broker with the fewest
+    /// replicas.
     pub(super) fn drain(&mut self) {
         let is_affected = |partition: &usize| {
             let mut replicas = self.assignments[*partition].replicas.iter();
@@ -251,32 +260,34 @@ impl Placement {
         };
         let mut partitions = Vec::from_iter((0..self.assignments.len()).filter(is_affected));
 
-        // Without the shuffle, the first topics would all go to the emptiest broker. The largest
-        // partitions go first, while there is most space.
+        // Shuffle the partitions, or the first topics would all go to the emptiest broker. Then
+        // place the largest partitions first, while the brokers have the most free space.
         SplitMix::new(1).shuffle(&mut partitions);
         partitions.sort_by_key(|partition| Reverse(self.assignments[*partition].replica_bytes));
 
         for partition in partitions {
-            let original = self.assignments[partition].replicas.clone();
-            let mut applied = Vec::new();
+            let original_replicas = self.assignments[partition].replicas.clone();
+            let mut applied_moves = Vec::new();
 
-            // One move can free a rack for another.
-            while let Some(next) = self.next_drain_move(partition) {
-                self.move_replica(next);
-                applied.push(next);
+            // Repeat until no move is left, because moving one replica out of a rack can allow
+            // another replica to move into that rack.
+            while let Some(replica_move) = self.next_drain_move(partition) {
+                self.move_replica(replica_move);
+                applied_moves.push(replica_move);
             }
-            for next in self
-                .remaining_drain_moves(partition, &original)
+            for replica_move in self
+                .remaining_drain_moves(partition, &original_replicas)
                 .unwrap_or_default()
             {
-                self.move_replica(next);
-                applied.push(next);
+                self.move_replica(replica_move);
+                applied_moves.push(replica_move);
             }
 
-            // Kafka would refuse an assignment that still has a broker that is down or cordoned.
+            // Undo the moves if the partition still has a replica on a broker that is down or
+            // cordoned, because Kafka would refuse that assignment.
             let mut replicas = self.assignments[partition].replicas.iter();
             if replicas.any(|broker| !self.brokers[*broker].is_assignable) {
-                for applied_move in applied {
+                for applied_move in applied_moves {
                     self.move_replica(applied_move.reversed());
                 }
                 self.assignments[partition].is_changed = false;
@@ -284,15 +295,16 @@ impl Placement {
         }
     }
 
-    /// The moves for the leaving replicas that [`Self::next_drain_move`] cannot place, if there are
-    /// such moves.
+    /// Finds moves for the replicas that [`Self::next_drain_move`] has left on brokers being
+    /// drained. Returns `None` unless all of them can move.
     ///
-    /// An earlier move may have improved the spread over racks. These moves may give up that gain,
-    /// as long as the result is no worse than the `original` assignment.
+    /// The rack rule is looser here. An earlier move may have improved the partition's spread over
+    /// racks, and these moves may undo that, as long as the spread is no worse than in
+    /// `original_replicas`.
     fn remaining_drain_moves(
         &self,
         partition: usize,
-        original: &[usize],
+        original_replicas: &[usize],
     ) -> Option<Vec<ReplicaMove>> {
         let assignment = &self.assignments[partition];
         let is_leaving = |broker: &usize| self.brokers[*broker].is_leaving;
@@ -311,16 +323,17 @@ impl Placement {
         // Each replica goes to the rack with the fewest replicas, if possible to a broker with
         // space.
         let replicas = assignment.replicas.iter().copied();
-        let mut drained = Vec::from_iter(replicas.clone().filter(|broker| !is_leaving(broker)));
+        let mut new_replicas =
+            Vec::from_iter(replicas.clone().filter(|broker| !is_leaving(broker)));
         let mut moves = Vec::new();
         for from in replicas.filter(is_leaving) {
-            let usable = self.by_load.iter().map(|(_, broker)| *broker);
-            let targets = usable.filter(|broker| !drained.contains(broker));
+            let usable_brokers = self.by_load.iter().map(|(_, broker)| *broker);
+            let targets = usable_brokers.filter(|broker| !new_replicas.contains(broker));
             let to = targets.min_by_key(|broker| {
                 let lacks_space = !self.brokers[*broker].has_space_for(assignment);
-                (count_in_rack_of(&drained, broker), lacks_space)
+                (count_in_rack_of(&new_replicas, broker), lacks_space)
             })?;
-            drained.push(to);
+            new_replicas.push(to);
             moves.push(ReplicaMove {
                 partition,
                 from,
@@ -330,19 +343,19 @@ impl Placement {
 
         let rack_count =
             |replicas: &[usize]| BTreeSet::from_iter(replicas.iter().map(rack_of)).len();
-        let most_in_one_rack = |replicas: &[usize]| {
+        let max_replicas_per_rack = |replicas: &[usize]| {
             replicas
                 .iter()
                 .map(|broker| count_in_rack_of(replicas, broker))
                 .max()
         };
-        let is_no_worse = rack_count(&drained) >= rack_count(original)
-            && most_in_one_rack(&drained) <= most_in_one_rack(original);
+        let is_no_worse = rack_count(&new_replicas) >= rack_count(original_replicas)
+            && max_replicas_per_rack(&new_replicas) <= max_replicas_per_rack(original_replicas);
         is_no_worse.then_some(moves)
     }
 
-    /// A move of one replica of the partition off a leaving broker that keeps the spread over
-    /// racks.
+    /// Finds a move of one of the partition's replicas off a broker being drained. The move must
+    /// not worsen the partition's spread over racks.
     fn next_drain_move(&self, partition: usize) -> Option<ReplicaMove> {
         let assignment = &self.assignments[partition];
         if assignment.is_fixed {
@@ -350,12 +363,12 @@ impl Placement {
         }
 
         let replicas = &assignment.replicas;
-        let mut leaving = replicas
+        let mut leaving_brokers = replicas
             .iter()
             .filter(|broker| self.brokers[**broker].is_leaving);
-        leaving.find_map(|&from| {
-            let usable = self.by_load.iter().map(|(_, broker)| *broker);
-            let targets = usable.filter(|&to| {
+        leaving_brokers.find_map(|&from| {
+            let usable_brokers = self.by_load.iter().map(|(_, broker)| *broker);
+            let targets = usable_brokers.filter(|&to| {
                 !replicas.contains(&to)
                     && self.keeps_rack_spread(ReplicaMove {
                         partition,
@@ -364,13 +377,14 @@ impl Placement {
                     })
             });
 
-            // If no target has enough space, the one that lacks least gets the replica.
+            // Choose the broker with the fewest replicas that has enough disk space. If none has
+            // enough, choose the broker with the most free space.
             let free_bytes =
                 |to: &usize| self.brokers[*to].spare_bytes - self.brokers[*to].received_bytes;
-            let emptiest_with_space = targets
+            let target_with_space = targets
                 .clone()
                 .find(|to| self.brokers[*to].has_space_for(assignment));
-            let to = emptiest_with_space.or_else(|| targets.max_by_key(free_bytes))?;
+            let to = target_with_space.or_else(|| targets.max_by_key(free_bytes))?;
             Some(ReplicaMove {
                 partition,
                 from,
@@ -382,7 +396,7 @@ impl Placement {
     /// Moves replicas from the fullest to the emptiest brokers, until no broker can give a replica
     /// to a broker that has at least two fewer.
     pub(super) fn balance(&mut self) {
-        let mut movable = vec![MovablePartitions::default(); self.brokers.len()];
+        let mut movable_by_broker = vec![MovablePartitions::default(); self.brokers.len()];
         let rack_count = self
             .brokers
             .iter()
@@ -401,47 +415,52 @@ impl Placement {
             };
             let has_one_per_rack = replicas.len() == rack_count && (0..rack_count).all(uses_rack);
             for &broker in replicas {
-                movable[broker].partitions.push(partition);
-                movable[broker].may_change_rack |= !has_one_per_rack;
+                movable_by_broker[broker].partitions.push(partition);
+                movable_by_broker[broker].may_change_rack |= !has_one_per_rack;
             }
         }
 
         let mut random = SplitMix::new(1);
-        for of_broker in &mut movable {
-            random.shuffle(&mut of_broker.partitions);
+        for broker_partitions in &mut movable_by_broker {
+            random.shuffle(&mut broker_partitions.partitions);
         }
-        while self.run_balance_pass(&mut movable) {}
+        while self.run_balance_pass(&mut movable_by_broker) {}
     }
 
-    /// Lets the fullest broker give one replica away, again and again, until each broker has once
-    /// found no move. Returns whether a replica has moved, which can make further moves possible.
-    fn run_balance_pass(&mut self, movable: &mut [MovablePartitions]) -> bool {
-        for of_broker in &mut *movable {
-            of_broker.rejected_racks.clear();
-            of_broker.rejected_brokers.clear();
+    /// Repeatedly moves one replica away from the broker with the most replicas. A broker for which
+    /// no move is found is skipped for the rest of the pass. Returns whether any replica has moved,
+    /// in which case another pass may find more moves.
+    fn run_balance_pass(&mut self, movable_by_broker: &mut [MovablePartitions]) -> bool {
+        for broker_partitions in &mut *movable_by_broker {
+            broker_partitions.rejected_racks.clear();
+            broker_partitions.rejected_brokers.clear();
         }
 
         let mut donors = self.by_load.clone();
         let mut has_moved = false;
         while let Some((donor_load, from)) = donors.pop_last() {
-            // With a difference of one, a move would only swap the two loads.
-            let emptier = self
+            // A target needs at least two replicas fewer. With a difference of one, a move would
+            // only swap the two brokers' counts.
+            let emptier_brokers = self
                 .by_load
                 .iter()
                 .take_while(|(load, _)| load + 2 <= donor_load);
-            let mut targets = emptier.map(|(_, broker)| *broker);
-            let Some(next) = targets.find_map(|to| self.take_movable(&mut movable[from], from, to))
+            let mut targets = emptier_brokers.map(|(_, broker)| *broker);
+            let Some(replica_move) =
+                targets.find_map(|to| self.take_movable(&mut movable_by_broker[from], from, to))
             else {
                 continue;
             };
 
-            let to = next.to;
-            movable[to].may_change_rack |= movable[from].may_change_rack;
-            movable[to].partitions.push(next.partition);
+            let to = replica_move.to;
+            movable_by_broker[to].may_change_rack |= movable_by_broker[from].may_change_rack;
+            movable_by_broker[to]
+                .partitions
+                .push(replica_move.partition);
 
-            // The donors are sorted by load, so both brokers need a new entry.
+            // `donors` is keyed by replica count, so re-insert both brokers with their new counts.
             let is_target_a_donor = donors.remove(&(self.brokers[to].replica_count, to));
-            self.move_replica(next);
+            self.move_replica(replica_move);
             donors.insert((donor_load - 1, from));
             if is_target_a_donor {
                 donors.insert((self.brokers[to].replica_count, to));
@@ -468,11 +487,13 @@ impl Placement {
             return None;
         }
 
-        let size = movable.partitions.len();
-        let mut is_rack_possible = false;
+        let partition_count = movable.partitions.len();
+        let mut is_target_rack_allowed = false;
         let mut candidate_count = 0;
-        let mut chosen = None;
-        for position in (0..size).map(|step| (movable.cursor + step) % size) {
+        let mut chosen_position = None;
+        for position in
+            (0..partition_count).map(|offset| (movable.cursor + offset) % partition_count)
+        {
             let partition = movable.partitions[position];
             if !self.keeps_rack_spread(ReplicaMove {
                 partition,
@@ -481,22 +502,23 @@ impl Placement {
             }) {
                 continue;
             }
-            is_rack_possible = true;
+            is_target_rack_allowed = true;
 
             let assignment = &self.assignments[partition];
             if assignment.replicas.contains(&to) || !self.brokers[to].has_space_for(assignment) {
                 continue;
             }
-            chosen = Some(position);
+            chosen_position = Some(position);
             candidate_count += 1;
             if !assignment.is_changed || candidate_count == CHANGED_CANDIDATES_MAX {
                 break;
             }
         }
 
-        // Remember a failure, so that this pass does not search all partitions for it again.
-        let Some(position) = chosen else {
-            if is_rack_possible {
+        // If no partition can move, remember the target broker or its whole rack, so that this pass
+        // does not repeat the search.
+        let Some(position) = chosen_position else {
+            if is_target_rack_allowed {
                 movable.rejected_brokers.insert(to);
             } else {
                 movable.rejected_racks.insert(target_rack);
@@ -517,10 +539,11 @@ impl Placement {
     /// replica on a broker with at least two fewer preferred leaders than the broker of its first
     /// replica.
     ///
-    /// The partitions that the plan changes anyway come first. The others are reordered only with
-    /// `may_change_any`.
+    /// The partitions that the plan reassigns anyway are reordered first. Other partitions are
+    /// reordered only if `may_change_any` is set.
     pub(super) fn even_leaders(&mut self, may_change_any: bool) {
-        // The swaps that also even out the leaders of their own topic come first.
+        // First make only the swaps that also even out the preferred leaders within their topic,
+        // and then any swap that helps.
         for must_help_topic in [true, false] {
             while self.swap_preferred_leaders(ReorderScope::Changed, must_help_topic) {}
             while may_change_any && self.swap_preferred_leaders(ReorderScope::All, must_help_topic)
@@ -530,15 +553,16 @@ impl Placement {
     }
 
     /// Makes one pass of [`Self::even_leaders`] over the partitions. Returns whether it has changed
-    /// one.
+    /// a preferred leader.
     fn swap_preferred_leaders(&mut self, scope: ReorderScope, must_help_topic: bool) -> bool {
         let brokers = &mut self.brokers;
         let is_in_scope =
             |assignment: &Assignment| scope == ReorderScope::All || assignment.is_changed;
         let mut has_changed = false;
 
-        // The preferred leaders of the current topic on each broker.
-        let mut topic_leaders = vec![0_usize; brokers.len()];
+        // For each broker, the number of the current topic's partitions of which it is the
+        // preferred leader.
+        let mut topic_leader_counts = vec![0_usize; brokers.len()];
         for topic in self.assignments.chunk_by_mut(|_, next| !next.begins_topic) {
             if !topic.iter().any(is_in_scope) {
                 continue;
@@ -547,7 +571,7 @@ impl Placement {
                 .iter()
                 .filter_map(|assignment| assignment.replicas.first())
             {
-                topic_leaders[leader] += 1;
+                topic_leader_counts[leader] += 1;
             }
 
             for assignment in topic.iter_mut() {
@@ -559,32 +583,33 @@ impl Placement {
                 };
 
                 let helps_topic =
-                    |broker: usize| topic_leaders[broker] + 2 <= topic_leaders[leader];
+                    |broker: usize| topic_leader_counts[broker] + 2 <= topic_leader_counts[leader];
                 let replicas = assignment.replicas.iter().copied().enumerate();
                 let candidates = replicas.filter(|&(_, broker)| {
                     brokers[broker].is_usable && (!must_help_topic || helps_topic(broker))
                 });
-                if let Some((position, best)) =
+                if let Some((position, new_leader)) =
                     candidates.min_by_key(|&(_, broker)| brokers[broker].leader_count)
                     && brokers[leader].is_usable
-                    && brokers[best].leader_count + 2 <= brokers[leader].leader_count
+                    && brokers[new_leader].leader_count + 2 <= brokers[leader].leader_count
                 {
                     assignment.replicas.swap(0, position);
                     assignment.is_changed = true;
                     brokers[leader].leader_count -= 1;
-                    brokers[best].leader_count += 1;
-                    topic_leaders[leader] -= 1;
-                    topic_leaders[best] += 1;
+                    brokers[new_leader].leader_count += 1;
+                    topic_leader_counts[leader] -= 1;
+                    topic_leader_counts[new_leader] += 1;
                     has_changed = true;
                 }
             }
 
-            // Only the leaders of this topic have a count, so only those need a reset.
+            // Reset the counts for the next topic. Only the preferred leaders of this topic have a
+            // count above 0.
             for &leader in topic
                 .iter()
                 .filter_map(|assignment| assignment.replicas.first())
             {
-                topic_leaders[leader] = 0;
+                topic_leader_counts[leader] = 0;
             }
         }
         has_changed
@@ -602,8 +627,9 @@ fn usable_by_load(brokers: &[PlannedBroker]) -> BTreeSet<(usize, usize)> {
         .collect()
 }
 
-/// The replicas of `assignment` after dropping or adding some to reach `factor`. The result is
-/// shorter if too few brokers are usable. `topic_counts` has the topic's replicas on each broker.
+/// Returns the replicas of `assignment` after dropping or adding some to reach the replication
+/// factor `factor`. The result has fewer replicas if too few brokers are usable. `topic_counts` has
+/// the topic's replica count on each broker.
 fn resized_replicas(
     assignment: &Assignment,
     factor: usize,
@@ -621,22 +647,25 @@ fn resized_replicas(
     let load_of = |broker: usize| (topic_counts[broker], brokers[broker].replica_count);
     let mut replicas = assignment.replicas.clone();
 
-    // Among replicas of equal priority, drop the one in the fullest rack, then on the fullest
-    // broker.
+    // Drop the replica with the lowest priority. Break ties by the rack with most of the
+    // partition's replicas, and then by the most loaded broker.
     while replicas.len() > factor {
-        let dropped = replicas.iter().copied().min_by_key(|&broker| {
-            let crowding = (count_in_rack_of(&replicas, broker), load_of(broker));
-            (keep_priority(brokers[broker].id), Reverse(crowding))
+        let dropped_broker = replicas.iter().copied().min_by_key(|&broker| {
+            let rack_and_broker_load = (count_in_rack_of(&replicas, broker), load_of(broker));
+            (
+                keep_priority(brokers[broker].id),
+                Reverse(rack_and_broker_load),
+            )
         });
-        replicas.retain(|broker| Some(*broker) != dropped);
+        replicas.retain(|broker| Some(*broker) != dropped_broker);
     }
 
-    // A new replica goes to the emptiest rack, then to a broker with space, then to the emptiest
-    // one.
+    // Add a replica in the rack with the fewest of the partition's replicas. Within that rack,
+    // prefer a broker with enough disk space, and then the least loaded broker.
     while replicas.len() < factor {
         let targets = (0..brokers.len())
             .filter(|broker| brokers[*broker].is_usable && !replicas.contains(broker));
-        let best = targets.min_by_key(|&broker| {
+        let best_target = targets.min_by_key(|&broker| {
             let lacks_space = !brokers[broker].has_space_for(assignment);
             (
                 count_in_rack_of(&replicas, broker),
@@ -644,10 +673,10 @@ fn resized_replicas(
                 load_of(broker),
             )
         });
-        let Some(added) = best else {
+        let Some(added_broker) = best_target else {
             break;
         };
-        replicas.push(added);
+        replicas.push(added_broker);
     }
     replicas
 }

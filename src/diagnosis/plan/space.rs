@@ -1,4 +1,5 @@
-//! The sizes of the partitions, and the disk space that the brokers have for a plan.
+//! The partition sizes and the brokers' free disk space, which a reassignment plan takes into
+//! account.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,8 +14,8 @@ pub struct DiskSpace {
     sizes: BTreeMap<PartitionKey, i64>,
     /// The bytes that each broker can receive before `kraftd status` warns of its disk usage.
     spare_by_broker: BTreeMap<i32, i64>,
-    /// The brokers with log directories that seem to share a volume. That is a guess, because two
-    /// equal disks look the same.
+    /// The brokers with log directories that seem to share a volume. That is only a guess, because
+    /// two separate disks with the same size and usage look like one volume.
     with_shared_volume: BTreeSet<i32>,
 }
 
@@ -29,18 +30,19 @@ impl DiskSpace {
     ) {
         let directories =
             Vec::from_iter(directories.iter().filter(|directory| !directory.is_offline));
-        let mut least_spare = i64::MAX;
+        let mut least_spare_bytes = i64::MAX;
         for directory in &directories {
             // Directories on one volume divide its free space among them.
-            let on_same_volume = directories
+            let same_volume_directories = directories
                 .iter()
                 .filter(|other| other.shares_volume(directory));
-            let sharing_count = on_same_volume.count();
+            let sharing_count = same_volume_directories.count();
             if sharing_count > 1 {
                 self.with_shared_volume.insert(broker);
             }
-            let reserve = directory.total / 100 * (100 - warn_percent);
-            least_spare = least_spare.min((directory.free - reserve).max(0) / sharing_count as i64);
+            let reserved_bytes = directory.total / 100 * (100 - warn_percent);
+            least_spare_bytes = least_spare_bytes
+                .min((directory.free - reserved_bytes).max(0) / sharing_count as i64);
 
             for (name, replicas) in &directory.topics {
                 let Some(topic) = image.topic_by_name(name) else {
@@ -56,12 +58,16 @@ impl DiskSpace {
             }
         }
 
-        // A broker spreads new replicas over its directories by count, so the fullest one decides.
-        self.spare_by_broker
-            .insert(broker, least_spare.saturating_mul(directories.len() as i64));
+        // A broker spreads new replicas over its directories by count, and not by free space. So
+        // assume that each directory can take only as much as the fullest one.
+        self.spare_by_broker.insert(
+            broker,
+            least_spare_bytes.saturating_mul(directories.len() as i64),
+        );
     }
 
-    /// Whether the broker's spare space rests on the guess that its directories share a volume.
+    /// Whether [`Self::spare_bytes`] for this broker relies on the guess that some of its log
+    /// directories share a volume.
     pub fn assumes_shared_volume(&self, broker: i32) -> bool {
         self.with_shared_volume.contains(&broker)
     }

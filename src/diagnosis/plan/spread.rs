@@ -1,11 +1,12 @@
-//! Spreads each topic evenly over the brokers. Equal totals are not enough, because the topics
-//! differ in their traffic. It adds copies to the plan only where they even out the totals.
+//! Spreads the replicas of each topic evenly over the brokers. Equal replica totals per broker are
+//! not enough, because topics differ in their traffic. This step makes the plan copy more replicas
+//! only if that evens out the brokers' totals.
 //!
 //! The measure of unevenness is the sum of the squares of each topic's replica count on each
 //! broker. Two searches lower it:
 //!
-//! 1. *Exchanges.* Two brokers swap one replica each. One of the two is a *copy*: a replica
-//!    that the plan puts on a new broker. Either the other one is a copy too, or it is copied
+//! 1. *Exchanges.* Two brokers swap one replica each. The first replica is a *copy*: a replica
+//!    that the plan puts on a new broker. The second is either a copy too, or it is copied
 //!    instead of the first, which then stays on its original broker.
 //! 2. *Cycles.* Longer chains of moves are the negative cycles of a minimum-cost flow. A
 //!    plan without such a cycle is optimal. This search is slow, so it runs only for small plans.
@@ -21,28 +22,32 @@ use super::placement::{Placement, ReplicaMove};
 
 /// About this many exchanges are tried in one round.
 const TRIES_PER_ROUND: usize = 2_000_000;
-/// No round starts after this many tries. So a large plan ends before it is optimal.
+/// No further round of exchanges starts after this many tries in total, even if a large plan is not
+/// optimal yet.
 const TRIES_MAX: usize = 3 * TRIES_PER_ROUND;
-/// A plan with more partitions gets only one round, because most of its tries miss the CPU cache.
+/// A plan with more partitions than this gets only one round of exchanges. Its rounds are slow,
+/// because most tries miss the CPU cache.
 const PARTITIONS_FOR_MORE_ROUNDS_MAX: usize = 300_000;
 
 /// The search for cycles visits at most this many edges of its graph.
 const EDGE_VISITS_MAX: usize = 40_000_000;
 /// The search for cycles starts only if it can afford this many passes over all edges.
 const PASSES_MIN: usize = 40;
-/// The cost of uneven replica totals of the brokers. It outweighs all other costs.
+/// The weight of uneven replica totals of the brokers, in the cost that the search for cycles
+/// minimizes. It outweighs all other costs.
 const BROKER_TOTAL_COST: i64 = 1 << 36;
-/// The cost of copying one replica. It outweighs an uneven topic, whose weight is 1.
+/// The cost of copying one replica to a new broker. It outweighs the cost of an unevenly spread
+/// topic, whose weight is 1.
 const COPY_COST: i64 = 1 << 24;
 
 /// Returns the brokers that have a partition's replicas before the plan.
 pub(super) type OriginalReplicas<'a> = &'a dyn Fn(usize) -> SmallVec<[usize; 4]>;
 
-/// Spreads the topics of a placement that already reaches its goal.
+/// Spreads each topic evenly over the brokers, in a placement that already reaches the plan's goal.
 ///
-/// With `is_balance`, the plan may move other replicas than those that it has chosen so far.
-/// Otherwise only its copies get new targets, and a copy may also go to a broker with fewer
-/// replicas without an exchange.
+/// With `is_balance`, any replica may move. Otherwise only the replicas that the plan already puts
+/// on a new broker get another target. Such a replica may then also go to a broker with fewer
+/// replicas, without another replica moving in return.
 pub(super) fn even_topics(
     placement: &mut Placement,
     original_replicas: OriginalReplicas<'_>,
@@ -65,7 +70,8 @@ pub(super) fn even_topics(
         }
     }
 
-    // Each replica has an edge to each broker.
+    // Estimate the cost of the search for cycles. Its graph has an edge from each replica to each
+    // broker.
     let assignments = search.placement.assignments.iter();
     let replica_count: usize = assignments
         .map(|assignment| assignment.replicas.len())
@@ -82,15 +88,16 @@ pub(super) fn even_topics(
     }
 }
 
-/// Whether a broker has a replica before the plan, or gets it through the plan.
+/// Whether a replica is on its broker before the plan (`Original`), or the plan copies it there
+/// (`Copy`).
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ReplicaKind {
     Original,
     Copy,
 }
 
-/// The partitions of which one broker can give its replica away in an exchange. An entry stays
-/// after its replica has moved on, so each use must check it.
+/// The partitions whose replica on one broker may be swapped with a replica on another broker. A
+/// partition is not removed when its replica moves away, so check that the replica is still there.
 #[derive(Clone, Default)]
 struct Exchangeable {
     originals: Vec<u32>,
@@ -116,11 +123,12 @@ struct BellmanFord {
     has_changed: bool,
 }
 
-/// An edge that leads to a vertex of the graph.
+/// An edge of the graph. It is stored at its target vertex, so it names only its source.
 #[derive(Clone, Copy)]
 struct Edge {
     source: usize,
-    /// The move for which the edge stands. The other edges only account for changed counts.
+    /// The replica move that this edge represents. `None` for an edge that only carries the cost of
+    /// a changed replica count.
     replica_move: Option<ReplicaMove>,
 }
 
@@ -143,28 +151,29 @@ impl BellmanFord {
         }
     }
 
-    /// The moves on a cycle among the last edges, if there is one. Such a cycle has a negative
-    /// cost.
+    /// Looks for a cycle in `last_edges`, and returns the replica moves along it. Such a cycle has
+    /// a negative cost, so its moves improve the plan.
     fn moves_of_cycle(&self) -> Option<Vec<ReplicaMove>> {
         const UNVISITED: usize = usize::MAX;
         let predecessor = |vertex: &usize| self.last_edges[*vertex].map(|edge| edge.source);
 
-        // Walk backwards from each vertex, and mark the way with the vertex at which the walk
-        // began.
-        let mut visited_from = vec![UNVISITED; self.last_edges.len()];
-        let on_cycle = (0..visited_from.len()).find_map(|start| {
+        // Follow the predecessors from each vertex, and mark each vertex passed with the start of
+        // that walk.
+        let mut walk_start_by_vertex = vec![UNVISITED; self.last_edges.len()];
+        let cycle_vertex = (0..walk_start_by_vertex.len()).find_map(|start| {
             let mut vertex = start;
-            while visited_from[vertex] == UNVISITED {
-                visited_from[vertex] = start;
+            while walk_start_by_vertex[vertex] == UNVISITED {
+                walk_start_by_vertex[vertex] = start;
                 vertex = predecessor(&vertex)?;
             }
-            // The walk may have met an earlier walk instead of itself.
-            (visited_from[vertex] == start).then_some(vertex)
+            // The walk has reached a marked vertex. That is a cycle only if this same walk has
+            // marked it.
+            (walk_start_by_vertex[vertex] == start).then_some(vertex)
         })?;
 
-        let others = successors(predecessor(&on_cycle), predecessor)
-            .take_while(|vertex| *vertex != on_cycle);
-        let cycle = others.chain([on_cycle]);
+        let other_vertices = successors(predecessor(&cycle_vertex), predecessor)
+            .take_while(|vertex| *vertex != cycle_vertex);
+        let cycle = other_vertices.chain([cycle_vertex]);
         Some(
             cycle
                 .filter_map(|vertex| self.last_edges[vertex]?.replica_move)
@@ -177,13 +186,13 @@ impl BellmanFord {
 struct SpreadSearch<'a> {
     placement: &'a mut Placement,
     original_replicas: OriginalReplicas<'a>,
-    /// Whether the goal is a balance, in which any replica may move.
+    /// Whether the plan's goal is to balance the brokers, which allows any replica to move.
     is_balance: bool,
     /// For each partition, the index of its topic in `topic_counts`.
     topic_of_partition: Vec<u32>,
     /// For each topic, pairs of a broker and the topic's replica count on it, sorted by broker.
     topic_counts: Vec<Vec<(u32, i32)>>,
-    /// For each broker, the replicas that it can exchange.
+    /// For each broker, the replicas that it may swap with another broker.
     exchangeable: Vec<Exchangeable>,
     random: SplitMix,
     /// The number of moves and exchanges that all rounds have tried so far.
@@ -201,13 +210,14 @@ impl<'a> SpreadSearch<'a> {
         let mut exchangeable = vec![Exchangeable::default(); placement.brokers.len()];
 
         for topic in placement.assignments.chunk_by(|_, next| !next.begins_topic) {
-            // This list has a broker once for each of its replicas of the topic.
-            let mut brokers = Vec::new();
+            // Collect the broker of each of the topic's replicas, in order to count the replicas
+            // per broker.
+            let mut replica_brokers = Vec::new();
             for assignment in topic {
                 let partition = topic_of_partition.len();
-                let original = assignment.is_changed.then(|| original_replicas(partition));
+                let original_brokers = assignment.is_changed.then(|| original_replicas(partition));
                 for &broker in &assignment.replicas {
-                    let is_copy = original
+                    let is_copy = original_brokers
                         .as_ref()
                         .is_some_and(|replicas| !replicas.contains(&broker));
                     if is_copy {
@@ -215,20 +225,24 @@ impl<'a> SpreadSearch<'a> {
                     } else if is_balance && !assignment.is_fixed {
                         exchangeable[broker].originals.push(partition as u32);
                     }
-                    brokers.push(broker as u32);
+                    replica_brokers.push(broker as u32);
                 }
                 topic_of_partition.push(topic_counts.len() as u32);
             }
 
-            brokers.sort_unstable();
-            let runs = brokers.chunk_by(|broker, next| broker == next);
-            topic_counts.push(runs.map(|run| (run[0], run.len() as i32)).collect());
+            replica_brokers.sort_unstable();
+            let groups_by_broker = replica_brokers.chunk_by(|broker, next| broker == next);
+            topic_counts.push(
+                groups_by_broker
+                    .map(|group| (group[0], group.len() as i32))
+                    .collect(),
+            );
         }
 
         let mut random = SplitMix::new(1);
-        for of_broker in &mut exchangeable {
-            random.shuffle(&mut of_broker.originals);
-            random.shuffle(&mut of_broker.copies);
+        for broker_replicas in &mut exchangeable {
+            random.shuffle(&mut broker_replicas.originals);
+            random.shuffle(&mut broker_replicas.copies);
         }
         Self {
             placement,
@@ -253,7 +267,8 @@ impl<'a> SpreadSearch<'a> {
         position.map_or(0, |position| counts[position].1)
     }
 
-    /// How much a move evens out its topic: half of what it takes from the sum of the squares.
+    /// How much a move evens out its topic: half of the decrease in the sum of the squares of the
+    /// topic's replica counts per broker. It is negative if the move makes the topic less even.
     fn gain(
         &self,
         ReplicaMove {
@@ -276,7 +291,7 @@ impl<'a> SpreadSearch<'a> {
             && self.placement.keeps_rack_spread(replica_move)
     }
 
-    /// Applies a move to the placement, and updates the counts and lists of the search.
+    /// Applies a move to the placement, and updates `topic_counts` and `exchangeable` to match.
     fn apply(&mut self, replica_move: ReplicaMove) {
         let ReplicaMove {
             partition,
@@ -301,8 +316,9 @@ impl<'a> SpreadSearch<'a> {
         }
     }
 
-    /// Finds moves that together improve the plan. Each pass over the edges takes one from
-    /// `passes_left`. Returns `None` if the plan is optimal, or if no pass is left.
+    /// Finds a cycle of moves that together improve the plan. Each pass over the graph's edges
+    /// decrements `passes_left`. Returns `None` if the plan is optimal, or if `passes_left` runs
+    /// out.
     fn find_improving_cycle(&self, passes_left: &mut usize) -> Option<Vec<ReplicaMove>> {
         // The graph has a vertex for each topic on each broker, one for each broker, and one for
         // the whole cluster.
@@ -321,39 +337,52 @@ impl<'a> SpreadSearch<'a> {
             paths.has_changed = false;
             *passes_left = passes_left.checked_sub(1)?;
 
-            // These edges change a count n. Its square changes by 1 + 2n with one replica more, and
-            // by 1 - 2n with one fewer.
-            for (broker, planned) in self.placement.brokers.iter().enumerate() {
+            // Relax the edges that add or remove one replica of a broker or topic. A replica count
+            // n costs n squared, so adding a replica costs 1 + 2n, and removing one costs 1 - 2n.
+            for (broker, planned_broker) in self.placement.brokers.iter().enumerate() {
                 let vertex = broker_vertex(broker);
-                let total = planned.replica_count as i64;
+                let broker_replica_count = planned_broker.replica_count as i64;
                 paths.relax(
                     vertex,
                     cluster_vertex,
-                    BROKER_TOTAL_COST * (1 + 2 * total),
+                    BROKER_TOTAL_COST * (1 + 2 * broker_replica_count),
                     None,
                 );
                 paths.relax(
                     cluster_vertex,
                     vertex,
-                    BROKER_TOTAL_COST * (1 - 2 * total),
+                    BROKER_TOTAL_COST * (1 - 2 * broker_replica_count),
                     None,
                 );
                 for topic in 0..topic_count {
-                    let count = i64::from(self.replica_count(topic, broker));
-                    paths.relax(topic_vertex(topic, broker), vertex, 1 + 2 * count, None);
-                    paths.relax(vertex, topic_vertex(topic, broker), 1 - 2 * count, None);
+                    let topic_replica_count = i64::from(self.replica_count(topic, broker));
+                    paths.relax(
+                        topic_vertex(topic, broker),
+                        vertex,
+                        1 + 2 * topic_replica_count,
+                        None,
+                    );
+                    paths.relax(
+                        vertex,
+                        topic_vertex(topic, broker),
+                        1 - 2 * topic_replica_count,
+                        None,
+                    );
                 }
             }
 
-            // These edges move a replica. A move back to an original broker saves a copy.
+            // Relax the edges that move a replica to another broker. Moving it back to a broker
+            // that had it before the plan has a negative cost, because no data needs copying.
             for (partition, assignment) in self.placement.assignments.iter().enumerate() {
                 if assignment.is_fixed {
                     continue;
                 }
-                let original = (self.original_replicas)(partition);
+                let original_brokers = (self.original_replicas)(partition);
                 let topic = self.topic_of(partition);
-                let copy_cost = |broker: usize| COPY_COST * i64::from(!original.contains(&broker));
-                let may_move = |broker: &&usize| self.is_balance || !original.contains(broker);
+                let copy_cost =
+                    |broker: usize| COPY_COST * i64::from(!original_brokers.contains(&broker));
+                let may_move =
+                    |broker: &&usize| self.is_balance || !original_brokers.contains(broker);
                 for &from in assignment.replicas.iter().filter(may_move) {
                     for to in 0..broker_count {
                         let replica_move = ReplicaMove {
@@ -377,30 +406,32 @@ impl<'a> SpreadSearch<'a> {
         None
     }
 
-    /// Applies all moves and returns `true`, or applies none. Moves that are each possible can fail
-    /// together: two moves of one partition can worsen its spread over racks.
+    /// Applies all moves and returns `true`, or applies none and returns `false`. Moves that are
+    /// each allowed can conflict: for example, two moves of one partition can together worsen its
+    /// spread over racks.
     fn apply_all_or_none(&mut self, moves: &[ReplicaMove]) -> bool {
-        let Some((&first, rest)) = moves.split_first() else {
+        let Some((&first_move, other_moves)) = moves.split_first() else {
             return true;
         };
-        if !self.is_possible(first) {
+        if !self.is_possible(first_move) {
             return false;
         }
 
-        self.apply(first);
-        let is_rest_applied = self.apply_all_or_none(rest);
+        self.apply(first_move);
+        let is_rest_applied = self.apply_all_or_none(other_moves);
         if !is_rest_applied {
-            self.apply(first.reversed());
+            self.apply(first_move.reversed());
         }
         is_rest_applied
     }
 
-    /// Looks for an exchange for each copy in the plan. Returns whether it has improved the plan.
+    /// Tries to find a better broker for each replica that the plan puts on a new broker. Returns
+    /// whether that has improved the plan.
     fn run_exchange_round(&mut self) -> bool {
         let mut copies = Vec::new();
-        for (broker, of_broker) in self.exchangeable.iter().enumerate() {
+        for (broker, broker_replicas) in self.exchangeable.iter().enumerate() {
             copies.extend(
-                of_broker
+                broker_replicas
                     .copies
                     .iter()
                     .map(|partition| (*partition as usize, broker)),
@@ -415,41 +446,42 @@ impl<'a> SpreadSearch<'a> {
         has_improved
     }
 
-    /// Looks for a better broker for the copy of `partition` on the broker `from`, with about
-    /// `try_budget` tries. Returns whether it has moved the copy.
+    /// Looks for a better broker for the replica of `partition` that the plan copies to the broker
+    /// `from`. Makes about `try_budget` tries. Returns whether it has moved the replica.
     fn improve_copy(&mut self, partition: usize, from: usize, try_budget: usize) -> bool {
         let broker_count = self.placement.brokers.len();
         let first_target = self.random.below(broker_count as u64) as usize;
 
-        // Exchange it with a copy on another broker. That can even out its topic only if the
-        // present broker has further replicas of the topic.
+        // First try to swap the replica with a replica that the plan copies to another broker. That
+        // can even out the topic only if `from` has more than one replica of it.
         if self.replica_count(self.topic_of(partition), from) > 1 {
-            let tries_end = self.tries + try_budget;
-            for to in (0..broker_count).map(|step| (first_target + step) % broker_count) {
+            let tries_limit = self.tries + try_budget;
+            for to in (0..broker_count).map(|offset| (first_target + offset) % broker_count) {
                 let replica_move = ReplicaMove {
                     partition,
                     from,
                     to,
                 };
-                if self.tries < tries_end
-                    && self.try_exchange(replica_move, ReplicaKind::Copy, tries_end)
+                if self.tries < tries_limit
+                    && self.try_exchange(replica_move, ReplicaKind::Copy, tries_limit)
                 {
                     return true;
                 }
             }
         }
 
-        // Or return it to an original broker, which gives away another replica instead. Each of
-        // those brokers gets some tries, even if the budget is spent.
+        // Then try to leave the replica on a broker that had it before the plan, and to move
+        // another replica of that broker to `from` instead. Each such broker gets some tries, even
+        // if the budget is spent.
         if self.is_balance {
             for to in (self.original_replicas)(partition) {
-                let tries_end = self.tries + try_budget / 2;
+                let tries_limit = self.tries + try_budget / 2;
                 let replica_move = ReplicaMove {
                     partition,
                     from,
                     to,
                 };
-                if self.try_exchange(replica_move, ReplicaKind::Original, tries_end) {
+                if self.try_exchange(replica_move, ReplicaKind::Original, tries_limit) {
                     return true;
                 }
             }
@@ -457,13 +489,14 @@ impl<'a> SpreadSearch<'a> {
         false
     }
 
-    /// Tries a move, alone or in exchange for a replica of `partner_kind` on its target. Gives up
-    /// when the count of tries reaches `tries_end`. Returns whether it has applied the move.
+    /// Tries to apply `replica_move`, alone or together with the opposite move of a replica of
+    /// `partner_kind` on the target broker. Gives up when `self.tries` reaches `tries_limit`.
+    /// Returns whether it has applied the move.
     fn try_exchange(
         &mut self,
         replica_move: ReplicaMove,
         partner_kind: ReplicaKind,
-        tries_end: usize,
+        tries_limit: usize,
     ) -> bool {
         let ReplicaMove {
             partition,
@@ -476,21 +509,23 @@ impl<'a> SpreadSearch<'a> {
             return false;
         }
 
-        // Outside a balance, a move to an emptier broker needs nothing in return.
+        // Unless the goal is to balance, a replica may move to a broker with fewer replicas without
+        // another replica moving back.
         let brokers = &self.placement.brokers;
         if !self.is_balance && brokers[to].replica_count < brokers[from].replica_count {
             self.apply(replica_move);
             return true;
         }
 
-        // A partner of the same topic would leave all counts as they are.
+        // Look for a replica on the target broker to move in the opposite direction. It must belong
+        // to another topic, or the swap would change no replica count.
         let partner_count = self.exchangeable[to].of_kind(partner_kind).len();
         let first_partner = self.random.below(partner_count.max(1) as u64) as usize;
-        for step in 0..partner_count.min(1 + tries_end.saturating_sub(self.tries)) {
+        for offset in 0..partner_count.min(1 + tries_limit.saturating_sub(self.tries)) {
             self.tries += 1;
             let partners = self.exchangeable[to].of_kind(partner_kind);
             let return_move = ReplicaMove {
-                partition: partners[(first_partner + step) % partner_count] as usize,
+                partition: partners[(first_partner + offset) % partner_count] as usize,
                 from: to,
                 to: from,
             };

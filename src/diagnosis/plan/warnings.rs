@@ -1,4 +1,5 @@
-//! What an operator must know before executing a plan. The warnings never change the plan.
+//! The warnings that an operator must read before executing a reassignment plan. They never change
+//! the plan.
 
 use std::collections::BTreeMap;
 
@@ -21,45 +22,49 @@ pub(super) fn collect(
     request: Request<'_>,
     space: &DiskSpace,
     placement: &Placement,
-    moves: &[Reassignment<'_>],
+    reassignments: &[Reassignment<'_>],
     loads: &[LoadChange],
 ) -> Vec<String> {
     [
         drained_broker_warnings(image, request, placement),
-        min_isr_warnings(image, request, moves),
+        min_isr_warnings(image, request, reassignments),
         exclusion_warnings(placement),
-        rack_warnings(image, request, moves, &placement.brokers),
-        policy_warnings(SafeguardPolicy::resolve(image, request.quorum), moves),
-        disk_space_warnings(space, loads, moves),
+        rack_warnings(image, request, reassignments, &placement.brokers),
+        policy_warnings(
+            SafeguardPolicy::resolve(image, request.quorum),
+            reassignments,
+        ),
+        disk_space_warnings(space, loads, reassignments),
     ]
     .concat()
 }
 
-/// Warns of drained brokers that are down or cordoned, which affects a throttle and a rollback.
+/// Warns if a broker to be drained is down or cordoned. The plan then cannot be rolled back, and if
+/// the broker is down, it cannot be executed with a throttle.
 fn drained_broker_warnings(
     image: &Image,
     request: Request<'_>,
     placement: &Placement,
 ) -> Vec<String> {
     let brokers = placement.brokers.iter();
-    let unassignable = brokers.filter(|broker| broker.is_leaving && !broker.is_assignable);
-    let unassignable = Vec::from_iter(unassignable.map(|broker| broker.id));
-    let runs = |id: &i32| {
+    let unassignable_brokers = brokers.filter(|broker| broker.is_leaving && !broker.is_assignable);
+    let unassignable_ids = Vec::from_iter(unassignable_brokers.map(|broker| broker.id));
+    let is_unfenced = |id: &i32| {
         image
             .broker(NodeId(*id))
             .is_some_and(|broker| !broker.fenced)
     };
-    let is_down = |id: &&i32| !runs(id) || request.silent_brokers.contains(id);
+    let is_down = |id: &&i32| !is_unfenced(id) || request.silent_brokers.contains(id);
 
     let warnings = [
-        unassignable.iter().find(is_down).map(|id| {
+        unassignable_ids.iter().find(is_down).map(|id| {
             format!(
                 "Execute the plan without --throttle: kafka-reassign-partitions.sh would wait \
                      for broker {id}, which is down."
             )
         }),
-        (!unassignable.is_empty()).then(|| {
-            let who = brokers_have(&unassignable);
+        (!unassignable_ids.is_empty()).then(|| {
+            let who = brokers_have(&unassignable_ids);
             format!("{who} to be running and uncordoned before you can roll the plan back.")
         }),
     ];
@@ -70,86 +75,88 @@ fn drained_broker_warnings(
 fn min_isr_warnings(
     image: &Image,
     request: Request<'_>,
-    moves: &[Reassignment<'_>],
+    reassignments: &[Reassignment<'_>],
 ) -> Vec<String> {
-    let defaults = MinIsrDefaults::new(image, request.min_isr);
+    let min_isr_defaults = MinIsrDefaults::new(image, request.min_isr);
 
-    // The effective minimum is at most the number of replicas. So adding replicas can raise it
-    // before they are in sync.
-    let mut blocked = PartitionList::default();
-    let mut maybe_blocked = PartitionList::default();
-    for planned in moves
+    // A partition's effective min ISR is capped at its number of replicas. So adding replicas can
+    // raise the min ISR before the new replicas are in sync, which blocks writes.
+    let mut blocked_partitions = PartitionList::default();
+    let mut maybe_blocked_partitions = PartitionList::default();
+    for reassignment in reassignments
         .iter()
-        .filter(|planned| planned.new_replica_count() > 0)
+        .filter(|reassignment| reassignment.new_replica_count() > 0)
     {
-        let old = planned.partition.state;
-        let min_isr = defaults.of_topic(image, planned.partition.topic.name());
-        let needed_during = min_isr.needed_with(
-            old.leader(),
-            old.replicas().len() + planned.new_replica_count(),
+        let old_state = reassignment.partition.state;
+        let min_isr = min_isr_defaults.of_topic(image, reassignment.partition.topic.name());
+        let min_isr_during_move = min_isr.needed_with(
+            old_state.leader(),
+            old_state.replicas().len() + reassignment.new_replica_count(),
         );
-        if (min_isr.needed(old)..needed_during).contains(&old.isr().len()) {
-            blocked.add(LISTED_MAX, planned.partition);
-        } else if min_isr.known_on_leader(old.leader()).is_none() && old.replicas().len() < 3 {
-            maybe_blocked.add(LISTED_MAX, planned.partition);
+        if (min_isr.needed(old_state)..min_isr_during_move).contains(&old_state.isr().len()) {
+            blocked_partitions.add(LISTED_MAX, reassignment.partition);
+        } else if min_isr.known_on_leader(old_state.leader()).is_none()
+            && old_state.replicas().len() < 3
+        {
+            maybe_blocked_partitions.add(LISTED_MAX, reassignment.partition);
         }
     }
 
-    let mut shrunk = PartitionList::default();
-    let mut without_spare_replica = PartitionList::default();
-    for planned in moves {
-        let old = planned.partition.state;
-        let new_count = planned.replicas.len();
-        if new_count >= old.replicas().len() {
+    let mut shrunk_partitions = PartitionList::default();
+    let mut partitions_at_min_isr = PartitionList::default();
+    for reassignment in reassignments {
+        let old_state = reassignment.partition.state;
+        let new_count = reassignment.replicas.len();
+        if new_count >= old_state.replicas().len() {
             continue;
         }
-        shrunk.add(LISTED_MAX, planned.partition);
-        let min_isr = defaults.of_topic(image, planned.partition.topic.name());
-        if min_isr.needed_with(old.leader(), new_count) == new_count {
-            without_spare_replica.add(LISTED_MAX, planned.partition);
+        shrunk_partitions.add(LISTED_MAX, reassignment.partition);
+        let min_isr = min_isr_defaults.of_topic(image, reassignment.partition.topic.name());
+        if min_isr.needed_with(old_state.leader(), new_count) == new_count {
+            partitions_at_min_isr.add(LISTED_MAX, reassignment.partition);
         }
     }
 
     let warnings = [
         partitions_sentence(
-            &blocked,
+            &blocked_partitions,
             "will reject acks=all until a new replica is in sync",
         ),
         partitions_sentence(
-            &maybe_blocked,
+            &maybe_blocked_partitions,
             "may reject acks=all during the reassignment; pass the brokers' min.insync.replicas \
              with --min-isr",
         ),
-        partitions_sentence(&shrunk, "will have fewer replicas")
-            .map(|fact| format!("{fact} {FEWER_REPLICAS_COST}")),
+        partitions_sentence(&shrunk_partitions, "will have fewer replicas")
+            .map(|warning| format!("{warning} {FEWER_REPLICAS_COST}")),
         partitions_sentence(
-            &without_spare_replica,
+            &partitions_at_min_isr,
             "will have no more replicas than min ISR, so any broker restart stops their writes",
         ),
     ];
     warnings.into_iter().flatten().collect()
 }
 
-/// Names the brokers that take no part in the plan, and counts the partitions that it cannot
-/// change.
+/// Warns of the brokers that the plan ignores because they are unavailable, and of the number of
+/// partitions that it cannot change.
 fn exclusion_warnings(placement: &Placement) -> Vec<String> {
-    let excluded = placement
+    let excluded_brokers = placement
         .brokers
         .iter()
         .filter(|broker| broker.is_excluded());
-    let excluded = Vec::from_iter(excluded.map(|broker| broker.id));
+    let excluded_ids = Vec::from_iter(excluded_brokers.map(|broker| broker.id));
     let assignments = placement.assignments.iter();
-    let fixed_count = assignments.filter(|assignment| assignment.is_fixed).count();
+    let unchangeable_count = assignments.filter(|assignment| assignment.is_fixed).count();
 
     let warnings = [
-        (!excluded.is_empty()).then(|| {
-            let who = brokers_have(&excluded);
+        (!excluded_ids.is_empty()).then(|| {
+            let who = brokers_have(&excluded_ids);
             format!("{who} no part in the plan: down, cordoned or not registered.")
         }),
-        (fixed_count > 0).then(|| {
-            let total = count(fixed_count, "partition");
+        (unchangeable_count > 0).then(|| {
+            let partitions = count(unchangeable_count, "partition");
             format!(
-                "{total} cannot change: offline, being reassigned, or with a broker that is down \
+            "{partitions} cannot change: offline, being reassigned, or with a broker that is down \
                  or cordoned."
             )
         }),
@@ -161,16 +168,18 @@ fn exclusion_warnings(placement: &Placement) -> Vec<String> {
 fn rack_warnings(
     image: &Image,
     request: Request<'_>,
-    moves: &[Reassignment<'_>],
+    reassignments: &[Reassignment<'_>],
     brokers: &[PlannedBroker],
 ) -> Vec<String> {
-    let mut losing_rack = PartitionList::default();
-    for planned in moves {
-        let old = planned.partition.state.replicas();
-        // Without `--disable-rack-aware`, only a lower replication factor can cost a rack.
-        let may_lose_rack = request.ignores_racks || planned.replicas.len() < old.len();
-        if may_lose_rack && racks::uses_fewer_racks(image, old, &planned.replicas) {
-            losing_rack.add(LISTED_MAX, planned.partition);
+    let mut partitions_losing_rack = PartitionList::default();
+    for reassignment in reassignments {
+        let old_replicas = reassignment.partition.state.replicas();
+        // Without `--disable-rack-aware`, a partition can end up in fewer racks only if its
+        // replication factor is lowered.
+        let may_lose_rack =
+            request.ignores_racks || reassignment.replicas.len() < old_replicas.len();
+        if may_lose_rack && racks::uses_fewer_racks(image, old_replicas, &reassignment.replicas) {
+            partitions_losing_rack.add(LISTED_MAX, reassignment.partition);
         }
     }
 
@@ -180,25 +189,29 @@ fn rack_warnings(
     } else {
         "will use fewer racks; plan again when all replicas are in sync"
     };
-    let missing_racks = racks::missing_rack_warning(image, brokers);
-    partitions_sentence(&losing_rack, effect)
+    let missing_rack_warning = racks::missing_rack_warning(image, brokers);
+    partitions_sentence(&partitions_losing_rack, effect)
         .into_iter()
-        .chain(missing_racks)
+        .chain(missing_rack_warning)
         .collect()
 }
 
 /// Warns if the plan adds replicas to a demoted broker, or exceeds the limit of replicas on a
 /// broker.
-fn policy_warnings(policy: SafeguardPolicy<'_>, moves: &[Reassignment<'_>]) -> Vec<String> {
-    // Only the brokers that get new replicas have an entry.
+fn policy_warnings(policy: SafeguardPolicy<'_>, reassignments: &[Reassignment<'_>]) -> Vec<String> {
+    // Count the new replicas of each broker. Only brokers that get new replicas have an entry.
     let mut replica_counts = BTreeMap::<i32, usize>::new();
-    for planned in moves {
-        let old = planned.partition.state.replicas();
-        for id in planned.replicas.iter().filter(|id| !old.contains(id)) {
+    for reassignment in reassignments {
+        let old_replicas = reassignment.partition.state.replicas();
+        for id in reassignment
+            .replicas
+            .iter()
+            .filter(|id| !old_replicas.contains(id))
+        {
             *replica_counts.entry(*id).or_default() += 1;
         }
     }
-    let demoted = Vec::from_iter(
+    let demoted_ids = Vec::from_iter(
         policy
             .demoted()
             .ids()
@@ -206,9 +219,9 @@ fn policy_warnings(policy: SafeguardPolicy<'_>, moves: &[Reassignment<'_>]) -> V
     );
 
     // During the reassignments, a broker has its new replicas and still all of its old ones.
-    let mut over_limit = Vec::new();
-    let limit = policy.value(BROKER_PARTITIONS_MAX);
-    if let Some(limit) = limit.and_then(|text| text.parse::<usize>().ok()) {
+    let mut over_limit_ids = Vec::new();
+    let replica_limit = policy.value(BROKER_PARTITIONS_MAX);
+    if let Some(replica_limit) = replica_limit.and_then(|text| text.parse::<usize>().ok()) {
         for id in policy
             .image
             .partitions()
@@ -216,21 +229,23 @@ fn policy_warnings(policy: SafeguardPolicy<'_>, moves: &[Reassignment<'_>]) -> V
         {
             replica_counts.entry(*id).and_modify(|total| *total += 1);
         }
-        let too_full = replica_counts.iter().filter(|(_, total)| **total > limit);
-        over_limit.extend(too_full.map(|(id, _)| *id));
+        let over_limit_entries = replica_counts
+            .iter()
+            .filter(|(_, total)| **total > replica_limit);
+        over_limit_ids.extend(over_limit_entries.map(|(id, _)| *id));
     }
 
     let warnings = [
-        (!demoted.is_empty()).then(|| {
-            let who = brokers_have(&demoted);
+        (!demoted_ids.is_empty()).then(|| {
+            let who = brokers_have(&demoted_ids);
             format!("{who} been demoted, but the plan adds replicas there.")
         }),
-        (!over_limit.is_empty()).then(|| {
+        (!over_limit_ids.is_empty()).then(|| {
             format!(
                 "{} too many replicas for {BROKER_PARTITIONS_MAX} during this plan, so the \
                  controller may refuse reassignments. Raise the limit, or demote a broker that you \
                  drain.",
-                brokers_have(&over_limit)
+                brokers_have(&over_limit_ids)
             )
         }),
     ];
@@ -241,15 +256,15 @@ fn policy_warnings(policy: SafeguardPolicy<'_>, moves: &[Reassignment<'_>]) -> V
 fn disk_space_warnings(
     space: &DiskSpace,
     loads: &[LoadChange],
-    moves: &[Reassignment<'_>],
+    reassignments: &[Reassignment<'_>],
 ) -> Vec<String> {
-    let mut of_unknown_size = PartitionList::default();
-    for planned in moves {
+    let mut unknown_size_partitions = PartitionList::default();
+    for reassignment in reassignments {
         if space.is_known()
-            && planned.new_replica_count() > 0
-            && space.partition_bytes(planned.partition).is_none()
+            && reassignment.new_replica_count() > 0
+            && space.partition_bytes(reassignment.partition).is_none()
         {
-            of_unknown_size.add(LISTED_MAX, planned.partition);
+            unknown_size_partitions.add(LISTED_MAX, reassignment.partition);
         }
     }
 
@@ -257,34 +272,35 @@ fn disk_space_warnings(
         .iter()
         .filter_map(|load| full_broker_warning(space, load))
         .chain(partitions_sentence(
-            &of_unknown_size,
+            &unknown_size_partitions,
             "will be reassigned, but their size is unknown",
         ))
         .collect()
 }
 
-/// Warns if the plan fills a broker too far, or avoids it because it is full already. The replicas
-/// that the broker gives away free no space, because they stay until their copies are complete.
+/// Warns if the plan fills a broker beyond the disk warning level, or gives it no data because it
+/// is already beyond that level. Replicas that leave the broker do not count as freed space,
+/// because they stay on disk until their reassignments finish.
 fn full_broker_warning(space: &DiskSpace, load: &LoadChange) -> Option<String> {
     let id = load.broker;
-    let spare = space.spare_bytes(id)?;
+    let spare_bytes = space.spare_bytes(id)?;
     let [replicas_before, replicas_after] = load.replicas;
 
-    if load.received_bytes > spare && space.assumes_shared_volume(id) {
+    if load.received_bytes > spare_bytes && space.assumes_shared_volume(id) {
         Some(format!(
             "The plan may fill broker {id} beyond {DISK_WARN}: the broker receives {}, and has \
              room for {} if its log directories of equal size share one volume.",
             bytes(load.received_bytes),
-            bytes(spare)
+            bytes(spare_bytes)
         ))
-    } else if load.received_bytes > spare {
+    } else if load.received_bytes > spare_bytes {
         Some(format!(
             "The plan must fill broker {id} beyond {DISK_WARN}: the broker receives {}, and \
              has room for {}. Free or add space first.",
             bytes(load.received_bytes),
-            bytes(spare)
+            bytes(spare_bytes)
         ))
-    } else if spare == 0 && replicas_before <= replicas_after {
+    } else if spare_bytes == 0 && replicas_before <= replicas_after {
         Some(format!(
             "The disk usage of broker {id} is above {DISK_WARN}, so the plan copies no \
              messages there."
