@@ -8,7 +8,7 @@ use std::fmt;
 
 use kraftd_core::controller::security::authorize::{Operation, Resource};
 
-/// The nodes whose static config counts for an operation.
+/// The nodes that authorize an operation, and whose authorizer config therefore applies to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DecidingNodes {
     Brokers,
@@ -42,11 +42,12 @@ impl fmt::Display for DecidingNodes {
     }
 }
 
-/// A line that says which nodes decide. `None` if only the brokers do, as a user expects.
+/// Returns text for the user that says which nodes authorize the operation. `None` if only the
+/// brokers do, which is what a user expects anyway.
 pub(super) fn explain(operation: Operation, resource: Resource<'_>) -> Option<String> {
     const CONFIGS: &str = "super.users and allow.everyone.if.no.acl.found";
 
-    let exception = match (operation, resource) {
+    let exception_text = match (operation, resource) {
         (Operation::Create, _) => " A broker also checks the automatic creation of a topic.",
         (Operation::Delete, Resource::Topic(_)) => " The brokers decide on DeleteRecords.",
         (Operation::Alter, Resource::Cluster) => {
@@ -66,7 +67,7 @@ pub(super) fn explain(operation: Operation, resource: Resource<'_>) -> Option<St
         DecidingNodes::Brokers => None,
         DecidingNodes::Controllers => Some(format!(
             "The controllers decide, with their own {CONFIGS}: brokers forward such \
-             requests.{exception}"
+             requests.{exception_text}"
         )),
         DecidingNodes::BrokersAndControllers => Some(format!(
             "Each broker and controller that gets such a request decides, with its own {CONFIGS}."

@@ -1,4 +1,5 @@
-//! The permissions that a client needs for its work.
+//! Translates what a client wants to do, such as produce or consume, into the permissions that it
+//! needs.
 
 use kraftd_common::{Failure, FailureKind};
 
@@ -15,15 +16,17 @@ pub struct ClientIntent<'a> {
 }
 
 impl<'a> ClientIntent<'a> {
-    /// The permissions to check, of which there is at least one. For a producer or a consumer, they
-    /// include DESCRIBE: READ and WRITE imply it, but an ACL can deny it. They omit
-    /// IDEMPOTENT_WRITE, because a producer that may write to a topic may also get a producer id.
+    /// Returns the permissions to check, of which there is at least one.
+    ///
+    /// For a producer or a consumer, they include DESCRIBE. An ACL that allows READ or WRITE also
+    /// allows DESCRIBE, but another ACL can deny it. They omit IDEMPOTENT_WRITE, because a producer
+    /// that may write to a topic may also get a producer id.
     ///
     /// # Errors
-    /// Fails if the arguments do not fit together.
+    /// Fails if the combination of arguments is invalid, such as a producer without a topic.
     pub fn permissions(&self) -> Result<Vec<(Operation, Resource<'a>)>, Failure> {
         use Resource::{Group, Topic, TransactionalId};
-        let invalid = |message: &str| Err(FailureKind::Invalid.with(message));
+        let invalid_arguments = |message: &str| Err(FailureKind::Invalid.with(message));
 
         let main_operation = match (
             self.operation,
@@ -31,20 +34,22 @@ impl<'a> ClientIntent<'a> {
             self.is_consumer,
             &self.resources[..],
         ) {
-            (Some(operation), false, false, [only]) => return Ok(vec![(operation, *only)]),
-            (Some(_), false, false, _) => return invalid("name exactly one resource"),
+            (Some(operation), false, false, [resource]) => return Ok(vec![(operation, *resource)]),
+            (Some(_), false, false, _) => return invalid_arguments("name exactly one resource"),
             (None, true, false, [Topic(_)] | [Topic(_), TransactionalId(_)]) => Operation::Write,
             (None, false, true, [Topic(_)] | [Topic(_), Group(_)]) => Operation::Read,
             (None, true, false, _) => {
-                return invalid("a producer needs a topic, and may have a transactional id");
+                return invalid_arguments(
+                    "a producer needs a topic, and may have a transactional id",
+                );
             }
             (None, false, true, _) => {
-                return invalid("a consumer needs a topic, and may have a group");
+                return invalid_arguments("a consumer needs a topic, and may have a group");
             }
-            _ => return invalid("give exactly one of operation, producer and consumer"),
+            _ => return invalid_arguments("give exactly one of operation, producer and consumer"),
         };
         if !self.has_principal {
-            return invalid("name the principal of the client");
+            return invalid_arguments("name the principal of the client");
         }
 
         let resources = self.resources.iter();

@@ -1,5 +1,5 @@
-//! `kraftd access`: who may do what. It repeats the decision of Kafka's standard authorizer, and
-//! names the ACL that decides.
+//! `kraftd access`: tells whether a principal may perform an operation on a resource. It reproduces
+//! the decision of Kafka's standard authorizer, and names the ACL that decides.
 
 mod deciding_nodes;
 mod intent;
@@ -30,10 +30,11 @@ const PREFIXED: i8 = 4;
 const EVERYONE: &str = "User:*";
 const DEPENDS_ON_ADDRESS: &str = "Unknown: it depends on the client's address (--host).";
 
-/// The arguments of `kraftd access`, with what is known of the deciding nodes' static config.
+/// The arguments of `kraftd access`, including the authorizer config that the user has stated.
 #[derive(Clone, Debug)]
 pub struct Question<'a> {
-    /// The principal to ask about. Without one, the answer lists all who have the permission.
+    /// The principal to ask about. If it is `None`, the answer lists all principals that have the
+    /// permission.
     pub principal: Option<Principal>,
     pub operation: Operation,
     pub resource: Resource<'a>,
@@ -47,14 +48,15 @@ pub struct Question<'a> {
     pub allows_without_acl: Option<bool>,
 }
 
-/// The metadata from which `kraftd access` answers.
+/// The ACLs and related metadata from which `kraftd access` computes its answer.
 #[derive(Clone, Copy)]
 pub struct Evidence<'a> {
     pub acls: &'a Acls,
     /// Returns when the ACL with this id was added, if the known history reaches back that far.
     pub time_added: &'a dyn Fn(Uuid) -> Option<Timestamp>,
     pub now: Timestamp,
-    /// Why the ACLs may be outdated or incomplete. It makes every answer "unknown".
+    /// Set if the ACLs may be outdated or incomplete, with the reason. Every answer is then
+    /// "unknown".
     pub doubt: Option<&'a str>,
 }
 
@@ -66,21 +68,21 @@ pub struct Answer {
     pub allowed: Option<bool>,
     /// The first line of the answer, with the decision and its reason.
     pub reason: String,
-    /// What allows the operation to the principal. `reason` is built from it.
+    /// Why the principal is allowed, if it is. The text in `reason` is then built from this value.
     grant: Option<Grant>,
     /// The lines that follow the reason, such as other relevant ACLs or the listed principals.
     pub notes: Vec<String>,
-    /// The lines that say what the answer assumes. No view may leave them out.
+    /// The lines that say what the answer assumes. Every output format must show them.
     pub assumptions: Vec<String>,
     /// Whether a client may also need a permission that the question does not cover.
     is_partial: bool,
-    /// The JSON of the ACLs that the lines cite, with the deciding one first.
+    /// The ACLs that `reason` and `notes` mention, as JSON, with the deciding ACL first.
     acls: Vec<Value>,
-    /// For a list, the JSON of each principal with its decision.
+    /// If no principal was named: each listed principal with its decision, as JSON.
     principals: Vec<Value>,
 }
 
-/// What allows an operation to a principal.
+/// The reason why the authorizer allows an operation to a principal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Grant {
     SuperUser {
@@ -88,7 +90,7 @@ enum Grant {
         nodes: DecidingNodes,
     },
     Acl {
-        /// The ACL in words.
+        /// A description of the ACL for the user.
         citation: String,
     },
     /// The resource has no ACL, and `allow.everyone.if.no.acl.found` is true.
@@ -96,12 +98,13 @@ enum Grant {
 }
 
 impl Grant {
-    /// The line of an answer that states this grant. It starts with `first_word`.
+    /// Formats this reason as a line for the user that starts with `first_word`, such as "Allowed".
     fn line(&self, first_word: &str) -> String {
         use DecidingNodes::Brokers;
 
-        // Kafka does not reveal the static config, so the user states it, usually that of the
-        // brokers. Where controllers decide, the line therefore states the config as a condition.
+        // Kafka does not reveal the authorizer's static config, so it comes from the user, who
+        // usually gives the brokers' values. The controllers' values may differ, so if controllers
+        // decide, the line says "if".
         match self {
             Self::Acl { citation } => format!("{first_word} by: {citation}."),
             Self::SuperUser {
@@ -125,19 +128,22 @@ impl Grant {
 }
 
 impl Answer {
-    /// Turns a denial into "unknown" if one of the `unsecured` nodes may handle the request. Those
+    /// Changes a denial to "unknown" if one of `unsecured_nodes` may handle the request. Those
     /// nodes have no authorizer, so they allow everything.
     pub fn doubt_denial_without_authorizer(
         &mut self,
         question: &Question<'_>,
-        unsecured: &NodeIdsByRole,
+        unsecured_nodes: &NodeIdsByRole,
     ) {
         if self.allowed != Some(false) {
             return;
         }
 
         let is_forwarded = question.deciding_nodes() != DecidingNodes::Brokers;
-        let node = match (unsecured.brokers.first(), unsecured.controllers.first()) {
+        let node = match (
+            unsecured_nodes.brokers.first(),
+            unsecured_nodes.controllers.first(),
+        ) {
             (_, Some(id)) if is_forwarded => format!("controller {id}"),
             (Some(id), _) => format!("broker {id}"),
             _ => return,
@@ -145,12 +151,14 @@ impl Answer {
 
         let reason =
             format!("Unknown: {node} has no authorizer, and allows each request that it handles.");
-        let by_acls = std::mem::replace(&mut self.reason, reason);
-        self.notes.insert(0, format!("Otherwise: {by_acls}"));
+        let reason_from_acls = std::mem::replace(&mut self.reason, reason);
+        self.notes
+            .insert(0, format!("Otherwise: {reason_from_acls}"));
         self.allowed = None;
     }
 
-    /// Orders the decisions from the most to the least restrictive: denied, unknown, allowed.
+    /// Maps a decision to a number that is higher for a more permissive decision: denied is 0,
+    /// unknown 1, and allowed 2.
     const fn rank(allowed: Option<bool>) -> u8 {
         match allowed {
             Some(false) => 0,
@@ -159,27 +167,30 @@ impl Answer {
         }
     }
 
-    /// Combines two answers whose permissions are both needed. The more restrictive one decides.
+    /// Combines the answers for two permissions that are both needed. The more restrictive answer
+    /// decides.
     fn and(self, other: Self) -> Self {
-        let (mut first, second) = if Self::rank(other.allowed) < Self::rank(self.allowed) {
-            (other, self)
-        } else {
-            (self, other)
-        };
+        let (mut deciding_answer, other_answer) =
+            if Self::rank(other.allowed) < Self::rank(self.allowed) {
+                (other, self)
+            } else {
+                (self, other)
+            };
 
-        // If both allow, also show the second grant, unless it is the same. It often is, because an
-        // ACL that allows an operation also allows DESCRIBE.
-        if first.allowed == Some(true)
-            && first.grant != second.grant
-            && let Some(grant) = &second.grant
+        // If both permissions are allowed, also show why the second one is, unless the reason is
+        // the same. It often is the same, because an ACL that allows an operation also allows
+        // DESCRIBE.
+        if deciding_answer.allowed == Some(true)
+            && deciding_answer.grant != other_answer.grant
+            && let Some(grant) = &other_answer.grant
         {
             let note = grant.line("And");
-            if !first.notes.contains(&note) {
-                first.notes.insert(0, note);
-                first.acls.extend(second.acls);
+            if !deciding_answer.notes.contains(&note) {
+                deciding_answer.notes.insert(0, note);
+                deciding_answer.acls.extend(other_answer.acls);
             }
         }
-        first
+        deciding_answer
     }
 
     #[must_use]
@@ -256,7 +267,7 @@ pub fn describe_acl(acl: &Acl) -> String {
         (_, _, WILDCARD) => format!("all {kind}s"),
         _ => format!("{kind} {name}"),
     };
-    let from = match &*acl.host {
+    let host_suffix = match &*acl.host {
         WILDCARD => String::new(),
         host => format!(" from {host}"),
     };
@@ -264,40 +275,41 @@ pub fn describe_acl(acl: &Acl) -> String {
     let permission = permission_name(acl.permission_type);
     let operation = operation_name(acl.operation);
     OneLine(&format!(
-        "{} {permission} {operation} on {resource}{from}",
+        "{} {permission} {operation} on {resource}{host_suffix}",
         acl.principal
     ))
     .to_string()
 }
 
-/// The authorizer's decisions for the most and for the least favourable address of the client. They
-/// are equal if the address is known.
+/// The authorizer's decisions in the best and in the worst case, over all IP addresses that the
+/// client may have. The two are equal if the client's address is known.
 type DecisionRange<'a> = [Reason<'a>; 2];
 
-/// Whether the ACL's host is a name. Such an ACL never matches, because Kafka compares the host
-/// only with the client's IP address.
+/// Whether the ACL's host is a host name rather than an address or the wildcard. Such an ACL never
+/// matches, because Kafka compares the host only with the client's IP address.
 fn is_host_name(acl: &Acl) -> bool {
     acl.host != WILDCARD && !acl.host.contains([':', '/']) && acl.host.parse::<IpAddr>().is_err()
 }
 
-/// Why an ACL that looks as if it applied to the resource `name` does not.
+/// Detects a common mistake in an ACL that seems meant for the resource `name`: a host name, or a
+/// `*` inside the resource name. Returns the explanation for the user.
 fn why_never_matches(acl: &Acl, name: &str) -> Option<&'static str> {
     if acl.matches_name(name) {
         return is_host_name(acl).then_some("its host is not an IP address");
     }
     let (before_star, _) = acl.resource_name.split_once('*')?;
-    let why = "* is a wildcard only as a whole literal name";
+    let explanation = "* is a wildcard only as a whole literal name";
     name.starts_with(before_star.trim_end_matches('.'))
-        .then_some(why)
+        .then_some(explanation)
 }
 
 /// Whether the operation is allowed, or `None` if that depends on the client's address.
-fn allowed_for_all_addresses([best, worst]: DecisionRange<'_>) -> Option<bool> {
-    (best.allows() == worst.allows()).then_some(best.allows())
+fn allowed_for_all_addresses([best_case, worst_case]: DecisionRange<'_>) -> Option<bool> {
+    (best_case.allows() == worst_case.allows()).then_some(best_case.allows())
 }
 
 impl Question<'_> {
-    /// Answers for all permissions that the client needs.
+    /// Computes the answer for the question's permission together with its `further_permissions`.
     #[must_use]
     pub fn answer(&self, evidence: Evidence<'_>) -> Answer {
         let mut answer = self.answer_for_request(evidence);
@@ -324,7 +336,8 @@ impl Question<'_> {
         }
     }
 
-    /// Answers for another permission that the same request needs, and that the same nodes check.
+    /// Answers the same question for another operation and resource, assuming that the same nodes
+    /// authorize it.
     fn answer_for_other(
         &self,
         operation: Operation,
@@ -339,8 +352,9 @@ impl Question<'_> {
         .answer_for_resource(self.deciding_nodes(), evidence)
     }
 
-    /// Answers for the question's own permission, as the requests that need it check it. For some
-    /// requests, a permission on another resource is needed too, or is enough instead.
+    /// Answers for the question's operation and resource in the way that Kafka's request handlers
+    /// check them. Some requests also need a second permission, or accept a permission on another
+    /// resource instead.
     fn answer_for_request(&self, evidence: Evidence<'_>) -> Answer {
         let answer = self.answer_for_resource(self.deciding_nodes(), evidence);
         match (self.operation, self.resource) {
@@ -349,8 +363,9 @@ impl Question<'_> {
             }
             // DeleteTopics needs DESCRIBE on the topic as well.
             (Operation::Delete, Resource::Topic(_)) if self.principal.is_some() => {
-                let describe = self.answer_for_other(Operation::Describe, self.resource, evidence);
-                self.or_on_cluster(answer.and(describe), evidence)
+                let describe_answer =
+                    self.answer_for_other(Operation::Describe, self.resource, evidence);
+                self.or_on_cluster(answer.and(describe_answer), evidence)
             }
             (Operation::Create | Operation::Delete, Resource::Topic(_)) => {
                 self.or_on_cluster(answer, evidence)
@@ -359,57 +374,61 @@ impl Question<'_> {
         }
     }
 
-    /// CreateTopics and DeleteTopics first check their operation on the cluster. If it is allowed
-    /// there, they ignore the ACLs of the topic.
-    fn or_on_cluster(&self, mut by_topic: Answer, evidence: Evidence<'_>) -> Answer {
-        let mut by_cluster = self.answer_for_other(self.operation, Resource::Cluster, evidence);
-        let says_the_same =
-            by_cluster.reason == by_topic.reason && by_cluster.notes == by_topic.notes;
-        if by_cluster.allowed == Some(false) || says_the_same {
-            return by_topic;
+    /// Extends the answer for CREATE or DELETE on a topic with the same permission on the cluster.
+    /// CreateTopics and DeleteTopics check the cluster first, and ignore the topic's ACLs if the
+    /// operation is allowed there.
+    fn or_on_cluster(&self, mut topic_answer: Answer, evidence: Evidence<'_>) -> Answer {
+        let mut cluster_answer = self.answer_for_other(self.operation, Resource::Cluster, evidence);
+        let is_same_answer = cluster_answer.reason == topic_answer.reason
+            && cluster_answer.notes == topic_answer.notes;
+        if cluster_answer.allowed == Some(false) || is_same_answer {
+            return topic_answer;
         }
 
-        // The cluster's answer is allowed or unknown. It decides if it is better than the topic's.
+        // Here the operation is allowed or unknown on the cluster. Return the cluster's answer if
+        // it is more permissive than the topic's answer.
         let operation = operation_name(self.operation.code());
-        let rule = format!("{operation} on the cluster permits this for every topic.");
-        let are_both_unknown = by_cluster.allowed.is_none() && by_topic.allowed.is_none();
-        if by_topic.allowed != Some(true) && !are_both_unknown {
+        let cluster_rule = format!("{operation} on the cluster permits this for every topic.");
+        let are_both_unknown = cluster_answer.allowed.is_none() && topic_answer.allowed.is_none();
+        if topic_answer.allowed != Some(true) && !are_both_unknown {
             let notes = [
-                rule,
-                format!("By the ACLs of the topic alone: {}", by_topic.reason),
+                cluster_rule,
+                format!("By the ACLs of the topic alone: {}", topic_answer.reason),
             ];
-            by_cluster.notes.splice(..0, notes);
-            return by_cluster;
+            cluster_answer.notes.splice(..0, notes);
+            return cluster_answer;
         }
 
         if self.principal.is_none() {
-            let note = format!("{rule} --cluster lists the principals with that permission.");
-            by_topic.notes.push(note);
+            let note =
+                format!("{cluster_rule} --cluster lists the principals with that permission.");
+            topic_answer.notes.push(note);
         }
-        by_topic
+        topic_answer
     }
 
-    /// The authorizer's decision on the question's resource alone, with the assumptions behind it.
+    /// Computes the authorizer's decision for only the question's operation and resource, and lists
+    /// the config values that it has assumed.
     fn answer_for_resource(&self, nodes: DecidingNodes, evidence: Evidence<'_>) -> Answer {
-        let (kind, name) = self.resource.parts();
-        let entries: Vec<&Acl> = evidence.acls.matching(kind, name).collect();
+        let (resource_type, name) = self.resource.parts();
+        let resource_acls: Vec<&Acl> = evidence.acls.matching(resource_type, name).collect();
         let rules = self.rules();
         let mut answer = match &self.principal {
             Some(principal) => {
-                self.answer_for_principal(nodes, &rules, principal, &entries, evidence)
+                self.answer_for_principal(nodes, &rules, principal, &resource_acls, evidence)
             }
-            None => self.list_principals(&rules, &entries),
+            None => self.list_principals(&rules, &resource_acls),
         };
 
-        // A super user or the default could only turn a denial into a grant, so a grant assumes
-        // nothing.
+        // Tell the user which config values were assumed, unless the principal is allowed anyway.
+        // Other values of `super.users` and `allow.everyone.if.no.acl.found` could only allow more.
         let is_granted = self.principal.is_some() && answer.allowed == Some(true);
         if self.super_users.is_none() && !is_granted {
             let note = format!("Assumed: there are no super users on {nodes} (--super-users).");
             answer.assumptions.push(note);
         }
         let assumes_default =
-            entries.is_empty() && self.allows_without_acl.is_none() && !is_granted;
+            resource_acls.is_empty() && self.allows_without_acl.is_none() && !is_granted;
         if assumes_default {
             let note = format!(
                 "Assumed: allow.everyone.if.no.acl.found is false on {nodes} (--allow-if-no-acl)."
@@ -417,116 +436,125 @@ impl Question<'_> {
             answer.assumptions.push(note);
         }
 
-        let no_acls = "the cluster has no ACLs, so it may have no authorizer and allow everything";
+        let no_acls_text =
+            "the cluster has no ACLs, so it may have no authorizer and allow everything";
         let may_lack_authorizer = assumes_default && evidence.acls.by_id().is_empty();
         if let Some(doubt) = evidence
             .doubt
-            .or_else(|| may_lack_authorizer.then_some(no_acls))
+            .or_else(|| may_lack_authorizer.then_some(no_acls_text))
         {
             let reason = format!("Unknown: {}.", doubt.trim_end_matches('.'));
-            let by_acls = std::mem::replace(&mut answer.reason, reason);
-            answer.notes.insert(0, format!("Otherwise: {by_acls}"));
+            let reason_from_acls = std::mem::replace(&mut answer.reason, reason);
+            answer
+                .notes
+                .insert(0, format!("Otherwise: {reason_from_acls}"));
             answer.allowed = None;
         }
         answer
     }
 
-    /// Runs the authorizer for the best and the worst case of the client's address.
+    /// Runs the authorizer for the most and the least favourable IP address that the client may
+    /// have.
     fn decide_for_addresses<'a>(
         &self,
         rules: &AuthorizerRules,
         principal: &Principal,
-        entries: &[&'a Acl],
+        resource_acls: &[&'a Acl],
     ) -> DecisionRange<'a> {
         let host = self.host.map(Host::new);
         [true, false].map(|is_best_case| {
             decide(
                 rules,
-                entries.iter().copied(),
+                resource_acls.iter().copied(),
                 principal,
                 self.operation,
                 |acl| match &host {
                     Some(host) => host.is_matched_by(acl),
                     None if is_host_name(acl) => false,
-                    // In the best case, each ALLOW for one host matches; in the worst, each DENY.
+                    // The address is unknown. Of the ACLs for a specific host, assume that only the
+                    // ALLOW ACLs match in the best case, and only the DENY ACLs in the worst case.
                     None => acl.host == WILDCARD || (acl.permission_type == ALLOW) == is_best_case,
                 },
             )
         })
     }
 
-    /// The decision for one principal. `entries` are the ACLs that match the resource.
+    /// Computes the answer for one principal. `resource_acls` are the ACLs that match the resource.
     fn answer_for_principal(
         &self,
         nodes: DecidingNodes,
         rules: &AuthorizerRules,
         principal: &Principal,
-        entries: &[&Acl],
+        resource_acls: &[&Acl],
         evidence: Evidence<'_>,
     ) -> Answer {
-        let range @ [best, worst] = self.decide_for_addresses(rules, principal, entries);
+        let decisions @ [best_case, worst_case] =
+            self.decide_for_addresses(rules, principal, resource_acls);
         let mut answer = Answer {
-            allowed: allowed_for_all_addresses(range),
+            allowed: allowed_for_all_addresses(decisions),
             ..Answer::default()
         };
-        let who = quote(&principal.to_string());
+        let principal_name = quote(&principal.to_string());
         let operation = operation_name(self.operation.code());
 
-        // A grant cites what allows even the worst address, and a denial what denies even the best.
-        let deciding = if answer.allowed == Some(true) {
-            worst
+        // If access is allowed, cite the reason that holds even for the least favourable address.
+        // Otherwise cite the reason for the most favourable address.
+        let deciding_reason = if answer.allowed == Some(true) {
+            worst_case
         } else {
-            best
+            best_case
         };
         let mut cite = |acl: &Acl| cite(acl, evidence, &mut answer.acls);
 
-        let mut allow = |grant: Grant| answer.grant.insert(grant).line("Allowed");
-        answer.reason = match (answer.allowed, deciding) {
+        let mut record_grant = |grant: Grant| answer.grant.insert(grant).line("Allowed");
+        answer.reason = match (answer.allowed, deciding_reason) {
             (None, _) => DEPENDS_ON_ADDRESS.to_owned(),
-            (_, Reason::SuperUser) => allow(Grant::SuperUser {
-                principal: who,
+            (_, Reason::SuperUser) => record_grant(Grant::SuperUser {
+                principal: principal_name,
                 nodes,
             }),
-            (Some(true), Reason::Entry(acl)) => allow(Grant::Acl {
+            (Some(true), Reason::Entry(acl)) => record_grant(Grant::Acl {
                 citation: cite(acl),
             }),
             (_, Reason::Entry(acl)) => format!("Denied by: {}.", cite(acl)),
-            (_, Reason::Default(true)) => allow(Grant::NoAcl { nodes }),
-            _ if entries.is_empty() => "Denied: the resource has no ACL.".to_owned(),
-            _ => format!("Denied: no ACL of the resource allows {operation} to {who}."),
+            (_, Reason::Default(true)) => record_grant(Grant::NoAcl { nodes }),
+            _ if resource_acls.is_empty() => "Denied: the resource has no ACL.".to_owned(),
+            _ => format!("Denied: no ACL of the resource allows {operation} to {principal_name}."),
         };
 
-        // Cite the principal's other ACLs that a reader might expect to decide.
+        // Add a note for each other ACL of the principal that the user might expect to decide.
         let host = self.host.map(Host::new);
-        for acl in entries
+        for acl in resource_acls
             .iter()
             .filter(|acl| matches_principal(acl, principal) && !is_host_name(acl))
         {
             let applies = matches_operation(acl, self.operation)
                 && host.as_ref().is_none_or(|host| host.is_matched_by(acl));
             let allows = acl.permission_type == ALLOW;
-            let relation = match (answer.allowed, deciding) {
+            let note_prefix = match (answer.allowed, deciding_reason) {
                 (None, _) if applies => "It matches",
                 (Some(false), Reason::Entry(_)) if applies && allows => "It overrides",
                 (Some(false), Reason::Default(_)) if allows => "Not enough",
                 _ => continue,
             };
-            answer.notes.push(format!("{relation}: {}.", cite(acl)));
+            answer.notes.push(format!("{note_prefix}: {}.", cite(acl)));
         }
 
         if answer.allowed != Some(false) {
             return answer;
         }
 
-        // A denial may come from an ACL that was meant to allow this, but has a mistake.
-        let (kind, name) = self.resource.parts();
+        // After a denial, point out the ACLs that seem meant to allow the operation, but never
+        // match because of a mistake.
+        let (resource_type, name) = self.resource.parts();
         let acls = evidence.acls.by_id().values();
-        let allowing = acls.filter(|acl| acl.resource_type == kind && acl.permission_type == ALLOW);
-        for acl in allowing.filter(|acl| {
+        let allow_acls =
+            acls.filter(|acl| acl.resource_type == resource_type && acl.permission_type == ALLOW);
+        for acl in allow_acls.filter(|acl| {
             matches_principal(acl, principal) && matches_operation(acl, self.operation)
         }) {
             let note = why_never_matches(acl, name)
-                .map(|why| format!("Never matches, as {why}: {}.", cite(acl)));
+                .map(|explanation| format!("Never matches, as {explanation}: {}.", cite(acl)));
             answer.notes.extend(note);
         }
         answer
@@ -534,24 +562,24 @@ impl Question<'_> {
 
     /// Lists the principals that the ACLs or `super.users` name, each with its decision. `User:*`
     /// stands for all users that no ACL names.
-    fn list_principals(&self, rules: &AuthorizerRules, entries: &[&Acl]) -> Answer {
-        let mut listed = self.decide_for_each_principal(rules, entries);
-        listed.sort_by_key(|principal| Reverse(Answer::rank(principal.allowed)));
+    fn list_principals(&self, rules: &AuthorizerRules, resource_acls: &[&Acl]) -> Answer {
+        let mut listed_principals = self.decide_for_each_principal(rules, resource_acls);
+        listed_principals.sort_by_key(|principal| Reverse(Answer::rank(principal.allowed)));
 
         let count_with = |allowed| {
-            listed
+            listed_principals
                 .iter()
                 .filter(|principal| principal.allowed == allowed)
                 .count()
         };
         let allowed_count = count_with(Some(true));
-        let by_address_count = count_with(None);
-        let is_everyone_allowed = listed
+        let address_dependent_count = count_with(None);
+        let is_everyone_allowed = listed_principals
             .iter()
             .any(|principal| principal.name == EVERYONE && principal.allowed == Some(true));
 
         let operation = operation_name(self.operation.code());
-        let reason = match (allowed_count, by_address_count) {
+        let reason = match (allowed_count, address_dependent_count) {
             _ if is_everyone_allowed => format!("Every user that no ACL denies may {operation}."),
             (0, 0) => format!("No principal may {operation}."),
             (0, _) => DEPENDS_ON_ADDRESS.to_owned(),
@@ -561,12 +589,18 @@ impl Question<'_> {
                 count(allowed_count, "principal")
             ),
         };
-        let is_known = allowed_count > 0 || by_address_count == 0;
+        let is_known = allowed_count > 0 || address_dependent_count == 0;
         Answer {
             allowed: is_known.then_some(allowed_count > 0),
             reason,
-            notes: listed.iter().map(ListedPrincipal::line).collect(),
-            principals: listed.iter().map(ListedPrincipal::json).collect(),
+            notes: listed_principals
+                .iter()
+                .map(ListedPrincipal::line)
+                .collect(),
+            principals: listed_principals
+                .iter()
+                .map(ListedPrincipal::json)
+                .collect(),
             ..Answer::default()
         }
     }
@@ -575,10 +609,10 @@ impl Question<'_> {
     fn decide_for_each_principal<'a>(
         &self,
         rules: &'a AuthorizerRules,
-        entries: &[&'a Acl],
+        resource_acls: &[&'a Acl],
     ) -> Vec<ListedPrincipal<'a>> {
         let mut acls_by_principal: BTreeMap<&str, Vec<&Acl>> = BTreeMap::new();
-        for acl in entries
+        for acl in resource_acls
             .iter()
             .filter(|acl| matches_operation(acl, self.operation))
         {
@@ -589,35 +623,42 @@ impl Question<'_> {
         }
         let wildcard_acls = acls_by_principal.get(EVERYONE).cloned().unwrap_or_default();
 
-        // Super users need no ACL. Nor does anyone else if the resource has none, and the default
-        // allows it.
+        // Also list the super users, who need no ACL. If the resource has no ACL, list `User:*`
+        // too, because `allow.everyone.if.no.acl.found` then decides for everyone.
         let super_users = rules.super_users.iter().map(String::as_str);
-        for name in super_users.chain(entries.is_empty().then_some(EVERYONE)) {
+        for name in super_users.chain(resource_acls.is_empty().then_some(EVERYONE)) {
             acls_by_principal.entry(name).or_default();
         }
 
-        let mut listed = Vec::new();
+        let mut listed_principals = Vec::new();
         for (name, principal_acls) in acls_by_principal {
             let Ok(principal) = parse_principal(name) else {
                 continue;
             };
             let acls = [&principal_acls[..], &wildcard_acls].concat();
-            let range @ [best, worst] = self.decide_for_addresses(rules, &principal, &acls);
-            let allowed = allowed_for_all_addresses(range);
-            let deciding = if allowed == Some(true) { worst } else { best };
-            let reason = match deciding {
+            let decisions @ [best_case, worst_case] =
+                self.decide_for_addresses(rules, &principal, &acls);
+            let allowed = allowed_for_all_addresses(decisions);
+            let deciding_reason = if allowed == Some(true) {
+                worst_case
+            } else {
+                best_case
+            };
+            let reason = match deciding_reason {
                 Reason::SuperUser => "a super user".to_owned(),
                 Reason::Entry(acl) => describe_acl(acl),
-                Reason::Default(_) if entries.is_empty() => "the resource has no ACL".to_owned(),
+                Reason::Default(_) if resource_acls.is_empty() => {
+                    "the resource has no ACL".to_owned()
+                }
                 Reason::Default(_) => "no ACL allows it".to_owned(),
             };
-            listed.push(ListedPrincipal {
+            listed_principals.push(ListedPrincipal {
                 name,
                 allowed,
                 reason,
             });
         }
-        listed
+        listed_principals
     }
 }
 
@@ -644,16 +685,17 @@ impl ListedPrincipal<'_> {
     }
 }
 
-/// Adds the JSON of an ACL to `cited`, and returns the ACL in words, with the time it was added.
-fn cite(acl: &Acl, evidence: Evidence<'_>, cited: &mut Vec<Value>) -> String {
-    let mut named = evidence
+/// Returns a description of `acl` for the user, with the time at which it was added if that is
+/// known. Also appends the ACL as JSON to `cited_acls`.
+fn cite(acl: &Acl, evidence: Evidence<'_>, cited_acls: &mut Vec<Value>) -> String {
+    let mut same_name_acls = evidence
         .acls
         .with_resource_name(acl.resource_type, &acl.resource_name);
-    let added = named
-        .find(|(_, stored)| ***stored == *acl)
+    let added_at = same_name_acls
+        .find(|(_, stored_acl)| ***stored_acl == *acl)
         .and_then(|(id, _)| (evidence.time_added)(*id));
 
-    cited.push(json!({
+    cited_acls.push(json!({
         "resourceType": resource_type_name(acl.resource_type),
         "resourceName": acl.resource_name,
         "patternType": pattern_name(acl.pattern_type),
@@ -661,11 +703,11 @@ fn cite(acl: &Acl, evidence: Evidence<'_>, cited: &mut Vec<Value>) -> String {
         "host": acl.host,
         "operation": operation_name(acl.operation),
         "permissionType": permission_name(acl.permission_type),
-        "added": added.map(iso_time),
+        "added": added_at.map(iso_time),
     }));
 
-    let when = added.map(|time| format!(" (added {})", clock(time, evidence.now)));
-    describe_acl(acl) + &when.unwrap_or_default()
+    let added_suffix = added_at.map(|time| format!(" (added {})", clock(time, evidence.now)));
+    describe_acl(acl) + &added_suffix.unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Permissions on other resources that a client also needs, or that are enough instead.
+//! Handles the cases in which a client needs a second permission on another resource, or in which a
+//! permission on another resource is an alternative.
 
 use kraftd_core::controller::security::authorize::{matches_operation, matches_principal};
 use kraftd_core::image::Acl;
@@ -10,10 +11,14 @@ use super::{
 const ANY_TOPIC_RULE: &str = "WRITE on any topic is enough for an idempotent producer.";
 
 impl Question<'_> {
-    /// The ACLs that allow the operation to the principal on any resource of the type `kind`.
-    fn allowing_acls<'e>(&self, kind: i8, evidence: Evidence<'e>) -> impl Iterator<Item = &'e Acl> {
+    /// The ACLs that allow the operation to the principal on any resource of this type.
+    fn allowing_acls<'e>(
+        &self,
+        resource_type: i8,
+        evidence: Evidence<'e>,
+    ) -> impl Iterator<Item = &'e Acl> {
         evidence.acls.in_order().filter(move |acl| {
-            acl.resource_type == kind
+            acl.resource_type == resource_type
                 && acl.permission_type == ALLOW
                 && matches_operation(acl, self.operation)
                 && self
@@ -23,10 +28,11 @@ impl Question<'_> {
         })
     }
 
-    /// Adds a note if a real client needs a further permission that the question does not cover.
+    /// Marks the answer as partial, with a note, if a real client also needs a permission that the
+    /// user has not asked about.
     pub(super) fn mark_partial(&self, answer: &mut Answer, evidence: Evidence<'_>) {
         use Resource::{Group, Topic, TransactionalId};
-        let (other_resource, need) = match (self.operation, self.resource) {
+        let (other_resource, requirement) = match (self.operation, self.resource) {
             (Operation::Read, Topic(_)) => (
                 Group(""),
                 "a consumer in a group also needs READ on the group (--consumer --group NAME)",
@@ -47,9 +53,9 @@ impl Question<'_> {
             _ => return,
         };
 
-        // The note is useless after a denial, for a list or a super user, and if the question
-        // covers the other resource.
-        let (kind, _) = other_resource.parts();
+        // Omit the note if access is denied anyway, if no principal was named, if the principal is
+        // a super user, or if the user has also asked about the other resource.
+        let (resource_type, _) = other_resource.parts();
         let rules = self.rules();
         let principal = self.principal.as_ref().map(ToString::to_string);
         if answer.allowed == Some(false)
@@ -57,76 +63,79 @@ impl Question<'_> {
             || self
                 .further_permissions
                 .iter()
-                .any(|(_, resource)| resource.parts().0 == kind)
+                .any(|(_, resource)| resource.parts().0 == resource_type)
         {
             return;
         }
 
         let may_have_permission = rules.allow_everyone_if_no_acl_found
-            || self.allowing_acls(kind, evidence).next().is_some();
+            || self.allowing_acls(resource_type, evidence).next().is_some();
         let warning = if may_have_permission {
             ""
         } else {
             " This principal has no such ACL at all."
         };
         answer.is_partial = true;
-        answer.notes.insert(0, format!("Partial: {need}.{warning}"));
+        answer
+            .notes
+            .insert(0, format!("Partial: {requirement}.{warning}"));
     }
 
-    /// Completes the answer for IDEMPOTENT_WRITE on the cluster. Since Kafka 2.8, InitProducerId
-    /// also accepts WRITE on any topic instead (KIP-679).
+    /// Extends the answer for IDEMPOTENT_WRITE on the cluster with its alternative. Since Kafka
+    /// 2.8, InitProducerId also accepts WRITE on any topic (KIP-679).
     pub(super) fn or_write_on_any_topic(
         &self,
-        mut by_cluster: Answer,
+        mut cluster_answer: Answer,
         evidence: Evidence<'_>,
     ) -> Answer {
         let Some(principal) = &self.principal else {
-            by_cluster.is_partial = true;
-            by_cluster
+            cluster_answer.is_partial = true;
+            cluster_answer
                 .notes
                 .insert(0, format!("Partial: {ANY_TOPIC_RULE}"));
-            return by_cluster;
+            return cluster_answer;
         };
 
         let write_question = Question {
             operation: Operation::Write,
             ..self.clone()
         };
-        let (kind, _) = Resource::Topic("").parts();
+        let (resource_type, _) = Resource::Topic("").parts();
         let rules = self.rules();
 
-        // Try one topic for each allowing ACL, and one that no ACL names. No real topic has a space
-        // in its name, so such a name matches no literal ACL.
-        let names =
+        // Find the topic name with the most permissive decision. Try one name for each ALLOW ACL,
+        // and one name that no ACL mentions. The made-up names end with a space, which no real
+        // topic has, so they match no ACL for a specific topic.
+        let topic_names =
             write_question
-                .allowing_acls(kind, evidence)
+                .allowing_acls(resource_type, evidence)
                 .map(|acl| match acl.pattern_type {
                     PREFIXED => format!("{} ", acl.resource_name),
                     _ => acl.resource_name.clone(),
                 });
         let best_topic = [" ".to_owned()]
             .into_iter()
-            .chain(names)
+            .chain(topic_names)
             .max_by_key(|name| {
-                let entries = Vec::from_iter(evidence.acls.matching(kind, name));
+                let matching_acls = Vec::from_iter(evidence.acls.matching(resource_type, name));
                 Answer::rank(allowed_for_all_addresses(
-                    write_question.decide_for_addresses(&rules, principal, &entries),
+                    write_question.decide_for_addresses(&rules, principal, &matching_acls),
                 ))
             });
         let best_topic = best_topic.unwrap_or_default();
 
-        let mut by_topic =
+        let mut topic_answer =
             self.answer_for_other(Operation::Write, Resource::Topic(&best_topic), evidence);
-        if Answer::rank(by_topic.allowed) > Answer::rank(by_cluster.allowed) {
-            by_topic.notes.insert(0, ANY_TOPIC_RULE.to_owned());
-            return by_topic;
+        if Answer::rank(topic_answer.allowed) > Answer::rank(cluster_answer.allowed) {
+            topic_answer.notes.insert(0, ANY_TOPIC_RULE.to_owned());
+            return topic_answer;
         }
-        if by_cluster.allowed == Some(false) {
-            by_cluster.notes.insert(
+        if cluster_answer.allowed == Some(false) {
+            cluster_answer.notes.insert(
                 0,
                 format!("{ANY_TOPIC_RULE} This principal may write to no topic."),
             );
         }
-        by_cluster
+        cluster_answer
     }
 }
