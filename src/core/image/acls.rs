@@ -15,8 +15,8 @@ const WILDCARD: &str = "*";
 const LITERAL: i8 = 3;
 /// The pattern type that matches all resource names with a prefix.
 const PREFIXED: i8 = 4;
-/// After this many ACLs of other principals, a lookup searches for the next wanted principal. A
-/// search costs as much as reading this many ACLs.
+/// After reading this many ACLs of other principals, a lookup skips to the next wanted principal
+/// with a binary search. That search costs about as much as reading this many ACLs.
 const OTHER_PRINCIPALS_MAX: usize = 4;
 
 /// An access control entry, with the numeric codes of Kafka's protocol.
@@ -71,7 +71,7 @@ impl Acl {
         self.pattern_type == PREFIXED
     }
 
-    /// Whether the pattern matches every name that the pattern of `other` matches.
+    /// Whether this ACL's resource pattern matches every name that the pattern of `other` matches.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
         let is_wildcard = |acl: &Self| !acl.is_prefixed() && acl.resource_name == WILDCARD;
@@ -80,7 +80,7 @@ impl Acl {
         is_wildcard(self) || is_wide_enough && self.matches_name(&other.resource_name)
     }
 
-    /// Whether the pattern matches the name of a resource.
+    /// Whether this ACL's resource pattern matches the name of a resource.
     #[must_use]
     pub fn matches_name(&self, name: &str) -> bool {
         let pattern = self.resource_name.as_str();
@@ -149,7 +149,8 @@ impl Acls {
         &self.by_id
     }
 
-    /// The ACLs that only one of `self` and `later` has. Memory that both share is not compared.
+    /// The ACLs that are in `self` or in `later`, but not in both. Map chunks that the two share
+    /// are skipped, because they are equal.
     pub fn changed<'a>(&'a self, later: &'a Self) -> impl Iterator<Item = &'a Acl> {
         let changes = merge_unshared(&self.by_id, &later.by_id, |old, new| old == new);
         let entries = changes.flat_map(|change| [change.before, change.after]);
@@ -159,20 +160,20 @@ impl Acls {
     /// Whether there is an equal ACL, with any id.
     #[must_use]
     pub fn contains(&self, acl: &Acl) -> bool {
-        let wanted = (acl.resource_type, acl.resource_name.as_str());
-        let order = |entry: &AclByResource| {
-            let resource = entry.resource().cmp(&wanted);
-            resource.then_with(|| entry.acl.cmp_within_resource(acl))
+        let wanted_resource = (acl.resource_type, acl.resource_name.as_str());
+        let cmp_with_wanted = |entry: &AclByResource| {
+            let resource_order = entry.resource().cmp(&wanted_resource);
+            resource_order.then_with(|| entry.acl.cmp_within_resource(acl))
         };
-        let position = self.by_name.locate(|entry| order(entry).is_lt());
-        let first = self.by_name.iter_at(position).next();
-        first.is_some_and(|(entry, ())| order(entry).is_eq())
+        let position = self.by_name.locate(|entry| cmp_with_wanted(entry).is_lt());
+        let candidate = self.by_name.iter_at(position).next();
+        candidate.is_some_and(|(entry, ())| cmp_with_wanted(entry).is_eq())
     }
 
-    /// The ACLs that match a resource: first those with its name or a prefix of it, the longest
-    /// first, then the wildcard ACLs of its type. As in Kafka's authorizer, wildcard ACLs do not
-    /// match a longer name that begins with `*`. The cost does not depend on the number of other
-    /// ACLs.
+    /// The ACLs that match a resource. First come the ACLs for its name or a prefix of it, longest
+    /// name first, and then the wildcard ACLs of its resource type. As in Kafka's authorizer,
+    /// wildcard ACLs do not match a longer name that begins with `*`. The lookup does not scan the
+    /// ACLs of other resources.
     pub fn matching<'a>(
         &'a self,
         resource_type: i8,
@@ -182,15 +183,16 @@ impl Acls {
     }
 
     /// Like [`Self::matching`], but skips most ACLs whose principal is not in `principals`, so that
-    /// the cost does not depend on their number. The result is empty only if that of
-    /// [`Self::matching`] is.
+    /// the cost does not depend on their number. If any ACL matches the resource, the result has at
+    /// least one ACL, possibly of another principal.
     pub fn matching_for_principals<'a>(
         &'a self,
         resource_type: i8,
         name: &'a str,
         principals: Option<[&str; 2]>,
     ) -> impl Iterator<Item = &'a Acl> {
-        let with_name = move |name| self.with_resource_name_for(resource_type, name, principals);
+        let acls_with_name =
+            move |name| self.with_resource_name_for(resource_type, name, principals);
         let prefixes = PrefixNames {
             acls: self,
             resource_type,
@@ -200,33 +202,36 @@ impl Acls {
 
         // `*` can be a prefix of the name, but its literal ACLs must come last.
         let specific_acls = prefixes
-            .flat_map(with_name)
+            .flat_map(acls_with_name)
             .filter(move |acl| acl.matches_name(name))
             .filter(|acl| acl.pattern_type != LITERAL || acl.resource_name != WILDCARD);
 
         let wildcard_applies = name == WILDCARD || !name.starts_with(WILDCARD);
-        let wildcard_acls = wildcard_applies.then(|| with_name(WILDCARD));
+        let wildcard_acls = wildcard_applies.then(|| acls_with_name(WILDCARD));
         let wildcard_acls = wildcard_acls.into_iter().flatten();
         specific_acls.chain(wildcard_acls.filter(|acl| acl.pattern_type == LITERAL))
     }
 
-    /// The ACLs of [`Self::with_resource_name`]. After a few ACLs whose principal is not in
-    /// `principals`, it skips ahead to the next one that is.
+    /// The ACLs with exactly this resource type and name. After returning a few ACLs whose
+    /// principal is not in `principals`, the iterator skips ahead to the next ACL that can have a
+    /// wanted principal.
     fn with_resource_name_for<'a>(
         &'a self,
         resource_type: i8,
         name: &'a str,
         principals: Option<[&str; 2]>,
     ) -> impl Iterator<Item = &'a Acl> {
-        let wanted = (resource_type, name);
-        let position = self.by_name.locate(|entry| entry.resource() < wanted);
+        let wanted_resource = (resource_type, name);
+        let position = self
+            .by_name
+            .locate(|entry| entry.resource() < wanted_resource);
         let mut entries = self.by_name.iter_at(position);
         let mut other_principal_count = 0;
 
         std::iter::from_fn(move || {
             let (entry, ()) = entries
                 .next()
-                .filter(|(entry, ())| entry.resource() == wanted)?;
+                .filter(|(entry, ())| entry.resource() == wanted_resource)?;
             let acl = &*entry.acl;
             let principals = match principals {
                 Some(principals) if !principals.contains(&&*acl.principal) => principals,
@@ -241,7 +246,7 @@ impl Acls {
                     .into_iter()
                     .filter(|principal| **principal > *acl.principal);
                 let next_principal = later_principals.min();
-                let current_group = (wanted, acl.pattern_type, acl.operation);
+                let current_group = (wanted_resource, acl.pattern_type, acl.operation);
                 let position = self.by_name.locate(|entry| {
                     let group = (
                         entry.resource(),
@@ -269,11 +274,13 @@ impl Acls {
         resource_type: i8,
         name: &'a str,
     ) -> impl Iterator<Item = (&'a Uuid, &'a Arc<Acl>)> {
-        let wanted = (resource_type, name);
-        let position = self.by_name.locate(|entry| entry.resource() < wanted);
+        let wanted_resource = (resource_type, name);
+        let position = self
+            .by_name
+            .locate(|entry| entry.resource() < wanted_resource);
         let entries = self.by_name.iter_at(position).map(|(entry, ())| entry);
         entries
-            .take_while(move |entry| entry.resource() == wanted)
+            .take_while(move |entry| entry.resource() == wanted_resource)
             .map(|entry| (&entry.id, &entry.acl))
     }
 
@@ -295,8 +302,7 @@ impl Acls {
     }
 }
 
-/// Iterates over the resource names of ACLs that are a prefix of `name` or equal to it, the longest
-/// first.
+/// Iterates over the ACL resource names that equal `name` or are a prefix of `name`, longest first.
 struct PrefixNames<'a> {
     acls: &'a Acls,
     resource_type: i8,

@@ -1,16 +1,18 @@
-//! Blank replicas: those that got a new directory while their partition had no leader, so that no
-//! leader has filled them.
+//! Blank replicas: replicas that got a new log directory while their partition had no leader. They
+//! are empty, because there was no leader to fetch from.
 //!
-//! Only the order of records shows this. Snapshots lack it, so comparisons of images ignore it, and
-//! an image from a snapshot treats such a replica as one that has data.
+//! Only the order of records shows that a replica is blank. Snapshots do not store this fact, so
+//! comparisons of images ignore it, and an image from a snapshot assumes that every replica has
+//! data.
 
 use super::{BlankReplica, FoundPartition, Image};
 use crate::records::PartitionChangeRecord;
 use crate::types::{NodeId, PartitionId};
 
 impl Image {
-    /// Whether the broker's replica of this partition is known to be blank. A replica that has
-    /// returned to its old directory is not.
+    /// Whether the broker's replica of this partition is known to be blank (empty), because it got
+    /// a new directory while the partition had no leader. A replica that has returned to its old
+    /// directory is not blank.
     #[must_use]
     pub fn is_blank(&self, partition: FoundPartition<'_>, broker: i32) -> bool {
         let key = (partition.topic.id(), partition.index.0);
@@ -21,16 +23,17 @@ impl Image {
         })
     }
 
-    /// The replicas that this record makes blank: in a partition without a leader, those that it
-    /// adds or moves out of an offline directory. Call this before the record is applied.
+    /// The replicas that this record leaves without data. If the partition has no leader, these are
+    /// the replicas that the record adds or moves out of an offline directory. Call this before the
+    /// record is applied.
     pub(super) fn replicas_blanked_by(
         &self,
         record: &PartitionChangeRecord,
     ) -> Option<Vec<BlankReplica>> {
         let new_directories = record.directories.as_ref()?;
         let topic = self.topic_by_id(record.topic_id)?;
-        let old = topic.partition(PartitionId(record.partition_id))?;
-        if old.leader() >= 0 {
+        let old_partition = topic.partition(PartitionId(record.partition_id))?;
+        if old_partition.leader() >= 0 {
             return None;
         }
 
@@ -38,10 +41,13 @@ impl Image {
             self.broker(NodeId(broker))
                 .is_some_and(|registration| registration.has_online_dir(directory))
         };
-        let replicas = record.replicas.as_deref().unwrap_or_else(|| old.replicas());
+        let replicas = record
+            .replicas
+            .as_deref()
+            .unwrap_or_else(|| old_partition.replicas());
         let mut blank_replicas = Vec::new();
         for (&broker, &new_directory) in replicas.iter().zip(new_directories) {
-            let old_directory = old.directory_of(broker);
+            let old_directory = old_partition.directory_of(broker);
             if old_directory
                 .is_none_or(|directory| directory != new_directory && !is_online(broker, directory))
             {
@@ -54,24 +60,28 @@ impl Image {
         (!blank_replicas.is_empty()).then_some(blank_replicas)
     }
 
-    /// Updates the blank replicas of a partition after `record` was applied. `blanked` is the
-    /// result of [`Self::replicas_blanked_by`] from before.
+    /// Updates the blank (empty) replicas of a partition after `record` was applied.
+    /// `newly_blank_replicas` is what [`Self::replicas_blanked_by`] returned before that.
     pub(super) fn update_blank_replicas(
         &mut self,
         record: &PartitionChangeRecord,
-        blanked: Option<Vec<BlankReplica>>,
+        newly_blank_replicas: Option<Vec<BlankReplica>>,
     ) {
         let key = (record.topic_id, record.partition_id);
-        if let Some(mut replicas) = blanked {
+        if let Some(mut replicas) = newly_blank_replicas {
             // A replica that is already blank keeps its entry, which names the directory with its
             // data.
-            let already_blank = self.blank_replicas.get(&key).map_or(&[][..], Vec::as_slice);
-            replicas.retain(|new| already_blank.iter().all(|old| old.broker != new.broker));
-            replicas.extend(already_blank);
+            let known_blank_replicas = self.blank_replicas.get(&key).map_or(&[][..], Vec::as_slice);
+            replicas.retain(|new| {
+                known_blank_replicas
+                    .iter()
+                    .all(|old| old.broker != new.broker)
+            });
+            replicas.extend(known_blank_replicas);
             self.blank_replicas.insert(key, replicas);
         }
 
-        // With a leader, the replicas of the partition can be filled.
+        // Once the partition has a leader, its blank replicas can fetch the data.
         if record.leader >= 0 && !self.blank_replicas.is_empty() {
             self.blank_replicas.remove(&key);
             // If all partitions have a leader, any remaining entries belong to deleted topics.

@@ -9,8 +9,8 @@ use crate::records::Endpoint;
 use crate::records::schema::UnknownTags;
 use crate::types::{BrokerEpoch, NodeId, SecurityProtocol, ids};
 
-/// Sorts directory ids as Kafka does, by their halves as signed numbers. The order is visible in
-/// snapshots.
+/// Sorts directory ids as Kafka does: by their high and then their low 64 bits, as signed numbers.
+/// Snapshots list the directories in this order.
 pub(super) fn sort_directories(directories: &mut [Uuid]) {
     directories.sort_by_key(|id| {
         let (high, low) = id.as_u64_pair();
@@ -18,25 +18,25 @@ pub(super) fn sort_directories(directories: &mut [Uuid]) {
     });
 }
 
-/// One endpoint for each listener name, without unknown tagged fields. As in Kafka, the last of
-/// several endpoints with the same name counts.
+/// Returns one endpoint for each listener name, without unknown tagged fields. If several endpoints
+/// have the same name, the last one wins, as in Kafka.
 ///
 /// # Errors
 /// The first endpoint without a name or with an unknown security protocol: Java brokers cannot
 /// replay a record with such an endpoint.
 pub fn unique_endpoints(endpoints: &[Endpoint]) -> Result<Vec<Endpoint>, &Endpoint> {
-    let mut unique = IndexMap::new();
+    let mut endpoints_by_name = IndexMap::new();
     for endpoint in endpoints {
         if endpoint.name.is_empty() || !SecurityProtocol::has_id(endpoint.security_protocol) {
             return Err(endpoint);
         }
-        let without_tags = Endpoint {
+        let untagged_endpoint = Endpoint {
             unknown_tags: UnknownTags::default(),
             ..endpoint.clone()
         };
-        unique.insert(&endpoint.name, without_tags);
+        endpoints_by_name.insert(&endpoint.name, untagged_endpoint);
     }
-    Ok(unique.into_values().collect())
+    Ok(endpoints_by_name.into_values().collect())
 }
 
 /// The supported levels of a feature (min, max), both inclusive.
@@ -63,7 +63,8 @@ pub struct Broker {
     pub in_controlled_shutdown: bool,
     /// True for a ZooKeeper broker in migration (3.4 to 3.9).
     pub is_migrating: bool,
-    /// The ids of the online log directories, sorted as in Kafka. Old releases register none.
+    /// The ids of the online log directories, sorted as in Kafka. Empty for brokers of old Kafka
+    /// releases, which register no directories.
     pub directories: Vec<Uuid>,
     /// The cordoned log directories (KIP-1066); `None` if the broker never reported any.
     pub cordoned: Option<Vec<Uuid>>,

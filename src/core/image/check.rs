@@ -1,14 +1,15 @@
 //! The invariants of an image, as listed in the documentation of the `image` module.
 //!
-//! They hold between batches. The replay is as lenient as Kafka's, so a log could break invariants
-//! 2 and 4 (on the ISR and the leader), but controllers do not write such logs.
+//! The invariants hold between batches. The replay is as lenient as Kafka's, so a log could break
+//! invariants 2 and 4 (on the ISR and the leader), but controllers do not write such logs.
 
 use super::tallies::Tallies;
 use super::{Image, Partition, TopicRef, configs, topics};
 use crate::types::NodeId;
 
 impl Image {
-    /// Checks all invariants, except that the emitted records reproduce the image.
+    /// Checks all invariants of the image except one: that the records of [`Self::emit`] reproduce
+    /// the image.
     ///
     /// # Errors
     /// The first broken invariant.
@@ -53,28 +54,30 @@ impl Image {
 
     /// Checks the stored counts and the sum of the topic ids against a recount.
     fn check_tallies(&self) -> Result<(), String> {
-        let mut recounted = Tallies::default();
-        let mut sum = 0_i64;
+        let mut recounted_tallies = Tallies::default();
+        let mut id_sum = 0_i64;
         for (slot, topic) in self.topics_in_slots() {
-            recounted.count(slot, topic.partitions().map(|(_, state)| state), 1);
-            sum = sum.wrapping_add(topics::topic_id_summand(topic.id()));
+            recounted_tallies.count(slot, topic.partitions().map(|(_, state)| state), 1);
+            id_sum = id_sum.wrapping_add(topics::topic_id_summand(topic.id()));
         }
 
-        let stored = &self.topics.tallies;
-        if recounted == *stored && sum == self.topic_id_sum() {
+        let stored_tallies = &self.topics.tallies;
+        if recounted_tallies == *stored_tallies && id_sum == self.topic_id_sum() {
             return Ok(());
         }
         Err(format!(
-            "counted {recounted:?} and the sum {sum}, kept {stored:?}"
+            "counted {recounted_tallies:?} and the sum {id_sum}, kept {stored_tallies:?}"
         ))
     }
 
     fn check_lookups(&self, topic: TopicRef<'_>) -> Result<(), String> {
         let name = topic.name();
-        let by_name = self.topic_by_name(name).map(TopicRef::id);
-        let by_id = self.topic_by_id(topic.id()).map(TopicRef::name);
-        if by_name != Some(topic.id()) || by_id != Some(name) {
-            return Err(format!("lookups of {name} find {by_name:?} and {by_id:?}"));
+        let found_id = self.topic_by_name(name).map(TopicRef::id);
+        let found_name = self.topic_by_id(topic.id()).map(TopicRef::name);
+        if found_id != Some(topic.id()) || found_name != Some(name) {
+            return Err(format!(
+                "lookups of {name} find {found_id:?} and {found_name:?}"
+            ));
         }
 
         for other in self.colliding_topics(name) {
@@ -92,13 +95,13 @@ impl Image {
         for (slot, topic) in
             (topics.slot_range()).filter_map(|slot| Some((slot, topics.slot(slot)?)))
         {
-            let brokers = topics.broker_filters.get(slot);
-            let leaders = topics.leader_filters.get(slot);
+            let broker_filter = topics.broker_filters.get(slot);
+            let leader_filter = topics.leader_filters.get(slot);
             for (index, partition) in self.view(topic).partitions() {
-                let mut ids = partition.replicas().iter().chain(partition.elr());
-                if !leaders.may_contain(partition.leader())
-                    || !ids.all(|id| {
-                        brokers.may_contain(*id) && partition.row.brokers.may_contain(*id)
+                let mut broker_ids = partition.replicas().iter().chain(partition.elr());
+                if !leader_filter.may_contain(partition.leader())
+                    || !broker_ids.all(|id| {
+                        broker_filter.may_contain(*id) && partition.row.brokers.may_contain(*id)
                     })
                 {
                     return Err(format!("a filter lacks a broker of {}-{index}", topic.name));
@@ -138,18 +141,18 @@ fn check_partition(partition: Partition<'_>) -> Result<(), String> {
 
     // The ELR is not compared with the replicas: in Kafka 4.4.0, a cancelled reassignment can leave
     // a removed replica in it.
-    let adding = partition.adding();
-    let removing = partition.removing();
-    if !are_replicas(adding) || !are_replicas(removing) {
+    let adding_replicas = partition.adding();
+    let removing_replicas = partition.removing();
+    if !are_replicas(adding_replicas) || !are_replicas(removing_replicas) {
         return Err(format!(
-            "adding {adding:?}, removing {removing:?} of {replicas:?}"
+            "adding {adding_replicas:?}, removing {removing_replicas:?} of {replicas:?}"
         ));
     }
 
     let directories = (partition.pools.directories).value(partition.rare_fields().directories);
-    let directories = directories.len();
-    if directories != replicas.len() {
-        return Err(format!("{directories} directories of {replicas:?}"));
+    let directory_count = directories.len();
+    if directory_count != replicas.len() {
+        return Err(format!("{directory_count} directories of {replicas:?}"));
     }
 
     let leader = partition.leader();

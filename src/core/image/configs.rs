@@ -1,6 +1,6 @@
 //! The dynamic configs of topics, brokers, client metrics and groups. Config names and resource
-//! types of other Kafka releases are kept too, because brokers of those releases read them from
-//! snapshots.
+//! types that only other Kafka releases know are kept too, because brokers of those releases read
+//! them from snapshots.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -17,8 +17,8 @@ use crate::types::NodeId;
 /// A resource that can have dynamic configs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConfigResource {
-    /// The resource type: [`TOPIC`], [`BROKER`], [`CLIENT_METRICS`], [`GROUP`], or one of another
-    /// release.
+    /// The resource type: [`TOPIC`], [`BROKER`], [`CLIENT_METRICS`], [`GROUP`], or a type that only
+    /// another Kafka release knows.
     pub kind: i8,
     /// The resource's name; empty for the default of all brokers.
     pub name: String,
@@ -114,9 +114,9 @@ impl fmt::Debug for ConfigMap {
     }
 }
 
-/// A cache of the config maps that were written last. It lets resources with equal configs share
-/// one map, and in most clusters many topics have equal configs. A new map replaces the one in its
-/// hash bucket, so the size of the cache is fixed.
+/// A cache of the most recently written config maps. It lets resources with equal configs share one
+/// map; in most clusters many topics have equal configs. A new map evicts the older map in its hash
+/// bucket, so the size of the cache is fixed.
 #[derive(Clone, Debug)]
 struct RecentMaps(Arc<[Option<ConfigMap>; 64]>);
 
@@ -131,7 +131,7 @@ impl RecentMaps {
     fn deduplicate(&mut self, map: ConfigMap) -> ConfigMap {
         let bucket = hash_of(&map.0) as usize % self.0.len();
         match &self.0[bucket] {
-            Some(cached) if *cached == map => cached.clone(),
+            Some(cached_map) if *cached_map == map => cached_map.clone(),
             Some(_) | None => {
                 Arc::make_mut(&mut self.0)[bucket] = Some(map.clone());
                 map
@@ -176,38 +176,40 @@ impl Configs {
             return resources.get(name);
         }
 
-        // Each heartbeat reads the cluster-wide defaults several times. Their empty name sorts
-        // first, so they need no search.
+        // Each heartbeat reads the cluster-wide defaults several times. Their resource name is
+        // empty and sorts first, so they need no search.
         let (first_name, map) = resources.iter().next()?;
         first_name.is_empty().then_some(map)
     }
 
     /// All resources in order of type and name.
     pub(super) fn iter(&self) -> impl Iterator<Item = (i8, &str, &ConfigMap)> {
-        let kinds = self.resources.iter();
-        kinds.flat_map(|(kind, maps)| maps.iter().map(|(name, map)| (*kind, &**name, map)))
+        let resources_by_type = self.resources.iter();
+        resources_by_type
+            .flat_map(|(kind, maps)| maps.iter().map(|(name, map)| (*kind, &**name, map)))
     }
 
     /// The configs of one node, without the cluster-wide defaults.
     pub(super) fn of_node(&self, id: NodeId) -> Option<&ConfigMap> {
-        let nodes = self.resources.get(&BROKER)?;
+        let configs_by_node = self.resources.get(&BROKER)?;
         // Most clusters configure no individual node, and then the id need not be formatted.
-        nodes.keys().find(|name| !name.is_empty())?;
-        nodes.get(id.to_string().as_str())
+        configs_by_node.keys().find(|name| !name.is_empty())?;
+        configs_by_node.get(id.to_string().as_str())
     }
 
     /// The resources of one type in order of their names.
     pub(super) fn of_kind(&self, kind: i8) -> impl Iterator<Item = (&str, &ConfigMap)> {
-        let maps = self
+        let named_configs = self
             .resources
             .get(&kind)
             .into_iter()
             .flat_map(Resources::iter);
-        maps.map(|(name, map)| (&**name, map))
+        named_configs.map(|(name, map)| (&**name, map))
     }
 
-    /// Sets a config of a resource, or deletes it if `value` is `None`. Takes the name and the
-    /// current configs of the resource, and returns its new configs, or `None` if it has none left.
+    /// Sets the config `key` of a resource, or deletes it if `value` is `None`. The tuple holds the
+    /// resource's name and current configs. Returns the resource's new configs, or `None` if it has
+    /// none left.
     pub(super) fn set(
         &mut self,
         kind: i8,
@@ -215,10 +217,10 @@ impl Configs {
         key: &str,
         value: Option<&str>,
     ) -> Option<ConfigMap> {
-        let map = match value {
+        let new_configs = match value {
             Some(value) => {
-                // The pool never shrinks, so it only gets names from the fixed list of known
-                // configs.
+                // The pool of interned config names never shrinks, so only names from the fixed
+                // list of known configs are interned.
                 let key = if kind != BROKER && keys::find_in(kind, key).is_some() {
                     let id = self.keys.intern(key);
                     Arc::clone(self.keys.value(id))
@@ -231,26 +233,27 @@ impl Configs {
                 old_configs.map_or_else(ConfigMap::default, |old_configs| old_configs.without(key))
             }
         };
-        if map.is_empty() {
+        if new_configs.is_empty() {
             self.remove(kind, &name);
             return None;
         }
 
-        let map = match kind {
-            BROKER => map,
-            _ => self.recent.deduplicate(map),
+        let new_configs = match kind {
+            BROKER => new_configs,
+            _ => self.recent.deduplicate(new_configs),
         };
         let resources = Arc::make_mut(&mut self.resources).entry(kind);
-        resources.or_default().insert(name, map.clone());
-        Some(map)
+        resources.or_default().insert(name, new_configs.clone());
+        Some(new_configs)
     }
 
     /// The configs that differ from `other`, sorted by resource type, resource name and config
     /// name.
     pub(super) fn diff<'a>(&'a self, other: &'a Self) -> Vec<Change<ConfigKey<'a>, &'a str>> {
         static NO_RESOURCES: LazyLock<Resources> = LazyLock::new(Resources::default);
-        let kinds = BTreeSet::from_iter(self.resources.keys().chain(other.resources.keys()));
-        let changed_resources = kinds.into_iter().flat_map(|kind| {
+        let resource_types =
+            BTreeSet::from_iter(self.resources.keys().chain(other.resources.keys()));
+        let changed_resources = resource_types.into_iter().flat_map(|kind| {
             let [ours, theirs] =
                 [self, other].map(|configs| configs.resources.get(kind).unwrap_or(&NO_RESOURCES));
             let changes = merge_unshared(ours, theirs, |a, b| a == b);
@@ -258,12 +261,13 @@ impl Configs {
         });
 
         let pairs = |map: Option<&'a ConfigMap>| map.into_iter().flat_map(ConfigMap::iter);
-        let keys = changed_resources.flat_map(|(kind, change)| {
+        let changed_configs = changed_resources.flat_map(|(kind, change)| {
             let name: &str = change.key;
-            let keys = merge_sorted(pairs(change.before), pairs(change.after), |a, b| a == b);
-            keys.map(move |change| change.map_key(|key| ConfigKey { kind, name, key }))
+            let changed_configs =
+                merge_sorted(pairs(change.before), pairs(change.after), |a, b| a == b);
+            changed_configs.map(move |change| change.map_key(|key| ConfigKey { kind, name, key }))
         });
-        keys.collect()
+        changed_configs.collect()
     }
 
     /// Removes all configs of a topic.
@@ -276,11 +280,11 @@ impl Configs {
             return;
         }
 
-        let kinds = Arc::make_mut(&mut self.resources);
-        let resources = kinds.entry(kind).or_default();
+        let resources_by_type = Arc::make_mut(&mut self.resources);
+        let resources = resources_by_type.entry(kind).or_default();
         resources.remove(name);
         if resources.is_empty() {
-            kinds.remove(&kind);
+            resources_by_type.remove(&kind);
         }
     }
 }

@@ -1,8 +1,9 @@
-//! The log directories of replicas, as positions among the directories of their brokers.
+//! A compact form for the log directory of a replica: its position in a list of the directories of
+//! its broker.
 //!
-//! With hundreds of brokers, nearly every partition has its own list of directory ids, but there
-//! are only a few lists of positions. Positions never change, so they do not depend on the brokers'
-//! registrations.
+//! With hundreds of brokers, nearly every partition has a different list of directory ids, but
+//! there are only a few different lists of positions. A directory keeps its position forever,
+//! whatever its broker registers later.
 
 use std::sync::Arc;
 
@@ -11,9 +12,11 @@ use indexmap::IndexMap;
 use smallvec::SmallVec;
 use uuid::Uuid;
 
-/// The limit of brokers in [`KnownDirectories`]. Directories of further brokers are stored by id.
+/// The maximum number of brokers in [`KnownDirectories`]. Replicas on further brokers store the
+/// full directory id.
 const BROKERS_MAX: usize = 10_000;
-/// The limit of known directories per broker. Further directories are stored by id.
+/// The maximum number of directories per broker in [`KnownDirectories`]. Replicas in further
+/// directories store the full directory id.
 const DIRECTORIES_MAX: usize = 128;
 
 /// The directory of one replica.
@@ -35,30 +38,31 @@ pub type Directories = SmallVec<[Uuid; 4]>;
 pub(super) struct KnownDirectories(Arc<IndexMap<i32, SmallVec<[Uuid; 2]>, FixedState>>);
 
 impl KnownDirectories {
-    /// The compact form of a broker's directory. Adds the directory to the known ones if it is new.
+    /// Returns the compact form of a broker's directory id. A new directory is added to the
+    /// broker's list if there is room.
     pub(super) fn intern(&mut self, broker: i32, id: Uuid) -> DirectoryRef {
-        let known = self
+        let known_ids = self
             .0
             .get(&broker)
             .map_or(&[][..], |directories| directories);
-        let position = known
+        let position = known_ids
             .iter()
             .position(|known_id| *known_id == id)
-            .unwrap_or(known.len());
-        if position == known.len() {
+            .unwrap_or(known_ids.len());
+        if position == known_ids.len() {
             if position == DIRECTORIES_MAX || (position == 0 && self.0.len() == BROKERS_MAX) {
                 return DirectoryRef::Id(id);
             }
-            let by_broker = Arc::make_mut(&mut self.0);
-            by_broker.entry(broker).or_default().push(id);
+            let directories_by_broker = Arc::make_mut(&mut self.0);
+            directories_by_broker.entry(broker).or_default().push(id);
         }
         DirectoryRef::Position(position as u8)
     }
 
-    /// The id of the directory for which [`Self::intern`] has returned `place`, with the same
-    /// broker.
-    pub(super) fn id(&self, broker: i32, place: DirectoryRef) -> Uuid {
-        match place {
+    /// Converts a compact `directory_ref` back to the directory id. `broker` must be the broker
+    /// that was passed to [`Self::intern`].
+    pub(super) fn id(&self, broker: i32, directory_ref: DirectoryRef) -> Uuid {
+        match directory_ref {
             DirectoryRef::Position(position) => self.0[&broker][usize::from(position)],
             DirectoryRef::Id(id) => id,
         }

@@ -34,8 +34,8 @@ struct Emitter<'a> {
     losses: OmittedParts,
 }
 
-/// Passes the records of up to `count` partitions to `sink`. Returns the position of the next
-/// partition, or `None` at the end.
+/// Passes the `PartitionRecord`s of up to `count` partitions, starting at `from`, to `sink`.
+/// Returns the position of the next partition, or `None` at the end.
 pub(super) fn partition_records(
     image: &Image,
     from: ScanPosition,
@@ -54,9 +54,10 @@ pub(super) fn partition_records(
 }
 
 impl Image {
-    /// Passes the records of a snapshot to `sink`, and returns what they omit. Replaying them on an
-    /// empty image gives the image of [`Self::settled`]. The record versions are those of the
-    /// image's metadata.version, or of the lowest one if it has none.
+    /// Passes the records of a snapshot to `sink`, and returns the parts of the image that they
+    /// omit. Replaying the records on an empty image gives [`Self::without_open_transaction`]. The
+    /// image's metadata.version determines the record versions; an image without one uses the
+    /// lowest metadata.version.
     pub fn emit(&self, sink: &mut dyn FnMut(VersionedRecord)) -> OmittedParts {
         let image = self.without_open_transaction();
         let mut emitter = Emitter::new(image, sink);
@@ -90,10 +91,15 @@ impl<'a> Emitter<'a> {
     }
 
     /// Returns whether to write an optional part of the image. If the part is set but the
-    /// metadata.version does not support it, adds `loss` to the losses.
-    fn check_support(&mut self, is_supported: bool, is_set: bool, loss: &'static str) -> bool {
+    /// metadata.version does not support it, its `description` is added to the omitted parts.
+    fn check_support(
+        &mut self,
+        is_supported: bool,
+        is_set: bool,
+        description: &'static str,
+    ) -> bool {
         if is_set && !is_supported {
-            self.losses.insert(loss);
+            self.losses.insert(description);
         }
         is_set && is_supported
     }
@@ -140,7 +146,7 @@ impl<'a> Emitter<'a> {
             ..RegisterBrokerRecord::default()
         };
 
-        // The remaining fields exist only from some metadata.version on.
+        // The remaining fields are written only if the metadata.version supports them.
         record.is_migrating_zk_broker = self.check_support(
             self.version.supports_migration(),
             broker.is_migrating,
@@ -185,13 +191,13 @@ impl<'a> Emitter<'a> {
 
     fn partition_record(
         &mut self,
-        topic: Uuid,
+        topic_id: Uuid,
         id: PartitionId,
         partition: Partition<'_>,
     ) -> PartitionRecord {
         let mut record = PartitionRecord {
             partition_id: id.0,
-            topic_id: topic,
+            topic_id,
             replicas: partition.replicas().to_vec(),
             isr: partition.isr().to_vec(),
             removing_replicas: partition.removing().to_vec(),
@@ -203,8 +209,8 @@ impl<'a> Emitter<'a> {
             ..PartitionRecord::default()
         };
 
-        // Without support for directories, every replica counts as migrating, so that value is no
-        // loss.
+        // If the metadata.version has no directories, a reader assumes `DIR_MIGRATING` for every
+        // replica. So only other directory ids are reported as omitted.
         let directories = partition.directories();
         if self.version.directory_assignment() {
             record.directories = directories.to_vec();
@@ -222,10 +228,10 @@ impl<'a> Emitter<'a> {
     }
 
     fn emit_configs(&mut self, image: &Image) {
-        for (kind, name, map) in image.configs() {
+        for (resource_type, name, map) in image.configs() {
             for (key, value) in map.iter() {
                 let record = ConfigRecord {
-                    resource_type: kind,
+                    resource_type,
                     resource_name: name.to_owned(),
                     name: key.to_owned(),
                     value: Some(value.to_owned()),

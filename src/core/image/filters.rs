@@ -1,5 +1,5 @@
-//! Bloom filters that tell which topics and partitions may involve a broker. With them, a scan for
-//! a broker skips most topics, and most partitions without reading their lists.
+//! Bloom filters that tell which topics and partitions may involve a broker. A scan for one broker
+//! uses them to skip most topics and partitions without reading their replica lists.
 
 use std::ops::Range;
 
@@ -12,7 +12,7 @@ pub(super) struct BrokerFilter<const WORDS: usize>([u32; WORDS]);
 impl<const WORDS: usize> BrokerFilter<WORDS> {
     pub(super) const EMPTY: Self = Self([0; WORDS]);
 
-    /// The two bits of a broker id, each as the index of a word and a mask.
+    /// The two filter bits that stand for a broker id, each as the index of a word and a bit mask.
     #[inline]
     fn bits(id: i32) -> [(usize, u32); 2] {
         let id = id.cast_unsigned();
@@ -40,8 +40,8 @@ impl<const WORDS: usize> BrokerFilter<WORDS> {
 /// The filter for the brokers of a whole topic, with 256 bits.
 pub(super) type TopicBrokerFilter = BrokerFilter<8>;
 
-/// A filter for the topic in each slot. The filters are contiguous, so a search reads little
-/// memory.
+/// One Bloom filter of broker ids for each topic, indexed by the topic's slot. The filters are
+/// contiguous in memory, so a search through them is fast.
 #[derive(Clone, Debug, Default)]
 pub(super) struct TopicFilters(Table<TopicBrokerFilter>);
 
@@ -53,21 +53,22 @@ impl TopicFilters {
             .unwrap_or(TopicBrokerFilter::EMPTY)
     }
 
-    /// Sets the filter of a slot, which must exist already or directly follow the last one.
-    pub(super) fn set(&mut self, slot: usize, bits: TopicBrokerFilter) {
+    /// Sets the filter of a topic slot. The slot must exist already, or be the next slot to append.
+    pub(super) fn set(&mut self, slot: usize, new_filter: TopicBrokerFilter) {
         match self.0.get_mut(slot) {
-            Some(filter) => *filter = bits,
-            None => _ = self.0.push(bits),
+            Some(filter) => *filter = new_filter,
+            None => _ = self.0.push(new_filter),
         }
     }
 
-    /// Adds brokers to the filter of a slot. If it already has them, no shared memory is copied.
+    /// Adds brokers to the filter of a topic slot. If the filter already contains them, nothing is
+    /// written, so memory that is shared with other images is not copied.
     pub(super) fn add(&mut self, slot: usize, ids: &[i32]) {
-        let old = self.get(slot);
-        let mut new = old;
-        ids.iter().for_each(|id| new.add(*id));
-        if new != old {
-            self.set(slot, new);
+        let old_filter = self.get(slot);
+        let mut new_filter = old_filter;
+        ids.iter().for_each(|id| new_filter.add(*id));
+        if new_filter != old_filter {
+            self.set(slot, new_filter);
         }
     }
 

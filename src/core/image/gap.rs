@@ -1,17 +1,19 @@
-//! The epoch bump: the gap in offsets, epochs and producer ids that a quorum leaves when it
-//! continues after a loss of metadata.
+//! The epoch bump: after a loss of metadata, the quorum continues with much higher offsets, epochs
+//! and producer ids.
 //!
 //! Brokers and clients may remember offsets, epochs and producer ids from records that are lost.
-//! The quorum continues far above them. So a broker accepts the surviving state of the partitions,
+//! The new values are far above those. So a broker accepts the surviving state of the partitions,
 //! and no producer id is assigned twice. `kraftd recover` also skips offsets, so that a broker
 //! replaces its log with the new snapshot.
 //!
-//! The new numbers come from the clock, which advances faster than a cluster uses them. So they are
-//! also above those of earlier recoveries that the source does not know.
+//! The new values come from the clock, which advances faster than a cluster uses them up. So they
+//! are also above the values of earlier recoveries, even if the surviving metadata predates those
+//! recoveries.
 //!
-//! A running quorum writes its epoch bump in many batches. The first one raises the next producer
-//! id to one below its target, and the last one to the target. So every image shows whether the
-//! epoch bump is finished, even one from a snapshot that the Java controller wrote.
+//! A running quorum writes its epoch bump in many batches. The first batch raises the next producer
+//! id to one below its target, and the last batch raises it to the target. So the next producer id
+//! of every image shows whether the epoch bump is finished, even if the image is from a snapshot
+//! that the Java controller wrote.
 
 use super::emit::partition_records;
 use super::{Image, ScanPosition};
@@ -21,14 +23,16 @@ use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 const ORIGIN: Timestamp = Timestamp::ORIGIN;
 /// The safety margin that is added to the age of the surviving metadata.
 const MARGIN_MS: i64 = 10_000;
-/// An epoch that is further ahead of the clock than this is raised by at least [`Epoch::JUMP`], as
-/// in [`Epoch::jump`].
+/// An epoch counts seconds, so it can be compared with the clock. If it is more than this far ahead
+/// of the clock, it is raised by at least [`Epoch::JUMP`], as in [`Epoch::jump`].
 const AHEAD_MS_MAX: i64 = Epoch::JUMP.0 as i64 * 1_000 / 2;
-/// The producer ids that are reserved for each epoch. Epochs follow the clock, so this allows a
-/// thousand blocks of ids for each second between two jumps.
+/// How many producer ids are reserved for each quorum epoch. An epoch jump sets the epoch from the
+/// clock, in seconds. So the cluster can use a thousand blocks of ids for each second between two
+/// jumps.
 const PRODUCER_IDS_PER_EPOCH: i64 = 1_000_000;
 
-/// Raises epochs by one for each second, offsets and producer ids by one for each millisecond.
+/// How far to raise epochs, offsets and producer ids after a loss of metadata. Epochs rise by one
+/// for each elapsed second, offsets and producer ids by one for each millisecond.
 #[derive(Clone, Copy, Debug)]
 pub struct EpochBump {
     /// The milliseconds since [`Timestamp::ORIGIN`]. No raised offset or producer id is lower.
@@ -38,7 +42,7 @@ pub struct EpochBump {
     age_ms: i64,
 }
 
-/// The snapshot id after an epoch bump would leave too few offsets or epochs for the quorum.
+/// The error for an epoch bump that would bring the offset or the epoch too close to its maximum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the new offset {offset} or epoch {epoch} is too high: check the clock")]
 pub struct EpochBumpTooLarge {
@@ -47,43 +51,46 @@ pub struct EpochBumpTooLarge {
 }
 
 impl EpochBump {
-    /// The epoch bump at the time `now`, for metadata whose newest record is from `written`.
-    pub fn between(written: Timestamp, now: Timestamp) -> Self {
-        let written = written.max(ORIGIN);
-        let age_ms = now.limited_by(written).0.saturating_sub(written.0);
+    /// The epoch bump at the time `now`, for metadata whose newest record has the timestamp
+    /// `written_at`.
+    pub fn between(written_at: Timestamp, now: Timestamp) -> Self {
+        let written_at = written_at.max(ORIGIN);
+        let age_ms = now.limited_by(written_at).0.saturating_sub(written_at.0);
         Self {
             clock_ms: now.0.saturating_sub(ORIGIN.0).max(0),
             age_ms: age_ms.max(0) + MARGIN_MS,
         }
     }
 
-    /// The epoch bump of the leader of `epoch` in a running quorum. It reads no clock or timestamp,
-    /// because the voters have agreed on the time when they jumped to this epoch.
+    /// The epoch bump that the leader of `epoch` writes in a running quorum. The time comes from
+    /// the epoch itself, not from a clock or a record: the voters agreed on that time when they
+    /// jumped to this clock-based epoch.
     pub fn of_leader(epoch: Epoch) -> Self {
         Self::between(epoch.time(), epoch.time())
     }
 
     /// Raises an offset or a producer id.
-    fn raise_offset(self, old: i64) -> i64 {
-        old.saturating_add(self.age_ms).max(self.clock_ms)
+    fn raise_offset(self, old_value: i64) -> i64 {
+        old_value.saturating_add(self.age_ms).max(self.clock_ms)
     }
 
-    /// Raises an epoch, which counts seconds where an offset counts milliseconds.
-    fn raise_epoch(self, old: i32) -> i32 {
-        let old_ms = i64::from(old) * 1_000;
-        let is_ahead = old_ms > self.clock_ms.saturating_add(AHEAD_MS_MAX);
-        let lowest = old.saturating_add(if is_ahead { Epoch::JUMP.0 } else { 0 });
+    /// Raises an epoch. Epochs count seconds, so the epoch is converted to milliseconds, raised
+    /// like an offset, and converted back.
+    fn raise_epoch(self, old_epoch: i32) -> i32 {
+        let old_ms = i64::from(old_epoch) * 1_000;
+        let is_ahead_of_clock = old_ms > self.clock_ms.saturating_add(AHEAD_MS_MAX);
+        let min_epoch = old_epoch.saturating_add(if is_ahead_of_clock { Epoch::JUMP.0 } else { 0 });
         i32::try_from(self.raise_offset(old_ms) / 1_000)
-            .map_or(i32::MAX, |raised| raised.max(lowest))
+            .map_or(i32::MAX, |raised_epoch| raised_epoch.max(min_epoch))
     }
 
-    /// The id of the new snapshot, for surviving metadata that ends at `last`.
+    /// The id of the new snapshot, for surviving metadata that ends at `surviving_end`.
     pub fn snapshot_id_after(
         self,
-        last: OffsetAndEpoch,
+        surviving_end: OffsetAndEpoch,
     ) -> Result<OffsetAndEpoch, EpochBumpTooLarge> {
-        let offset = Offset(self.raise_offset(last.offset.0));
-        let epoch = Epoch(self.raise_epoch(last.epoch.0));
+        let offset = Offset(self.raise_offset(surviving_end.offset.0));
+        let epoch = Epoch(self.raise_epoch(surviving_end.epoch.0));
         if epoch > Epoch::FAR || offset.0 > i64::MAX / 2 {
             return Err(EpochBumpTooLarge { offset, epoch });
         }
@@ -103,8 +110,8 @@ impl EpochBump {
         ));
     }
 
-    /// The records that raise the epochs of up to `count` partitions in a running quorum, and the
-    /// position of the next piece.
+    /// The records that raise the epochs of up to `count` partitions in a running quorum, starting
+    /// at `from`. Also returns the position of the next partition, or `None` at the end.
     pub fn next_partition_records(
         self,
         image: &Image,
@@ -113,8 +120,8 @@ impl EpochBump {
     ) -> (Vec<VersionedRecord>, Option<ScanPosition>) {
         let mut records = Vec::new();
         let mut sink = |record| records.push(self.raise_partition_epochs(record));
-        let next = partition_records(image, from, count, &mut sink);
-        (records, next)
+        let next_position = partition_records(image, from, count, &mut sink);
+        (records, next_position)
     }
 
     fn raise_partition_epochs(self, mut record: VersionedRecord) -> VersionedRecord {
@@ -126,27 +133,33 @@ impl EpochBump {
     }
 }
 
-/// Whether a leader has begun an epoch bump, and no leader has finished it.
+/// Whether a leader has begun an epoch bump, and no leader has finished it. In that state the next
+/// producer id is one below a multiple of `PRODUCER_IDS_PER_EPOCH`.
 pub fn is_unfinished(image: &Image) -> bool {
-    let target = image.next_producer_id().saturating_add(1);
-    target >= first_producer_id(Epoch::JUMP) && target % PRODUCER_IDS_PER_EPOCH == 0
+    let target_producer_id = image.next_producer_id().saturating_add(1);
+    target_producer_id >= first_producer_id(Epoch::JUMP)
+        && target_producer_id % PRODUCER_IDS_PER_EPOCH == 0
 }
 
 /// The first record of an epoch bump, which makes [`is_unfinished`] true. `None` if the next
 /// producer id already has the value that it would set.
 pub fn begin(image: &Image, epoch: Epoch) -> Option<VersionedRecord> {
-    let next = image.next_producer_id();
-    // The marker is one below a multiple of `PRODUCER_IDS_PER_EPOCH`.
-    let marker = (next - next % PRODUCER_IDS_PER_EPOCH).saturating_add(PRODUCER_IDS_PER_EPOCH - 1);
-    let marker = marker.max(first_producer_id(epoch.max(Epoch::JUMP)) - 1);
-    (next < marker).then(|| producer_ids_record(marker))
+    let next_id = image.next_producer_id();
+    // A next producer id that is one below a multiple of `PRODUCER_IDS_PER_EPOCH` marks the epoch
+    // bump as unfinished.
+    let unfinished_bump_producer_id =
+        (next_id - next_id % PRODUCER_IDS_PER_EPOCH).saturating_add(PRODUCER_IDS_PER_EPOCH - 1);
+    let unfinished_bump_producer_id =
+        unfinished_bump_producer_id.max(first_producer_id(epoch.max(Epoch::JUMP)) - 1);
+    (next_id < unfinished_bump_producer_id)
+        .then(|| producer_ids_record(unfinished_bump_producer_id))
 }
 
 /// The lowest producer id that the leader of `epoch` gives out.
 ///
-/// Every leader that can lack committed records has an epoch after a jump ([`Epoch::jump`]). Its
-/// producer ids follow from that epoch alone, so it skips the ids of lost records even after a
-/// crash between the loss and its first record.
+/// A leader that may lack committed records always has an epoch after a jump ([`Epoch::jump`]). The
+/// lowest producer id is computed from that epoch alone. So the ids in lost records are not reused,
+/// even after a crash between the loss and the leader's first record.
 pub fn first_producer_id(epoch: Epoch) -> i64 {
     if epoch < Epoch::JUMP {
         0
@@ -155,12 +168,13 @@ pub fn first_producer_id(epoch: Epoch) -> i64 {
     }
 }
 
-/// The record that skips to [`first_producer_id`], if the image is below it. It also finishes an
-/// unfinished epoch bump.
+/// The record that raises the next producer id to [`first_producer_id`], or that finishes an
+/// unfinished epoch bump. `None` if neither is needed.
 pub fn skip_producer_ids(image: &Image, epoch: Epoch) -> Option<VersionedRecord> {
-    let next = image.next_producer_id();
-    let first = first_producer_id(epoch).max(next.saturating_add(is_unfinished(image).into()));
-    (next < first).then(|| producer_ids_record(first))
+    let next_id = image.next_producer_id();
+    let min_next_id =
+        first_producer_id(epoch).max(next_id.saturating_add(is_unfinished(image).into()));
+    (next_id < min_next_id).then(|| producer_ids_record(min_next_id))
 }
 
 fn producer_ids_record(next_producer_id: i64) -> VersionedRecord {

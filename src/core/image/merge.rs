@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use super::store::ordered::OrderedMap;
 
-/// The entries that only one map has or for whose values `is_same` is false, in the order of keys.
+/// The differences between two maps, in key order: the keys that only one map has, and the keys
+/// whose two values fail `is_same`.
 pub(super) fn merge<'a, K: Ord, V>(
     before: &'a BTreeMap<K, V>,
     after: &'a BTreeMap<K, V>,
@@ -27,8 +28,8 @@ pub(super) fn merge_unshared<'a, K: Ord, V>(
     )
 }
 
-/// The entries that only one iterator has or for whose values `is_same` is false. Both iterators
-/// must be sorted by key.
+/// The differences between two iterators that are sorted by key: the keys that only one iterator
+/// has, and the keys whose two values fail `is_same`.
 pub(super) fn merge_sorted<K: Ord, V>(
     before: impl Iterator<Item = (K, V)>,
     after: impl Iterator<Item = (K, V)>,
@@ -38,7 +39,7 @@ pub(super) fn merge_sorted<K: Ord, V>(
     let mut after = after.peekable();
     std::iter::from_fn(move || {
         loop {
-            let order = match (before.peek(), after.peek()) {
+            let key_order = match (before.peek(), after.peek()) {
                 (None, None) => return None,
                 (Some(_), None) => Ordering::Less,
                 (None, Some(_)) => Ordering::Greater,
@@ -46,7 +47,7 @@ pub(super) fn merge_sorted<K: Ord, V>(
             };
 
             // The side with the smaller key has an entry that the other side lacks.
-            let (key, old, new) = match order {
+            let (key, old, new) = match key_order {
                 Ordering::Less => before.next().map(|(key, old)| (key, Some(old), None))?,
                 Ordering::Greater => after.next().map(|(key, new)| (key, None, Some(new)))?,
                 Ordering::Equal => {
@@ -79,19 +80,19 @@ pub struct Change<K, V> {
 }
 
 impl<K, V> Change<K, V> {
-    pub(super) fn map_key<L>(self, key: impl FnOnce(K) -> L) -> Change<L, V> {
+    pub(super) fn map_key<L>(self, convert_key: impl FnOnce(K) -> L) -> Change<L, V> {
         Change {
-            key: key(self.key),
+            key: convert_key(self.key),
             before: self.before,
             after: self.after,
         }
     }
 
-    pub(super) fn map_values<W>(self, value: impl Fn(V) -> W) -> Change<K, W> {
+    pub(super) fn map_values<W>(self, convert_value: impl Fn(V) -> W) -> Change<K, W> {
         Change {
             key: self.key,
-            before: self.before.map(&value),
-            after: self.after.map(&value),
+            before: self.before.map(&convert_value),
+            after: self.after.map(&convert_value),
         }
     }
 }

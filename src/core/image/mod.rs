@@ -103,7 +103,8 @@ pub struct Image {
     registered_at: Arc<BTreeMap<NodeId, Offset>>,
     controllers: Arc<BTreeMap<NodeId, Controller>>,
     topics: Topics,
-    /// The blank replicas of each partition, by topic id and index; see [`Self::is_blank`].
+    /// The replicas that are known to be empty, by topic id and partition index; see
+    /// [`Self::is_blank`].
     blank_replicas: OrderedMap<(Uuid, i32), Vec<BlankReplica>>,
     configs: Configs,
     quotas: OrderedMap<QuotaEntity, QuotaValues>,
@@ -114,7 +115,7 @@ pub struct Image {
     transaction: Option<Arc<Transaction>>,
 }
 
-/// A replica that got a new directory while its partition had no leader.
+/// A replica without data: it got a new directory while its partition had no leader.
 #[derive(Clone, Copy, Debug)]
 struct BlankReplica {
     broker: i32,
@@ -135,15 +136,16 @@ struct Transaction {
 pub struct TopicSet(store::index::Index);
 
 impl TopicSet {
-    /// Whether no topic was created or deleted between this set and `later`. A change counts even
-    /// if a later one has undone it.
+    /// Whether no topic was created or deleted between this set and `later`. A topic that was
+    /// created and deleted again counts as a change.
     #[must_use]
     pub fn is_same(&self, later: &Self) -> bool {
         self.0.is_same(&later.0)
     }
 
-    /// The slots whose topic was created or deleted between this set and `later`, some of them
-    /// twice. Both sets must come from the same process. See [`Image::topic_in_slot`].
+    /// The slots (positions in the topic table) whose topic was created or deleted between this set
+    /// and `later`. A slot can occur twice. Both sets must come from the same process. See
+    /// [`Image::topic_in_slot`].
     pub fn changed_slots<'a>(&'a self, later: &'a Self) -> impl Iterator<Item = usize> {
         self.0
             .positions_missing_in(&later.0)
@@ -177,9 +179,9 @@ impl Image {
         self.zk_migration
     }
 
-    /// Whether a replayed record had tagged fields of a newer release. The image cannot keep them,
-    /// because it does not know how later records change them. Comparisons of images ignore this
-    /// flag.
+    /// Whether a replayed record had tagged fields that only a newer release knows. The image drops
+    /// such fields, because it does not know how later records change them. Comparisons of images
+    /// ignore this flag.
     #[must_use]
     pub fn has_omitted_fields(&self) -> bool {
         self.has_omitted_fields
@@ -197,9 +199,9 @@ impl Image {
         self.brokers.get(&id).map(|broker| &**broker)
     }
 
-    /// The offset of the broker's latest registration (for one from a snapshot, the offset that was
-    /// passed to [`Self::replay`]). It differs from the broker epoch if the same incarnation
-    /// registered again. Equal images may have different offsets.
+    /// The offset of the broker's latest registration record. For a record from a snapshot, this is
+    /// the offset that was passed to [`Self::replay`]. The offset differs from the broker epoch if
+    /// the same incarnation registered again. Equal images may have different offsets.
     #[must_use]
     pub fn registered_at(&self, id: NodeId) -> Option<Offset> {
         self.registered_at.get(&id).copied()
@@ -242,20 +244,21 @@ impl Image {
     }
 
     /// A digest of the set of topics: the sum of their ids, which are random and so need no hash.
-    /// Controllers compare it with each other, so all releases must compute the same value.
+    /// Controllers compare their digests with each other, so all releases must compute the same
+    /// value.
     #[must_use]
     pub const fn topic_id_sum(&self) -> i64 {
         self.topics.id_sum
     }
 
-    /// The topic in a slot, if the slot is used. A topic keeps its slot, a small number, in all
-    /// later images of this replay.
+    /// The topic in a slot, if the slot is used. A slot is a position in the topic table. A topic
+    /// keeps its slot in all images that are derived from this one.
     #[must_use]
     pub fn topic_in_slot(&self, slot: usize) -> Option<TopicRef<'_>> {
         self.topics.slot(slot).map(|topic| self.view(topic))
     }
 
-    /// The slot of the topic with this name.
+    /// The slot (position in the topic table) of the topic with this name.
     #[must_use]
     pub fn slot_of(&self, name: &str) -> Option<usize> {
         self.topics.find_name(name)
@@ -364,8 +367,8 @@ impl Image {
         &'a self,
         user: &'a str,
     ) -> impl Iterator<Item = (i8, &'a ScramCredential)> {
-        let first = self.scram.locate(|(name, _)| name.as_str() < user);
-        let credentials = self.scram.iter_at(first);
+        let first_position = self.scram.locate(|(name, _)| name.as_str() < user);
+        let credentials = self.scram.iter_at(first_position);
         credentials.map_while(move |((name, mechanism), credential)| {
             (name == user).then_some((*mechanism, credential))
         })
@@ -380,7 +383,9 @@ impl Image {
     /// The offset of the record that began the open metadata transaction, if one is open.
     #[must_use]
     pub fn open_transaction(&self) -> Option<Offset> {
-        self.transaction.as_ref().map(|open| open.begin)
+        self.transaction
+            .as_ref()
+            .map(|transaction| transaction.begin)
     }
 
     /// The name of the open metadata transaction.
@@ -389,16 +394,18 @@ impl Image {
         self.transaction.as_ref()?.name.as_deref()
     }
 
-    /// The image without the records of an open transaction. Published images and snapshots use it.
+    /// The image without the records of an open transaction. This is the state that is published
+    /// and written to snapshots.
     #[must_use]
     pub fn without_open_transaction(&self) -> &Self {
         match &self.transaction {
-            Some(open) => &open.before,
+            Some(transaction) => &transaction.before,
             None => self,
         }
     }
 
-    /// Pairs a stored topic with the pools that its rows refer to.
+    /// Makes a stored topic readable, by pairing it with the pools of interned lists that its
+    /// partitions refer to.
     fn view<'a>(&'a self, topic: &'a rows::Topic) -> TopicRef<'a> {
         TopicRef {
             topic,

@@ -37,7 +37,7 @@ pub(super) fn same_value(a: &f64, b: &f64) -> bool {
     a.to_bits() == b.to_bits()
 }
 
-/// Whether two entities have the same keys, each with the [`same_value`].
+/// Whether two entities have the same quota keys, with bitwise equal values.
 pub(super) fn same_values(a: &QuotaValues, b: &QuotaValues) -> bool {
     a.len() == b.len()
         && a.iter()
@@ -47,7 +47,7 @@ pub(super) fn same_values(a: &QuotaValues, b: &QuotaValues) -> bool {
             })
 }
 
-/// Whether two images have the same entities, each with the [`same_values`].
+/// Whether two maps have the same entities, with bitwise equal quotas.
 pub(super) fn same_quotas(
     a: &OrderedMap<QuotaEntity, QuotaValues>,
     b: &OrderedMap<QuotaEntity, QuotaValues>,

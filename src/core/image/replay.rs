@@ -1,8 +1,8 @@
 //! Replays records: the only code that changes an image.
 //!
-//! The rules are those on which the Java controller and Kafka's metadata image agree. An invalid
-//! record, for example with an unknown topic id or an old broker epoch, is a [`ReplayFault`] and
-//! leaves the image unchanged. The caller must stop if the record is committed.
+//! Records are applied by the rules on which the Java controller and Kafka's metadata image agree.
+//! An invalid record, for example with an unknown topic id or an old broker epoch, is a
+//! [`ReplayFault`] and leaves the image unchanged. The caller must stop if the record is committed.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -75,7 +75,8 @@ pub enum ReplayFault {
     TopicIdTaken(Uuid),
     /// A topic with this name already exists.
     TopicNameTaken(String),
-    /// A transaction begins while the one from this offset is open.
+    /// A transaction begins while an earlier transaction, which began at this offset, is still
+    /// open.
     TransactionOpen(Offset),
     /// No access control entry has this id.
     UnknownAcl(Uuid),
@@ -186,8 +187,8 @@ impl Image {
                 self.transaction.take().ok_or(ReplayFault::NoTransaction)?;
             }
             Record::AbortTransaction(_) => {
-                let open = self.transaction.take().ok_or(ReplayFault::NoTransaction)?;
-                *self = open.before.clone();
+                let transaction = self.transaction.take().ok_or(ReplayFault::NoTransaction)?;
+                *self = transaction.before.clone();
             }
             Record::RemoveDelegationToken(record) => {
                 self.tokens.remove(&record.token_id);
@@ -199,8 +200,8 @@ impl Image {
             }
         }
 
-        // The tagged fields of a NoOpRecord are kraftd-specific records, and not part of the
-        // metadata.
+        // kraftd stores its own records in the tagged fields of a NoOpRecord. They are not cluster
+        // metadata, so they do not count as omitted.
         self.has_omitted_fields |= record.has_unknown_tags() && !matches!(record, Record::NoOp(_));
         Ok(())
     }
@@ -271,23 +272,23 @@ impl Image {
         &mut self,
         record: &BrokerRegistrationChangeRecord,
     ) -> Result<(), ReplayFault> {
-        let invalid = |field, value: i8| ReplayFault::InvalidValue {
+        let invalid_value_error = |field, value: i8| ReplayFault::InvalidValue {
             record: "BROKER_REGISTRATION_CHANGE_RECORD",
             field,
             value: i64::from(value),
         };
 
-        // In both fields, 0 means no change.
+        // In `fenced` and `in_controlled_shutdown`, 0 means no change.
         let fenced = match record.fenced {
             0 => None,
             1 => Some(true),
             -1 => Some(false),
-            other => return Err(invalid("fenced", other)),
+            other => return Err(invalid_value_error("fenced", other)),
         };
         let begins_shutdown = match record.in_controlled_shutdown {
             0 => false,
             1 => true,
-            other => return Err(invalid("inControlledShutdown", other)),
+            other => return Err(invalid_value_error("inControlledShutdown", other)),
         };
 
         self.change_broker(record.broker_id, record.broker_epoch, |broker| {
@@ -327,24 +328,33 @@ impl Image {
         Ok(())
     }
 
-    /// Sets or deletes a config. The resource name is not checked, because the Java controller
-    /// accepts broker ids in the digits of any script.
+    /// Sets or deletes a config. The resource name is not validated, because the Java controller
+    /// also accepts broker ids in non-ASCII digits.
     fn set_config(&mut self, record: &ConfigRecord) {
-        let kind = record.resource_type;
+        let resource_type = record.resource_type;
         let name = record.resource_name.as_str();
-        let topic_slot = match kind {
+        let topic_slot = match resource_type {
             configs::TOPIC => self.topics.find_name(name),
             _ => None,
         };
 
-        // An existing topic shares its name with the configs, and its copy of them saves a search.
+        // Get the resource's name and current configs. For an existing topic, take both from the
+        // topic: that avoids allocating the name again and searching the config map.
         let topic = topic_slot.and_then(|slot| self.topics.slot(slot));
-        let resource = match topic {
+        let name_and_configs = match topic {
             Some(topic) => (Arc::clone(&topic.name), topic.config.clone()),
-            None => (Arc::from(name), self.configs.get(kind, name).cloned()),
+            None => (
+                Arc::from(name),
+                self.configs.get(resource_type, name).cloned(),
+            ),
         };
 
-        let new_configs = (self.configs).set(kind, resource, &record.name, record.value.as_deref());
+        let new_configs = (self.configs).set(
+            resource_type,
+            name_and_configs,
+            &record.name,
+            record.value.as_deref(),
+        );
         if let Some(slot) = topic_slot {
             self.topics.set_config(slot, new_configs);
         }
@@ -353,20 +363,20 @@ impl Image {
     fn set_feature(&mut self, record: &FeatureLevelRecord) -> Result<(), ReplayFault> {
         let name = &record.name;
         let level = record.feature_level;
-        let unknown_level = || ReplayFault::FeatureLevelUnknown {
+        let unknown_level_error = || ReplayFault::FeatureLevelUnknown {
             name: name.clone(),
             level,
         };
 
         if name == METADATA_VERSION {
-            let version = MetadataVersion::from_level(level).ok_or_else(unknown_level)?;
+            let version = MetadataVersion::from_level(level).ok_or_else(unknown_level_error)?;
             Arc::make_mut(&mut self.features).metadata_version = Some(version);
             return Ok(());
         }
 
         // An unknown level is an error, because later records may depend on it.
         if level != 0 && Feature::by_name(name).is_none_or(|feature| feature.at(level).is_none()) {
-            return Err(unknown_level());
+            return Err(unknown_level_error());
         }
 
         if name == KRAFT_VERSION {
@@ -374,8 +384,8 @@ impl Image {
         } else if level == 0 {
             Arc::make_mut(&mut self.features).others.remove(name);
         } else {
-            let others = &mut Arc::make_mut(&mut self.features).others;
-            others.insert(name.clone(), level);
+            let other_levels = &mut Arc::make_mut(&mut self.features).others;
+            other_levels.insert(name.clone(), level);
         }
         Ok(())
     }
@@ -405,16 +415,16 @@ impl Image {
     }
 
     fn set_producer_ids(&mut self, record: &ProducerIdsRecord) -> Result<(), ReplayFault> {
-        let next = record.next_producer_id;
-        if let Some(known) = self.next_producer_id
-            && next <= known
+        let new_next_id = record.next_producer_id;
+        if let Some(current_next_id) = self.next_producer_id
+            && new_next_id <= current_next_id
         {
             return Err(ReplayFault::ProducerIdsNotRising {
-                known,
-                record: next,
+                known: current_next_id,
+                record: new_next_id,
             });
         }
-        self.next_producer_id = Some(next);
+        self.next_producer_id = Some(new_next_id);
         Ok(())
     }
 
@@ -494,8 +504,8 @@ impl Image {
         record: &BeginTransactionRecord,
         offset: Offset,
     ) -> Result<(), ReplayFault> {
-        if let Some(begin) = self.open_transaction() {
-            return Err(ReplayFault::TransactionOpen(begin));
+        if let Some(begin_offset) = self.open_transaction() {
+            return Err(ReplayFault::TransactionOpen(begin_offset));
         }
         self.transaction = Some(Arc::new(Transaction {
             name: record.name.clone(),
@@ -508,15 +518,15 @@ impl Image {
 
 fn checked_endpoints(
     id: NodeId,
-    record: &'static str,
+    record_name: &'static str,
     endpoints: &[Endpoint],
 ) -> Result<Vec<Endpoint>, ReplayFault> {
-    unique_endpoints(endpoints).map_err(|invalid| match invalid.name.as_str() {
+    unique_endpoints(endpoints).map_err(|endpoint| match endpoint.name.as_str() {
         "" => ReplayFault::ListenerUnnamed(id),
         _ => ReplayFault::InvalidValue {
-            record,
+            record: record_name,
             field: "securityProtocol",
-            value: i64::from(invalid.security_protocol),
+            value: i64::from(endpoint.security_protocol),
         },
     })
 }

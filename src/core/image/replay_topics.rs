@@ -19,8 +19,8 @@ const LEADER_UNCHANGED: i32 = -2;
 const RECOVERY_UNCHANGED: i8 = -1;
 
 impl Image {
-    /// Loads the index entries for the topics of these partition changes into the processor's
-    /// cache. That speeds up their replay, because the cache misses overlap in one short loop.
+    /// Loads the topic index entries that these partition changes will look up into the CPU cache.
+    /// That speeds up their replay, because the cache misses overlap in one short loop.
     pub fn preload(&self, records: &[VersionedRecord]) {
         for versioned in records {
             if let Record::PartitionChange(change) = &versioned.record {
@@ -66,8 +66,9 @@ impl Image {
         Ok(())
     }
 
-    /// Replays the leading `records` that add the next partitions of one topic, and returns their
-    /// number. It stops at an unusual or invalid record, which is left to [`Self::replay`]. See
+    /// Replays the leading `records` that append consecutive partitions to one topic, and returns
+    /// how many it replayed. It stops at any other record, including one that is invalid or has
+    /// unknown tagged fields, and leaves that record to [`Self::replay`]. See
     /// [`super::replayer::Replayer::replay_in_runs`].
     pub(super) fn append_partitions<'a>(
         &mut self,
@@ -90,7 +91,8 @@ impl Image {
             && let Ok(row) = new_row(record, &mut self.topics.pools)
         {
             let [replicas, isr, elr, leader] = broker_lists(record);
-            // An ISR that equals the replicas adds no broker to the filters.
+            // An ISR that equals the replicas has no further brokers for the Bloom filters, so it
+            // is left out.
             let isr = if row.isr == ISR_EQUALS_REPLICAS {
                 &[]
             } else {
@@ -99,9 +101,9 @@ impl Image {
             new_rows.push(row, &[replicas, isr, elr, leader]);
         }
 
-        let count = self.topics.append(&new_rows);
-        self.topics.sweep_for_rows(count);
-        count
+        let appended_count = self.topics.append(&new_rows);
+        self.topics.sweep_for_rows(appended_count);
+        appended_count
     }
 
     pub(super) fn change_partition(
@@ -112,24 +114,27 @@ impl Image {
         let slot = slot.ok_or(ReplayFault::UnknownTopic(record.topic_id))?;
         let topic = self.topics.slot(slot);
         let row = topic.and_then(|topic| topic.row(record.partition_id));
-        let unknown_partition = ReplayFault::UnknownPartition(record.topic_id, record.partition_id);
-        let row = *row.ok_or(unknown_partition)?;
+        let unknown_partition_error =
+            ReplayFault::UnknownPartition(record.topic_id, record.partition_id);
+        let row = *row.ok_or(unknown_partition_error)?;
         let row = changed_row(row, record, &mut self.topics.pools)?;
 
-        // The row keeps its old filter, so only the brokers in the record are added.
-        let lists = [
+        // The partition's Bloom filter already has its old brokers, so only the brokers in the
+        // record need to be added.
+        let optional_broker_lists = [
             &record.replicas,
             &record.isr,
             &record.eligible_leader_replicas,
         ];
-        let [replicas, isr, elr] = lists.map(|list| list.as_deref().unwrap_or_default());
+        let [replicas, isr, elr] =
+            optional_broker_lists.map(|list| list.as_deref().unwrap_or_default());
         let record_brokers = [replicas, isr, elr, &[row.leader]];
 
-        // The row exists, so the index is not negative.
+        // The partition was found above, so its index is not negative.
         let index = record.partition_id.cast_unsigned();
-        let blanked = self.replicas_blanked_by(record);
+        let newly_blank_replicas = self.replicas_blanked_by(record);
         self.topics.set_row(slot, index, row, &record_brokers);
-        self.update_blank_replicas(record, blanked);
+        self.update_blank_replicas(record, newly_blank_replicas);
         self.topics.sweep_if_due();
         Ok(())
     }
@@ -148,15 +153,15 @@ impl Image {
         for slot in slots {
             for (index, row) in rows_with_elr(&self.topics, slot) {
                 let pools = &mut self.topics.pools;
-                let mut rest = *pools.rare_fields.value(row.rare_fields);
-                rest.elr = 0;
-                rest.last_known_elr = 0;
-                let cleared = PartitionRow {
-                    rare_fields: pools.rare_fields.intern(&rest),
+                let mut rare_fields = *pools.rare_fields.value(row.rare_fields);
+                rare_fields.elr = 0;
+                rare_fields.last_known_elr = 0;
+                let cleared_row = PartitionRow {
+                    rare_fields: pools.rare_fields.intern(&rare_fields),
                     partition_epoch: row.partition_epoch.wrapping_add(1),
                     ..row
                 };
-                self.topics.set_row(slot, index, cleared, &[]);
+                self.topics.set_row(slot, index, cleared_row, &[]);
             }
         }
         self.topics.sweep_if_due();
@@ -164,7 +169,8 @@ impl Image {
     }
 }
 
-/// The lists of brokers that a partition record names, for the filters: replicas, ISR, ELR, leader.
+/// The brokers that a partition record names, for the Bloom filters: its replicas, ISR, ELR and
+/// leader.
 fn broker_lists(record: &PartitionRecord) -> [&[i32]; 4] {
     let elr = record
         .eligible_leader_replicas
@@ -178,18 +184,22 @@ fn broker_lists(record: &PartitionRecord) -> [&[i32]; 4] {
     ]
 }
 
-/// Builds the row for a partition record. An invalid record adds nothing to `pools`.
+/// Converts a partition record to its stored form, and interns its lists in `pools`. An invalid
+/// record adds nothing to `pools`.
 fn new_row(record: &PartitionRecord, pools: &mut Pools) -> Result<PartitionRow, ReplayFault> {
-    let invalid = |field, value: i64| ReplayFault::InvalidValue {
+    let invalid_value_error = |field, value: i64| ReplayFault::InvalidValue {
         record: "PARTITION_RECORD",
         field,
         value,
     };
     if record.partition_id < 0 {
-        return Err(invalid("partitionId", i64::from(record.partition_id)));
+        return Err(invalid_value_error(
+            "partitionId",
+            i64::from(record.partition_id),
+        ));
     }
     let recovering = is_recovering(record.leader_recovery_state).ok_or_else(|| {
-        invalid(
+        invalid_value_error(
             "leaderRecoveryState",
             i64::from(record.leader_recovery_state),
         )
@@ -199,29 +209,30 @@ fn new_row(record: &PartitionRecord, pools: &mut Pools) -> Result<PartitionRow, 
     // The record is valid, so its values can be interned.
     let elr = record.eligible_leader_replicas.as_deref().unwrap_or(&[]);
     let last_known_elr = record.last_known_elr.as_deref().unwrap_or(&[]);
-    let lists = [
+    let lists_to_intern = [
         &*record.adding_replicas,
         &*record.removing_replicas,
         elr,
         last_known_elr,
     ];
-    let [adding, removing, elr_id, last_known_elr] = lists.map(|list| match list {
-        [] => 0,
-        _ => pools.lists.intern(list),
-    });
-    let rest = RareFields {
+    let [adding_id, removing_id, elr_id, last_known_elr_id] =
+        lists_to_intern.map(|list| match list {
+            [] => 0,
+            _ => pools.lists.intern(list),
+        });
+    let rare_fields = RareFields {
         directories: pools.intern_directories(&record.replicas, &directories),
-        adding,
-        removing,
+        adding: adding_id,
+        removing: removing_id,
         elr: elr_id,
-        last_known_elr,
+        last_known_elr: last_known_elr_id,
         recovering,
     };
 
     Ok(PartitionRow {
         replicas: pools.replicas.intern(&*record.replicas),
         isr: pools.intern_isr(&record.replicas, &record.isr),
-        rare_fields: pools.rare_fields.intern(&rest),
+        rare_fields: pools.rare_fields.intern(&rare_fields),
         brokers: BrokerFilter::EMPTY,
         leader: record.leader,
         leader_epoch: record.leader_epoch,
@@ -229,51 +240,53 @@ fn new_row(record: &PartitionRecord, pools: &mut Pools) -> Result<PartitionRow, 
     })
 }
 
-/// Applies a change to a row. It increments the partition epoch, and the leader epoch if the record
-/// has a leader, even the same one.
+/// Returns the stored partition `row` with a change record applied. The partition epoch is always
+/// incremented. The leader epoch is incremented if the record names a leader, even the current
+/// leader.
 fn changed_row(
     mut row: PartitionRow,
     record: &PartitionChangeRecord,
     pools: &mut Pools,
 ) -> Result<PartitionRow, ReplayFault> {
-    let mut rest = *pools.rare_fields.value(row.rare_fields);
-    let recovery = record.leader_recovery_state;
-    if recovery != RECOVERY_UNCHANGED {
-        rest.recovering = is_recovering(recovery).ok_or_else(|| ReplayFault::InvalidValue {
-            record: "PARTITION_CHANGE_RECORD",
-            field: "leaderRecoveryState",
-            value: i64::from(recovery),
-        })?;
+    let mut rare_fields = *pools.rare_fields.value(row.rare_fields);
+    let recovery_state = record.leader_recovery_state;
+    if recovery_state != RECOVERY_UNCHANGED {
+        rare_fields.recovering =
+            is_recovering(recovery_state).ok_or_else(|| ReplayFault::InvalidValue {
+                record: "PARTITION_CHANGE_RECORD",
+                field: "leaderRecoveryState",
+                value: i64::from(recovery_state),
+            })?;
     }
 
     // The ISR and the directories are stored relative to the replicas, so new replicas require
     // interning both again.
     if record.replicas.is_some() || record.directories.is_some() {
-        let old = Partition { row: &row, pools };
-        let old_replicas = BrokerList::from(old.replicas());
-        let old_directories = old.directories();
-        let old_isr = BrokerList::from(old.isr());
+        let old_partition = Partition { row: &row, pools };
+        let old_replicas = BrokerList::from(old_partition.replicas());
+        let old_directories = old_partition.directories();
+        let old_isr = BrokerList::from(old_partition.isr());
         let replicas = record.replicas.as_deref().unwrap_or(&old_replicas);
         let directories = record.directories.as_deref().unwrap_or(&old_directories);
         let directories = directories_for(replicas, directories)?;
         row.replicas = pools.replicas.intern(replicas);
         row.isr = pools.intern_isr(replicas, record.isr.as_deref().unwrap_or(&old_isr));
-        rest.directories = pools.intern_directories(replicas, &directories);
+        rare_fields.directories = pools.intern_directories(replicas, &directories);
     } else if let Some(isr) = &record.isr {
         let replicas = BrokerList::from_slice(pools.replicas.value(row.replicas));
         row.isr = pools.intern_isr(&replicas, isr);
     }
 
-    let mut update_list = |field: &mut u32, list: &Option<Vec<i32>>| {
+    let mut update_list = |list_id: &mut u32, list: &Option<Vec<i32>>| {
         if let Some(list) = list {
-            *field = pools.lists.intern(&**list);
+            *list_id = pools.lists.intern(&**list);
         }
     };
-    update_list(&mut rest.adding, &record.adding_replicas);
-    update_list(&mut rest.removing, &record.removing_replicas);
-    update_list(&mut rest.elr, &record.eligible_leader_replicas);
-    update_list(&mut rest.last_known_elr, &record.last_known_elr);
-    row.rare_fields = pools.rare_fields.intern(&rest);
+    update_list(&mut rare_fields.adding, &record.adding_replicas);
+    update_list(&mut rare_fields.removing, &record.removing_replicas);
+    update_list(&mut rare_fields.elr, &record.eligible_leader_replicas);
+    update_list(&mut rare_fields.last_known_elr, &record.last_known_elr);
+    row.rare_fields = pools.rare_fields.intern(&rare_fields);
 
     if record.leader != LEADER_UNCHANGED {
         row.leader = record.leader;
@@ -292,8 +305,8 @@ fn is_recovering(state: i8) -> Option<bool> {
     }
 }
 
-/// The directory of each replica. A list that is empty or has only `DIR_MIGRATING` means
-/// `DIR_MIGRATING` for every replica.
+/// The directory of each replica. If `directories` is empty or has only `DIR_MIGRATING`, every
+/// replica gets `DIR_MIGRATING`.
 fn directories_for<'a>(
     replicas: &[i32],
     directories: &'a [Uuid],
@@ -310,7 +323,8 @@ fn directories_for<'a>(
     Ok(directories.into())
 }
 
-/// The rows with an ELR or a last known ELR of the topic in `slot`, each with its partition index.
+/// The stored partitions of the topic in `slot` that have an ELR or a last known ELR, each with its
+/// partition index.
 fn rows_with_elr(topics: &Topics, slot: usize) -> Vec<(u32, PartitionRow)> {
     let rows = topics.slot(slot).into_iter().flat_map(|topic| topic.rows());
     rows.filter(|(_, row)| topics.pools.rare_fields.value(row.rare_fields).has_elr())

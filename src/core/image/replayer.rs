@@ -1,7 +1,7 @@
 //! Builds an image from records and batches. Every reader of the log or of a snapshot uses it.
 //!
-//! A reader selects what happens at a bad record ([`OnFault`]), and words the error for its user.
-//! It sees the records through a [`Visitor`], which cannot change the image.
+//! The caller selects what happens at a bad record ([`OnFault`]), and writes the error message for
+//! its user. The caller sees the records through a [`Visitor`], which cannot change the image.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ use crate::records::{DecodeError, Record};
 use crate::types::features::{METADATA_VERSION, MetadataVersion};
 use crate::types::{Offset, Timestamp};
 
-/// The limit of the reasons for skipped records that are kept and logged.
+/// For how many skipped records the reason is kept and logged.
 const REASONS_MAX: usize = 5;
 
 /// What the replay does at a [`BadRecord`]. Such a record never changes the image.
@@ -19,7 +19,8 @@ const REASONS_MAX: usize = 5;
 pub enum OnFault {
     /// The replay returns the bad record as an error.
     Stop,
-    /// The replay skips a feature level that this release does not know, and otherwise stops.
+    /// The replay skips a record that sets a feature level unknown to this release, and stops at
+    /// any other bad record.
     SkipLevels,
     /// The replay counts the bad record in [`SkippedRecords`] and continues, so it never returns an
     /// error.
@@ -81,7 +82,7 @@ impl fmt::Display for BadRecordCause {
         match self {
             Self::Unreadable(error) => error.fmt(f),
             Self::Invalid(fault) => fault.fmt(f),
-            Self::Rejected(why) => f.write_str(why),
+            Self::Rejected(reason) => f.write_str(reason),
         }
     }
 }
@@ -100,7 +101,8 @@ pub struct SkippedRecords {
 }
 
 impl SkippedRecords {
-    /// Whether brokers, partitions or other content may be outdated.
+    /// Whether a record other than an unknown feature level was skipped, so that brokers,
+    /// partitions or other metadata may be outdated.
     pub const fn lacks_content(&self) -> bool {
         self.skipped > self.skipped_feature_levels
     }
@@ -110,15 +112,16 @@ impl SkippedRecords {
 #[derive(Debug)]
 pub enum Admission {
     Replay,
-    /// The reader does not need the record.
+    /// The record is not replayed, because the visitor does not need it.
     Ignore,
-    /// The reader treats the record as a [`BadRecord`], for this reason.
+    /// The record is treated as a [`BadRecord`], for this reason.
     Reject(String),
 }
 
-/// The part of a replay that differs between readers. `()` replays everything.
+/// Hooks with which a caller filters and observes the records of a replay. The implementation for
+/// `()` replays everything.
 pub trait Visitor {
-    /// Whether the reader needs this record of a batch. If not, the record is not even decoded.
+    /// Whether the visitor needs this record of a batch. If not, the record is not even decoded.
     fn wants(&self, _raw: &RawRecord) -> bool {
         true
     }
@@ -133,14 +136,14 @@ pub trait Visitor {
 
     /// Called for a bad record that the replay skips. Returns the reason to keep in
     /// [`SkippedRecords`].
-    fn skip(&mut self, bad: &BadRecord) -> String {
-        bad.to_string()
+    fn skip(&mut self, bad_record: &BadRecord) -> String {
+        bad_record.to_string()
     }
 }
 
 impl Visitor for () {}
 
-/// An image with its position in the log.
+/// Builds an image by replaying records, and tracks the offset and timestamp that it has reached.
 #[derive(Clone, Debug)]
 pub struct Replayer {
     image: Image,
@@ -167,12 +170,17 @@ impl Replayer {
         }
     }
 
-    /// Sets the timestamp of the initial image, and the records that it already lacks.
+    /// Sets the timestamp of the initial image, and the records that were skipped when that image
+    /// was built.
     #[must_use]
-    pub fn with_initial_state(self, time: Timestamp, incomplete: Option<SkippedRecords>) -> Self {
+    pub fn with_initial_state(
+        self,
+        time: Timestamp,
+        skipped_records: Option<SkippedRecords>,
+    ) -> Self {
         Self {
             time,
-            incomplete,
+            incomplete: skipped_records,
             ..self
         }
     }
@@ -217,55 +225,57 @@ impl Replayer {
         self.visit(Ok(record), offset, &mut ())
     }
 
-    /// Replays `items` in order. Consecutive new partitions of one topic are replayed together,
-    /// which is faster and covers most records of a snapshot. Every other item goes to
-    /// `replay_one`.
+    /// Replays `items` in order. Consecutive new partitions of one topic, which are most records of
+    /// a snapshot, are replayed in bulk for speed. Every other item is passed to `replay_one`.
     pub fn replay_in_runs<T, E>(
         &mut self,
         mut items: &[T],
         record_of: impl Fn(&T) -> Option<(&Record, Offset)>,
         mut replay_one: impl FnMut(&mut Self, &T) -> Result<(), E>,
     ) -> Result<(), E> {
-        while let [first, later @ ..] = items {
+        while let [first, later_items @ ..] = items {
             replay_one(self, first)?;
-            let replayed_count = self.replay_new_partitions(later.iter().map_while(&record_of));
-            items = &later[replayed_count..];
+            let replayed_count =
+                self.replay_new_partitions(later_items.iter().map_while(&record_of));
+            items = &later_items[replayed_count..];
         }
         Ok(())
     }
 
-    /// Replays the leading `records` that add the next partitions of one topic, and returns their
-    /// number.
+    /// Replays the leading `records` that append consecutive partitions to one topic, and returns
+    /// how many it replayed.
     fn replay_new_partitions<'a>(
         &mut self,
         records: impl Iterator<Item = (&'a Record, Offset)> + Clone,
     ) -> usize {
-        let count = self
+        let replayed_count = self
             .image
             .append_partitions(records.clone().map(|(record, _)| record));
-        if let Some((_, offset)) = records.take(count).last() {
+        if let Some((_, offset)) = records.take(replayed_count).last() {
             self.end = offset.next();
         }
-        count
+        replayed_count
     }
 
-    /// Like [`Self::replay_record`], but with a visitor. `decoded` is the record, or the reason why
-    /// it could not be decoded.
+    /// Like [`Self::replay_record`], but with a visitor. `decode_result` is the record, or the
+    /// reason why it could not be decoded.
     pub fn visit(
         &mut self,
-        decoded: Result<&Record, &DecodeError>,
+        decode_result: Result<&Record, &DecodeError>,
         offset: Offset,
         visitor: &mut impl Visitor,
     ) -> Result<(), BadRecord> {
-        let applied = match decoded {
+        let replay_result = match decode_result {
             Ok(record) => self.apply(record, offset, visitor),
-            Err(why) => Err(BadRecordCause::Unreadable(why.clone())),
+            Err(error) => Err(BadRecordCause::Unreadable(error.clone())),
         };
-        let Err(cause) = applied else { return Ok(()) };
+        let Err(cause) = replay_result else {
+            return Ok(());
+        };
 
         let bad_record = BadRecord {
             offset,
-            record: decoded.ok().map(Record::name),
+            record: decode_result.ok().map(Record::name),
             cause,
         };
         if self.on_fault == OnFault::Stop
@@ -275,13 +285,14 @@ impl Replayer {
         }
 
         self.count_skipped(offset, visitor.skip(&bad_record));
-        if let Some(incomplete) = &mut self.incomplete {
-            incomplete.skipped_feature_levels += u64::from(bad_record.is_unknown_level());
+        if let Some(skipped_records) = &mut self.incomplete {
+            skipped_records.skipped_feature_levels += u64::from(bad_record.is_unknown_level());
         }
         Ok(())
     }
 
-    /// Advances to `end`, the end of a batch that has no further metadata records.
+    /// Sets the end offset and the timestamp to those of a batch, once its metadata records (if
+    /// any) are replayed.
     pub const fn advance(&mut self, end: Offset, time: Timestamp) {
         self.end = end;
         self.time = time;
@@ -296,12 +307,15 @@ impl Replayer {
             return Ok(());
         }
 
-        for (offset, raw) in batch.numbered_records() {
-            if raw.as_ref().is_ok_and(|raw| !visitor.wants(raw)) {
+        for (offset, raw_record) in batch.numbered_records() {
+            if raw_record
+                .as_ref()
+                .is_ok_and(|raw_record| !visitor.wants(raw_record))
+            {
                 continue;
             }
-            let decoded = raw.and_then(|raw| raw.decode());
-            let record = decoded.as_ref().map(|versioned| &versioned.record);
+            let decode_result = raw_record.and_then(|raw_record| raw_record.decode());
+            let record = decode_result.as_ref().map(|versioned| &versioned.record);
             self.visit(record, offset, visitor)?;
         }
         Ok(())
@@ -321,22 +335,22 @@ impl Replayer {
                 visitor.after(&self.image, record, offset);
             }
             Admission::Ignore => {}
-            Admission::Reject(why) => return Err(BadRecordCause::Rejected(why)),
+            Admission::Reject(reason) => return Err(BadRecordCause::Rejected(reason)),
         }
         self.end = offset.next();
         Ok(())
     }
 
     fn count_skipped(&mut self, offset: Offset, reason: String) {
-        let incomplete = self.incomplete.get_or_insert_with(|| SkippedRecords {
+        let skipped_records = self.incomplete.get_or_insert_with(|| SkippedRecords {
             first_offset: offset,
             skipped: 0,
             skipped_feature_levels: 0,
             reasons: Vec::new(),
         });
-        incomplete.skipped += 1;
-        if incomplete.reasons.len() < REASONS_MAX {
-            incomplete.reasons.push(reason);
+        skipped_records.skipped += 1;
+        if skipped_records.reasons.len() < REASONS_MAX {
+            skipped_records.reasons.push(reason);
         }
     }
 }

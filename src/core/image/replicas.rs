@@ -1,4 +1,5 @@
-//! What the registrations of the brokers say about their replicas.
+//! The state of a replica as far as it follows from its broker's registration: its default
+//! directory, whether it is online, and whether it may lead.
 
 use super::{Broker, Image, Partition};
 use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED};
@@ -12,7 +13,7 @@ impl Image {
         let broker = self.broker(NodeId(broker));
         match broker.map(|broker| broker.directories.as_slice()) {
             Some([]) => DIR_MIGRATING,
-            Some([only]) => *only,
+            Some([only_directory]) => *only_directory,
             _ => DIR_UNASSIGNED,
         }
     }

@@ -1,4 +1,5 @@
-//! The storage of a topic. Each partition is a row of 28 bytes with the ids of interned lists.
+//! How a topic is stored. Each partition is a `PartitionRow` of 28 bytes, which refers to its
+//! broker lists by their ids in pools of interned values.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ pub(super) struct PartitionRow {
     pub(super) isr: u32,
     /// The id of the remaining fields in [`Pools::rare_fields`].
     pub(super) rare_fields: u32,
-    /// A filter that contains every replica, ISR or ELR member and the leader of the partition.
+    /// A Bloom filter that contains the partition's leader, replicas, and ISR and ELR members.
     pub(super) brokers: BrokerFilter<1>,
     pub(super) leader: i32,
     pub(super) leader_epoch: i32,
@@ -34,8 +35,8 @@ const _: () = assert!(size_of::<PartitionRow>() == 28);
 /// The value of [`PartitionRow::isr`] for an ISR that equals the list of replicas.
 pub(super) const ISR_EQUALS_REPLICAS: u32 = u32::MAX;
 
-/// The fields of a partition that have few different values, and are therefore interned together.
-/// Its lists of brokers are ids in [`Pools::lists`].
+/// The fields of a partition that have few different values across the cluster, and are therefore
+/// interned together. `adding`, `removing`, `elr` and `last_known_elr` are ids in [`Pools::lists`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct RareFields {
     /// The id of the replicas' directories in [`Pools::directories`].
@@ -60,8 +61,8 @@ impl RareFields {
 }
 
 impl From<&Self> for RareFields {
-    fn from(rest: &Self) -> Self {
-        *rest
+    fn from(fields: &Self) -> Self {
+        *fields
     }
 }
 
@@ -71,8 +72,9 @@ pub(super) type BrokerList = SmallVec<[i32; 4]>;
 /// The interned values that partition rows refer to by id. In each pool, id 0 is the empty value.
 #[derive(Clone, Debug)]
 pub(super) struct Pools {
-    /// The lists of replicas. With many brokers this pool is large. It is separate from `lists`, so
-    /// that a fencing does not change and copy it.
+    /// The lists of replicas. With many brokers this pool is large. It is separate from the pool of
+    /// ISRs, so that the new ISRs after fencing a broker do not trigger a copy-on-write of this
+    /// pool.
     pub(super) replicas: Pool<BrokerList>,
     /// The other lists of brokers: ISRs, ELRs, and the replicas that reassignments add or remove.
     pub(super) lists: Pool<BrokerList>,
@@ -83,10 +85,10 @@ pub(super) struct Pools {
 
 impl Default for Pools {
     fn default() -> Self {
-        let lists = Pool::starting_with::<[i32]>(BrokerList::new());
+        let empty_list_pool = Pool::starting_with::<[i32]>(BrokerList::new());
         Self {
-            replicas: lists.clone(),
-            lists,
+            replicas: empty_list_pool.clone(),
+            lists: empty_list_pool,
             directories: Pool::starting_with::<[DirectoryRef]>(DirectoryRefs::new()),
             known_directories: KnownDirectories::default(),
             rare_fields: Pool::starting_with::<RareFields>(RareFields::default()),
@@ -95,7 +97,7 @@ impl Default for Pools {
 }
 
 impl Pools {
-    /// Whether every row that is valid with these pools has the same meaning with `other`.
+    /// Whether every id in these pools stands for the same value in `other`.
     pub(super) fn is_prefix_of(&self, other: &Self) -> bool {
         self.replicas.is_prefix_of(&other.replicas)
             && self.lists.is_prefix_of(&other.lists)
@@ -106,11 +108,11 @@ impl Pools {
 
     /// Interns the directories of these replicas, and returns the id of the list.
     pub(super) fn intern_directories(&mut self, replicas: &[i32], directories: &[Uuid]) -> u32 {
-        let mut places = DirectoryRefs::new();
+        let mut directory_refs = DirectoryRefs::new();
         for (broker, id) in replicas.iter().zip(directories) {
-            places.push(self.known_directories.intern(*broker, *id));
+            directory_refs.push(self.known_directories.intern(*broker, *id));
         }
-        self.directories.intern(&*places)
+        self.directories.intern(&*directory_refs)
     }
 
     /// Interns an ISR and returns its id, or [`ISR_EQUALS_REPLICAS`] if it equals the replicas.
@@ -122,8 +124,8 @@ impl Pools {
         }
     }
 
-    /// The list of brokers with this id. The lists of [`RareFields`] are usually empty, which needs
-    /// no lookup.
+    /// The interned broker list with this id. Id 0 is the empty list; it is the usual case for
+    /// [`RareFields`], so it is returned without a lookup.
     #[inline]
     pub(super) fn list(&self, id: u32) -> &[i32] {
         if id == 0 { &[] } else { self.lists.value(id) }
@@ -143,7 +145,7 @@ pub(super) struct Topic {
     pub(super) name: Arc<str>,
     /// A copy of the topic's entry in the image's configs, which saves a search by name.
     pub(super) config: Option<ConfigMap>,
-    /// The partitions from index 0 up to the first missing index.
+    /// The partitions with consecutive indexes from 0 on. Normally these are all partitions.
     pub(super) dense: Table<PartitionRow>,
     /// The partitions after the first missing index. Records may come in any order, and a huge
     /// index in a record must not allocate a huge table.
@@ -171,52 +173,54 @@ impl Topic {
             .or_else(|| self.sparse.as_ref()?.get(&index))
     }
 
-    /// The rows in order of their index.
+    /// The stored partitions with their indexes, in ascending order.
     #[inline]
     pub(super) fn rows(&self) -> impl Iterator<Item = (PartitionId, &PartitionRow)> + Clone {
         let mut next_index = 0;
-        let mut run = self.first_rows();
+        let mut chunk_rows = self.first_rows();
         std::iter::from_fn(move || {
-            if run.is_empty() {
-                (next_index, run) = self.run_from(next_index)?;
+            if chunk_rows.is_empty() {
+                (next_index, chunk_rows) = self.run_from(next_index)?;
             }
-            let row = run.split_off_first()?;
+            let row = chunk_rows.split_off_first()?;
             next_index += 1;
             Some((PartitionId((next_index - 1) as i32), row))
         })
     }
 
-    /// The rows of the first contiguous chunk, which are all rows of a small topic.
+    /// The stored partitions in the first memory chunk. For a small topic, these are all
+    /// partitions.
     #[inline]
     pub(super) fn first_rows(&self) -> &[PartitionRow] {
         self.dense.run_from(0).unwrap_or_default()
     }
 
-    /// The next contiguous rows at or after `index`, with the partition index of the first of them.
+    /// The next stored partitions at or after `index` that are contiguous in memory, and the
+    /// partition index at which they begin.
     #[inline]
     pub(super) fn run_from(&self, index: usize) -> Option<(usize, &[PartitionRow])> {
-        if let Some(run) = self.dense.run_from(index) {
-            return Some((index, run));
+        if let Some(chunk_rows) = self.dense.run_from(index) {
+            return Some((index, chunk_rows));
         }
         let mut later_rows = self.sparse.as_ref()?.range(i32::try_from(index).ok()?..);
         let (index, row) = later_rows.next()?;
         Some((*index as usize, std::slice::from_ref(row)))
     }
 
-    /// The indexes of all rows whose memory `self` and `other` do not share, in any order and
-    /// possibly twice.
+    /// The indexes of the partitions that may differ between `self` and `other`, because the two do
+    /// not share their memory. The indexes are in any order, and can occur twice.
     pub(super) fn differing<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = i32> + 'a {
         let is_sparse_shared = match (&self.sparse, &other.sparse) {
             (None, None) => true,
             (Some(ours), Some(theirs)) => Arc::ptr_eq(ours, theirs),
             (Some(_), None) | (None, Some(_)) => false,
         };
-        let unshared_sparse = if is_sparse_shared {
+        let unshared_sparse_maps = if is_sparse_shared {
             [None, None]
         } else {
             [self.sparse.as_ref(), other.sparse.as_ref()]
         };
-        let sparse_indexes = unshared_sparse
+        let sparse_indexes = unshared_sparse_maps
             .into_iter()
             .flatten()
             .flat_map(|rows| rows.keys().copied());
@@ -227,7 +231,7 @@ impl Topic {
             .chain(sparse_indexes)
     }
 
-    /// Sets a row and returns the old one.
+    /// Stores the partition with this index, and returns its previous state, if any.
     pub(super) fn set_row(&mut self, index: u32, row: PartitionRow) -> Option<PartitionRow> {
         if let Some(old_row) = self.dense.get_mut(index as usize) {
             return Some(std::mem::replace(old_row, row));
@@ -243,7 +247,8 @@ impl Topic {
         None
     }
 
-    /// Moves rows that follow without a gap from `sparse` to `dense`.
+    /// Moves partitions from the sparse map to the end of the dense table, as long as their indexes
+    /// are consecutive.
     fn close_gap(&mut self) {
         let Some(sparse) = &mut self.sparse else {
             return;

@@ -1,7 +1,8 @@
 //! Scans of all partitions.
 //!
-//! A scan for a broker uses the Bloom filters to skip most topics and rows without that broker. The
-//! results are in the order of [`Image::topics_unordered`], and by index within a topic.
+//! A scan for a broker uses the Bloom filters to skip most topics and partitions that do not
+//! involve that broker. The results are in the order of [`Image::topics_unordered`], and by index
+//! within a topic.
 
 use std::collections::BTreeSet;
 use std::hint::black_box;
@@ -65,13 +66,13 @@ pub struct ScanPosition {
     index: i32,
 }
 
-/// Selects the rows that a scan looks at, without reading their lists.
+/// A cheap first test for which partitions a scan looks at. It reads no broker list.
 #[derive(Clone, Copy)]
 enum RowFilter {
     All,
-    /// The rows that may have this broker as their leader, as a replica or in their ELR.
+    /// The partitions that may have this broker as their leader, as a replica or in their ELR.
     Involving(NodeId),
-    /// The rows with this leader.
+    /// The partitions with this leader.
     LedBy(NodeId),
 }
 
@@ -86,14 +87,14 @@ impl RowFilter {
     }
 }
 
-/// How many topics a scan loads into the processor's cache at a time.
+/// How many topics a scan loads into the CPU cache at a time.
 const TOPICS_PER_GROUP: usize = 32;
 
 /// An iterator over the partitions in a range of slots that pass a [`RowFilter`].
 struct Scan<'a> {
     topics: &'a Topics,
     row_filter: RowFilter,
-    /// The slots that are not loaded yet.
+    /// The topic slots that [`Self::load_group`] has not reached yet.
     slots: Range<usize>,
     /// The loaded topics with their slots, in reverse order: the current topic is the last.
     group: Vec<(usize, &'a Topic)>,
@@ -104,9 +105,10 @@ struct Scan<'a> {
 }
 
 impl Scan<'_> {
-    /// Loads the next topics that may have matching rows. A scan mostly waits for memory, so each
-    /// short loop here lets the cache misses of a whole group overlap: those of the topics, of
-    /// their rows, and of the lists of replicas.
+    /// Selects the next group of topics that may have matching partitions, and loads their data
+    /// into the CPU cache. A scan mostly waits for memory. So there is one short loop each for the
+    /// topics, their partitions and their replica lists, in which the cache misses of the whole
+    /// group overlap.
     fn load_group(&mut self) {
         let topics = self.topics;
         let row_filter = self.row_filter;
@@ -116,10 +118,10 @@ impl Scan<'_> {
             RowFilter::LedBy(id) => topics.leader_filters.next(&mut self.slots, id.0),
         });
         let slots: SmallVec<[usize; TOPICS_PER_GROUP]> = slots.take(TOPICS_PER_GROUP).collect();
-        let used_slots = slots
+        let topics_with_slots = slots
             .iter()
             .filter_map(|slot| Some((*slot, topics.slot(*slot)?)));
-        self.group.extend(used_slots.rev());
+        self.group.extend(topics_with_slots.rev());
         if matches!(row_filter, RowFilter::All) {
             return;
         }
@@ -131,12 +133,15 @@ impl Scan<'_> {
             }
         }
 
-        let first_replica_list = |(_, topic): &(usize, &Topic)| {
+        let first_replica_list_id = |(_, topic): &(usize, &Topic)| {
             let mut rows = topic.first_rows().iter();
             Some(rows.find(|row| row_filter.admits(row))?.replicas)
         };
-        let list_ids: SmallVec<[u32; TOPICS_PER_GROUP]> =
-            self.group.iter().filter_map(first_replica_list).collect();
+        let list_ids: SmallVec<[u32; TOPICS_PER_GROUP]> = self
+            .group
+            .iter()
+            .filter_map(first_replica_list_id)
+            .collect();
         for id in &list_ids {
             black_box(topics.pools.replicas.value(*id).len());
         }
@@ -154,22 +159,25 @@ impl<'a> Iterator for Scan<'a> {
             }
 
             let (slot, topic) = *self.group.last()?;
-            let from = if self.current_slot == slot {
+            let start_index = if self.current_slot == slot {
                 self.next_index
             } else {
                 0
             };
-            let Some((first_index, run)) = topic.run_from(from) else {
+            let Some((first_index, chunk_rows)) = topic.run_from(start_index) else {
                 self.group.pop();
                 continue;
             };
 
-            let match_in_run = run.iter().position(|row| self.row_filter.admits(row));
+            let match_position = chunk_rows
+                .iter()
+                .position(|row| self.row_filter.admits(row));
             self.current_slot = slot;
-            self.next_index = first_index + match_in_run.map_or(run.len(), |position| position + 1);
-            if let Some(position) = match_in_run {
+            self.next_index =
+                first_index + match_position.map_or(chunk_rows.len(), |position| position + 1);
+            if let Some(position) = match_position {
                 let index = (first_index + position) as i32;
-                let row = &run[position];
+                let row = &chunk_rows[position];
                 let pools = &self.topics.pools;
                 let partition = FoundPartition {
                     topic: TopicRef { topic, pools },
@@ -183,13 +191,13 @@ impl<'a> Iterator for Scan<'a> {
 }
 
 impl Image {
-    /// Calls `visit` for each partition from a position on that passes `is_wanted`, until `visit`
-    /// returns false or `max` partitions were checked. Returns the position to continue from, or
-    /// `None` at the end.
+    /// Checks the partitions from the position `from` on, and calls `visit` for each that passes
+    /// `is_wanted`. Stops when `visit` returns false or `max_checked` partitions were checked.
+    /// Returns the position to continue from, or `None` at the end.
     pub fn walk<'a>(
         &'a self,
         from: ScanPosition,
-        max: usize,
+        max_checked: usize,
         is_wanted: impl Fn(Partition<'a>) -> bool,
         mut visit: impl FnMut(FoundPartition<'a>) -> bool,
     ) -> Option<ScanPosition> {
@@ -220,7 +228,7 @@ impl Image {
                 }
 
                 checked_count += 1;
-                if checked_count >= max {
+                if checked_count >= max_checked {
                     return Some(next_position);
                 }
             }
@@ -230,8 +238,8 @@ impl Image {
 
     /// The partition with this topic id and index.
     #[must_use]
-    pub fn partition(&self, topic: Uuid, index: PartitionId) -> Option<FoundPartition<'_>> {
-        let topic = self.topic_by_id(topic)?;
+    pub fn partition(&self, topic_id: Uuid, index: PartitionId) -> Option<FoundPartition<'_>> {
+        let topic = self.topic_by_id(topic_id)?;
         Some(FoundPartition {
             topic,
             index,
@@ -250,20 +258,20 @@ impl Image {
         self.scan(RowFilter::All, |_| true)
     }
 
-    /// The partitions with `broker` in their ISR, starting at a position and wrapping around. The
-    /// scan restarts at the first partition of that position's topic, so a caller makes progress
-    /// only if it has changed some of its partitions. It ends with the last match, so it costs
-    /// nothing if there is none.
+    /// The partitions with `broker` in their ISR. The scan begins at the first partition of the
+    /// topic at `from`, and wraps around. So a caller that resumes a scan sees that topic's matches
+    /// again, unless it has changed them. The number of matches is known, so the scan stops at the
+    /// last match and costs nothing if there is none.
     pub fn partitions_with_isr_member_around(
         &self,
         broker: NodeId,
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
-        let count = self.topics.tallies.isr_memberships(broker.0);
+        let match_count = self.topics.tallies.isr_memberships(broker.0);
         self.scan_around(broker, from, move |partition| {
             partition.isr().contains(&broker.0)
         })
-        .take(count)
+        .take(match_count)
     }
 
     /// The partitions without a leader that have a replica on a broker for which `is_wanted_broker`
@@ -281,8 +289,8 @@ impl Image {
         })
     }
 
-    /// The partitions with `broker` in their ISR or ELR. The scan wraps around like that of
-    /// [`Self::partitions_with_isr_member_around`].
+    /// The partitions with `broker` in their ISR or ELR. The scan begins at the first partition of
+    /// the topic at `from`, and wraps around.
     pub fn partitions_with_member_around(
         &self,
         broker: NodeId,
@@ -302,7 +310,7 @@ impl Image {
             .take(self.membership_count(broker))
     }
 
-    /// In how many ISRs and ELRs the broker is.
+    /// The number of ISRs plus the number of ELRs that contain the broker.
     fn membership_count(&self, broker: NodeId) -> usize {
         let tallies = &self.topics.tallies;
         tallies.isr_memberships(broker.0) + tallies.elr_memberships(broker.0)
@@ -318,14 +326,15 @@ impl Image {
         })
     }
 
-    /// The partitions with a replica on one of `brokers`, and some others. The scan reads few lists
-    /// of replicas, so it suits a rule that looks at each [`Partition::state_key`] only once.
+    /// The partitions with a replica on one of `brokers`, plus the false positives of the Bloom
+    /// filters. The scan reads few replica lists. That suits a caller that reads the lists only
+    /// once for each distinct [`Partition::state_key`].
     pub fn partitions_possibly_on(
         &self,
         brokers: &[i32],
     ) -> impl Iterator<Item = FoundPartition<'_>> {
         let row_filter = match brokers {
-            [only] => RowFilter::Involving(NodeId(*only)),
+            [only_broker] => RowFilter::Involving(NodeId(*only_broker)),
             _ => RowFilter::All,
         };
         self.scan(row_filter, |state| {
@@ -351,8 +360,8 @@ impl Image {
     }
 
     /// The position of a partition without a leader that has `broker` in its ISR. The search begins
-    /// at `from` and wraps around, so it is short if `from` is an earlier result that still
-    /// matches.
+    /// at `from` and wraps around. Passing the previous result as `from` makes it fast if that
+    /// partition still matches.
     #[must_use]
     pub fn find_leaderless_in_sync(
         &self,
@@ -391,8 +400,9 @@ impl Image {
             .filter(is_in_directories(broker, directories))
     }
 
-    /// The partitions with `broker` in their ISR and its replica in one of `directories`. The scan
-    /// wraps around like that of [`Self::partitions_with_isr_member_around`].
+    /// The partitions that have `broker` in their ISR, and whose replica on `broker` is in one of
+    /// `directories`. The scan begins at the first partition of the topic at `from`, and wraps
+    /// around.
     pub fn partitions_in_sync_in_directories_around(
         &self,
         broker: NodeId,
@@ -403,20 +413,21 @@ impl Image {
             .filter(is_in_directories(broker, directories))
     }
 
-    /// The partitions with a reassignment. The scan reads only the topics that have one.
+    /// The partitions with a reassignment. The scan reads only the topics that have such a
+    /// partition.
     pub fn partitions_reassigning(&self) -> impl Iterator<Item = FoundPartition<'_>> {
         let candidates = self.partitions_of(&self.topics.tallies.reassigning);
         candidates.filter(|partition| partition.state.reassigning())
     }
 
     /// The partitions for which [`Partition::is_fully_in_sync`] is false. The scan reads only the
-    /// topics that have one.
+    /// topics that have such a partition.
     pub fn partitions_not_fully_in_sync(&self) -> impl Iterator<Item = FoundPartition<'_>> {
         let candidates = self.partitions_of(&self.topics.tallies.not_fully_in_sync);
         candidates.filter(|partition| !partition.state.is_fully_in_sync())
     }
 
-    /// All partitions of the topics that have a count in `counts`.
+    /// All partitions of the topics whose count in `counts` is above zero.
     fn partitions_of<'a>(
         &'a self,
         counts: &'a CountsBySlot,
@@ -433,12 +444,12 @@ impl Image {
         from: ScanPosition,
         is_wanted: impl Fn(Partition<'a>) -> bool,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'a>)> {
-        let end = self.topics.slot_range().end;
+        let end_slot = self.topics.slot_range().end;
         let row_filter = RowFilter::Involving(broker);
-        let start = from.slot.min(end);
-        let candidates =
-            self.rows(row_filter, start..end, 0)
-                .chain(self.rows(row_filter, 0..start, 0));
+        let start_slot = from.slot.min(end_slot);
+        let candidates = self
+            .rows(row_filter, start_slot..end_slot, 0)
+            .chain(self.rows(row_filter, 0..start_slot, 0));
         candidates.filter(move |(_, partition)| is_wanted(partition.state))
     }
 
@@ -484,10 +495,10 @@ fn is_in_directories(
     broker: NodeId,
     directories: &[Uuid],
 ) -> impl FnMut(&(ScanPosition, FoundPartition<'_>)) -> bool + use<> {
-    let wanted: BTreeSet<Uuid> = directories.iter().copied().collect();
+    let wanted_directories: BTreeSet<Uuid> = directories.iter().copied().collect();
     move |(_, partition)| {
         let directory = partition.state.directory_of(broker.0);
-        directory.is_some_and(|id| wanted.contains(&id))
+        directory.is_some_and(|id| wanted_directories.contains(&id))
     }
 }
 

@@ -1,28 +1,30 @@
-//! Removes unused values from the pools.
+//! Garbage collection ("sweep") for the pools of interned values.
 //!
-//! A sweep first marks the values that rows use and then drops the others. It keeps the ids of used
-//! values and changes no row. Each replayed record runs a small part of it, which is safe for two
-//! reasons:
+//! A sweep first marks the values that partitions use and then drops the others. Used values keep
+//! their ids, so no partition changes. Each replayed record runs a small part of the sweep, which
+//! is safe for two reasons:
 //!
-//! * A value that is interned during a sweep is marked. So rows that change after they were checked
-//!   contain only marked values.
-//! * The [`RareFields`] values of rows are dropped before the lists to which they refer.
+//! * A value that is interned during a sweep is marked. So a partition that changes after the
+//!   marking has passed it still refers only to marked values.
+//! * Unused [`RareFields`] values are dropped before the lists to which they refer.
 //!
-//! A sweep starts when the new values of a pool outnumber those that the last sweep kept, plus one
-//! for every sixteen rows. This limits both the cost per record and the number of unused values.
-//! Clones of an image keep their values and their own progress of the sweep.
+//! A sweep starts when a pool has doubled since the last sweep, plus an allowance that includes one
+//! value for every sixteen partitions. This limits both the cost per record and the number of
+//! unused values. Each clone of an image keeps its values and has its own sweep progress.
 
 use super::directories::DirectoryRef;
 use super::rows::{ISR_EQUALS_REPLICAS, PartitionRow, Pools, RareFields, Topic};
 use super::topics::{Sweep, Topics};
 
-/// The number of rows to mark per replayed record. A step always finishes its last topic.
+/// The number of partitions whose values are marked as used per replayed record. A topic is always
+/// marked completely, so the number can be exceeded.
 const ROWS_PER_STEP: usize = 64;
-/// The number of values of each pool to check per replayed record.
+/// How many values of each pool are checked, and dropped if unused, per replayed record.
 const VALUES_PER_STEP: usize = 32;
 
 impl Topics {
-    /// Starts or continues a sweep; called after every change of a row.
+    /// Starts or continues a sweep, the incremental garbage collection of the pools. Called after
+    /// every change of a partition.
     pub(super) fn sweep_if_due(&mut self) {
         match self.sweep {
             Sweep::Idle if self.is_overgrown() => {
@@ -35,8 +37,9 @@ impl Topics {
             Sweep::Idle => {}
             Sweep::Marking { slot } => self.mark_next_rows(slot),
             Sweep::Dropping => {
-                // The lists wait until the `RareFields` values are swept, which refer to them. Then
-                // `&` lets all three pools advance in each step.
+                // `RareFields` values refer to lists, so their pool is swept first. The other three
+                // pools are joined with `&`, which does not short-circuit, so all three advance in
+                // each call.
                 let pools = &mut self.pools;
                 let is_done = pools.rare_fields.drop_some::<RareFields>(VALUES_PER_STEP)
                     && pools.lists.drop_some::<[i32]>(VALUES_PER_STEP)
@@ -51,7 +54,7 @@ impl Topics {
         }
     }
 
-    /// Runs one step of the sweep for each of `count` changed rows.
+    /// Calls [`Self::sweep_if_due`] once for each of `count` changed partitions.
     pub(super) fn sweep_for_rows(&mut self, count: usize) {
         if self.sweep != Sweep::Idle || self.is_overgrown() {
             (0..count).for_each(|_| self.sweep_if_due());
@@ -60,22 +63,22 @@ impl Topics {
 
     /// Whether any pool has grown enough for a new sweep.
     fn is_overgrown(&self) -> bool {
-        let rows = self.partition_count();
+        let partition_count = self.partition_count();
         let pools = &self.pools;
-        pools.lists.is_sweep_due(rows)
-            || pools.replicas.is_sweep_due(rows)
-            || pools.directories.is_sweep_due(rows)
-            || pools.rare_fields.is_sweep_due(rows)
+        pools.lists.is_sweep_due(partition_count)
+            || pools.replicas.is_sweep_due(partition_count)
+            || pools.directories.is_sweep_due(partition_count)
+            || pools.rare_fields.is_sweep_due(partition_count)
     }
 
-    /// Marks the values of the next rows, from the topic in `slot` on. After the last topic, it
-    /// starts to drop the unmarked values.
+    /// Marks the interned values of the next partitions as used, from the topic in `slot` on. After
+    /// the last topic, the sweep moves on to dropping the unmarked values.
     fn mark_next_rows(&mut self, mut slot: usize) {
-        let mut marked_rows = 0;
-        while marked_rows < ROWS_PER_STEP && slot < self.slot_range().end {
+        let mut marked_row_count = 0;
+        while marked_row_count < ROWS_PER_STEP && slot < self.slot_range().end {
             let (topic, pools) = self.slot_and_pools(slot);
             for (_, row) in topic.into_iter().flat_map(Topic::rows) {
-                marked_rows += 1;
+                marked_row_count += 1;
                 pools.replicas.mark_live(row.replicas);
                 pools.lists.mark_live(isr_list_id(row));
                 pools.rare_fields.mark_live(row.rare_fields);
@@ -87,35 +90,35 @@ impl Topics {
             return;
         }
 
-        // All rows are marked. The lists and directories of the marked `RareFields` values are in
-        // use too.
+        // The values of all partitions are marked. Marked `RareFields` values refer to lists and
+        // directories, which must be marked too.
         let Pools {
             replicas,
             lists,
             directories,
-            rare_fields: rest,
+            rare_fields,
             ..
         } = &mut self.pools;
-        for (id, fields) in rest.values().enumerate() {
-            if rest.is_live(id) {
+        for (id, fields) in rare_fields.values().enumerate() {
+            if rare_fields.is_live(id) {
                 directories.mark_live(fields.directories);
-                for list in fields.lists() {
-                    lists.mark_live(list);
+                for list_id in fields.lists() {
+                    lists.mark_live(list_id);
                 }
             }
         }
 
-        rest.begin_drops();
+        rare_fields.begin_drops();
         replicas.begin_drops();
         lists.begin_drops();
         directories.begin_drops();
         self.sweep = Sweep::Dropping;
     }
 
-    /// Finds the ids that rows use, in one pass over all rows.
+    /// Finds the pool ids that are in use, in one pass over all partitions.
     fn used_ids(&self) -> UsedIds {
         let pools = &self.pools;
-        let mut used = UsedIds {
+        let mut used_ids = UsedIds {
             replicas: pools.replicas.unmarked(),
             lists: pools.lists.unmarked(),
             directories: pools.directories.unmarked(),
@@ -123,31 +126,37 @@ impl Topics {
         };
 
         for (_, row) in self.in_slot_order().flat_map(Topic::rows) {
-            used.replicas[row.replicas as usize] = true;
-            used.lists[isr_list_id(row) as usize] = true;
-            used.rare_fields[row.rare_fields as usize] = true;
+            used_ids.replicas[row.replicas as usize] = true;
+            used_ids.lists[isr_list_id(row) as usize] = true;
+            used_ids.rare_fields[row.rare_fields as usize] = true;
         }
 
-        let rest = pools.rare_fields.values().zip(&used.rare_fields);
-        for (fields, _) in rest.filter(|(_, is_used)| **is_used) {
-            used.directories[fields.directories as usize] = true;
+        let fields_with_marks = pools.rare_fields.values().zip(&used_ids.rare_fields);
+        for (fields, _) in fields_with_marks.filter(|(_, is_used)| **is_used) {
+            used_ids.directories[fields.directories as usize] = true;
             for id in fields.lists() {
-                used.lists[id as usize] = true;
+                used_ids.lists[id as usize] = true;
             }
         }
-        used
+        used_ids
     }
 
     /// Checks that the pools contain all used values and not too many others.
     pub(super) fn check_pools(&self) -> Result<(), String> {
-        let used = self.used_ids();
+        let used_ids = self.used_ids();
         let pools = &self.pools;
         let is_sweep_overdue = self.sweep == Sweep::Idle && self.is_overgrown();
         let checks = [
-            ("replicas", pools.replicas.has_all(&used.replicas)),
-            ("lists", pools.lists.has_all(&used.lists)),
-            ("directories", pools.directories.has_all(&used.directories)),
-            ("other fields", pools.rare_fields.has_all(&used.rare_fields)),
+            ("replicas", pools.replicas.has_all(&used_ids.replicas)),
+            ("lists", pools.lists.has_all(&used_ids.lists)),
+            (
+                "directories",
+                pools.directories.has_all(&used_ids.directories),
+            ),
+            (
+                "other fields",
+                pools.rare_fields.has_all(&used_ids.rare_fields),
+            ),
         ];
 
         for (name, has_all) in checks {
@@ -171,7 +180,7 @@ const fn isr_list_id(row: &PartitionRow) -> u32 {
     }
 }
 
-/// For every id of each pool, whether a row uses it.
+/// For every id of each pool, whether a partition uses it.
 struct UsedIds {
     replicas: Vec<bool>,
     lists: Vec<bool>,

@@ -1,5 +1,5 @@
-//! Counts over all partitions, which each change of a row keeps current. They spare the rules a
-//! scan of all partitions.
+//! Counts over all partitions, updated with each change of a partition. With them, the controller
+//! need not scan all partitions to learn such a count.
 
 use std::sync::Arc;
 
@@ -9,9 +9,9 @@ use crate::types::NodeId;
 /// The number of topic slots in one chunk of counts.
 const SLOTS_PER_CHUNK: usize = 512;
 
-/// For each topic slot, the number of its partitions in some state, such as being reassigned. The
-/// counts are indexed directly, without a search, because a fencing changes many of them. A chunk
-/// with only zeros is `None`, and the last chunk is never `None`.
+/// For each topic slot, the number of the topic's partitions in some state, such as being
+/// reassigned. Fencing a broker changes many counts, so they are in arrays indexed by slot, not in
+/// a map. A chunk with only zeros is `None`, and the last chunk is never `None`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct CountsBySlot(Arc<Vec<Option<Arc<Chunk>>>>);
 
@@ -82,20 +82,26 @@ impl BrokerCounts {
     #[inline]
     fn add(&mut self, brokers: impl Iterator<Item = i32>, sign: i8) {
         let mut brokers = brokers.peekable();
-        // Without a change, the counts stay shared with the clones of the image.
+        // Return before `make_mut`, which would copy the counts if another image shares them.
         if brokers.peek().is_none() {
             return;
         }
 
         let tallies = Arc::make_mut(&mut self.0);
-        let count = isize::from(sign);
+        let delta = isize::from(sign);
         for broker in brokers {
             match tallies.binary_search_by_key(&broker, |tally| tally.broker) {
-                Ok(position) if tallies[position].count + count == 0 => {
+                Ok(position) if tallies[position].count + delta == 0 => {
                     _ = tallies.remove(position)
                 }
-                Ok(position) => tallies[position].count += count,
-                Err(position) => tallies.insert(position, BrokerTally { broker, count }),
+                Ok(position) => tallies[position].count += delta,
+                Err(position) => tallies.insert(
+                    position,
+                    BrokerTally {
+                        broker,
+                        count: delta,
+                    },
+                ),
             }
         }
     }
@@ -108,17 +114,17 @@ pub(super) struct Tallies {
     pub(super) leaderless: usize,
     /// The number of partitions that are not led by their first replica.
     pub(super) not_led_by_preferred: usize,
-    /// For each topic, the partitions for which [`Partition::is_fully_in_sync`] is false.
+    /// For each topic, the number of partitions for which [`Partition::is_fully_in_sync`] is false.
     pub(super) not_fully_in_sync: CountsBySlot,
     pub(super) reassigning: CountsBySlot,
-    /// For each topic, the partitions with eligible or last known eligible leader replicas.
+    /// For each topic, the number of partitions with an ELR or a last known ELR.
     pub(super) with_elr: CountsBySlot,
-    /// For each broker, its replicas that no reassignment removes.
+    /// For each broker, the number of its replicas, not counting those that a reassignment removes.
     kept: BrokerCounts,
-    /// For each broker, its ISR memberships minus its `kept` replicas. The difference is stored so
-    /// that a healthy partition changes no count here.
+    /// For each broker, the number of ISRs that contain it, minus the number of its kept replicas.
+    /// A fully in-sync partition adds 0 to this difference, so it causes no update here.
     in_sync_minus_kept: BrokerCounts,
-    /// For each broker, the partitions in whose ELR it is.
+    /// For each broker, the number of ELRs that contain it.
     eligible: BrokerCounts,
 }
 
@@ -127,8 +133,8 @@ impl Tallies {
         self.kept.get(broker).unsigned_abs()
     }
 
-    /// The number of partitions with the broker in their ISR. An ISR that lists it twice may count
-    /// twice.
+    /// The number of partitions with the broker in their ISR. An ISR that lists the broker twice
+    /// may count twice.
     pub(super) fn isr_memberships(&self, broker: i32) -> usize {
         (self.kept.get(broker) + self.in_sync_minus_kept.get(broker)).unsigned_abs()
     }
@@ -173,7 +179,8 @@ impl Tallies {
         self.apply(slot, &deltas);
     }
 
-    /// Adds or removes the ISR and ELR memberships of a partition.
+    /// Adds the ISR and ELR members of a partition to the per-broker counts (`sign` 1), or removes
+    /// them (`sign` -1).
     #[inline]
     fn count_members(&mut self, partition: Partition<'_>, sign: i8) {
         self.eligible.add(partition.elr().iter().copied(), sign);
@@ -182,12 +189,12 @@ impl Tallies {
         }
 
         let isr = partition.isr();
-        let out_of_sync = partition.kept_replicas().filter(|id| !isr.contains(id));
-        self.in_sync_minus_kept.add(out_of_sync, -sign);
+        let out_of_sync_replicas = partition.kept_replicas().filter(|id| !isr.contains(id));
+        self.in_sync_minus_kept.add(out_of_sync_replicas, -sign);
 
         let is_kept = |id: &i32| partition.kept_replicas().any(|kept| kept == *id);
-        let leaving = isr.iter().copied().filter(|id| !is_kept(id));
-        self.in_sync_minus_kept.add(leaving, sign);
+        let leaving_isr_members = isr.iter().copied().filter(|id| !is_kept(id));
+        self.in_sync_minus_kept.add(leaving_isr_members, sign);
     }
 
     fn apply(&mut self, slot: usize, deltas: &CountDeltas) {
@@ -205,7 +212,8 @@ impl Tallies {
     }
 }
 
-/// By how much some partitions of one topic change the counts.
+/// The amounts to add to the counts in [`Tallies`] for some added, removed or changed partitions of
+/// one topic.
 #[derive(Default)]
 struct CountDeltas {
     partitions: i32,
@@ -219,7 +227,7 @@ struct CountDeltas {
 impl CountDeltas {
     #[inline]
     fn add(&mut self, partition: Partition<'_>, sign: i8) {
-        let delta_if = |applies: bool| i32::from(sign) * i32::from(applies);
+        let delta_if = |condition: bool| i32::from(sign) * i32::from(condition);
         self.partitions += delta_if(true);
         self.leaderless += delta_if(partition.leader() == NodeId::NONE.0);
         self.not_led_by_preferred += delta_if(!partition.led_by_preferred());

@@ -1,4 +1,5 @@
-//! All topics: their slots, and lookups by name, by id and by folded name.
+//! The table of all topics, with lookups by name, by id and by folded name (`_` in place of `.`). A
+//! topic's position in the table is its slot.
 
 use smallvec::SmallVec;
 use uuid::Uuid;
@@ -11,27 +12,30 @@ use super::store::slots::Slots;
 use super::tallies::Tallies;
 use super::views::Partition;
 
-/// The next partitions of one topic. Appending them together allocates the topic's rows only once.
+/// New partitions that are collected to be appended to one topic. Appending them together needs
+/// fewer allocations.
 pub(super) struct NewRows {
     slot: usize,
     topic_id: Uuid,
     /// The partition index of the first new row.
     first_index: usize,
     rows: SmallVec<[PartitionRow; 16]>,
-    /// The topic's filter of brokers, including those of the new rows.
+    /// The topic's Bloom filter of brokers, with the brokers of the new partitions added.
     brokers: TopicBrokerFilter,
-    /// The topic's filter of leaders, including those of the new rows.
+    /// The topic's Bloom filter of leaders, with the leaders of the new partitions added.
     leaders: TopicBrokerFilter,
 }
 
 impl NewRows {
-    /// Whether this partition directly follows the rows that were collected so far.
+    /// Whether this partition is of the same topic and directly follows the partitions collected so
+    /// far.
     pub(super) fn is_next(&self, topic_id: Uuid, index: i32) -> bool {
         topic_id == self.topic_id
             && usize::try_from(index) == Ok(self.first_index + self.rows.len())
     }
 
-    /// Adds the next row. `broker_lists` has all brokers that it names, for the filters.
+    /// Adds the next partition. `broker_lists` must contain all its brokers, which are added to the
+    /// Bloom filters.
     pub(super) fn push(&mut self, mut row: PartitionRow, broker_lists: &[&[i32]]) {
         for ids in broker_lists {
             for id in *ids {
@@ -48,15 +52,16 @@ impl NewRows {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Topics {
     slots: Slots<Topic>,
-    /// For each topic, a filter that contains every replica, ISR or ELR member and leader of its
-    /// partitions.
+    /// For each topic, a Bloom filter that contains the leaders, replicas, and ISR and ELR members
+    /// of its partitions.
     pub(super) broker_filters: TopicFilters,
-    /// For each topic, a filter that contains the leaders of its partitions, and -1 if one has no
-    /// leader.
+    /// For each topic, a Bloom filter that contains the leaders of its partitions, including -1 if
+    /// a partition has no leader.
     pub(super) leader_filters: TopicFilters,
     by_name: Index,
     pub(super) by_id: Index,
-    /// The topics by folded name. It has only names with `.` or `_`, because others cannot collide.
+    /// The topics by their name with `_` in place of `.`. Only names that contain `.` or `_` are
+    /// indexed, because other names cannot collide.
     by_folded_name: Index,
     /// The slot of the topic that changed last. The next record usually has the same topic.
     last_slot: usize,
@@ -80,7 +85,8 @@ pub(super) fn topic_id_summand(id: Uuid) -> i64 {
     (high ^ low).cast_signed()
 }
 
-/// Whether the name can collide with another one.
+/// Whether the name contains `.` or `_`, and so can collide with another topic's name in metric
+/// names.
 fn can_collide(name: &str) -> bool {
     name.contains(['.', '_'])
 }
@@ -135,7 +141,7 @@ impl Topics {
         self.by_id.preload(hash_of(&id));
     }
 
-    /// The topics (other than `name` itself) whose folded names equal that of `name`.
+    /// The other topics whose names differ from `name` only in `.` and `_`.
     pub(super) fn colliding(&self, name: &str) -> Vec<&Topic> {
         if !can_collide(name) {
             return Vec::new();
@@ -188,8 +194,8 @@ impl Topics {
         Some(topic)
     }
 
-    /// Starts to collect the next partitions of a topic. `None` if the topic is unknown, or has a
-    /// gap in its partition indexes.
+    /// Returns an empty collection for partitions to append to a topic. `None` if the topic is
+    /// unknown, or if its partition indexes are not consecutive.
     pub(super) fn new_rows(&self, topic_id: Uuid) -> Option<NewRows> {
         let slot = self.find_id(topic_id)?;
         let topic = self.slot(slot)?;
@@ -207,7 +213,7 @@ impl Topics {
         })
     }
 
-    /// Appends the collected rows to their topic, and returns their number.
+    /// Appends the collected partitions to their topic, and returns their number.
     pub(super) fn append(&mut self, new_rows: &NewRows) -> usize {
         let Some(topic) = self.slots.get_mut(new_rows.slot) else {
             return 0;
@@ -227,8 +233,8 @@ impl Topics {
         new_rows.rows.len()
     }
 
-    /// Sets the row of a partition of the topic in `slot`, and updates the filters and counts.
-    /// `broker_lists` must contain all brokers that the new row names and the old row did not.
+    /// Stores a partition of the topic in `slot`, and updates the Bloom filters and counts.
+    /// `broker_lists` must contain all brokers that the partition has now and did not have before.
     pub(super) fn set_row(
         &mut self,
         slot: usize,
@@ -240,7 +246,8 @@ impl Topics {
             return;
         };
 
-        // The topic's filter already has the old replicas, so it needs only the other brokers.
+        // The topic's Bloom filter already contains the old replicas, so only the other brokers are
+        // added to it.
         let old_row = topic.row(index.cast_signed());
         let old_replicas = old_row.map_or(&[][..], |old_row| {
             self.pools.replicas.value(old_row.replicas)
@@ -262,15 +269,15 @@ impl Topics {
         let old_row = topic.set_row(index, row);
         match old_row {
             Some(old_row) if old_row.leader == row.leader => {}
-            // A Bloom filter cannot remove the old leader, but that of a small topic is cheap to
-            // rebuild.
+            // The old leader cannot be removed from a Bloom filter. But for a small topic, it is
+            // cheap to rebuild the filter from all partitions.
             Some(_) if topic.first_rows().len() == topic.len() => {
-                let mut leaders = TopicBrokerFilter::EMPTY;
+                let mut leader_filter = TopicBrokerFilter::EMPTY;
                 topic
                     .first_rows()
                     .iter()
-                    .for_each(|row| leaders.add(row.leader));
-                self.leader_filters.set(slot, leaders);
+                    .for_each(|row| leader_filter.add(row.leader));
+                self.leader_filters.set(slot, leader_filter);
             }
             _ => self.leader_filters.add(slot, &[row.leader]),
         }
@@ -289,7 +296,8 @@ impl Topics {
         self.slot(self.find_name(name)?)
     }
 
-    /// For each slot whose memory `self` and `other` do not share, the topic that each has there.
+    /// The topics that may differ between `self` and `other`: for each slot whose memory the two do
+    /// not share, the topic in `self` and the topic in `other`.
     pub(super) fn differing<'a>(
         &'a self,
         other: &'a Self,
@@ -309,7 +317,7 @@ pub(super) enum Sweep {
     /// No sweep is running.
     #[default]
     Idle,
-    /// The values of all rows before this slot are marked.
+    /// The interned values that are in use are being marked. The topics before this slot are done.
     Marking { slot: usize },
     /// Unmarked values are being dropped.
     Dropping,

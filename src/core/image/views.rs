@@ -1,4 +1,4 @@
-//! A topic and a partition as the rest of the program reads them.
+//! The public, read-only types for a topic and a partition of an image.
 
 use uuid::Uuid;
 
@@ -65,14 +65,14 @@ impl<'a> TopicRef<'a> {
     }
 }
 
-/// A partition of an image. Lists are in the order of the record that wrote them.
+/// A partition of an image. Its broker lists keep the order that they had in the record.
 #[derive(Clone, Copy)]
 pub struct Partition<'a> {
     pub(super) row: &'a PartitionRow,
     pub(super) pools: &'a Pools,
 }
 
-/// A list of broker ids that needs no pool.
+/// An owned list of broker ids, which is not interned.
 type BrokerIds = smallvec::SmallVec<[i32; 4]>;
 
 /// A copy of a [`Partition`] that can outlive its image.
@@ -109,7 +109,8 @@ impl From<Partition<'_>> for PartitionValue {
     }
 }
 
-/// Prints the values without the pools, which hold the lists of all partitions.
+/// Prints only this partition's values. A derived `Debug` would also print the pools, which hold
+/// the lists of all partitions.
 impl std::fmt::Debug for Partition<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         PartitionValue::from(*self).fmt(f)
@@ -161,9 +162,10 @@ impl<'a> Partition<'a> {
     pub fn directories(self) -> Directories {
         let known_directories = &self.pools.known_directories;
         let replicas = self.replicas().iter();
-        let pairs = replicas.zip(self.pools.directories.value(self.rare_fields().directories));
-        pairs
-            .map(|(broker, place)| known_directories.id(*broker, *place))
+        let brokers_with_directories =
+            replicas.zip(self.pools.directories.value(self.rare_fields().directories));
+        brokers_with_directories
+            .map(|(broker, directory_ref)| known_directories.id(*broker, *directory_ref))
             .collect()
     }
 
@@ -229,20 +231,21 @@ impl<'a> Partition<'a> {
     }
 
     /// Whether a change from this state to `leader` is an election that may lose acknowledged
-    /// messages. A reassignment may also end with a leader that has only just joined the ISR, but
-    /// that one is not recovering afterwards.
+    /// messages. `is_recovering` is the leader recovery state after the change. It rules out the
+    /// end of a reassignment, where a replica can safely join the ISR and become leader in the same
+    /// change.
     #[must_use]
     pub fn is_unclean_election(self, leader: i32, is_recovering: bool) -> bool {
-        let is_safe = self.isr().contains(&leader) || self.elr().contains(&leader);
-        leader >= 0 && leader != self.leader() && !is_safe && is_recovering
+        let is_in_isr_or_elr = self.isr().contains(&leader) || self.elr().contains(&leader);
+        leader >= 0 && leader != self.leader() && !is_in_isr_or_elr && is_recovering
     }
 
     /// Whether a reassignment adds or removes replicas.
     #[must_use]
     #[inline]
     pub fn reassigning(self) -> bool {
-        let rest = self.rare_fields();
-        rest.adding != 0 || rest.removing != 0
+        let rare_fields = self.rare_fields();
+        rare_fields.adding != 0 || rare_fields.removing != 0
     }
 
     /// Whether the first replica is the leader.
@@ -255,16 +258,16 @@ impl<'a> Partition<'a> {
     #[must_use]
     pub fn directory_of(self, broker: i32) -> Option<Uuid> {
         let position = self.replicas().iter().position(|id| *id == broker)?;
-        let place = self
+        let directory_ref = self
             .pools
             .directories
             .value(self.rare_fields().directories)
             .get(position)?;
-        Some(self.pools.known_directories.id(broker, *place))
+        Some(self.pools.known_directories.id(broker, *directory_ref))
     }
 
-    /// Whether the partition has a leader, its ISR is its list of replicas, and no reassignment is
-    /// running. This is fast, because it reads no list.
+    /// Whether the partition has a leader, its ISR equals its list of replicas, and no reassignment
+    /// is running. This is fast, because it reads no broker list.
     #[must_use]
     #[inline]
     pub fn is_fully_in_sync(self) -> bool {

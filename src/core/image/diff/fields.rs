@@ -109,6 +109,6 @@ impl BrokerField {
 }
 
 fn differing_fields<T, const N: usize>(comparisons: [(T, bool); N]) -> Vec<T> {
-    let differing = comparisons.into_iter().filter(|(_, differs)| *differs);
-    differing.map(|(field, _)| field).collect()
+    let mismatches = comparisons.into_iter().filter(|(_, differs)| *differs);
+    mismatches.map(|(field, _)| field).collect()
 }

@@ -1,8 +1,8 @@
 //! The difference between two images.
 //!
-//! Memory that both images share is skipped, so the difference of an image and its fork, or of two
-//! images a few records apart, costs only what differs. Everything else is compared by value, so
-//! the images may come from different processes with different interned ids and slots.
+//! Memory that both images share is skipped. So comparing an image with a changed clone, or two
+//! images a few records apart, takes time only for what differs. Everything else is compared by
+//! value, so the images may come from different processes with different interned ids and slots.
 //!
 //! A difference is empty exactly if the images are equal. Open transactions are compared, too; to
 //! ignore them, compare the results of [`Image::without_open_transaction`].
@@ -71,8 +71,8 @@ pub struct Diff<'a> {
     pub scram: Vec<Change<&'a ScramKey, &'a ScramCredential>>,
     /// The changed delegation tokens by id.
     pub tokens: Vec<Change<&'a str, &'a DelegationToken>>,
-    /// The change of the open transaction. It also counts as changed if the images from before the
-    /// transaction differ.
+    /// The change of the open transaction. A transaction with the same name and offset also counts
+    /// as changed if the images that an abort would restore differ.
     pub transaction: Option<Change<(), OpenTransaction<'a>>>,
 }
 
@@ -93,8 +93,8 @@ impl Image {
         diff
     }
 
-    /// Like [`Self::diff`], but with the topics in the order of their slots, in which they are
-    /// faster to read.
+    /// Like [`Self::diff`], but the topics are in storage order, not sorted by name. They are
+    /// faster to read in that order.
     #[must_use]
     pub fn diff_unordered<'a>(&'a self, after: &'a Self) -> Diff<'a> {
         Diff {
@@ -120,13 +120,16 @@ impl Image {
     }
 
     fn diff_features<'a>(&'a self, after: &'a Self) -> Vec<Change<&'a str, i16>> {
-        let old = &self.features;
-        let new = &after.features;
-        let level =
+        let old_features = &self.features;
+        let new_features = &after.features;
+        let metadata_version_level =
             |features: &super::Features| features.metadata_version().map(|version| version.0);
-        let metadata_version_change = value_change(level(old), level(new))
-            .map(|change| change.map_key(|()| crate::types::features::METADATA_VERSION));
-        let other_changes = merge(&old.others, &new.others, |a, b| a == b)
+        let metadata_version_change = value_change(
+            metadata_version_level(old_features),
+            metadata_version_level(new_features),
+        )
+        .map(|change| change.map_key(|()| crate::types::features::METADATA_VERSION));
+        let other_changes = merge(&old_features.others, &new_features.others, |a, b| a == b)
             .map(|change| change.map_key(String::as_str).map_values(|level| *level));
 
         let mut changes: Vec<_> = metadata_version_change
@@ -149,8 +152,9 @@ impl Image {
 
     fn diff_quotas<'a>(&'a self, after: &'a Self) -> Vec<Change<QuotaKey<'a>, f64>> {
         let no_values = super::quotas::NO_VALUES;
-        let entities = merge_unshared(&self.quotas, &after.quotas, super::quotas::same_values);
-        entities
+        let changed_entities =
+            merge_unshared(&self.quotas, &after.quotas, super::quotas::same_values);
+        changed_entities
             .flat_map(|Change { key, before, after }| {
                 let before = before.unwrap_or(no_values);
                 let after = after.unwrap_or(no_values);

@@ -47,14 +47,15 @@ impl TopicChange<'_> {
     }
 }
 
-/// The topics that differ, by slot. Only slots in unshared memory are compared: names are unique,
-/// so a topic with the same name in the other image cannot be in a shared slot.
+/// The topics that differ between two images, in slot order. Slots whose memory both images share
+/// are skipped. That misses nothing: a shared slot has the same topic in both images, and no other
+/// slot can have that topic's name.
 pub(super) fn diff<'a>(old: &'a Image, new: &'a Image) -> Vec<TopicChange<'a>> {
     let mut changes = Vec::new();
     let has_same_pool_ids = old.topics.pools.is_prefix_of(&new.topics.pools);
     for (before, after) in old.topics.differing(&new.topics) {
         if let Some(before) = before {
-            let with_same_name = match after {
+            let same_name_topic = match after {
                 // Usually the topic is still in the same slot.
                 Some(topic) if topic.name == before.name => Some(topic),
                 _ => new.topics.by_name(&before.name),
@@ -63,12 +64,13 @@ pub(super) fn diff<'a>(old: &'a Image, new: &'a Image) -> Vec<TopicChange<'a>> {
                 old,
                 new,
                 before,
-                with_same_name,
+                same_name_topic,
                 has_same_pool_ids,
             ));
         }
 
-        // A topic whose name the old image also has is reported with that old topic.
+        // Report a created topic. If the old image has a topic of this name, the branch above
+        // reports the change when the loop is at that topic's slot.
         if let Some(after) = after
             && before.is_none_or(|before| before.name != after.name)
             && old.topics.by_name(&after.name).is_none()
@@ -85,8 +87,8 @@ pub(super) fn diff<'a>(old: &'a Image, new: &'a Image) -> Vec<TopicChange<'a>> {
     changes
 }
 
-/// The change from the topic `before` to `after`, the topic with its name in the new image. `None`
-/// if they are equal.
+/// The change between two topics of the same name: `before` in the old image, and `after` in the
+/// new image. `None` if they are equal.
 fn compare_topic<'a>(
     old: &'a Image,
     new: &'a Image,
@@ -112,8 +114,9 @@ fn compare_topic<'a>(
     })
 }
 
-/// The partitions that differ between two states of a topic. Most rows of a copied chunk are
-/// unchanged. If the pool ids mean the same in both images, equal rows need no comparison of their
+/// The partitions that differ between two states of a topic. A change copies a whole chunk of
+/// partitions, so most partitions in unshared memory are still equal. If the ids of interned lists
+/// mean the same in both images (`has_same_pool_ids`), equal rows prove this without reading the
 /// lists.
 fn compare_partitions<'a>(
     old: &'a Image,
@@ -128,7 +131,7 @@ fn compare_partitions<'a>(
     indexes.sort_unstable();
     indexes.dedup();
 
-    let pairs = indexes.into_iter().map(PartitionId).map(|key| Change {
+    let candidate_changes = indexes.into_iter().map(PartitionId).map(|key| Change {
         key,
         before: old_topic.partition(key),
         after: new_topic.partition(key),
@@ -138,5 +141,5 @@ fn compare_partitions<'a>(
         (Some(before), Some(after)) if has_same_pool_ids && before.row == after.row => false,
         (before, after) => before != after,
     };
-    pairs.filter(differs).collect()
+    candidate_changes.filter(differs).collect()
 }

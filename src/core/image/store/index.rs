@@ -1,7 +1,7 @@
 //! A copy-on-write hash index from hashes to positions in a table.
 //!
 //! The index does not contain keys: the caller checks which position is the right one. It has
-//! [`FAN_OUT`] groups of [`FAN_OUT`] shards, so that a change of a fork copies one shard and two
+//! [`FAN_OUT`] groups of [`FAN_OUT`] shards, so that changing a clone copies only one shard and two
 //! short lists of pointers. It cannot be iterated, so nothing depends on its order.
 
 use std::hash::{BuildHasher as _, Hash};
@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use foldhash::quality::FixedState;
 
-/// The number of groups, and of shards in a group. A change copies two lists of this length and one
-/// shard.
+/// The number of groups in the index, and also the number of shards in a group. Changing a clone
+/// copies two pointer arrays of this length and one shard.
 const FAN_OUT: usize = 16;
 
 /// The hash of a key, which is the same in every process of one build.
@@ -28,9 +28,9 @@ type Group = Arc<[Arc<Shard>; FAN_OUT]>;
 
 impl Default for Index {
     fn default() -> Self {
-        // All entries share one empty shard at first.
-        let empty = Arc::new(Shard::default());
-        let group = Arc::new(std::array::from_fn(|_| Arc::clone(&empty)));
+        // At first, all shard pointers refer to the same empty shard.
+        let empty_shard = Arc::new(Shard::default());
+        let group = Arc::new(std::array::from_fn(|_| Arc::clone(&empty_shard)));
         Self {
             groups: Arc::new(std::array::from_fn(|_| Arc::clone(&group))),
         }
@@ -59,8 +59,8 @@ impl Index {
         self.shard(hash).positions(tag_of(hash))
     }
 
-    /// The positions that `other` lacks, or has for another hash. Memory that both share is not
-    /// compared.
+    /// The positions in this index that `other` lacks, or has under another hash. Shards that both
+    /// indexes share are skipped.
     pub(in crate::image) fn positions_missing_in<'a>(
         &'a self,
         other: &'a Self,
@@ -82,7 +82,7 @@ impl Index {
         })
     }
 
-    /// Loads the first entry for this hash into the processor's cache.
+    /// Loads the first entry for this hash into the CPU cache.
     #[inline]
     pub(in crate::image) fn preload(&self, hash: u64) {
         let slots = &self.shard(hash).slots;
@@ -118,8 +118,8 @@ impl Index {
 
 /// The index of the group for a hash, and of the shard in that group.
 fn shard_of(hash: u64) -> (usize, usize) {
-    let bits = (hash >> 56) as usize;
-    (bits / FAN_OUT, bits % FAN_OUT)
+    let top_byte = (hash >> 56) as usize;
+    (top_byte / FAN_OUT, top_byte % FAN_OUT)
 }
 
 /// The part of a hash that an entry stores.
@@ -169,9 +169,9 @@ impl Shard {
     fn insert(&mut self, entry: Entry) {
         let slot_count = self.slots.len();
         if (self.used + 1) * 5 > slot_count * 4 {
-            let larger = vec![Entry::default(); (slot_count * 5 / 4).max(slot_count + 4)];
-            let old = std::mem::replace(&mut self.slots, larger);
-            for entry in old.into_iter().filter(|entry| entry.position != 0) {
+            let larger_slots = vec![Entry::default(); (slot_count * 5 / 4).max(slot_count + 4)];
+            let old_slots = std::mem::replace(&mut self.slots, larger_slots);
+            for entry in old_slots.into_iter().filter(|entry| entry.position != 0) {
                 self.place(entry);
             }
         }
@@ -212,8 +212,9 @@ impl Shard {
         }
         self.used -= 1;
 
-        // Later entries move into the hole unless that is before their home slot. Otherwise a probe
-        // would stop at the hole and miss them.
+        // Move each following entry back into the hole, unless the hole is before the slot at which
+        // that entry's probe begins. If the hole stayed, a probe would stop there and miss these
+        // entries.
         let mut slot = hole;
         loop {
             slot = self.next_slot(slot);
@@ -231,7 +232,8 @@ impl Shard {
     }
 }
 
-/// Iterates over the positions with a tag, from its home slot to the first free slot.
+/// Iterates over the table positions whose entries have a given tag (the low 32 bits of a hash). It
+/// probes from the tag's first slot up to the next free slot.
 struct Positions<'a> {
     slots: &'a [Entry],
     tag: u32,

@@ -1,10 +1,10 @@
-//! Pools of interned values, which let rows store a small id in place of a list.
+//! Pools of interned values, which let a partition store a small id in place of a list.
 //!
 //! Lists keep their order when they are interned, because it is visible in records and responses.
 //! Equal lists have one id. Id 0 is the empty value.
 //!
-//! Uses are not counted. When a pool may have more unused than used values, its owner marks the
-//! used ones and drops the others in small steps; see `sweep`.
+//! There are no reference counts. When a pool may have more unused than used values, its owner runs
+//! a sweep: it marks the used values and drops the others, a few at a time. See the `sweep` module.
 
 use std::borrow::Borrow;
 use std::hash::Hash;
@@ -23,7 +23,7 @@ pub(in crate::image) struct Pool<T> {
     index: Index,
     /// The ids of dropped values, which are reused from the end of the list.
     free: Arc<Vec<u32>>,
-    /// The number of values after the last sweep.
+    /// The number of values that were left after the last sweep (garbage collection).
     len_after_sweep: usize,
     /// During a sweep, whether each id is marked as used.
     live: Option<Arc<Vec<bool>>>,
@@ -34,8 +34,8 @@ pub(in crate::image) struct Pool<T> {
 }
 
 impl<T> Pool<T> {
-    /// Creates a pool in which `first`, the empty value, has id 0.
-    pub(in crate::image) fn starting_with<Q: Hash + ?Sized>(first: T) -> Self
+    /// Creates a pool that contains only `empty_value`, with id 0.
+    pub(in crate::image) fn starting_with<Q: Hash + ?Sized>(empty_value: T) -> Self
     where
         T: Borrow<Q> + Clone,
     {
@@ -48,8 +48,8 @@ impl<T> Pool<T> {
             swept_from: 0,
             last_interned: 0,
         };
-        let hash = hash_of(first.borrow());
-        pool.add(hash, first);
+        let hash = hash_of(empty_value.borrow());
+        pool.add(hash, empty_value);
         pool
     }
 
@@ -66,7 +66,7 @@ impl<T> Pool<T> {
         T: Borrow<Q> + Clone + for<'a> From<&'a Q>,
         Q: Hash + Eq + ?Sized,
     {
-        // In a small pool, most records repeat the value of the previous record.
+        // Fast path: if the pool is small, most calls pass the same value as the previous call.
         if self.value(self.last_interned).borrow() == value {
             self.mark_live(self.last_interned);
             return self.last_interned;
@@ -74,12 +74,12 @@ impl<T> Pool<T> {
 
         let hash = hash_of(value);
         let values = &self.values;
-        let existing = self.index.find(hash, |position| {
+        let existing_position = self.index.find(hash, |position| {
             values
                 .get(position)
                 .is_some_and(|stored| stored.borrow() == value)
         });
-        let id = match existing {
+        let id = match existing_position {
             Some(position) => position as u32,
             None => self.add(hash, T::from(value)),
         };
@@ -130,18 +130,19 @@ impl<T> Pool<T> {
         self.values.len() - self.free.len()
     }
 
-    /// A mark for each id of this pool, all unset.
+    /// A list with `false` for each id of this pool, in which the caller can mark the used ids.
     pub(in crate::image) fn unmarked(&self) -> Vec<bool> {
         vec![false; self.values.len()]
     }
 
-    /// Whether more than half of the values may be unused. The limit grows with `rows`, so that a
-    /// sweep over all rows is cheap compared with adding the new values.
-    pub(in crate::image) fn is_sweep_due(&self, rows: usize) -> bool {
-        self.len() > 2 * self.len_after_sweep + rows / 16 + UNUSED_VALUES_ALLOWED
+    /// Whether the pool has grown so much since the last sweep that more than half of its values
+    /// may be unused. A sweep reads all partitions, so the threshold also rises with
+    /// `partition_count`. That keeps the cost per added value low.
+    pub(in crate::image) fn is_sweep_due(&self, partition_count: usize) -> bool {
+        self.len() > 2 * self.len_after_sweep + partition_count / 16 + UNUSED_VALUES_ALLOWED
     }
 
-    /// Starts a sweep with only id 0 marked.
+    /// Starts a sweep (garbage collection). At first only id 0, the empty value, is marked as used.
     pub(in crate::image) fn begin_sweep(&mut self) {
         self.live = Some(Arc::new(self.unmarked()));
         self.mark_live(0);
@@ -149,26 +150,26 @@ impl<T> Pool<T> {
 
     /// Marks a value as used, if a sweep is running.
     pub(in crate::image) fn mark_live(&mut self, id: u32) {
-        let Some(live) = &mut self.live else {
+        let Some(live_marks) = &mut self.live else {
             return;
         };
         let position = id as usize;
-        // Marks that a clone shares are not copied if the value is already marked.
-        if live.get(position).is_some_and(|is_live| *is_live) {
+        // Return before `make_mut`, which would copy the marks if a clone shares them.
+        if live_marks.get(position).is_some_and(|is_live| *is_live) {
             return;
         }
 
-        let live = Arc::make_mut(live);
-        if position >= live.len() {
-            live.resize(position + 1, false);
+        let live_marks = Arc::make_mut(live_marks);
+        if position >= live_marks.len() {
+            live_marks.resize(position + 1, false);
         }
-        live[position] = true;
+        live_marks[position] = true;
     }
 
-    /// Whether the value is marked by the current sweep.
+    /// Whether the current sweep has marked the value with this id as used.
     pub(in crate::image) fn is_live(&self, id: usize) -> bool {
-        let live = self.live.as_ref();
-        live.is_some_and(|live| live.get(id).is_some_and(|is_live| *is_live))
+        let live_marks = self.live.as_ref();
+        live_marks.is_some_and(|marks| marks.get(id).is_some_and(|is_live| *is_live))
     }
 
     /// Ends the marking, so that [`Self::drop_some`] can drop the unmarked values.
@@ -176,16 +177,16 @@ impl<T> Pool<T> {
         self.swept_from = self.values.len();
     }
 
-    /// Checks up to `count` values, the newest first, and drops unmarked ones. Returns whether the
-    /// sweep is finished.
+    /// Checks up to `count` values, highest id first, and drops those that are not marked as used.
+    /// Returns whether the sweep is finished.
     pub(in crate::image) fn drop_some<Q>(&mut self, count: usize) -> bool
     where
         T: Borrow<Q> + Clone,
         Q: Hash + Eq + ?Sized,
     {
-        let from = self.swept_from;
-        self.swept_from = from.saturating_sub(count);
-        for position in (self.swept_from..from).rev() {
+        let unchecked_end = self.swept_from;
+        self.swept_from = unchecked_end.saturating_sub(count);
+        for position in (self.swept_from..unchecked_end).rev() {
             if !self.is_live(position) {
                 self.drop_value(position);
             }
@@ -198,18 +199,19 @@ impl<T> Pool<T> {
         is_done
     }
 
-    /// Frees the id of a value, or shortens the pool if it is the last one.
+    /// Removes a value. Its id goes to the free list, unless it is the highest id: then the table
+    /// is shortened.
     fn drop_value<Q>(&mut self, position: usize)
     where
         T: Borrow<Q> + Clone,
         Q: Hash + Eq + ?Sized,
     {
-        let empty = self.value(0).clone();
+        let empty_value = self.value(0).clone();
         let value = self
             .values
             .get(position)
             .expect("the walk began at the end");
-        if value.borrow() == empty.borrow() {
+        if value.borrow() == empty_value.borrow() {
             // This id is already free.
             return;
         }
@@ -221,13 +223,17 @@ impl<T> Pool<T> {
             return;
         }
         let value = self.values.get_mut(position);
-        *value.expect("the walk began at the end") = empty;
+        *value.expect("the walk began at the end") = empty_value;
         Arc::make_mut(&mut self.free).push(position as u32);
     }
 
-    /// Whether the pool still has the value of every id that is set in `marked`.
-    pub(in crate::image) fn has_all(&self, marked: &[bool]) -> bool {
-        let mut free = self.free.iter();
-        free.all(|id| !marked.get(*id as usize).is_some_and(|is_marked| *is_marked))
+    /// Whether the pool still has the value of every id that is true in `is_used_by_id`.
+    pub(in crate::image) fn has_all(&self, is_used_by_id: &[bool]) -> bool {
+        let mut free_ids = self.free.iter();
+        free_ids.all(|id| {
+            !is_used_by_id
+                .get(*id as usize)
+                .is_some_and(|is_used| *is_used)
+        })
     }
 }

@@ -1,8 +1,8 @@
 //! A copy-on-write map in the order of its keys.
 //!
 //! Entries are in chunks of at most [`CHUNK`], and chunks in a list, all behind `Arc`. A clone
-//! copies one pointer. A change of a fork copies the list and one chunk, which takes some
-//! microseconds for a hundred thousand entries instead of milliseconds for the whole map.
+//! copies one pointer. Changing a clone copies the list and one chunk. With a hundred thousand
+//! entries that takes some microseconds, where copying the whole map would take milliseconds.
 //!
 //! Invariants: no chunk is empty or has more than [`CHUNK`] entries, and all keys are ascending.
 
@@ -11,7 +11,7 @@ use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// The limit of entries in a chunk.
+/// The maximum number of entries in a chunk.
 const CHUNK: usize = 128;
 /// A chunk with fewer entries is merged with a neighbour if possible.
 const SMALL_CHUNK: usize = CHUNK / 4;
@@ -102,21 +102,22 @@ impl<K, V> OrderedMap<K, V> {
     where
         K: Ord,
     {
-        let ours = (!self.is_same(other)).then_some(&*self.chunks);
-        let mut theirs = other.chunks.iter().peekable();
+        let our_chunks = (!self.is_same(other)).then_some(&*self.chunks);
+        let mut their_chunks = other.chunks.iter().peekable();
         let first_key = |chunk: &'a Chunk<K, V>| chunk.first().map(|(key, _)| key);
 
-        // Both lists of chunks ascend, so one pass over them meets each shared chunk.
-        let chunks = ours.into_iter().flatten().filter(move |our_chunk| {
+        // Both lists of chunks are sorted by key, so a single pass over both finds every shared
+        // chunk.
+        let unshared_chunks = our_chunks.into_iter().flatten().filter(move |our_chunk| {
             let is_passed = |chunk: &&'a Chunk<K, V>| {
                 !Arc::ptr_eq(chunk, our_chunk) && first_key(chunk) <= first_key(our_chunk)
             };
-            while theirs.next_if(is_passed).is_some() {}
-            theirs
+            while their_chunks.next_if(is_passed).is_some() {}
+            their_chunks
                 .next_if(|chunk| Arc::ptr_eq(chunk, our_chunk))
                 .is_none()
         });
-        chunks.flat_map(|chunk| chunk.iter().map(|(key, value)| (key, value)))
+        unshared_chunks.flat_map(|chunk| chunk.iter().map(|(key, value)| (key, value)))
     }
 
     /// The last entry for whose key `is_before` is true. `is_before` must be true for all smaller
@@ -130,7 +131,8 @@ impl<K, V> OrderedMap<K, V> {
         entry.map(|(key, value)| (key, value))
     }
 
-    /// The position of the first entry for whose key `is_before` is false; see [`Self::last`].
+    /// The position of the first entry for whose key `is_before` is false, found by binary search.
+    /// `is_before` must be true up to some key, and false from there on.
     pub(in crate::image) fn locate(&self, is_before: impl Fn(&K) -> bool) -> Position {
         let ends_before = |chunk: &Chunk<K, V>| chunk.last().is_none_or(|(key, _)| is_before(key));
         let chunk = self.chunks.partition_point(ends_before);
@@ -146,13 +148,16 @@ impl<K, V> OrderedMap<K, V> {
         &self,
         (chunk, index): Position,
     ) -> impl Iterator<Item = (&K, &V)> + Clone {
-        let first = self
+        let first_chunk_entries = self
             .chunks
             .get(chunk)
             .map_or(&[][..], |chunk| &chunk[index..]);
-        let rest = self.chunks.get(chunk + 1..).unwrap_or_default();
-        let rest = rest.iter().flat_map(|chunk| chunk.iter());
-        first.iter().chain(rest).map(|(key, value)| (key, value))
+        let later_chunks = self.chunks.get(chunk + 1..).unwrap_or_default();
+        let later_entries = later_chunks.iter().flat_map(|chunk| chunk.iter());
+        first_chunk_entries
+            .iter()
+            .chain(later_entries)
+            .map(|(key, value)| (key, value))
     }
 
     fn find<Q: Ord + ?Sized>(&self, key: &Q) -> Option<Position>
@@ -213,13 +218,13 @@ impl<K: Ord + Clone, V: Clone> OrderedMap<K, V> {
         let chunks = Arc::make_mut(&mut self.chunks);
         if chunk == chunks.len() {
             // The new key is the largest one, so it goes to the end of the last chunk.
-            let Some(last) = chunks.len().checked_sub(1) else {
+            let Some(last_chunk) = chunks.len().checked_sub(1) else {
                 chunks.push(Arc::new(vec![(key, value)]));
                 self.len = 1;
                 return None;
             };
-            chunk = last;
-            index = chunks[last].len();
+            chunk = last_chunk;
+            index = chunks[last_chunk].len();
         }
 
         let entries = Arc::make_mut(&mut chunks[chunk]);
@@ -232,19 +237,20 @@ impl<K: Ord + Clone, V: Clone> OrderedMap<K, V> {
         if entries.len() == entries.capacity() {
             entries.reserve_exact(GROWTH);
         }
-        // `Vec::insert` is several times slower with musl, which moves the entries byte by byte.
+        // Push the entry and swap it into place. `Vec::insert` is several times slower with musl,
+        // which moves the entries byte by byte.
         entries.push((key, value));
-        for later in (index + 1..entries.len()).rev() {
-            entries.swap(later, later - 1);
+        for position in (index + 1..entries.len()).rev() {
+            entries.swap(position, position - 1);
         }
 
         if entries.len() > CHUNK {
-            // After an append, the split leaves a full chunk. So ascending keys, as from a
-            // snapshot, waste no space.
+            // If the new entry is the last one, only that entry is split off, and the old chunk
+            // stays full. So ascending keys, as from a snapshot, waste no space.
             let split_index = if index == CHUNK { CHUNK } else { CHUNK / 2 };
-            let rest = entries.split_off(split_index);
+            let split_off_entries = entries.split_off(split_index);
             entries.shrink_to_fit();
-            chunks.insert(chunk + 1, Arc::new(rest));
+            chunks.insert(chunk + 1, Arc::new(split_off_entries));
         }
         self.len += 1;
         None
@@ -281,14 +287,17 @@ impl<K: Ord + Clone, V: Clone> OrderedMap<K, V> {
 }
 
 /// Merges a small chunk with a neighbour, if the result is at most half full.
-fn merge_small_chunk<K: Clone, V: Clone>(chunks: &mut Vec<Chunk<K, V>>, small: usize) {
-    for first in [Some(small), small.checked_sub(1)].into_iter().flatten() {
-        let Some([left, right]) = chunks.get(first..first + 2) else {
+fn merge_small_chunk<K: Clone, V: Clone>(chunks: &mut Vec<Chunk<K, V>>, small_index: usize) {
+    for left_index in [Some(small_index), small_index.checked_sub(1)]
+        .into_iter()
+        .flatten()
+    {
+        let Some([left, right]) = chunks.get(left_index..left_index + 2) else {
             continue;
         };
         if left.len() + right.len() <= CHUNK / 2 {
-            let second = chunks.remove(first + 1);
-            Arc::make_mut(&mut chunks[first]).extend(second.iter().cloned());
+            let right_chunk = chunks.remove(left_index + 1);
+            Arc::make_mut(&mut chunks[left_index]).extend(right_chunk.iter().cloned());
             return;
         }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::table::Table;
 
-/// The number of slots in a chunk: a change of a fork clones this many values.
+/// The number of slots in a chunk. Changing one value in a shared chunk clones this many values.
 const CHUNK: usize = 8;
 
 /// A copy-on-write collection of values in numbered slots. A clone copies two pointers.
@@ -45,7 +45,8 @@ impl<T> Slots<T> {
         self.table.iter().flatten()
     }
 
-    /// For each slot whose memory `self` and `other` do not share, the value that each has there.
+    /// The values that may differ between `self` and `other`: for each slot whose memory the two do
+    /// not share, the value in `self` and the value in `other`.
     pub(in crate::image) fn differing<'a>(
         &'a self,
         other: &'a Self,

@@ -67,8 +67,8 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
     /// position.
     #[inline]
     pub(in crate::image) fn run_from(&self, position: usize) -> Option<&[T]> {
-        let run = self.chunk(position / CHUNK)?.get(position % CHUNK..);
-        run.filter(|values| !values.is_empty())
+        let chunk_tail = self.chunk(position / CHUNK)?.get(position % CHUNK..);
+        chunk_tail.filter(|values| !values.is_empty())
     }
 
     /// All values in order of position.
@@ -83,31 +83,33 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
             .chain(chunks.flat_map(|chunk| chunk.iter()))
     }
 
-    /// The positions, in ascending order, whose memory `self` and `other` do not share.
+    /// The positions, in ascending order, at which `self` and `other` may differ because they do
+    /// not share the chunk.
     pub(in crate::image) fn differing(&self, other: &Self) -> impl Iterator<Item = usize> {
         let chunk_count = self.chunk_count().max(other.chunk_count());
-        let ours = self.branches();
-        let theirs = other.branches();
+        let our_branches = self.branches();
+        let their_branches = other.branches();
 
         // Shared branches are skipped as a whole. In the others, the chunks are compared.
         let is_shared = move |branch: &usize| {
-            let both = ours.get(*branch).zip(theirs.get(*branch));
-            both.is_some_and(|(ours, theirs)| Arc::ptr_eq(ours, theirs))
+            let branch_pair = our_branches.get(*branch).zip(their_branches.get(*branch));
+            branch_pair.is_some_and(|(ours, theirs)| Arc::ptr_eq(ours, theirs))
         };
-        let branches =
+        let unshared_branches =
             (0..chunk_count.div_ceil(CHUNKS_PER_BRANCH)).filter(move |branch| !is_shared(branch));
-        let chunks = branches.flat_map(move |branch| {
+        let chunk_indexes = unshared_branches.flat_map(move |branch| {
             branch * CHUNKS_PER_BRANCH..chunk_count.min((branch + 1) * CHUNKS_PER_BRANCH)
         });
 
-        let differing = chunks.filter_map(|chunk| match (self.chunk(chunk), other.chunk(chunk)) {
-            (Some(ours), Some(theirs)) if std::ptr::eq(ours, theirs) => None,
-            (ours, theirs) => {
-                let length = ours.map(<[T]>::len).max(theirs.map(<[T]>::len))?;
-                Some(chunk * CHUNK..chunk * CHUNK + length)
-            }
-        });
-        differing.flatten()
+        let unshared_ranges =
+            chunk_indexes.filter_map(|chunk| match (self.chunk(chunk), other.chunk(chunk)) {
+                (Some(ours), Some(theirs)) if std::ptr::eq(ours, theirs) => None,
+                (ours, theirs) => {
+                    let length = ours.map(<[T]>::len).max(theirs.map(<[T]>::len))?;
+                    Some(chunk * CHUNK..chunk * CHUNK + length)
+                }
+            });
+        unshared_ranges.flatten()
     }
 
     fn branches(&self) -> &[Branch<T>] {
@@ -146,7 +148,7 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
 impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
     /// The mutable value at a position.
     pub(in crate::image) fn get_mut(&mut self, position: usize) -> Option<&mut T> {
-        // Shared memory is not copied for an invalid position.
+        // Check the position first, so that `make_mut` does not copy shared memory in vain.
         self.get(position)?;
         let chunk = match &mut self.chunks {
             Chunks::One(chunk) => return Arc::make_mut(chunk).get_mut(position),
@@ -180,8 +182,8 @@ impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
                 let branch = branches.last_mut().expect("a table of many has branches");
                 let branch = Arc::make_mut(branch);
                 match branch.last_mut() {
-                    Some(last) if last.len() < CHUNK => {
-                        push_tight(Arc::make_mut(last), value, CHUNK);
+                    Some(last_chunk) if last_chunk.len() < CHUNK => {
+                        push_tight(Arc::make_mut(last_chunk), value, CHUNK);
                     }
                     Some(_) | None => push_tight(branch, Arc::new(vec![value]), CHUNKS_PER_BRANCH),
                 }
@@ -190,12 +192,13 @@ impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
         position
     }
 
-    /// Appends values. An empty table allocates its first chunk only once.
+    /// Appends values. If the table is empty, its first chunk is filled with one allocation, not
+    /// with one per value.
     pub(in crate::image) fn extend(&mut self, mut values: &[T]) {
         if self.len() == 0 {
-            let (first, remaining) = values.split_at(values.len().min(CHUNK));
-            self.chunks = Chunks::One(first.into());
-            values = remaining;
+            let (first_chunk, remaining_values) = values.split_at(values.len().min(CHUNK));
+            self.chunks = Chunks::One(first_chunk.into());
+            values = remaining_values;
         }
         for value in values {
             self.push(value.clone());
@@ -225,8 +228,8 @@ impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
                 let branch = Arc::make_mut(branch);
                 branch.truncate((chunk_count - 1) % CHUNKS_PER_BRANCH + 1);
                 branch.shrink_to_fit();
-                if let Some(last) = branch.last_mut() {
-                    Arc::make_mut(last).truncate((length - 1) % CHUNK + 1);
+                if let Some(last_chunk) = branch.last_mut() {
+                    Arc::make_mut(last_chunk).truncate((length - 1) % CHUNK + 1);
                 }
             }
         }
