@@ -1,5 +1,5 @@
-//! What IncrementalAlterConfigs and AlterConfigs share: the rules for a changed resource, in the
-//! order in which the Java controller checks them.
+//! The code that IncrementalAlterConfigs and AlterConfigs share. It validates the changes of a
+//! resource, in the same order as the Java controller, and builds the records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,8 +20,8 @@ use crate::types::{ApiError, ErrorCode, NodeId};
 /// Older Kafka releases can store only strings of up to 32,767 bytes in a record.
 const VALUE_LENGTH_MAX: usize = 32_767;
 
-/// The maximum number of configs of one resource. A broker resource accepts any config name, and
-/// each change checks all of its configs.
+/// The maximum number of configs of one resource. A limit is needed because a broker resource
+/// accepts any config name, and each change validates all configs of the resource.
 const KEYS_MAX: usize = 2_000;
 
 const CORDONED_LOG_DIRS: &str = "cordoned.log.dirs";
@@ -29,19 +29,20 @@ const CORDONED_LOG_DIRS: &str = "cordoned.log.dirs";
 /// Resource type BROKER_LOGGER: the loggers of a node's process, which are not metadata.
 pub(super) const BROKER_LOGGER: i8 = 8;
 
-/// The type and the name of a config resource, as a request has them.
+/// Identifies a config resource in a request: its type and its name.
 pub(super) type ResourceKey<'a> = (i8, &'a str);
 
 /// The records and the results of a request that alters configs.
 pub(super) struct AlterResults<'a> {
-    /// All records, with those that clear eligible leader replicas.
+    /// The config records, followed by the `ClearElrRecord`s that they require.
     pub(super) records: Vec<VersionedRecord>,
     /// The result for each resource. Resources of an unknown type come first.
     pub(super) outcomes: Vec<(ResourceKey<'a>, Result<(), ApiError>)>,
 }
 
-/// Calls `change` for each resource of a request that the principal may alter. Rejects a resource
-/// that the request names twice, and the loggers, which are not metadata.
+/// Calls `build_records` for each resource of a request that the principal may alter. Rejects a
+/// resource that the request names twice, and BROKER_LOGGER resources, because log levels are not
+/// metadata.
 ///
 /// # Errors
 /// `POLICY_VIOLATION` when the request is too large.
@@ -50,30 +51,31 @@ pub(super) fn alter_each_resource<'a, C: 'a>(
     soft: &SoftState,
     context: &Context,
     resources: impl ExactSizeIterator<Item = (ResourceKey<'a>, &'a [C])>,
-    change: impl Fn(&ConfigResource, &[C]) -> Result<Vec<VersionedRecord>, ApiError>,
+    build_records: impl Fn(&ConfigResource, &[C]) -> Result<Vec<VersionedRecord>, ApiError>,
 ) -> Result<AlterResults<'a>, ApiError> {
     check_batch_item_limit(resources.len())?;
 
-    // A resource that the request names twice gets `None`.
-    let mut by_resource: IndexMap<ResourceKey<'a>, Option<&'a [C]>> = IndexMap::new();
+    // The requested configs of each resource, or `None` if the request names the resource twice.
+    let mut configs_by_resource: IndexMap<ResourceKey<'a>, Option<&'a [C]>> = IndexMap::new();
     let mut outcomes = Vec::with_capacity(resources.len());
     for (resource_key, configs) in resources {
-        // No resource has more keys, and more changes would not fit into one batch.
+        // Limit the configs per resource: no resource has more than this, and more changes would
+        // not fit into one batch.
         check_batch_item_limit(configs.len())?;
 
         let is_logger = resource_key.0 == BROKER_LOGGER;
         if !is_supported(view.image, resource_key) && !is_logger {
             outcomes.push((resource_key, Err(unknown_resource_type(resource_key.0))));
         } else {
-            by_resource
+            configs_by_resource
                 .entry(resource_key)
-                .and_modify(|first| *first = None)
+                .and_modify(|earlier_configs| *earlier_configs = None)
                 .or_insert(Some(configs));
         }
     }
 
     let mut records = Vec::new();
-    for ((kind, name), configs) in by_resource {
+    for ((kind, name), configs) in configs_by_resource {
         let result = match configs {
             None => {
                 let message = "Duplicate resource.";
@@ -85,7 +87,7 @@ pub(super) fn alter_each_resource<'a, C: 'a>(
             }
             Some(configs) => check_permission(view, context, kind, name).and_then(|()| {
                 let name = name.to_owned();
-                let new_records = change(&ConfigResource { kind, name }, configs)?;
+                let new_records = build_records(&ConfigResource { kind, name }, configs)?;
                 soft.safeguards
                     .check_opt_out(view, &soft.brokers, &new_records)?;
                 Ok(new_records)
@@ -109,11 +111,12 @@ pub(super) fn alter_each_resource<'a, C: 'a>(
 /// A config's name and its new value. The value `None` deletes the config.
 pub(super) type Change = (String, Option<String>);
 
-/// Whether the controller stores the configs of this resource.
+/// Whether the controller accepts config changes for this resource.
 fn is_supported(image: &Image, (kind, name): ResourceKey<'_>) -> bool {
     match kind {
         configs::TOPIC | configs::BROKER | configs::CLIENT_METRICS => true,
-        // Kafka 3.9 has no group configs. Those that are stored already can still be deleted.
+        // Kafka 3.9 has no group configs. So with only such brokers, a group is accepted only if it
+        // already has configs, so that they can be deleted.
         configs::GROUP => {
             let name = name.to_owned();
             !releases::has_only_kafka_3(image)
@@ -139,14 +142,14 @@ pub(super) fn check(
     changes: &[Change],
     implicit_deletions: &[Change],
 ) -> Result<(), ApiError> {
-    let before = if is_new_topic {
+    let old_configs = if is_new_topic {
         None
     } else {
         view.image.config(resource)
     };
 
     // Check each change, and apply it to a copy of the resource's configs.
-    let mut after: BTreeMap<String, String> = before
+    let mut new_configs: BTreeMap<String, String> = old_configs
         .into_iter()
         .flat_map(|map| map.iter())
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
@@ -155,41 +158,42 @@ pub(super) fn check(
         check_change(view, context, resource, key, value.as_deref())?;
         match value {
             None => {
-                after.remove(key);
+                new_configs.remove(key);
             }
             Some(value) => {
                 check_length(value)?;
-                after.insert(key.clone(), value.clone());
+                new_configs.insert(key.clone(), value.clone());
             }
         }
     }
     for (key, _) in implicit_deletions {
         check_change(view, context, resource, key, None)?;
-        after.remove(key);
+        new_configs.remove(key);
     }
 
     // A resource that already exceeds the limit can still be changed, as long as it does not grow.
-    let count_before = before.map_or(0, ConfigMap::len);
-    if after.len() > KEYS_MAX && after.len() > count_before {
+    let old_config_count = old_configs.map_or(0, ConfigMap::len);
+    if new_configs.len() > KEYS_MAX && new_configs.len() > old_config_count {
         let message = format!("A resource can have at most {KEYS_MAX} configs.");
         return Err(ApiError::new(ErrorCode::PolicyViolation, message));
     }
 
-    // A config that another Kafka release has stored must not block changes of other configs. So
-    // leave it out of the validation while it is unchanged.
-    after.retain(|key, value| {
-        let is_unchanged = before.and_then(|map| map.get(key)) == Some(value.as_str());
+    // Another Kafka release may have stored a config that is unknown or invalid here. It must not
+    // block changes of other configs, so leave it out of the validation while it is unchanged.
+    new_configs.retain(|key, value| {
+        let is_unchanged = old_configs.and_then(|map| map.get(key)) == Some(value.as_str());
         let is_valid = keys::find_in(resource.kind, key)
             .is_some_and(|definition| definition.read(value).is_ok());
         !is_unchanged || (is_valid && !releases::is_too_new(view.image, resource.kind, key))
     });
-    check_values(view, resource, before, &after)?;
+    check_values(view, resource, old_configs, &new_configs)?;
     if !is_new_topic {
         check_exists(view, resource)?;
     }
 
-    // A broker validates a request before it forwards it, and a newer broker may accept more values
-    // than kraftd knows. So check only the requests that were sent to the controller directly.
+    // Check broker config values only in requests that were sent directly to the controller. A
+    // broker has already validated a request that it forwards, and a newer broker may accept more
+    // values than kraftd knows.
     if resource.kind == configs::BROKER && !context.forwarded {
         let why_unreadable =
             |(key, value): &Change| releases::why_unreadable(view.image, key, value.as_ref()?);
@@ -218,7 +222,7 @@ pub(super) fn records(
     resource: &ConfigResource,
     changes: Vec<Change>,
 ) -> Vec<VersionedRecord> {
-    let record = |resource: &ConfigResource, name, value| {
+    let config_record = |resource: &ConfigResource, name, value| {
         let record = ConfigRecord {
             resource_type: resource.kind,
             resource_name: resource.name.clone(),
@@ -234,14 +238,15 @@ pub(super) fn records(
         if *resource == ConfigResource::all_brokers()
             && places::uses_placeholder_broker(image, &key)
         {
-            // The default moves to the placeholder broker, and must not remain in both places.
+            // This cluster default is to be stored under the placeholder broker id. Delete any old
+            // value from the usual resource, so that the default is not stored twice.
             let cluster_defaults = image.config(resource);
             if cluster_defaults.is_some_and(|defaults| defaults.get(&key).is_some()) {
-                records.push(record(resource, key.clone(), None));
+                records.push(config_record(resource, key.clone(), None));
             }
-            records.push(record(&places::PLACEHOLDER_BROKER, key, value));
+            records.push(config_record(&places::PLACEHOLDER_BROKER, key, value));
         } else {
-            records.push(record(resource, key, value));
+            records.push(config_record(resource, key, value));
         }
     }
     records
@@ -254,7 +259,7 @@ pub(super) fn clear_elr(image: &Image, records: &[VersionedRecord]) -> Vec<Versi
         return Vec::new();
     }
 
-    let clear_record = |versioned: &VersionedRecord| match &versioned.record {
+    let clear_elr_record_for = |versioned_record: &VersionedRecord| match &versioned_record.record {
         Record::Config(config) if config.name == MIN_ISR => {
             // An empty topic name clears the ELR of all topics.
             let topic_name = if config.resource_type == configs::TOPIC {
@@ -270,7 +275,7 @@ pub(super) fn clear_elr(image: &Image, records: &[VersionedRecord]) -> Vec<Versi
         }
         _ => None,
     };
-    records.iter().filter_map(clear_record).collect()
+    records.iter().filter_map(clear_elr_record_for).collect()
 }
 
 /// Rejects a principal that lacks the permission ALTER_CONFIGS on this resource.
@@ -300,7 +305,8 @@ pub(super) fn acl_resource_of_config(kind: i8, name: &str) -> Option<(Resource<'
     }
 }
 
-/// Checks the new value of one broker config. Other resources are checked only as a whole.
+/// Checks the new value of one broker config. Does nothing for other resource types, whose configs
+/// [`check_values`] checks together.
 fn check_change(
     view: &View<'_>,
     context: &Context,
@@ -345,12 +351,17 @@ fn check_change(
                  metadata.version >= 4.3-IV0",
             ));
         }
-        let before = view
+        let cordoned_before = view
             .image
             .config(resource)
             .and_then(|map| map.get(CORDONED_LOG_DIRS));
         // Brokers check the names of the directories before they forward a request.
-        if !context.forwarded && !is_subset(value.unwrap_or_default(), before.unwrap_or_default()) {
+        if !context.forwarded
+            && !is_subset(
+                value.unwrap_or_default(),
+                cordoned_before.unwrap_or_default(),
+            )
+        {
             return Err(invalid_config(
                 "When updating cordoned.log.dirs via controllers,  the new value must be a \
                  subset of the current configuration value.",
@@ -360,7 +371,8 @@ fn check_change(
     Ok(())
 }
 
-/// Rejects a value of a `kraftd.*` config that would have no effect at this level.
+/// Rejects a value of a `kraftd.*` config that would have no effect at `level`: as a cluster
+/// default, or on one node.
 fn check_kraftd_config(key: &str, value: &str, level: Level) -> Result<(), ApiError> {
     let definition = keys::find(key).filter(|definition| definition.mode != Mode::ReadOnly);
     let Some(definition) = definition else {
@@ -369,7 +381,7 @@ fn check_kraftd_config(key: &str, value: &str, level: Level) -> Result<(), ApiEr
         )));
     };
 
-    // Of the cluster-wide configs, only `kraftd.leadership` may differ between the nodes.
+    // `kraftd.leadership` is the only cluster-wide config that may also be set for one node.
     let is_misplaced =
         level == Level::Node && definition.mode == Mode::ClusterWide && key != keys::LEADERSHIP;
     let reason = if is_misplaced {
@@ -378,7 +390,7 @@ fn check_kraftd_config(key: &str, value: &str, level: Level) -> Result<(), ApiEr
         why_ignored(key, value, level)
     };
     match reason {
-        Some(why) => Err(invalid_config(&format!("{key} cannot be set: {why}."))),
+        Some(reason) => Err(invalid_config(&format!("{key} cannot be set: {reason}."))),
         None => Ok(()),
     }
 }
@@ -395,8 +407,8 @@ fn is_subset(list: &str, superset: &str) -> bool {
 fn check_values(
     view: &View<'_>,
     resource: &ConfigResource,
-    before: Option<&ConfigMap>,
-    after: &BTreeMap<String, String>,
+    old_configs: Option<&ConfigMap>,
+    new_configs: &BTreeMap<String, String>,
 ) -> Result<(), ApiError> {
     let name = resource.name.as_str();
 
@@ -406,7 +418,7 @@ fn check_values(
                 return Err(invalid_request("Default topic resources are not allowed."));
             }
             topic_names::check(name)?;
-            topic::validate(view.image, view.settings, before, after)
+            topic::validate(view.image, view.settings, old_configs, new_configs)
         }
         configs::BROKER if name.is_empty() => Ok(()),
         configs::BROKER => match name.parse::<i32>() {
@@ -416,20 +428,21 @@ fn check_values(
                 "Unable to parse broker name as a base 10 number.",
             )),
         },
-        configs::CLIENT_METRICS => client_metrics::validate(name, after),
+        configs::CLIENT_METRICS => client_metrics::validate(name, new_configs),
         _ => {
             if name.is_empty() {
                 return Err(invalid_request("Default group resources are not allowed."));
             }
-            if !after.is_empty() && releases::has_only_kafka_3(view.image) {
+            if !new_configs.is_empty() && releases::has_only_kafka_3(view.image) {
                 return Err(unknown_resource_type(resource.kind));
             }
-            group::validate(view.image, view.settings, after)
+            group::validate(view.image, view.settings, new_configs)
         }
     }
 }
 
-/// Rejects a topic or a node that does not exist. Groups and subscriptions need no creation.
+/// Rejects a topic or a node that does not exist. Groups and client metrics subscriptions can be
+/// configured without existing first.
 fn check_exists(view: &View<'_>, resource: &ConfigResource) -> Result<(), ApiError> {
     let name = resource.name.as_str();
     match resource.kind {

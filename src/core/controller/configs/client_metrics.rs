@@ -10,7 +10,7 @@ use crate::types::{ApiError, ErrorCode};
 /// The minimum and the maximum of `interval.ms`, both inclusive.
 const INTERVAL_MS: (i64, i64) = (100, 3_600_000);
 
-/// The attributes of clients that a pattern can match.
+/// The client attributes that an entry of the `match` config can select by.
 const MATCH_KEYS: &[&str] = &[
     "client_id",
     "client_instance_id",
@@ -35,30 +35,30 @@ pub(super) fn validate(name: &str, configs: &BTreeMap<String, String>) -> Result
         )));
     }
 
-    let mut interval = None;
+    let mut interval_ms = None;
     let mut patterns = Vec::new();
     for key in CLIENT_METRICS_KEYS {
         let Some(text) = configs.get(key.name) else {
             continue;
         };
         match key.read(text)? {
-            Value::Number(number) => interval = Some(number),
+            Value::Number(number) => interval_ms = Some(number),
             Value::List(entries) if key.name == "match" => patterns = entries,
             _ => {}
         }
     }
 
-    let (least, most) = INTERVAL_MS;
-    if let Some(interval) = interval.filter(|ms| !(least..=most).contains(ms)) {
+    let (min_ms, max_ms) = INTERVAL_MS;
+    if let Some(interval_ms) = interval_ms.filter(|ms| !(min_ms..=max_ms).contains(ms)) {
         return Err(invalid_request(format!(
-            "Invalid value {interval} for interval.ms, interval must be between {least} and {most} \
-             (1 hour)"
+            "Invalid value {interval_ms} for interval.ms, interval must be between {min_ms} \
+             and {max_ms} (1 hour)"
         )));
     }
 
     match patterns.iter().find(|pattern| !is_pattern(pattern)) {
-        Some(malformed) => Err(invalid_config(format!(
-            "Illegal client matching pattern: {malformed}"
+        Some(invalid_pattern) => Err(invalid_config(format!(
+            "Illegal client matching pattern: {invalid_pattern}"
         ))),
         None => Ok(()),
     }
@@ -68,10 +68,10 @@ pub(super) fn validate(name: &str, configs: &BTreeMap<String, String>) -> Result
 fn is_pattern(text: &str) -> bool {
     // Java's `split` drops empty parts at the end.
     let mut parts = text.trim_end_matches('=').split('=');
-    let (Some(key), Some(pattern), None) = (parts.next(), parts.next(), parts.next()) else {
+    let (Some(attribute), Some(pattern), None) = (parts.next(), parts.next(), parts.next()) else {
         return false;
     };
-    MATCH_KEYS.contains(&trim(key)) && java_regex::is_valid(trim(pattern))
+    MATCH_KEYS.contains(&trim(attribute)) && java_regex::is_valid(trim(pattern))
 }
 
 #[cfg(test)]

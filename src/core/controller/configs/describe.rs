@@ -1,7 +1,7 @@
 //! Responses of a controller to DescribeConfigs (KIP-226, KIP-569), from the published image and
 //! this node's settings and loggers.
 //!
-//! The field for documentation is always null: those texts are in Kafka's manual.
+//! The `documentation` field has no text: Kafka's manual describes the configs.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +27,8 @@ use crate::keys::loggers::{Level as LogLevel, Loggers};
 use crate::keys::{self as keys, CLIENT_METRICS_KEYS, GROUP_KEYS, Key, Kind, Mode};
 use crate::types::{ApiError, ErrorCode};
 
-/// The ids of the config sources that only loggers, client metrics subscriptions and groups have.
+/// The `ConfigSource` ids for values that are set on a logger, a client metrics subscription or a
+/// group.
 const FROM_LOGGER: i8 = 6;
 const FROM_SUBSCRIPTION: i8 = 7;
 const FROM_GROUP: i8 = 8;
@@ -35,9 +36,10 @@ const FROM_GROUP: i8 = 8;
 /// The approximate size of an entry in memory and in the response.
 fn entry_bytes(entry: &Entry) -> usize {
     let synonyms = entry.synonyms.iter();
-    let synonyms = synonyms
+    let synonym_sizes = synonyms
         .map(|synonym| response_size::named_item_size(&synonym.name, synonym.value.as_ref()));
-    64 + response_size::named_item_size(&entry.name, entry.value.as_ref()) + synonyms.sum::<usize>()
+    64 + response_size::named_item_size(&entry.name, entry.value.as_ref())
+        + synonym_sizes.sum::<usize>()
 }
 
 /// Handles DescribeConfigs v1 to v4. Resources that the principal may not see come last.
@@ -52,7 +54,8 @@ pub fn describe(
     requester: Requester<'_>,
     request: &DescribeConfigsRequest,
 ) -> Result<DescribeConfigsResponse, ApiError> {
-    // Each requested key is searched among a resource's keys, so their number is limited too.
+    // The requested config names count towards the limit too, because each is compared with all
+    // configs of its resource.
     let item_count = |resource: &DescribeConfigsResource| {
         let requested_keys = resource.configuration_keys.as_ref();
         1 + requested_keys.map_or(0, Vec::len)
@@ -68,14 +71,14 @@ pub fn describe(
         cache: RefCell::default(),
     };
 
-    let mut unauthorized = Vec::new();
-    let mut allowed = Vec::with_capacity(request.resources.len());
+    let mut unauthorized_results = Vec::new();
+    let mut allowed_resources = Vec::with_capacity(request.resources.len());
     for resource in &request.resources {
         match denial_code(image, settings, requester, resource) {
-            None => allowed.push(resource),
+            None => allowed_resources.push(resource),
             Some(code) => {
                 let error = authorize::denied(code);
-                unauthorized.push(
+                unauthorized_results.push(
                     DescribeConfigsResult::default()
                         .with_resource_type(resource.resource_type)
                         .with_resource_name(resource.resource_name.clone())
@@ -88,7 +91,7 @@ pub fn describe(
 
     let mut results = Vec::with_capacity(request.resources.len());
     let mut size = ResponseSize::default();
-    for resource in allowed {
+    for resource in allowed_resources {
         let result = DescribeConfigsResult::default()
             .with_resource_type(resource.resource_type)
             .with_resource_name(resource.resource_name.clone());
@@ -103,11 +106,12 @@ pub fn describe(
         });
     }
 
-    results.extend(unauthorized);
+    results.extend(unauthorized_results);
     Ok(DescribeConfigsResponse::default().with_results(results))
 }
 
-/// The error code for a resource that the principal may not see.
+/// The authorization error code if the principal may not describe this resource, and otherwise
+/// `None`.
 fn denial_code(
     image: &Image,
     settings: &Settings,
@@ -133,7 +137,7 @@ struct Describer<'a> {
     cache: RefCell<BTreeMap<SharedBy, BTreeMap<String, Entry>>>,
 }
 
-/// A group of resources that all get the same entry for a config.
+/// The cache key for a set of resources that all get the same response entry for a config.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum SharedBy {
     /// The topics that do not set the config.
@@ -159,14 +163,14 @@ impl Describer<'_> {
     ) -> Result<Result<Vec<Entry>, ApiError>, ApiError> {
         let name = resource.resource_name.as_str();
         let keys = resource.configuration_keys.as_deref().unwrap_or_default();
-        let requested = RequestedKeys(keys);
+        let requested_keys = RequestedKeys(keys);
         Ok(match resource.resource_type {
-            configs::TOPIC => self.topic(name, requested),
-            configs::BROKER if name.is_empty() => Ok(self.all_brokers(requested)),
-            configs::BROKER => self.local_node(name, requested),
-            BROKER_LOGGER => self.loggers(name, requested),
-            configs::CLIENT_METRICS => self.client_metrics(name, requested),
-            configs::GROUP => self.group(name, requested),
+            configs::TOPIC => self.topic(name, requested_keys),
+            configs::BROKER if name.is_empty() => Ok(self.all_brokers(requested_keys)),
+            configs::BROKER => self.local_node(name, requested_keys),
+            BROKER_LOGGER => self.loggers(name, requested_keys),
+            configs::CLIENT_METRICS => self.client_metrics(name, requested_keys),
+            configs::GROUP => self.group(name, requested_keys),
             _ => invalid_request(
                 "This most likely occurs because of a request being malformed by the client \
                  library or the message was sent to an incompatible broker. See the broker logs \
@@ -175,7 +179,7 @@ impl Describer<'_> {
         })
     }
 
-    fn topic(&self, name: &str, requested: RequestedKeys<'_>) -> Result<Vec<Entry>, ApiError> {
+    fn topic(&self, name: &str, requested_keys: RequestedKeys<'_>) -> Result<Vec<Entry>, ApiError> {
         topic_names::check(name)?;
         if self.image.topic_by_name(name).is_none() {
             // The Java controller also returns this error without a message.
@@ -185,25 +189,26 @@ impl Describer<'_> {
         let topic_config = self.image.topic_config(name);
         let topic_value = |key: &str| topic_config.and_then(|map| map.get(key));
         let shown_keys = topic::described_keys(topic_value).into_iter();
-        let shown_keys = shown_keys.filter(|key| requested.has(key.name));
-        let entry = |key: &'static Key| match topic_value(key.name) {
+        let shown_keys = shown_keys.filter(|key| requested_keys.has(key.name));
+        let entry_for_key = |key: &'static Key| match topic_value(key.name) {
             Some(value) => self.topic_entry(key, Some(value)),
             None => self.cached(SharedBy::Topics, key.name, || self.topic_entry(key, None)),
         };
-        Ok(shown_keys.map(entry).collect())
+        Ok(shown_keys.map(entry_for_key).collect())
     }
 
-    /// Returns the entry that a group of resources shares, and builds it for the first of them.
-    fn cached(&self, group: SharedBy, name: &str, build: impl FnOnce() -> Entry) -> Entry {
+    /// Returns the cached entry of the config `name` for the resources in `shared_by`. Calls
+    /// `build` if it is not cached yet.
+    fn cached(&self, shared_by: SharedBy, name: &str, build: impl FnOnce() -> Entry) -> Entry {
         let cache = self.cache.borrow();
-        if let Some(entry) = cache.get(&group).and_then(|entries| entries.get(name)) {
+        if let Some(entry) = cache.get(&shared_by).and_then(|entries| entries.get(name)) {
             return entry.clone();
         }
         drop(cache);
 
         let entry = build();
         let mut cache = self.cache.borrow_mut();
-        let entries = cache.entry(group).or_default();
+        let entries = cache.entry(shared_by).or_default();
         entries.insert(name.to_owned(), entry.clone());
         entry
     }
@@ -214,8 +219,8 @@ impl Describer<'_> {
             let value = normalized(key, value);
             synonyms.push(synonym(key.name, value, Source::Topic.id()));
         }
-        if let Some(first) = key.fallbacks.first() {
-            synonyms.extend(self.server_synonyms(first, key.fallbacks));
+        if let Some(first_fallback) = key.fallbacks.first() {
+            synonyms.extend(self.server_synonyms(first_fallback, key.fallbacks));
         }
 
         let value = self.layers.effective(key, topic_value).parsed_value();
@@ -223,11 +228,13 @@ impl Describer<'_> {
         self.entry(key, value, synonyms)
     }
 
-    /// The entries of the dynamic cluster defaults that have an effect.
-    fn all_brokers(&self, requested: RequestedKeys<'_>) -> Vec<Entry> {
+    /// The entries of the dynamic cluster defaults, except for the values that nodes ignore.
+    fn all_brokers(&self, requested_keys: RequestedKeys<'_>) -> Vec<Entry> {
         let defaults = places::defaults(self.image);
         defaults
-            .filter(|(name, value)| requested.has(name) && has_effect(name, value, Level::Cluster))
+            .filter(|(name, value)| {
+                requested_keys.has(name) && has_effect(name, value, Level::Cluster)
+            })
             .map(|(name, value)| {
                 self.cached(SharedBy::Brokers, name, || {
                     let mut synonyms =
@@ -240,7 +247,11 @@ impl Describer<'_> {
     }
 
     /// The entries of all configs of this node. A controller describes no other node.
-    fn local_node(&self, name: &str, requested: RequestedKeys<'_>) -> Result<Vec<Entry>, ApiError> {
+    fn local_node(
+        &self,
+        name: &str,
+        requested_keys: RequestedKeys<'_>,
+    ) -> Result<Vec<Entry>, ApiError> {
         let local_id = self.settings.node_id;
         match name.parse::<i32>() {
             Err(_) => {
@@ -254,43 +265,48 @@ impl Describer<'_> {
             Ok(_) => {}
         }
 
-        // Show Kafka's public configs, and all that `server.properties` or a valid dynamic config
-        // sets.
+        // Show Kafka's public configs, and every other config that is set in `server.properties` or
+        // by a valid dynamic config.
         let is_shown = |key: &&Key| !key.internal && key.is_in_java();
-        let shown = keys::all().filter(is_shown);
-        let mut names: BTreeSet<&str> = shown.map(|key| key.name).collect();
+        let public_keys = keys::all().filter(is_shown);
+        let mut names: BTreeSet<&str> = public_keys.map(|key| key.name).collect();
         names.extend(self.settings.static_configs.keys().map(String::as_str));
-        let levels = [
+        let dynamic_resources = [
             (ConfigResource::all_brokers(), Level::Cluster),
             (places::PLACEHOLDER_BROKER.clone(), Level::Cluster),
             (ConfigResource::broker(local_id), Level::Node),
         ];
-        for (resource, level) in levels {
-            let stored = self
+        for (resource, level) in dynamic_resources {
+            let stored_configs = self
                 .image
                 .config(&resource)
                 .into_iter()
                 .flat_map(ConfigMap::iter);
-            let usable = stored.filter(|(name, value)| has_effect(name, value, level));
-            names.extend(usable.map(|(name, _)| name));
+            let usable_configs =
+                stored_configs.filter(|(name, value)| has_effect(name, value, level));
+            names.extend(usable_configs.map(|(name, _)| name));
         }
 
-        let entry = |name: &str| {
+        let entry_for_name = |name: &str| {
             self.cached(SharedBy::Node, name, || {
                 let value = self.server_value(name);
-                let mut names = server_synonym_names(name);
-                names.extend(without_listener(name));
-                self.server_entry(name, value, self.server_synonyms(name, &names))
+                let mut synonym_names = server_synonym_names(name);
+                synonym_names.extend(without_listener(name));
+                self.server_entry(name, value, self.server_synonyms(name, &synonym_names))
             })
         };
         Ok(names
             .into_iter()
-            .filter(|name| requested.has(name))
-            .map(entry)
+            .filter(|name| requested_keys.has(name))
+            .map(entry_for_name)
             .collect())
     }
 
-    fn loggers(&self, name: &str, requested: RequestedKeys<'_>) -> Result<Vec<Entry>, ApiError> {
+    fn loggers(
+        &self,
+        name: &str,
+        requested_keys: RequestedKeys<'_>,
+    ) -> Result<Vec<Entry>, ApiError> {
         let local_id = self.settings.node_id;
         if name.is_empty() {
             return invalid_request("Broker id must not be empty");
@@ -300,84 +316,84 @@ impl Describer<'_> {
             Ok(id) if id != local_id.0 => invalid_request(format!(
                 "Unexpected broker id, expected {local_id} but received {name}"
             )),
-            Ok(_) => Ok(self.log_levels(requested)),
+            Ok(_) => Ok(self.log_levels(requested_keys)),
         }
     }
 
-    fn log_levels(&self, requested: RequestedKeys<'_>) -> Vec<Entry> {
+    fn log_levels(&self, requested_keys: RequestedKeys<'_>) -> Vec<Entry> {
         let levels = self.loggers.levels().into_iter();
-        let levels = levels.filter(|(name, _)| requested.has(name));
-        let entry = |(name, level): (String, LogLevel)| {
+        let levels = levels.filter(|(name, _)| requested_keys.has(name));
+        let entry_for_logger = |(name, level): (String, LogLevel)| {
             Entry::default()
                 .with_name(StrBytes::from_string(name))
                 .with_value(Some(StrBytes::from_static_str(level.name())))
                 .with_config_source(FROM_LOGGER)
                 .with_documentation(Some(StrBytes::default()))
         };
-        levels.map(entry).collect()
+        levels.map(entry_for_logger).collect()
     }
 
     fn client_metrics(
         &self,
         name: &str,
-        requested: RequestedKeys<'_>,
+        requested_keys: RequestedKeys<'_>,
     ) -> Result<Vec<Entry>, ApiError> {
         if name.is_empty() {
             return invalid_request("Client metrics subscription name must not be empty");
         }
 
-        let stored = self.config(configs::CLIENT_METRICS, name);
-        let shown = CLIENT_METRICS_KEYS.iter();
-        let shown = shown.filter(|key| requested.has(key.name));
-        let entry = |key: &Key| {
-            let stored_value = stored.and_then(|map| map.get(key.name));
+        let stored_configs = self.config(configs::CLIENT_METRICS, name);
+        let shown_keys = CLIENT_METRICS_KEYS.iter();
+        let shown_keys = shown_keys.filter(|key| requested_keys.has(key.name));
+        let entry_for_key = |key: &Key| {
+            let stored_value = stored_configs.and_then(|map| map.get(key.name));
             let value = stored_value.or(key.default);
             let value = value.and_then(|value| normalized(key, value));
             let synonyms =
                 stored_value.map(|_| synonym(key.name, value.clone(), FROM_SUBSCRIPTION));
             self.entry(key, value, synonyms.into_iter().collect())
         };
-        Ok(shown.map(entry).collect())
+        Ok(shown_keys.map(entry_for_key).collect())
     }
 
-    fn group(&self, name: &str, requested: RequestedKeys<'_>) -> Result<Vec<Entry>, ApiError> {
+    fn group(&self, name: &str, requested_keys: RequestedKeys<'_>) -> Result<Vec<Entry>, ApiError> {
         if name.is_empty() {
             return invalid_request("Group name must not be empty");
         }
 
-        let stored = self.config(configs::GROUP, name);
-        let stored_value = |key: &str| stored.and_then(|map| map.get(key));
+        let stored_configs = self.config(configs::GROUP, name);
+        let stored_value = |key: &str| stored_configs.and_then(|map| map.get(key));
         let static_configs = &self.settings.static_configs;
         let has_static_default = |key: &Key| {
             group::server_key(key.name)
                 .is_some_and(|server_key| static_configs.contains_key(server_key.name))
         };
         // An internal config is shown only if the group or `server.properties` sets it.
-        let shown = GROUP_KEYS.iter().filter(|key| {
+        let shown_keys = GROUP_KEYS.iter().filter(|key| {
             let is_shown =
                 !key.internal || stored_value(key.name).is_some() || has_static_default(key);
-            requested.has(key.name) && is_shown
+            requested_keys.has(key.name) && is_shown
         });
 
-        let entry = |key: &Key| match stored_value(key.name) {
+        let entry_for_key = |key: &Key| match stored_value(key.name) {
             Some(value) => self.group_entry(key, Some(value)),
             None => self.cached(SharedBy::Groups, key.name, || self.group_entry(key, None)),
         };
-        let mut entries: Vec<Entry> = shown.map(entry).collect();
+        let mut entries: Vec<Entry> = shown_keys.map(entry_for_key).collect();
         entries.sort_by(|left, right| left.name.as_str().cmp(right.name.as_str()));
         Ok(entries)
     }
 
     fn group_entry(&self, key: &Key, stored_value: Option<&str>) -> Entry {
-        let server_name = group::server_key(key.name).map(|server_key| server_key.name);
-        let inherited = server_name.and_then(|name| self.server_value(name));
-        // Only the assignor has no default in its definition. It inherits the first entry of the
-        // broker config's list.
-        let inherited = match key.default {
-            Some(_) => inherited,
-            None => inherited.map(|list| list.split(',').next().unwrap_or("").to_owned()),
+        let broker_config_name = group::server_key(key.name).map(|server_key| server_key.name);
+        let inherited_value = broker_config_name.and_then(|name| self.server_value(name));
+        // The assignor is the only group config without a default in its definition. Its broker
+        // config is a list, of which the group inherits the first entry.
+        let inherited_value = match key.default {
+            Some(_) => inherited_value,
+            None => inherited_value.map(|list| list.split(',').next().unwrap_or("").to_owned()),
         };
-        let value = stored_value.map(str::to_owned).or(inherited);
+        let value = stored_value.map(str::to_owned).or(inherited_value);
         let value = value.or_else(|| key.default.map(str::to_owned));
         let value = value.and_then(|value| normalized(key, &value));
 
@@ -385,9 +401,9 @@ impl Describer<'_> {
         if stored_value.is_some() {
             synonyms.push(synonym(key.name, value.clone(), FROM_GROUP));
         }
-        match (server_name, key.default) {
-            (Some(server_name), _) => {
-                synonyms.extend(self.server_synonyms(server_name, &[server_name]))
+        match (broker_config_name, key.default) {
+            (Some(broker_config_name), _) => {
+                synonyms.extend(self.server_synonyms(broker_config_name, &[broker_config_name]))
             }
             (None, Some(default)) => {
                 let default = Some(default.to_owned());
@@ -403,29 +419,30 @@ impl Describer<'_> {
         self.image.config(&ConfigResource { kind, name })
     }
 
-    /// The effective value of a broker config on this node. If a layer with higher precedence sets
-    /// the same thing in another unit, such as hours, it hides the layers below it.
+    /// The effective value of a broker config on this node. A value is ignored if a source with
+    /// higher precedence sets a synonym in another unit. For example, a dynamic `log.retention.ms`
+    /// hides `log.retention.hours` in `server.properties`.
     fn server_value(&self, name: &str) -> Option<String> {
         let key = keys::find(name);
-        let first_layer = self.lookup(name).next();
+        let top_source_and_value = self.lookup(name).next();
 
         // A lower source id has a higher precedence.
         let top_source_id = server_synonym_names(name)
             .into_iter()
             .filter_map(|name| Some(self.lookup(name).next()?.0.id()))
             .min();
-        let unhidden =
-            first_layer.filter(|(source, _)| top_source_id.is_none_or(|top| source.id() <= top));
+        let visible_source_and_value = top_source_and_value
+            .filter(|(source, _)| top_source_id.is_none_or(|top_id| source.id() <= top_id));
 
-        let value = unhidden.and_then(|(_, value)| match key {
+        let value = visible_source_and_value.and_then(|(_, value)| match key {
             Some(key) => Some(key.read(value).ok()?.to_string()),
             None => Some(value.to_owned()),
         });
-        let default = || key?.default.map(str::to_owned);
-        value.or_else(default)
+        let default_value = || key?.default.map(str::to_owned);
+        value.or_else(default_value)
     }
 
-    /// The value of a broker config in each layer that sets it, in the order of precedence.
+    /// The value of a broker config in each source that sets it, highest precedence first.
     fn lookup<'b>(&'b self, name: &'b str) -> impl Iterator<Item = (Source, &'b str)> {
         // In `server.properties`, `broker.id` and `node.id` are aliases of each other.
         let alias = match name {
@@ -440,16 +457,17 @@ impl Describer<'_> {
             static_configs.get(alias)
         };
 
-        let layers = self.layers.lookup(name);
-        layers.chain(alias_value.map(|value| (Source::File, value.as_str())))
+        let values_by_source = self.layers.lookup(name);
+        values_by_source.chain(alias_value.map(|value| (Source::File, value.as_str())))
     }
 
-    /// The synonyms of a broker config, layer by layer, and within a layer in the order of `names`.
-    /// Like the Java controller, it omits those before the first entry of `name` itself.
+    /// The synonyms of the broker config `name` for the response. They are sorted by the precedence
+    /// of their source, and within a source in the order of `names`. As in the Java controller, the
+    /// list begins at the first synonym that is called `name`.
     fn server_synonyms(&self, name: &str, names: &[&str]) -> Vec<Synonym> {
-        let is_hidden = |key: &str| is_sensitive(kind_of(key));
+        let is_secret = |key: &str| is_sensitive(kind_of(key));
         let masked_synonym = |key: &str, value: &str, source: Source| {
-            let value = (!is_hidden(key)).then(|| value.to_owned());
+            let value = (!is_secret(key)).then(|| value.to_owned());
             synonym(key, value, source.id())
         };
 
@@ -461,18 +479,19 @@ impl Describer<'_> {
             }
         }
         for key in names {
-            let described = keys::find(key).filter(|key| key.is_described());
-            let default = described.and_then(|key| key.default);
-            synonyms.extend(default.map(|value| masked_synonym(key, value, Source::Default)));
+            let described_key = keys::find(key).filter(|key| key.is_described());
+            let default_value = described_key.and_then(|key| key.default);
+            synonyms.extend(default_value.map(|value| masked_synonym(key, value, Source::Default)));
         }
 
-        let skipped = synonyms
+        let skipped_synonyms = synonyms
             .iter()
             .take_while(|synonym| synonym.name.as_str() != name);
-        synonyms.split_off(skipped.count())
+        synonyms.split_off(skipped_synonyms.count())
     }
 
-    /// The entry of a broker config. One that Kafka does not describe is read-only.
+    /// The response entry of a broker config. A config whose definition Kafka does not describe is
+    /// reported as read-only.
     fn server_entry(&self, name: &str, value: Option<String>, synonyms: Vec<Synonym>) -> Entry {
         match keys::find(name).filter(|key| key.is_described()) {
             Some(key) => self
@@ -530,11 +549,11 @@ fn is_sensitive(kind: Option<Kind>) -> bool {
     kind.is_none_or(|kind| kind == Kind::Password)
 }
 
-/// A value as Kafka prints it after parsing it: trimmed and in one spelling. An invalid value gives
-/// the default.
+/// A value as Kafka prints it after parsing it: trimmed and in canonical form. An invalid value
+/// gives the default.
 fn normalized(key: &Key, value: &str) -> Option<String> {
-    let read = key.read(value).ok().map(|value| value.to_string());
-    read.or_else(|| key.default.map(str::to_owned))
+    let parsed_text = key.read(value).ok().map(|value| value.to_string());
+    parsed_text.or_else(|| key.default.map(str::to_owned))
 }
 
 fn synonym(name: &str, value: Option<String>, source: i8) -> Synonym {
@@ -544,22 +563,25 @@ fn synonym(name: &str, value: Option<String>, source: i8) -> Synonym {
         .with_source(source)
 }
 
-/// The broker configs that set the same thing in different units, in the order of precedence.
+/// The broker config `name` and its synonyms in other units, such as `log.retention.ms` and
+/// `log.retention.hours`, in the order of precedence.
 fn server_synonym_names(name: &str) -> Vec<&str> {
     let mut fallback_lists = keys::TOPIC_KEYS.iter().map(|key| key.fallbacks);
-    let family = fallback_lists.find(|names| names.len() > 1 && names.contains(&name));
-    match family {
-        // Kafka also gives `log.flush.scheduler.interval.ms` no synonyms.
+    let synonym_names = fallback_lists.find(|names| names.len() > 1 && names.contains(&name));
+    match synonym_names {
+        // As in Kafka, `log.flush.scheduler.interval.ms` gets no synonyms, although it is in a
+        // fallback list.
         Some(names) if name != "log.flush.scheduler.interval.ms" => names.to_vec(),
         _ => vec![name],
     }
 }
 
-/// The base config that a config with a listener prefix overrides, by Kafka's rules.
+/// The config that a listener-prefixed config overrides, such as `ssl.protocol` for
+/// `listener.name.internal.ssl.protocol`. `None` for a name without a listener prefix.
 fn without_listener(name: &str) -> Option<&str> {
-    let (_, rest) = name.strip_prefix(keys::LISTENER_PREFIX)?.split_once('.')?;
+    let (_, unprefixed_name) = name.strip_prefix(keys::LISTENER_PREFIX)?.split_once('.')?;
     let mechanism_key = keys::find_prefixed(name).filter(|key| {
         key.reach() == keys::Reach::MechanismOnly || key.name == "connections.max.reauth.ms"
     });
-    Some(mechanism_key.map_or(rest, |key| key.name))
+    Some(mechanism_key.map_or(unprefixed_name, |key| key.name))
 }

@@ -3,7 +3,7 @@
 
 use crate::keys::{self as keys, BROKER, Kind, LISTENER_PREFIX, Mode, Value};
 
-/// The level at which a value is set.
+/// Whether a dynamic broker config is set for the whole cluster or for one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Level {
     /// The value is a cluster default.
@@ -19,13 +19,14 @@ pub(super) fn kind_of(name: &str) -> Option<Kind> {
         .map(|key| key.kind)
 }
 
-/// Whether a value that is set at this level has an effect. An unknown config may belong to a
-/// plugin, so it counts as effective.
+/// Whether a node uses this value of a dynamic config that is set at `level`. An unknown config may
+/// belong to a plugin, so it counts as used.
 pub(super) fn has_effect(name: &str, value: &str, level: Level) -> bool {
     why_ignored(name, value, level).is_none()
 }
 
-/// Why a node ignores this value, as a clause for a message. `None` if the value has an effect.
+/// Why a node ignores this value, as text for the user such as "it needs a listener prefix". `None`
+/// if the value has an effect.
 pub(super) fn why_ignored(name: &str, value: &str, level: Level) -> Option<String> {
     let has_listener_prefix = name.starts_with(LISTENER_PREFIX);
     let key = keys::find_prefixed(name);
@@ -35,8 +36,11 @@ pub(super) fn why_ignored(name: &str, value: &str, level: Level) -> Option<Strin
     }
 
     // Keystores and truststores can be changed only for one listener at a time.
-    let store_prefixes = ["ssl.key.password", "ssl.keystore.", "ssl.truststore."];
-    if store_prefixes.iter().any(|prefix| name.starts_with(prefix)) {
+    let ssl_store_prefixes = ["ssl.key.password", "ssl.keystore.", "ssl.truststore."];
+    if ssl_store_prefixes
+        .iter()
+        .any(|prefix| name.starts_with(prefix))
+    {
         return Some("it needs a listener prefix".to_owned());
     }
 
@@ -61,8 +65,9 @@ pub fn number(name: &str, value: &str) -> Option<i64> {
 /// config that is unknown or not dynamic.
 fn read(name: &str, value: &str) -> Result<Option<Value>, String> {
     let key = keys::find_prefixed(name).filter(|key| key.mode != Mode::ReadOnly);
-    // Accept what Kafka 3.9 accepted, because its `kafka-configs.sh` deletes the values that
-    // DescribeConfigs omits.
+    // Also accept a value that is valid by the definition of Kafka 3.9. DescribeConfigs omits
+    // invalid values, and `kafka-configs.sh` of 3.9 would then delete them when it alters another
+    // config.
     let key = keys::find_former(BROKER, name)
         .filter(|former_key| former_key.read(value).is_ok())
         .or(key);

@@ -29,11 +29,12 @@ const BOUNDED_CONFIGS: [&str; 15] = [
     "streams.num.warmup.replicas",
 ];
 
-/// The level of `metadata.version` 4.4-IV2, from which an error names the value of a bound.
-/// Clusters below it get the messages of Kafka 4.3, which name the broker config of the bound.
+/// The level of `metadata.version` 4.4-IV2. From this level on, the error for an out-of-range group
+/// config gives the limit as a number. Below it, the error names the broker config that sets the
+/// limit, as in Kafka 4.3.
 const NUMERIC_BOUNDS_LEVEL: i16 = 33;
 
-/// Kafka's only task assignor.
+/// The short name of Kafka's only built-in Streams task assignor.
 const STICKY: &str = "sticky";
 const STICKY_CLASS: &str = "org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor";
 
@@ -42,7 +43,8 @@ pub(super) fn server_key(name: &str) -> Option<&'static Key> {
     keys::find(&keys::group_default(name))
 }
 
-/// The broker config with the `min` or the `max` of a group config, if there is one.
+/// The broker config that sets the minimum or the maximum of a group config, if there is one.
+/// `min_or_max` is `"min"` or `"max"`.
 fn bound(name: &str, min_or_max: &str) -> Option<&'static Key> {
     keys::find(&keys::group_bound(name, min_or_max))
 }
@@ -56,7 +58,8 @@ fn static_number(settings: &Settings, key: &Key) -> i64 {
     }
 }
 
-/// Checks all configs of a group against their definitions and against this node's bounds.
+/// Checks all configs of a group against their definitions, and against the minimums and maximums
+/// in this node's `server.properties`.
 pub(super) fn validate(
     image: &Image,
     settings: &Settings,
@@ -124,56 +127,58 @@ fn check_bounds(
 ) -> Result<(), ApiError> {
     let read_bound =
         |min_or_max| bound(name, min_or_max).map(|key| (key.name, static_number(settings, key)));
-    let min = read_bound("min");
-    let max = read_bound("max");
-    let is_below = min.is_some_and(|(_, min)| value < min);
-    let is_above = max.is_some_and(|(_, max)| value > max);
+    let min_bound = read_bound("min");
+    let max_bound = read_bound("max");
+    let is_below = min_bound.is_some_and(|(_, min)| value < min);
+    let is_above = max_bound.is_some_and(|(_, max)| value > max);
 
     if !is_below && !is_above {
         return Ok(());
     }
-    if prints_bound_values && let (Some((_, min)), Some((_, max))) = (min, max) {
+    if prints_bound_values && let (Some((_, min)), Some((_, max))) = (min_bound, max_bound) {
         return Err(invalid(format!(
             "{name} must be in the range {min} to {max} inclusive."
         )));
     }
 
     let (relation, violated_bound) = if is_below {
-        ("greater", min)
+        ("greater", min_bound)
     } else {
-        ("less", max)
+        ("less", max_bound)
     };
-    let (key, limit) = violated_bound.unwrap_or_default();
-    let limit = if prints_bound_values {
+    let (bound_config_name, limit) = violated_bound.unwrap_or_default();
+    let limit_text = if prints_bound_values {
         limit.to_string()
     } else {
-        key.to_owned()
+        bound_config_name.to_owned()
     };
     Err(invalid(format!(
-        "{name} must be {relation} than or equal to {limit}"
+        "{name} must be {relation} than or equal to {limit_text}"
     )))
 }
 
-/// The short name for an entry of `group.streams.assignors` that is Kafka's own class.
+/// Maps the class name of Kafka's sticky assignor to its short name. Other entries of
+/// `group.streams.assignors` stay as they are.
 fn assignor_name(entry: &str) -> &str {
     if entry == STICKY_CLASS { STICKY } else { entry }
 }
 
-/// Rejects a Streams assignor that `group.streams.assignors` certainly does not register.
+/// Rejects a `streams.assignor.name` that cannot be one of the assignors in
+/// `group.streams.assignors`.
 fn check_assignor(settings: &Settings, values: &BTreeMap<&str, Value>) -> Result<(), ApiError> {
     let Some(Value::Text(name)) = values.get("streams.assignor.name") else {
         return Ok(());
     };
-    let registered = settings.static_configs.get("group.streams.assignors");
-    let registered = split_list(registered.map_or(STICKY, String::as_str));
-    let registered: Vec<&str> = registered
+    let registered_assignors = settings.static_configs.get("group.streams.assignors");
+    let registered_assignors = split_list(registered_assignors.map_or(STICKY, String::as_str));
+    let registered_assignors: Vec<&str> = registered_assignors
         .iter()
         .map(|entry| assignor_name(entry))
         .collect();
 
-    // Any other entry is a Java class. Only that class knows its short name, so any name may be
-    // right.
-    if registered
+    // An entry other than `sticky` is a custom Java class, whose short name the controller cannot
+    // know. If there is such an entry, accept any name.
+    if registered_assignors
         .iter()
         .any(|entry| entry == name || *entry != STICKY)
     {
@@ -182,7 +187,7 @@ fn check_assignor(settings: &Settings, values: &BTreeMap<&str, Value>) -> Result
     Err(invalid(format!(
         "streams.assignor.name '{name}' is not a registered task assignor. Registered assignors \
          are: [{}].",
-        registered.join(", ")
+        registered_assignors.join(", ")
     )))
 }
 
@@ -192,21 +197,23 @@ fn check_session(
     values: &BTreeMap<&str, Value>,
     group_type: &str,
 ) -> Result<(), ApiError> {
-    let session = format!("{group_type}.session.timeout.ms");
-    let heartbeat = format!("{group_type}.heartbeat.interval.ms");
-    if !values.contains_key(session.as_str()) && !values.contains_key(heartbeat.as_str()) {
+    let session_timeout_key = format!("{group_type}.session.timeout.ms");
+    let heartbeat_interval_key = format!("{group_type}.heartbeat.interval.ms");
+    if !values.contains_key(session_timeout_key.as_str())
+        && !values.contains_key(heartbeat_interval_key.as_str())
+    {
         return Ok(());
     }
 
-    let value = |name: &str| match values.get(name) {
+    let effective_ms = |name: &str| match values.get(name) {
         Some(Value::Number(number)) => *number,
         _ => server_key(name).map_or(0, |key| static_number(settings, key)),
     };
-    if value(&session) > value(&heartbeat) {
+    if effective_ms(&session_timeout_key) > effective_ms(&heartbeat_interval_key) {
         return Ok(());
     }
     Err(invalid(format!(
-        "{session} must be greater than {heartbeat}"
+        "{session_timeout_key} must be greater than {heartbeat_interval_key}"
     )))
 }
 

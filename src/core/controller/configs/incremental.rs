@@ -23,9 +23,9 @@ pub(crate) enum Operation {
     Set(Option<String>),
     /// Deletes the value.
     Delete,
-    /// Adds the items that the list does not have.
+    /// Adds these comma-separated items to a list config, unless it already has them.
     Append(String),
-    /// Removes the items from the list.
+    /// Removes these comma-separated items from a list config.
     Subtract(String),
 }
 
@@ -64,7 +64,7 @@ pub(in crate::controller) fn decide(
         let resource_key = (resource.resource_type, resource.resource_name.as_str());
         (resource_key, resource.configs.as_slice())
     });
-    let change = |resource: &ConfigResource, configs: &[AlterableConfig]| {
+    let build_records = |resource: &ConfigResource, configs: &[AlterableConfig]| {
         let operations = parse_operations(configs)?;
         alter_resource(
             view,
@@ -76,7 +76,7 @@ pub(in crate::controller) fn decide(
     let alter::AlterResults {
         mut records,
         outcomes,
-    } = alter::alter_each_resource(view, soft, context, resources, change)?;
+    } = alter::alter_each_resource(view, soft, context, resources, build_records)?;
 
     if request.validate_only {
         records.clear();
@@ -93,17 +93,18 @@ pub(in crate::controller) fn decide(
     ))
 }
 
-/// The records for the operations on one resource, with those that clear eligible leader replicas.
+/// The config records for the operations on one resource, followed by the `ClearElrRecord`s that
+/// they require.
 ///
 /// # Errors
 /// The changed configuration is invalid.
 pub(in crate::controller) fn alter_and_clear_elr(
     view: &View<'_>,
     context: &Context,
-    subject: AlteredResource<'_>,
+    altered_resource: AlteredResource<'_>,
     operations: &Operations,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
-    let mut records = alter_resource(view, context, subject, operations)?;
+    let mut records = alter_resource(view, context, altered_resource, operations)?;
     records.extend(alter::clear_elr(view.image, &records));
     Ok(records)
 }
@@ -112,12 +113,12 @@ pub(in crate::controller) fn alter_and_clear_elr(
 fn alter_resource(
     view: &View<'_>,
     context: &Context,
-    subject: AlteredResource<'_>,
+    altered_resource: AlteredResource<'_>,
     operations: &Operations,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
-    let resource = subject.resource();
-    let is_new_topic = matches!(subject, AlteredResource::NewTopic(_));
-    let before = if is_new_topic {
+    let resource = altered_resource.resource();
+    let is_new_topic = matches!(altered_resource, AlteredResource::NewTopic(_));
+    let old_configs = if is_new_topic {
         None
     } else {
         view.image.config(resource)
@@ -128,12 +129,12 @@ fn alter_resource(
         let old_value = if *resource == ConfigResource::all_brokers() {
             places::cluster_default(view.image, key)
         } else {
-            before.and_then(|map| map.get(key))
+            old_configs.and_then(|map| map.get(key))
         };
         let new_value = value_after(resource.kind, key, old_value, operation)?;
 
-        // A broker reloads its keystores when their configs are written, so it also gets unchanged
-        // values.
+        // A broker config gets a record even if its value is unchanged, because that record makes
+        // the broker reload its keystores.
         if old_value != new_value.as_deref() || resource.kind == configs::BROKER {
             changes.push((key.clone(), new_value));
         }
@@ -147,10 +148,10 @@ fn alter_resource(
 fn value_after(
     kind: i8,
     key: &str,
-    old: Option<&str>,
+    old_value: Option<&str>,
     operation: &Operation,
 ) -> Result<Option<String>, ApiError> {
-    let (verb, items) = match operation {
+    let (operation_name, items) = match operation {
         Operation::Set(value) => return Ok(value.clone()),
         Operation::Delete => return Ok(None),
         Operation::Append(items) => ("APPEND", items),
@@ -167,23 +168,26 @@ fn value_after(
     let Some(definition) = definition.filter(|definition| definition.kind == Kind::List) else {
         return Err(ApiError::new(
             ErrorCode::InvalidConfig,
-            format!("Can't {verb} to key {key} because its type is not LIST."),
+            format!("Can't {operation_name} to key {key} because its type is not LIST."),
         ));
     };
     alter::check_length(items)?;
 
-    let base = old.or(definition.default).unwrap_or_default();
-    let mut parts: Vec<&str> = base.split(',').filter(|part| !part.is_empty()).collect();
+    let current_list = old_value.or(definition.default).unwrap_or_default();
+    let mut list_items: Vec<&str> = current_list
+        .split(',')
+        .filter(|part| !part.is_empty())
+        .collect();
     if matches!(operation, Operation::Append(_)) {
-        let mut present: BTreeSet<&str> = parts.iter().copied().collect();
-        parts.extend(java_split(items).filter(|item| present.insert(item)));
+        let mut present_items: BTreeSet<&str> = list_items.iter().copied().collect();
+        list_items.extend(java_split(items).filter(|item| present_items.insert(item)));
     } else {
         // Each item of the request removes only the first equal item of the list.
         let mut removals_left: BTreeMap<&str, usize> = BTreeMap::new();
         for item in java_split(items) {
             *removals_left.entry(item).or_default() += 1;
         }
-        parts.retain(|part| match removals_left.get_mut(part) {
+        list_items.retain(|part| match removals_left.get_mut(part) {
             Some(count) if *count > 0 => {
                 *count -= 1;
                 false
@@ -191,30 +195,30 @@ fn value_after(
             _ => true,
         });
     }
-    Ok(Some(parts.join(",")))
+    Ok(Some(list_items.join(",")))
 }
 
 /// Like Java's `split(",")`: without empty parts at the end, but one empty part for an empty text.
 fn java_split(text: &str) -> impl Iterator<Item = &str> {
-    let kept = if text.is_empty() {
+    let trimmed_text = if text.is_empty() {
         text
     } else {
         text.trim_end_matches(',')
     };
-    let all_commas = kept.is_empty() && !text.is_empty();
-    kept.split(',').skip(usize::from(all_commas))
+    let has_only_commas = trimmed_text.is_empty() && !text.is_empty();
+    trimmed_text.split(',').skip(usize::from(has_only_commas))
 }
 
-/// The last operation on each config. They have the order of a Java `HashMap`, which decides which
-/// of several errors is reported.
+/// The last operation on each config in the request. The result is in the iteration order of a Java
+/// `HashMap`, so that the same error is reported first as by the Java controller.
 fn parse_operations(configs: &[AlterableConfig]) -> Result<Operations, ApiError> {
     let mut operations = Operations::with_capacity(configs.len());
     for config in configs {
         let key = config.name.as_str().to_owned();
         let value = config.value.as_ref().map(|value| value.as_str().to_owned());
-        // For a null value in a list operation, the Java controller throws a NullPointerException
-        // and loses its leadership.
-        let items = || {
+        // Reject a null value for APPEND and SUBTRACT. The Java controller throws a
+        // NullPointerException for it and loses its leadership.
+        let required_items = || {
             value.clone().ok_or_else(|| {
                 let message = format!("Null value not supported for : {key}");
                 ApiError::new(ErrorCode::InvalidRequest, message)
@@ -224,8 +228,8 @@ fn parse_operations(configs: &[AlterableConfig]) -> Result<Operations, ApiError>
         let operation = match config.config_operation {
             0 => Operation::Set(value),
             1 => Operation::Delete,
-            2 => Operation::Append(items()?),
-            3 => Operation::Subtract(items()?),
+            2 => Operation::Append(required_items()?),
+            3 => Operation::Subtract(required_items()?),
             other => {
                 let message = format!("Unknown configuration operation {other} for key {key}.");
                 return Err(ApiError::new(ErrorCode::InvalidRequest, message));

@@ -1,8 +1,9 @@
-//! The syntax of Java's regular expressions, by which a subscription selects its clients.
+//! A syntax check for Java's regular expressions, with which a client metrics subscription selects
+//! its clients.
 //!
-//! The controller never runs these patterns, so it only reads each once, without recursion. Where
-//! the check would need Java's tables or its engine, it accepts the pattern: the names in `\p{...}`
-//! and `\N{...}`, the length of a look-behind, and all that follows the flag `x`.
+//! The controller never runs these patterns, so it only reads each once, without recursion. Some
+//! checks would need Java's Unicode tables or its regex engine, and are skipped: the names in
+//! `\p{...}` and `\N{...}`, the length of a look-behind, and everything after the flag `x`.
 
 use std::collections::BTreeSet;
 
@@ -17,36 +18,38 @@ pub(super) fn is_valid(pattern: &str) -> bool {
 
 /// Replaces each `\Q...\E` by single escapes, as Java does before it parses a pattern.
 fn without_quotes(pattern: &str) -> String {
-    let mut plain = String::with_capacity(pattern.len());
+    let mut unquoted_pattern = String::with_capacity(pattern.len());
     let mut rest = pattern;
-    while let Some((before, escaped)) = rest.split_once('\\') {
-        plain.push_str(before);
-        let Some(quoted) = escaped.strip_prefix('Q') else {
-            let mut letters = escaped.chars();
-            plain.push('\\');
-            plain.extend(letters.next());
+    while let Some((before, after_backslash)) = rest.split_once('\\') {
+        unquoted_pattern.push_str(before);
+        let Some(after_quote_start) = after_backslash.strip_prefix('Q') else {
+            let mut letters = after_backslash.chars();
+            unquoted_pattern.push('\\');
+            unquoted_pattern.extend(letters.next());
             rest = letters.as_str();
             continue;
         };
 
-        let (literal, after) = quoted.split_once("\\E").unwrap_or((quoted, ""));
+        let (literal, after_quote) = after_quote_start
+            .split_once("\\E")
+            .unwrap_or((after_quote_start, ""));
         for letter in literal.chars() {
             if letter.is_ascii() && !letter.is_ascii_alphanumeric() {
-                plain.push('\\');
+                unquoted_pattern.push('\\');
             }
-            plain.push(letter);
+            unquoted_pattern.push(letter);
         }
-        rest = after;
+        rest = after_quote;
     }
-    plain + rest
+    unquoted_pattern + rest
 }
 
-/// What an escape stands for.
+/// What an escape sequence stands for.
 enum Escape {
     Character(u32),
     /// A predefined character class, such as `\d`.
     Class,
-    /// A boundary or a backreference, which cannot stand between brackets.
+    /// A boundary such as `\b`, or a backreference. Neither is allowed in a character class.
     Position,
 }
 
@@ -55,7 +58,7 @@ enum Opening {
     Group,
     /// Flags without a group, as in `(?i)`.
     Flags,
-    /// The flag `x`, after which blanks and comments have no meaning.
+    /// The flag `x` (COMMENTS), after which whitespace and `#` comments are ignored.
     Comments,
 }
 
@@ -73,7 +76,7 @@ impl<'a> Reader<'a> {
         Some(first)
     }
 
-    /// Skips `prefix` if the rest begins with it.
+    /// Skips `prefix` if the unread text begins with it, and returns whether it did.
     fn skip(&mut self, prefix: &str) -> bool {
         let rest = self.rest.strip_prefix(prefix);
         self.rest = rest.unwrap_or(self.rest);
@@ -82,9 +85,9 @@ impl<'a> Reader<'a> {
 
     fn read_while(&mut self, is_wanted: impl Fn(char) -> bool) -> &'a str {
         let end = self.rest.find(|letter| !is_wanted(letter));
-        let (wanted, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
+        let (matched_text, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
         self.rest = rest;
-        wanted
+        matched_text
     }
 
     /// Reads the text before `end`, and skips `end`.
@@ -95,9 +98,9 @@ impl<'a> Reader<'a> {
     }
 
     fn read_pattern(&mut self) -> Option<()> {
-        let mut open_groups = 0_usize;
+        let mut open_group_count = 0_usize;
         while !self.rest.is_empty() {
-            // Java lets a count repeat the empty text, as in `{2}` or `a*{2}`.
+            // Java accepts a `{n}` quantifier with nothing to repeat, as in `{2}` or `a*{2}`.
             if self.rest.starts_with('{') {
                 self.read_quantifier()?;
                 continue;
@@ -108,13 +111,13 @@ impl<'a> Reader<'a> {
                 '|' => continue,
                 '(' => {
                     match self.read_opening()? {
-                        Opening::Group => open_groups += 1,
+                        Opening::Group => open_group_count += 1,
                         Opening::Flags => {}
                         Opening::Comments => return Some(()),
                     }
                     continue;
                 }
-                ')' => open_groups = open_groups.checked_sub(1)?,
+                ')' => open_group_count = open_group_count.checked_sub(1)?,
                 '[' => self.read_class()?,
                 '\\' => {
                     self.read_escape()?;
@@ -123,13 +126,13 @@ impl<'a> Reader<'a> {
             }
             self.read_quantifier()?;
         }
-        (open_groups == 0).then_some(())
+        (open_group_count == 0).then_some(())
     }
 
     /// Reads a quantifier, if one follows.
     fn read_quantifier(&mut self) -> Option<()> {
         if self.skip("{") {
-            let count = |digits: &str| {
+            let parse_count = |digits: &str| {
                 let is_number = digits.bytes().all(|byte| byte.is_ascii_digit());
                 if !is_number {
                     return None;
@@ -137,9 +140,9 @@ impl<'a> Reader<'a> {
                 digits.parse::<i32>().ok()
             };
             let bounds = self.read_until('}')?;
-            let (least, most) = bounds.split_once(',').unwrap_or((bounds, ""));
-            let least = count(least)?;
-            if !most.is_empty() && count(most)? < least {
+            let (min_text, max_text) = bounds.split_once(',').unwrap_or((bounds, ""));
+            let min_count = parse_count(min_text)?;
+            if !max_text.is_empty() && parse_count(max_text)? < min_count {
                 return None;
             }
         } else if !(self.skip("*") || self.skip("+") || self.skip("?")) {
@@ -156,8 +159,11 @@ impl<'a> Reader<'a> {
         if !self.skip("?") {
             return Some(Opening::Group);
         }
-        let unnamed = ["=", "!", ">", "<=", "<!"];
-        if unnamed.into_iter().any(|mark| self.skip(mark)) {
+        let lookaround_and_atomic_marks = ["=", "!", ">", "<=", "<!"];
+        if lookaround_and_atomic_marks
+            .into_iter()
+            .any(|mark| self.skip(mark))
+        {
             return Some(Opening::Group);
         }
         if self.skip("<") {
@@ -166,11 +172,11 @@ impl<'a> Reader<'a> {
         }
 
         let is_flag = |letter| "cdimsuUx".contains(letter);
-        let enabled = self.read_while(is_flag);
+        let enabled_flags = self.read_while(is_flag);
         if self.skip("-") {
             self.read_while(is_flag);
         }
-        if enabled.contains('x') {
+        if enabled_flags.contains('x') {
             return Some(Opening::Comments);
         }
         match self.next()? {
@@ -187,40 +193,40 @@ impl<'a> Reader<'a> {
         is_valid.then_some(name)
     }
 
-    /// Reads what follows a `[`, with the classes that are nested in it.
+    /// Reads a character class after its `[`, including nested classes.
     fn read_class(&mut self) -> Option<()> {
-        let mut open_classes = 1_usize;
+        let mut open_class_count = 1_usize;
         // As the first member of a class, `]` stands for itself.
-        let mut is_empty = true;
+        let mut is_class_empty = true;
         self.skip("^");
 
-        while open_classes > 0 {
+        while open_class_count > 0 {
             if self.skip("[") {
                 self.skip("^");
-                open_classes += 1;
-                is_empty = true;
+                open_class_count += 1;
+                is_class_empty = true;
                 continue;
             }
-            if !is_empty && self.skip("]") {
-                open_classes -= 1;
+            if !is_class_empty && self.skip("]") {
+                open_class_count -= 1;
             } else if !self.skip("&&") {
                 self.read_member_or_range()?;
             }
-            is_empty = false;
+            is_class_empty = false;
         }
         Some(())
     }
 
     fn read_member_or_range(&mut self) -> Option<()> {
         // Only a single character can begin a range, so the `-` of `[\w-.]` stands for itself.
-        let Escape::Character(first) = self.read_member()? else {
+        let Escape::Character(range_start) = self.read_member()? else {
             return Some(());
         };
         if self.rest.starts_with("-]") || self.rest.starts_with("-[") || !self.skip("-") {
             return Some(());
         }
         match self.read_member()? {
-            Escape::Character(last) if first <= last => Some(()),
+            Escape::Character(range_end) if range_start <= range_end => Some(()),
             _ => None,
         }
     }
@@ -237,7 +243,7 @@ impl<'a> Reader<'a> {
 
     /// Reads what follows a `\`.
     fn read_escape(&mut self) -> Option<Escape> {
-        let code = match self.next()? {
+        let code_point = match self.next()? {
             'd' | 'D' | 'h' | 'H' | 's' | 'S' | 'v' | 'V' | 'w' | 'W' => {
                 return Some(Escape::Class);
             }
@@ -258,8 +264,8 @@ impl<'a> Reader<'a> {
             }
             '0' => self.read_octal()?,
             'x' if self.skip("{") => {
-                let code = hexadecimal(self.read_until('}')?)?;
-                (code <= char::MAX.into()).then_some(code)?
+                let code_point = hexadecimal(self.read_until('}')?)?;
+                (code_point <= char::MAX.into()).then_some(code_point)?
             }
             'x' => self.read_hexadecimal(2)?,
             'u' => self.read_hexadecimal(4)?,
@@ -273,10 +279,10 @@ impl<'a> Reader<'a> {
             letter if letter.is_ascii_alphabetic() => return None,
             letter => letter.into(),
         };
-        Some(Escape::Character(code))
+        Some(Escape::Character(code_point))
     }
 
-    /// Reads one to three digits, as long as they fit into a byte.
+    /// Reads one to three octal digits, as long as their value fits into a byte.
     fn read_octal(&mut self) -> Option<u32> {
         let mut code = self.next()?.to_digit(8)?;
         for _ in 0..2 {

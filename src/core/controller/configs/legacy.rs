@@ -28,13 +28,13 @@ pub(in crate::controller) fn decide(
         let resource_key = (resource.resource_type, resource.resource_name.as_str());
         (resource_key, resource.configs.as_slice())
     });
-    let change = |resource: &ConfigResource, configs: &[AlterableConfig]| {
+    let build_records = |resource: &ConfigResource, configs: &[AlterableConfig]| {
         replace_configs(view, context, resource, configs)
     };
     let alter::AlterResults {
         mut records,
         outcomes,
-    } = alter::alter_each_resource(view, soft, context, resources, change)?;
+    } = alter::alter_each_resource(view, soft, context, resources, build_records)?;
 
     if request.validate_only {
         records.clear();
@@ -55,39 +55,42 @@ fn replace_configs(
     resource: &ConfigResource,
     configs: &[AlterableConfig],
 ) -> Result<Vec<VersionedRecord>, ApiError> {
-    // The order of a Java HashMap decides which of several errors is reported.
-    let mut requested: IndexMap<&str, Option<&str>> = IndexMap::new();
+    // Use the iteration order of a Java HashMap, so that the same error is reported first as by the
+    // Java controller.
+    let mut requested_configs: IndexMap<&str, Option<&str>> = IndexMap::new();
     for config in configs {
-        requested.insert(config.name.as_str(), config.value.as_deref());
+        requested_configs.insert(config.name.as_str(), config.value.as_deref());
     }
-    let requested = as_hashed(requested);
+    let requested_configs = as_hashed(requested_configs);
 
-    // A broker reloads its keystores when their configs are written, so it also gets unchanged
-    // values.
-    let before = view.image.config(resource);
+    // A broker config gets a record even if its value is unchanged, because that record makes the
+    // broker reload its keystores.
+    let old_configs = view.image.config(resource);
     let mut changes = Vec::new();
-    for (key, value) in &requested {
-        let old = before.and_then(|map| map.get(key));
-        if old != *value || resource.kind == configs::BROKER {
+    for (key, value) in &requested_configs {
+        let old_value = old_configs.and_then(|map| map.get(key));
+        if old_value != *value || resource.kind == configs::BROKER {
             changes.push(((*key).to_owned(), value.map(str::to_owned)));
         }
     }
 
-    // The request replaces the configs that its client could read. Only a controller shows those
-    // under the placeholder broker, so a forwarded request does not delete them.
-    let visible = if *resource == ConfigResource::all_brokers() && !context.forwarded {
+    // The request deletes only omitted configs that its client could have read. Some cluster
+    // defaults are stored under a placeholder broker id, and only a controller shows them as
+    // defaults. So a request that a broker has forwarded does not delete those.
+    let visible_configs = if *resource == ConfigResource::all_brokers() && !context.forwarded {
         Vec::from_iter(places::defaults(view.image))
     } else {
-        Vec::from_iter(before.into_iter().flat_map(|map| map.iter()))
+        Vec::from_iter(old_configs.into_iter().flat_map(|map| map.iter()))
     };
 
-    // A broker masks the values of kraftd's configs, so a client cannot repeat them. Only the tool
-    // of Kafka 3 omits one in order to delete it.
+    // A broker masks the values of `kraftd.*` configs, so its client cannot send them back.
+    // Therefore keep them if a forwarded request omits them. The exception is a cluster with Kafka
+    // 3 brokers: `kafka-configs.sh` of Kafka 3 deletes a config by omitting it.
     let keeps_kraftd_configs =
         resource.kind == configs::BROKER && context.forwarded && !has_kafka_3(view.image);
-    let implicit_deletions: Vec<(String, Option<String>)> = visible
+    let implicit_deletions: Vec<(String, Option<String>)> = visible_configs
         .into_iter()
-        .filter(|(key, _)| !requested.contains_key(key))
+        .filter(|(key, _)| !requested_configs.contains_key(key))
         .filter(|(key, _)| !(keeps_kraftd_configs && key.starts_with(places::PREFIX)))
         .map(|(key, _)| (key.to_owned(), None))
         .collect();

@@ -1,5 +1,5 @@
-//! IncrementalAlterConfigs for the loggers of this process. They are not metadata: each controller
-//! handles its own, and a restart resets them.
+//! IncrementalAlterConfigs for the loggers of this process. Log levels are not metadata: each
+//! controller changes only its local loggers, and a restart resets them.
 
 use kafka_protocol::messages::IncrementalAlterConfigsRequest;
 use kafka_protocol::messages::incremental_alter_configs_request::{
@@ -14,7 +14,7 @@ use crate::controller::security::authorize::denied;
 use crate::keys::loggers::{Change, Level, Loggers, ROOT};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
-/// The result for the loggers in a request.
+/// The result of the BROKER_LOGGER resources of a request.
 #[derive(Debug, Default)]
 pub struct AlteredLoggers {
     /// The changes of log levels to apply, in the order of the request.
@@ -23,8 +23,9 @@ pub struct AlteredLoggers {
     pub responses: Vec<AlterConfigsResourceResponse>,
 }
 
-/// Removes the logger resources from a request and checks their changes, each resource as a whole.
-/// `is_allowed` must check CLUSTER_ACTION and not ALTER_CONFIGS, as the Java controller does.
+/// Removes the BROKER_LOGGER resources from a request and validates their changes. Each resource
+/// succeeds or fails as a whole. As in the Java controller, `is_allowed` must check CLUSTER_ACTION,
+/// not ALTER_CONFIGS.
 ///
 /// # Errors
 /// `POLICY_VIOLATION` when the request is too large.
@@ -35,9 +36,9 @@ pub fn take_logger_changes(
     is_allowed: impl Fn() -> bool,
 ) -> Result<AlteredLoggers, ApiError> {
     let is_logger = |resource: &AlterConfigsResource| resource.resource_type == BROKER_LOGGER;
-    let mut altered = AlteredLoggers::default();
+    let mut altered_loggers = AlteredLoggers::default();
     if !request.resources.iter().any(is_logger) {
-        return Ok(altered);
+        return Ok(altered_loggers);
     }
 
     let logger_resources = request
@@ -50,10 +51,10 @@ pub fn take_logger_changes(
     check_batch_item_limit(request.resources.len() + config_count)?;
 
     // The other resources stay in the request, for the active controller.
-    let (logger_resources, others) = std::mem::take(&mut request.resources)
+    let (logger_resources, other_resources) = std::mem::take(&mut request.resources)
         .into_iter()
         .partition(is_logger);
-    request.resources = others;
+    request.resources = other_resources;
 
     for resource in logger_resources {
         let name = resource.resource_name.as_str();
@@ -65,17 +66,17 @@ pub fn take_logger_changes(
         let outcome = match changes {
             Ok(changes) => {
                 if !request.validate_only {
-                    altered.changes.extend(changes);
+                    altered_loggers.changes.extend(changes);
                 }
                 Ok(())
             }
             Err(error) => Err(error),
         };
-        altered
+        altered_loggers
             .responses
             .push(response((BROKER_LOGGER, name), outcome));
     }
-    Ok(altered)
+    Ok(altered_loggers)
 }
 
 /// Checks the changes of one logger resource, whose name must be the id of this node.
@@ -85,13 +86,14 @@ fn check_resource(
     name: &str,
     configs: &[AlterableConfig],
 ) -> Result<Vec<Change>, ApiError> {
-    let node = name.parse::<i32>();
-    let node = node
+    let requested_id = name.parse::<i32>();
+    let requested_id = requested_id
         .map_err(|_| invalid_request(format!("Node id must be an integer, but it is: {name}")))
         .map(NodeId)?;
-    if node != local_id {
-        let text = format!("Unexpected node id. Expected {local_id}, but received {node}");
-        return Err(invalid_request(text));
+    if requested_id != local_id {
+        let message =
+            format!("Unexpected node id. Expected {local_id}, but received {requested_id}");
+        return Err(invalid_request(message));
     }
 
     configs
@@ -102,9 +104,9 @@ fn check_resource(
 
 fn parse_change(loggers: &Loggers, config: &AlterableConfig) -> Result<Change, ApiError> {
     let logger = config.name.as_str().to_owned();
-    let not_for_loggers = |what: &str| {
-        let text = format!("{what} is not allowed for the BROKER_LOGGER resource");
-        Err(invalid_request(text))
+    let reject_operation = |operation_text: &str| {
+        let message = format!("{operation_text} is not allowed for the BROKER_LOGGER resource");
+        Err(invalid_request(message))
     };
     let check_exists = || {
         if loggers.has(&logger) {
@@ -126,26 +128,26 @@ fn parse_change(loggers: &Loggers, config: &AlterableConfig) -> Result<Change, A
         1 => {
             check_exists()?;
             if logger == ROOT {
-                let text = "Removing the log level of the root logger is not allowed";
-                return Err(invalid_request(text.to_owned()));
+                let message = "Removing the log level of the root logger is not allowed";
+                return Err(invalid_request(message.to_owned()));
             }
             None
         }
-        2 => return not_for_loggers("APPEND operation"),
-        3 => return not_for_loggers("SUBTRACT operation"),
-        other => return not_for_loggers(&format!("Unknown operation type {other}")),
+        2 => return reject_operation("APPEND operation"),
+        3 => return reject_operation("SUBTRACT operation"),
+        other => return reject_operation(&format!("Unknown operation type {other}")),
     };
     Ok(Change { logger, level })
 }
 
-fn parse_level(logger: &str, name: Option<&str>) -> Result<Level, ApiError> {
-    let level = name.and_then(Level::settable);
+fn parse_level(logger: &str, level_name: Option<&str>) -> Result<Level, ApiError> {
+    let level = level_name.and_then(Level::settable);
     level.ok_or_else(|| {
-        let name = name.unwrap_or("null");
-        let names = Level::SETTABLE.map(Level::name).join(", ");
+        let level_name = level_name.unwrap_or("null");
+        let valid_names = Level::SETTABLE.map(Level::name).join(", ");
         invalid_config(format!(
-            "Cannot set the log level of {logger} to {name} as it is not a supported log level. \
-             Valid log levels are {names}"
+            "Cannot set the log level of {logger} to {level_name} as it is not a supported log \
+             level. Valid log levels are {valid_names}"
         ))
     })
 }

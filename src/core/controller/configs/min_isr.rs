@@ -13,13 +13,14 @@ use crate::keys::MIN_ISR;
 pub struct MinIsrDefaults {
     /// The dynamic default for all brokers.
     cluster: Option<usize>,
-    /// The dynamic values by broker id, only where they differ from the cluster default.
+    /// The dynamic values by broker id, only for brokers whose value differs from the cluster
+    /// default.
     brokers: BTreeMap<i32, usize>,
     /// The value that is assumed for the brokers' `server.properties`, which is not in the
     /// metadata.
     assumed: usize,
-    /// Whether a flag, this node's config or the brokers have supplied `assumed`. If not, `assumed`
-    /// is only Kafka's default.
+    /// Whether the assumed value comes from a command-line flag, this node's config or the brokers.
+    /// If not, it is only Kafka's default.
     is_static_value_known: bool,
 }
 
@@ -36,41 +37,42 @@ fn parse_count(text: &str) -> Option<usize> {
 }
 
 impl MinIsrDefaults {
-    /// Reads the dynamic defaults from the image. `stated` is the value in the brokers'
-    /// `server.properties`, if a flag, this node's config or the brokers have supplied it.
-    pub fn new(image: &Image, stated: Option<usize>) -> Self {
+    /// Reads the dynamic defaults from the image. `static_value` is the value in the brokers'
+    /// `server.properties`, if it is known from a command-line flag, this node's config or the
+    /// brokers.
+    pub fn new(image: &Image, static_value: Option<usize>) -> Self {
         let dynamic_value = |broker| {
             let mut values = Layers::of_broker(image, broker).lookup(MIN_ISR);
             values.find_map(|(_, text)| parse_count(text))
         };
 
-        let cluster = dynamic_value(None);
-        let brokers = image.brokers().keys().filter_map(|id| {
-            let value = dynamic_value(Some(*id)).filter(|value| Some(*value) != cluster)?;
+        let cluster_default = dynamic_value(None);
+        let broker_overrides = image.brokers().keys().filter_map(|id| {
+            let value = dynamic_value(Some(*id)).filter(|value| Some(*value) != cluster_default)?;
             Some((id.0, value))
         });
 
         Self {
-            cluster,
-            brokers: brokers.collect(),
-            assumed: stated.unwrap_or(1),
-            is_static_value_known: stated.is_some(),
+            cluster: cluster_default,
+            brokers: broker_overrides.collect(),
+            assumed: static_value.unwrap_or(1),
+            is_static_value_known: static_value.is_some(),
         }
     }
 
-    /// Whether the default is only a guess, because neither the metadata nor anyone else has
-    /// supplied it.
+    /// Whether the default is only a guess: the metadata has no cluster default, and the value in
+    /// the brokers' `server.properties` is unknown.
     pub const fn is_guessed(&self) -> bool {
         self.cluster.is_none() && !self.is_static_value_known
     }
 
-    /// The value in the brokers' `server.properties`, if it was supplied.
+    /// The value in the brokers' `server.properties`, if it is known.
     pub fn static_value(&self) -> Option<usize> {
         self.is_static_value_known.then_some(self.assumed)
     }
 
-    /// The value that applies where the metadata has none. `None` if a cluster default covers all
-    /// topics.
+    /// The value that is assumed for the brokers' `server.properties`. `None` if there is a cluster
+    /// default, which overrides that value.
     pub fn assumed(&self) -> Option<usize> {
         self.cluster.is_none().then_some(self.assumed)
     }
@@ -91,14 +93,14 @@ impl MinIsrDefaults {
 }
 
 impl MinIsr<'_> {
-    /// The effective value while this broker leads the partition. `None` if it could only be
-    /// guessed.
+    /// The effective value while the broker `leader` leads the partition. `None` if it depends on
+    /// the brokers' `server.properties`, and that value is unknown.
     pub fn known_on_leader(self, leader: i32) -> Option<usize> {
         let defaults = self.defaults;
-        let specific = self
+        let topic_or_broker_value = self
             .topic_override
             .or_else(|| defaults.brokers.get(&leader).copied());
-        specific
+        topic_or_broker_value
             .or(defaults.cluster)
             .or_else(|| defaults.static_value())
     }
@@ -108,17 +110,17 @@ impl MinIsr<'_> {
         self.needed_with(partition.leader(), partition.replicas().len())
     }
 
-    /// How many replicas a write with `acks=all` would need with this leader. Like a broker, it
-    /// caps the value at the replication factor.
-    pub fn needed_with(self, leader: i32, replicas: usize) -> usize {
+    /// How many in-sync replicas a write with `acks=all` would need with this leader. As on a
+    /// broker, the value is capped at `replica_count`.
+    pub fn needed_with(self, leader: i32, replica_count: usize) -> usize {
         let value = self.known_on_leader(leader);
-        value.unwrap_or(self.defaults.assumed).min(replicas)
+        value.unwrap_or(self.defaults.assumed).min(replica_count)
     }
 
-    /// Describes the value for an operator, with the brokers on which it differs.
+    /// Describes the value for an operator, and lists the brokers that override it.
     pub fn describe(self) -> String {
         let defaults = self.defaults;
-        let common = match self.topic_override.or(defaults.cluster) {
+        let base_text = match self.topic_override.or(defaults.cluster) {
             Some(value) => format!("min ISR {value}"),
             None => format!(
                 "min ISR is in the brokers' server.properties; assuming {}",
@@ -126,13 +128,13 @@ impl MinIsr<'_> {
             ),
         };
         if self.topic_override.is_some() {
-            return common;
+            return base_text;
         }
 
-        let exceptions = defaults
+        let broker_override_texts = defaults
             .brokers
             .iter()
             .map(|(id, value)| format!("; {value} where broker {id} leads"));
-        common + &String::from_iter(exceptions)
+        base_text + &String::from_iter(broker_override_texts)
     }
 }

@@ -3,9 +3,9 @@
 //!
 //! A request changes a resource as a whole: its operations are applied to the stored values, and
 //! the result must be valid. The controller validates topics, groups and client metrics
-//! subscriptions. A broker validates its own keys before it forwards a request, because plugins may
-//! have keys that the controller does not know. For a request that no broker has seen, the
-//! controller checks the values of the keys that it knows (KIP-1256).
+//! subscriptions. A broker validates broker configs before it forwards a request, because its
+//! plugins may have configs that the controller does not know. If a request comes directly to the
+//! controller, the controller checks the values of the broker configs that it knows (KIP-1256).
 
 mod alter;
 mod client_metrics;

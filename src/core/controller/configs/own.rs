@@ -12,8 +12,8 @@ use crate::keys::{
     BROKER_PARTITIONS_MAX, DEMOTED, LEADERSHIP, PARTITIONS_MAX, PROTECTED_TOPICS, SICK_ACTION,
 };
 
-/// The configs that only a kraftd leader enforces, and that have no effect while a Java controller
-/// leads.
+/// The configs that are enforced only while the active controller is kraftd. They have no effect
+/// while a Java controller leads.
 pub const LEADER_ENFORCED_CONFIGS: [&str; 5] = [
     DEMOTED,
     PROTECTED_TOPICS,
@@ -26,12 +26,15 @@ pub const LEADER_ENFORCED_CONFIGS: [&str; 5] = [
 /// differs.
 pub fn leadership<'a>(image: &'a Image, settings: &'a Settings) -> (&'a str, Option<&'a str>) {
     let mut values = Layers::usable(image, settings).lookup(LEADERSHIP);
-    let effective = values.next().map_or("normal", |(_, value)| value.trim());
+    let effective_value = values.next().map_or("normal", |(_, value)| value.trim());
     let static_value = settings
         .static_configs
         .get(LEADERSHIP)
         .map(|value| value.trim());
-    (effective, static_value.filter(|value| *value != effective))
+    (
+        effective_value,
+        static_value.filter(|value| *value != effective_value),
+    )
 }
 
 /// The cluster default of a config as it is stored, even if the value is invalid.

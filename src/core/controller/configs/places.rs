@@ -1,8 +1,9 @@
 //! Where the metadata stores the cluster defaults of kraftd's configs.
 //!
-//! A broker masks the configs that it does not know, and `kafka-configs.sh` of Kafka 3.9 refuses to
-//! change a resource with a masked config. So while such brokers are registered, the controller
-//! stores these defaults under a placeholder broker, [`PLACEHOLDER_BROKER`].
+//! A broker masks the values of configs that it does not know, and `kafka-configs.sh` of Kafka 3.9
+//! refuses to change a resource with a masked config. So while Kafka 3 brokers are registered, the
+//! controller stores these defaults as the configs of a broker that does not exist,
+//! [`PLACEHOLDER_BROKER`].
 
 use std::sync::LazyLock;
 
@@ -15,17 +16,18 @@ use crate::types::NodeId;
 /// The prefix of all kraftd-specific configs.
 pub const PREFIX: &str = "kraftd.";
 
-/// The config resource of a placeholder broker, which does not exist. The Java controller keeps it
-/// like that of a retired broker, and needs a number as its name. The id is in logs and snapshots,
-/// so it must not change.
+/// The config resource of a broker that does not exist, under which cluster defaults of kraftd's
+/// configs can be stored. The Java controller preserves these configs, as it does for any removed
+/// broker, but it requires a numeric name. The id is in logs and snapshots, so it must not change.
 pub static PLACEHOLDER_BROKER: LazyLock<ConfigResource> =
     LazyLock::new(|| ConfigResource::broker(NodeId(i32::MAX)));
 
-/// The cluster default of any config. kraftd never leaves a config in both places. So if both have
-/// it, the Java controller has written the usual place later, and that value wins.
+/// The cluster default of any config: from the default broker resource, or else from the
+/// placeholder broker. kraftd never leaves a config in both. So if both have it, the Java
+/// controller has written the default broker resource later, and that value wins.
 pub(super) fn cluster_default<'a>(image: &'a Image, key: &str) -> Option<&'a str> {
-    let usual = image.config(&ConfigResource::all_brokers());
-    usual
+    let default_broker_configs = image.config(&ConfigResource::all_brokers());
+    default_broker_configs
         .and_then(|configs| configs.get(key))
         .or_else(|| placeholder_value(image, key))
 }
@@ -38,33 +40,34 @@ pub(super) fn placeholder_value<'a>(image: &'a Image, key: &str) -> Option<&'a s
     image.config(&PLACEHOLDER_BROKER)?.get(key)
 }
 
-/// All cluster defaults: those in the usual place, and those under the placeholder broker.
+/// All cluster defaults, from both the default broker resource and the placeholder broker.
 pub(super) fn defaults(image: &Image) -> impl Iterator<Item = (&str, &str)> {
-    let usual = image.config(&ConfigResource::all_brokers());
-    let in_placeholder = image
+    let default_broker_configs = image.config(&ConfigResource::all_brokers());
+    let placeholder_configs = image
         .config(&PLACEHOLDER_BROKER)
         .into_iter()
         .flat_map(|configs| configs.iter());
-    let in_placeholder = in_placeholder.filter(move |(key, _)| {
-        key.starts_with(PREFIX) && usual.is_none_or(|configs| configs.get(key).is_none())
+    let placeholder_configs = placeholder_configs.filter(move |(key, _)| {
+        key.starts_with(PREFIX)
+            && default_broker_configs.is_none_or(|configs| configs.get(key).is_none())
     });
-    usual
+    default_broker_configs
         .into_iter()
         .flat_map(|configs| configs.iter())
-        .chain(in_placeholder)
+        .chain(placeholder_configs)
 }
 
-/// Whether the next value of this cluster default is stored under the placeholder broker. The Java
-/// controller cannot remove a config there. That rules out `kraftd.leadership`, which also applies
-/// while a Java controller leads.
+/// Whether a new value of this cluster default must be stored under the placeholder broker.
+/// `kraftd.leadership` is never moved there: it also applies while a Java controller leads, and
+/// that controller cannot remove a config of the placeholder broker.
 pub fn uses_placeholder_broker(image: &Image, key: &str) -> bool {
-    let is_movable = key.starts_with(PREFIX)
+    let may_use_placeholder = key.starts_with(PREFIX)
         && key != LEADERSHIP
         && keys::find(key).is_some_and(|definition| definition.mode != Mode::ReadOnly);
-    placeholder_value(image, key).is_some() || (is_movable && has_kafka_3(image))
+    placeholder_value(image, key).is_some() || (may_use_placeholder && has_kafka_3(image))
 }
 
-/// The config resource under which the next value of this cluster default is stored.
+/// The config resource under which a new value of this cluster default must be stored.
 pub fn resource_for_default(image: &Image, key: &str) -> ConfigResource {
     if uses_placeholder_broker(image, key) {
         PLACEHOLDER_BROKER.clone()
@@ -73,18 +76,19 @@ pub fn resource_for_default(image: &Image, key: &str) -> ConfigResource {
     }
 }
 
-/// Builds the records that set or remove a cluster default that the controller itself maintains.
-/// They also remove it from the other place.
+/// Builds the records that set or remove a cluster default that the controller itself maintains. A
+/// default can be stored under the default broker resource or the placeholder broker; the records
+/// also delete it from the resource that should not have it.
 pub fn records_for_default(
     image: &Image,
     key: &str,
     value: Option<String>,
 ) -> Vec<VersionedRecord> {
-    let target = resource_for_default(image, key);
+    let target_resource = resource_for_default(image, key);
     let mut records = Vec::new();
 
     for resource in [PLACEHOLDER_BROKER.clone(), ConfigResource::all_brokers()] {
-        let new_value = if resource == target {
+        let new_value = if resource == target_resource {
             value.clone()
         } else {
             None

@@ -39,8 +39,8 @@ impl Policies {
     pub(in crate::controller) fn check_new_topic(
         &self,
         name: &str,
-        partitions: usize,
-        replicas: usize,
+        partition_count: usize,
+        replica_count: usize,
     ) -> Result<(), ApiError> {
         let rules = &self.create_topic;
         if let Some(pattern) = &rules.name_pattern
@@ -54,24 +54,24 @@ impl Policies {
             )));
         }
 
-        let partitions = partitions as u64;
-        let replicas = replicas as u64;
-        for (what, value, min, max) in [
-            ("partitions", partitions, None, rules.partitions_max),
+        let partition_count = partition_count as u64;
+        let replica_count = replica_count as u64;
+        for (counted_noun, count, min, max) in [
+            ("partitions", partition_count, None, rules.partitions_max),
             (
                 "replicas",
-                replicas,
+                replica_count,
                 rules.replication_min,
                 rules.replication_max,
             ),
         ] {
-            let (relation, limit) = match (min.map(u64::from), max.map(u64::from)) {
-                (Some(min), _) if value < min => ("minimum", min),
-                (_, Some(max)) if value > max => ("maximum", max),
+            let (limit_kind, limit) = match (min.map(u64::from), max.map(u64::from)) {
+                (Some(min), _) if count < min => ("minimum", min),
+                (_, Some(max)) if count > max => ("maximum", max),
                 _ => continue,
             };
             return Err(violation(format!(
-                "Topic '{name}' has {value} {what}, the {relation} is {limit}"
+                "Topic '{name}' has {count} {counted_noun}, the {limit_kind} is {limit}"
             )));
         }
         Ok(())
@@ -100,8 +100,8 @@ impl Policies {
             if let (Some(range), Some(value)) = (range, value)
                 && !range.allows(value)
             {
-                let range = &range.text;
-                let message = format!("{key} must be in {range}, not {value}");
+                let range_text = &range.text;
+                let message = format!("{key} must be in {range_text}, not {value}");
                 return Err(violation(message));
             }
         }

@@ -40,7 +40,8 @@ enum ValueType {
 }
 
 /// Handles AlterClientQuotas v0 and v1. Each entity succeeds or fails on its own. If an entity
-/// occurs twice, its first entry is applied and it still gets an error, as in the Java controller.
+/// occurs twice, its first entry is applied, but the response has an error for the entity, as in
+/// the Java controller.
 ///
 /// # Errors
 /// `POLICY_VIOLATION` if the request is too large.
@@ -54,15 +55,16 @@ pub(in crate::controller) fn decide(
     let mut records = Vec::new();
     let mut outcomes: IndexMap<QuotaEntity, Option<ApiError>> = IndexMap::new();
     for entry in entries {
-        let to_owned = |(kind, name): (&str, Option<&str>)| (kind.into(), name.map(Into::into));
-        let entity: QuotaEntity = entity_parts(entry).into_iter().map(to_owned).collect();
-        let altered = match operations(entry) {
+        let to_owned_part =
+            |(kind, name): (&str, Option<&str>)| (kind.into(), name.map(Into::into));
+        let entity: QuotaEntity = entity_parts(entry).into_iter().map(to_owned_part).collect();
+        let records_or_error = match operations(entry) {
             Some(operations) if !outcomes.contains_key(&entity) => {
                 check_names(entry).and_then(|()| alter_entity(view, request, &entity, &operations))
             }
             _ => Err(duplicate_error(entry)),
         };
-        let error = match altered {
+        let error = match records_or_error {
             Ok(new_records) => {
                 records.extend(new_records);
                 None
@@ -93,8 +95,8 @@ pub(in crate::controller) fn decide(
     Ok(Decision::atomic(records, Reply::AlterClientQuotas(reply)))
 }
 
-/// The names of an entity by entity type. They have the order of a Java `HashMap`, which decides
-/// which of several errors is reported.
+/// The names of an entity by entity type. They are in the iteration order of a Java `HashMap`, so
+/// that the same error is reported first as by the Java controller.
 fn entity_parts(entry: &EntryData) -> IndexMap<&str, Option<&str>> {
     let parts = entry.entity.iter();
     let parts = parts.map(|part| (part.entity_type.as_str(), part.entity_name.as_deref()));
@@ -120,15 +122,15 @@ fn alter_entity(
     operations: &IndexMap<&str, Option<f64>>,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
     let keys = allowed_keys(entity, &request.unknown_hosts)?;
-    let current = view.image.quotas().get(entity);
+    let current_quotas = view.image.quotas().get(entity);
 
     let mut records = Vec::new();
     for (&key, &value) in operations {
-        let before = current.and_then(|values| values.get(key)).copied();
+        let old_value = current_quotas.and_then(|values| values.get(key)).copied();
         if let Some(value) = value {
             check_value(keys, key, value)?;
         }
-        if before.map(f64::to_bits) != value.map(f64::to_bits) {
+        if old_value.map(f64::to_bits) != value.map(f64::to_bits) {
             records.push(Record::from(quota_record(entity, key, value)).at(0));
         }
     }
@@ -153,8 +155,8 @@ fn check_names(entry: &EntryData) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// The quota keys that this entity can have. Rejects an IP entity that is combined with another, or
-/// whose host does not resolve.
+/// The quota keys that this entity can have. Rejects an IP entity that also has a user or a client
+/// id, or whose host does not resolve.
 fn allowed_keys(
     entity: &QuotaEntity,
     unknown_hosts: &BTreeSet<String>,
@@ -177,7 +179,7 @@ fn allowed_keys(
 }
 
 fn check_value(keys: &[(&str, ValueType)], key: &str, value: f64) -> Result<(), ApiError> {
-    let Some((_, kind)) = keys.iter().find(|(known, _)| *known == key) else {
+    let Some((_, value_type)) = keys.iter().find(|(known_key, _)| *known_key == key) else {
         return Err(invalid(format!("Invalid configuration key {key}")));
     };
     if !value.is_finite() {
@@ -188,7 +190,7 @@ fn check_value(keys: &[(&str, ValueType)], key: &str, value: f64) -> Result<(), 
     }
 
     // The protocol carries every quota as a double, but some must be integers.
-    let (max, type_name) = match kind {
+    let (max, type_name) = match value_type {
         ValueType::Double => return Ok(()),
         ValueType::Int => (f64::from(i32::MAX), "an INT"),
         // This is the double that is nearest to the largest i64.
@@ -210,8 +212,8 @@ fn invalid(message: impl Into<String>) -> ApiError {
 }
 
 fn duplicate_error(entry: &EntryData) -> ApiError {
-    let part = |(kind, name): (_, Option<_>)| format!("{kind}={}", name.unwrap_or("null"));
-    let parts = Vec::from_iter(entity_parts(entry).into_iter().map(part));
+    let format_part = |(kind, name): (_, Option<_>)| format!("{kind}={}", name.unwrap_or("null"));
+    let parts = Vec::from_iter(entity_parts(entry).into_iter().map(format_part));
     invalid(format!(
         "Ignoring duplicate entity ClientQuotaEntity(entries={{{}}})",
         parts.join(", ")

@@ -11,7 +11,7 @@ use crate::image::{ConfigMap, ConfigResource, Image};
 use crate::keys::{self as keys, Key, MIN_ISR, TOPIC, TOPIC_KEYS, Value, ValueError, former, trim};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
-/// The layer from which the effective value of a config comes.
+/// Where the effective value of a config is set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
     /// The config of the topic.
@@ -45,15 +45,15 @@ impl Source {
 pub struct EffectiveConfig {
     /// The config's name, type and default.
     pub definition: &'static Key,
-    /// The value as text, or `None` if no layer sets it and it has no default.
+    /// The value as text, or `None` if the config is not set anywhere and has no default.
     pub value: Option<String>,
     /// The source of the value.
     pub source: Source,
 }
 
 impl EffectiveConfig {
-    /// The parsed value that a broker uses. The log can contain any value for a broker config, so
-    /// an invalid inherited value gives way to the default.
+    /// The parsed value that a broker uses. If the value is inherited from a broker config and is
+    /// invalid, the default is used; the log can contain any value for a broker config.
     ///
     /// # Errors
     /// The topic sets an invalid value.
@@ -74,8 +74,8 @@ impl EffectiveConfig {
     }
 }
 
-/// The three layers below a topic's config: a node's dynamic config, the cluster defaults, and
-/// `server.properties`.
+/// The three sources ("layers") from which a topic inherits a config that it does not set: a node's
+/// dynamic config, the cluster defaults, and `server.properties`.
 #[derive(Clone, Copy)]
 pub struct Layers<'a> {
     image: &'a Image,
@@ -86,9 +86,9 @@ pub struct Layers<'a> {
 }
 
 impl<'a> Layers<'a> {
-    /// The layers as they are stored, with invalid values. The Java controller uses them for
-    /// elections, for `min.insync.replicas` and in CreateTopics responses. The node's layer is that
-    /// of the *controller*, not of the brokers with the topic.
+    /// The config sources as they are stored, including invalid values. The Java controller uses
+    /// these values for elections, for `min.insync.replicas` and in CreateTopics responses. The
+    /// per-node configs are those of this *controller*, not of the brokers that host the topic.
     #[must_use]
     pub fn stored(image: &'a Image, settings: &'a Settings) -> Self {
         Self {
@@ -100,8 +100,8 @@ impl<'a> Layers<'a> {
         }
     }
 
-    /// The layers without the dynamic values that a node ignores. For those configs, the next layer
-    /// applies.
+    /// The config sources without the dynamic values that a node ignores, such as invalid values.
+    /// For those configs, the next source applies.
     #[must_use]
     pub fn usable(image: &'a Image, settings: &'a Settings) -> Self {
         Self {
@@ -110,8 +110,9 @@ impl<'a> Layers<'a> {
         }
     }
 
-    /// The dynamic layers of one broker, or with `None` only the cluster defaults. The brokers'
-    /// `server.properties` is not in the metadata, so that layer is empty.
+    /// The dynamic configs of one broker and the cluster defaults, or only the cluster defaults if
+    /// `broker` is `None`. The brokers' `server.properties` is not in the metadata, so that source
+    /// is empty.
     #[must_use]
     pub fn of_broker(image: &'a Image, broker: Option<NodeId>) -> Self {
         static NO_FILE: BTreeMap<String, String> = BTreeMap::new();
@@ -124,20 +125,23 @@ impl<'a> Layers<'a> {
         }
     }
 
-    /// The value of a broker config in each layer that has it, in the order of precedence.
+    /// The value of a broker config in each source that sets it, highest precedence first.
     pub fn lookup(self, name: &str) -> impl Iterator<Item = (Source, &'a str)> + use<'a> {
-        let dynamic = |value: Option<&'a str>, level| {
+        let unless_ignored = |value: Option<&'a str>, level| {
             value.filter(|value| !self.skips_invalid || has_effect(name, value, level))
         };
 
-        let [node, cluster] = [self.node, self.cluster].map(|map| map?.get(name));
-        let cluster = cluster.or_else(|| places::placeholder_value(self.image, name));
-        let file = self.file.get(name).map(String::as_str);
+        let [node_value, cluster_value] = [self.node, self.cluster].map(|map| map?.get(name));
+        let cluster_value = cluster_value.or_else(|| places::placeholder_value(self.image, name));
+        let static_value = self.file.get(name).map(String::as_str);
 
         [
-            (Source::Node, dynamic(node, Level::Node)),
-            (Source::Cluster, dynamic(cluster, Level::Cluster)),
-            (Source::File, file),
+            (Source::Node, unless_ignored(node_value, Level::Node)),
+            (
+                Source::Cluster,
+                unless_ignored(cluster_value, Level::Cluster),
+            ),
+            (Source::File, static_value),
         ]
         .into_iter()
         .filter_map(|(source, value)| Some((source, value?)))
@@ -157,12 +161,12 @@ impl<'a> Layers<'a> {
             };
         }
 
-        // The layer decides before the unit: each layer is searched for all fallbacks, such as
-        // `log.retention.ms` and `log.retention.hours`, before the next layer.
+        // A topic config can inherit from several broker configs, such as `log.retention.ms` and
+        // `log.retention.hours`. Search each source for all of them before trying the next source.
         for layer in [Source::Node, Source::Cluster, Source::File] {
             for name in definition.fallbacks {
-                let in_layer = self.lookup(name).find(|(source, _)| *source == layer);
-                if let Some((source, value)) = in_layer {
+                let source_and_value = self.lookup(name).find(|(source, _)| *source == layer);
+                if let Some((source, value)) = source_and_value {
                     return EffectiveConfig {
                         definition,
                         value: Some(in_milliseconds(name, value)),
@@ -198,7 +202,7 @@ pub(super) fn described_keys<'a>(
     topic_value: impl Fn(&str) -> Option<&'a str>,
 ) -> Vec<&'static Key> {
     let keys = TOPIC_KEYS.iter();
-    let mut shown: Vec<&Key> = keys
+    let mut shown_keys: Vec<&Key> = keys
         .filter(|key| !key.internal || topic_value(key.name).is_some())
         .collect();
 
@@ -208,12 +212,12 @@ pub(super) fn described_keys<'a>(
         .iter()
         .filter(|key| topic_value(key.name).is_some())
     {
-        shown.retain(|current| current.name != key.name);
-        shown.push(key);
+        shown_keys.retain(|shown_key| shown_key.name != key.name);
+        shown_keys.push(key);
     }
 
-    shown.sort_unstable_by_key(|key| key.name);
-    shown
+    shown_keys.sort_unstable_by_key(|key| key.name);
+    shown_keys
 }
 
 /// The effective value of every config of a topic, sorted by name. `topic_value` returns the value
@@ -223,8 +227,8 @@ pub fn effective<'a>(
     layers: Layers<'_>,
     topic_value: impl Fn(&str) -> Option<&'a str>,
 ) -> Vec<EffectiveConfig> {
-    let shown = described_keys(&topic_value).into_iter();
-    shown
+    let shown_keys = described_keys(&topic_value).into_iter();
+    shown_keys
         .map(|key| layers.effective(key, topic_value(key.name)))
         .collect()
 }
@@ -252,14 +256,14 @@ pub fn cluster_value(image: &Image, settings: &Settings, name: &str) -> Option<S
 }
 
 /// The `min.insync.replicas` of the topics that do not set it. A value that is not a number is
-/// skipped, while the Java controller fails on it.
+/// skipped here, whereas the Java controller fails on it.
 #[must_use]
 pub fn cluster_min_isr(image: &Image, settings: &Settings) -> usize {
     effective_min_isr(image, settings).map_or(1, |(.., number)| number)
 }
 
-/// The source, the text and the number of the default `min.insync.replicas`. `None` if no layer
-/// sets it.
+/// The default `min.insync.replicas`: its source, its text and its parsed value. `None` if no
+/// source sets it to a number.
 pub(super) fn effective_min_isr<'a>(
     image: &'a Image,
     settings: &'a Settings,
@@ -285,50 +289,50 @@ pub fn static_min_isr(settings: &Settings) -> String {
     value.expect("the key has a default").to_string()
 }
 
-/// Checks all `configs` that a topic has after a change. `before` has its configs before the
-/// change.
+/// Validates `configs`, which are all configs that a topic has after a change. `old_configs` are
+/// the topic's configs before the change.
 ///
 /// # Errors
 /// `INVALID_CONFIG` with the message of the first violation.
 pub(super) fn validate(
     image: &Image,
     settings: &Settings,
-    before: Option<&ConfigMap>,
+    old_configs: Option<&ConfigMap>,
     configs: &BTreeMap<String, String>,
 ) -> Result<(), ApiError> {
-    // While all brokers run Kafka 3, its definitions of the configs apply.
-    let former_key = |name: &str| {
+    // While all brokers run Kafka 3, configs are validated by Kafka 3's definitions.
+    let kafka_3_key = |name: &str| {
         let key = keys::find_former(TOPIC, name)?;
         has_only_kafka_3(image).then_some(key)
     };
     let is_known = |name: &str| {
-        let key = keys::find_in(TOPIC, name).or_else(|| former_key(name));
+        let key = keys::find_in(TOPIC, name).or_else(|| kafka_3_key(name));
         key.is_some() && !is_too_new(image, TOPIC, name)
     };
     if let Some(name) = unknown_key(configs, is_known) {
         return Err(invalid(format!("Unknown topic config name: {name}")));
     }
 
-    // The rules between configs apply to the effective values, including inherited ones.
+    // The checks that compare several configs use the effective values, including inherited ones.
     let layers = Layers::usable(image, settings);
     let mut values = BTreeMap::new();
-    let current = TOPIC_KEYS
+    let current_keys = TOPIC_KEYS
         .iter()
-        .filter(|key| former_key(key.name).is_none());
-    for key in current.chain(configs.keys().filter_map(|name| former_key(name))) {
+        .filter(|key| kafka_3_key(key.name).is_none());
+    for key in current_keys.chain(configs.keys().filter_map(|name| kafka_3_key(name))) {
         let text = configs.get(key.name).map(String::as_str);
         let value = layers.effective(key, text).parsed_value()?;
         values.extend(value.map(|value| (key.name, value)));
     }
 
-    let was_remote = before
+    let was_remote_storage_enabled = old_configs
         .and_then(|map| map.get("remote.storage.enable"))
         .is_some_and(|value| value.eq_ignore_ascii_case("true"));
     let is_tiering_enabled = settings
         .static_configs
         .get(keys::REMOTE_STORAGE)
         .is_some_and(|value| trim(value).eq_ignore_ascii_case("true"));
-    ParsedConfigs(&values).check(was_remote, is_tiering_enabled)
+    ParsedConfigs(&values).check(was_remote_storage_enabled, is_tiering_enabled)
 }
 
 fn invalid(message: impl Into<String>) -> ApiError {
@@ -350,7 +354,11 @@ impl ParsedConfigs<'_> {
         self.0.get(name) == Some(&Value::Boolean(true))
     }
 
-    fn check(&self, was_remote: bool, is_tiering_enabled: bool) -> Result<(), ApiError> {
+    fn check(
+        &self,
+        was_remote_storage_enabled: bool,
+        is_tiering_enabled: bool,
+    ) -> Result<(), ApiError> {
         let min_lag = self.number("min.compaction.lag.ms");
         let max_lag = self.number("max.compaction.lag.ms");
         if min_lag > max_lag {
@@ -363,7 +371,7 @@ impl ParsedConfigs<'_> {
         if self.flag("remote.storage.enable") {
             return self.check_remote(is_tiering_enabled);
         }
-        if was_remote && !self.flag("remote.log.delete.on.disable") {
+        if was_remote_storage_enabled && !self.flag("remote.log.delete.on.disable") {
             return Err(invalid(
                 "It is invalid to disable remote storage without deleting remote data. If \
                  you want to keep the remote data and turn to read only, please set \
@@ -378,8 +386,8 @@ impl ParsedConfigs<'_> {
     /// Checks the rules of tiered storage (KIP-405).
     fn check_remote(&self, is_tiering_enabled: bool) -> Result<(), ApiError> {
         if !is_tiering_enabled {
-            // The response has Kafka's message, which blames the broker. So log which node lacks
-            // the config.
+            // The response has Kafka's message, which blames the broker. So log that it is this
+            // controller that lacks the config.
             tracing::info!(
                 "This controller's server.properties does not set \
                  remote.log.storage.system.enable=true"
@@ -401,13 +409,21 @@ impl ParsedConfigs<'_> {
             ));
         }
 
-        // Every negative size means "no limit", but of the times only -1 does.
-        let bytes = self.number("retention.bytes");
-        self.check_local_retention("local.retention.bytes", "retention.bytes", bytes > -1)?;
-        let time_ms = self.number("retention.ms");
-        self.check_local_retention("local.retention.ms", "retention.ms", time_ms != -1)?;
-        self.check_copy_lag("remote.copy.lag.bytes", "local.retention.bytes", bytes)?;
-        self.check_copy_lag("remote.copy.lag.ms", "local.retention.ms", time_ms)?;
+        // Every negative `retention.bytes` means "no limit", but for `retention.ms` only -1 does.
+        let retention_bytes = self.number("retention.bytes");
+        self.check_local_retention(
+            "local.retention.bytes",
+            "retention.bytes",
+            retention_bytes > -1,
+        )?;
+        let retention_ms = self.number("retention.ms");
+        self.check_local_retention("local.retention.ms", "retention.ms", retention_ms != -1)?;
+        self.check_copy_lag(
+            "remote.copy.lag.bytes",
+            "local.retention.bytes",
+            retention_bytes,
+        )?;
+        self.check_copy_lag("remote.copy.lag.ms", "local.retention.ms", retention_ms)?;
         if self.flag("remote.log.copy.disable") {
             self.check_copy_disabled("local.retention.bytes", "retention.bytes")?;
             self.check_copy_disabled("local.retention.ms", "retention.ms")?;
@@ -419,59 +435,64 @@ impl ParsedConfigs<'_> {
     /// means "equal to the total", and -1 "no limit".
     fn check_local_retention(
         &self,
-        local: &str,
-        total: &str,
+        local_key: &str,
+        total_key: &str,
         is_total_limited: bool,
     ) -> Result<(), ApiError> {
-        let retention = self.number(local);
-        let limit = self.number(total);
-        if !is_total_limited || retention == -2 {
+        let local_retention = self.number(local_key);
+        let total_retention = self.number(total_key);
+        if !is_total_limited || local_retention == -2 {
             return Ok(());
         }
 
-        if retention == -1 {
+        if local_retention == -1 {
             return Err(invalid(format!(
-                "Invalid value {retention} for configuration {local}: Value must not be -1 as \
-                 {total} value is set as {limit}."
+                "Invalid value {local_retention} for configuration {local_key}: Value must not be \
+                 -1 as {total_key} value is set as {total_retention}."
             )));
         }
-        if retention > limit {
+        if local_retention > total_retention {
             return Err(invalid(format!(
-                "Invalid value {retention} for configuration {local}: Value must not be more than \
-                 {total} property value: {limit}"
+                "Invalid value {local_retention} for configuration {local_key}: Value must not be \
+                 more than {total_key} property value: {total_retention}"
             )));
         }
         Ok(())
     }
 
-    /// Checks that the lag of the remote copy lets data be copied before the local retention
-    /// deletes it.
-    fn check_copy_lag(&self, lag: &str, local: &str, total: i64) -> Result<(), ApiError> {
-        let retention = match self.number(local) {
-            -2 => total,
+    /// Checks that the remote copy lag does not exceed the local retention. Otherwise data would be
+    /// deleted before it is copied to remote storage.
+    fn check_copy_lag(
+        &self,
+        lag_key: &str,
+        local_key: &str,
+        total_retention: i64,
+    ) -> Result<(), ApiError> {
+        let retention = match self.number(local_key) {
+            -2 => total_retention,
             retention => retention,
         };
-        let copy_lag = self.number(lag);
+        let copy_lag = self.number(lag_key);
         if copy_lag > 0 && retention >= 0 && copy_lag > retention {
             return Err(invalid(format!(
-                "Invalid value {copy_lag} for configuration {lag}: Value must not exceed {local} \
-                 (effective value: {retention})"
+                "Invalid value {copy_lag} for configuration {lag_key}: Value must not exceed \
+                 {local_key} (effective value: {retention})"
             )));
         }
         Ok(())
     }
 
-    /// Checks that the local retention equals the total retention, because nothing is copied to the
-    /// remote storage.
-    fn check_copy_disabled(&self, local: &str, total: &str) -> Result<(), ApiError> {
-        let retention = self.number(local);
-        if retention == -2 || retention == self.number(total) {
+    /// Checks that the local retention equals the total retention (-2 means that it does). This is
+    /// required while copying to remote storage is disabled.
+    fn check_copy_disabled(&self, local_key: &str, total_key: &str) -> Result<(), ApiError> {
+        let retention = self.number(local_key);
+        if retention == -2 || retention == self.number(total_key) {
             return Ok(());
         }
         Err(invalid(format!(
-            "When `remote.log.copy.disable` is set to true, the `{local}` and `{total}` must be \
-             set to the identical value because there will be no more logs copied to the remote \
-             storage."
+            "When `remote.log.copy.disable` is set to true, the `{local_key}` and `{total_key}` \
+             must be set to the identical value because there will be no more logs copied to the \
+             remote storage."
         )))
     }
 }

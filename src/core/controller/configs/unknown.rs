@@ -1,4 +1,4 @@
-//! Picks the unknown config that a validation error names.
+//! Selects which of several unknown configs a validation error reports.
 
 use std::collections::BTreeMap;
 
@@ -7,12 +7,12 @@ use crate::types::java_order::as_hashed;
 /// The unknown config that the Java controller would report: the first one in the order of a Java
 /// `HashMap`.
 pub(super) fn unknown_key(
-    keys: &BTreeMap<String, String>,
+    configs: &BTreeMap<String, String>,
     is_known: impl Fn(&str) -> bool,
 ) -> Option<&str> {
-    if keys.keys().all(|key| is_known(key)) {
+    if configs.keys().all(|key| is_known(key)) {
         return None;
     }
-    let keys = as_hashed(keys.keys().map(|key| (key.as_str(), ())).collect());
-    keys.into_keys().find(|key| !is_known(key))
+    let keys_in_java_order = as_hashed(configs.keys().map(|key| (key.as_str(), ())).collect());
+    keys_in_java_order.into_keys().find(|key| !is_known(key))
 }

@@ -15,7 +15,7 @@ pub struct IgnoredConfig {
     pub value: String,
     /// Whether the config is a cluster default. If not, it is set for this node.
     pub is_cluster_default: bool,
-    /// Why the value is ignored, as a clause for a message.
+    /// Why the value is ignored, as text for the user such as "it needs a listener prefix".
     pub why: String,
     /// The value that applies in place of the stored one, if there is any.
     pub effective_value: Option<String>,
@@ -27,9 +27,9 @@ pub fn unusable<'a>(
     image: &'a Image,
     settings: &'a Settings,
 ) -> impl Iterator<Item = IgnoredConfig> + use<'a> {
-    let node = ConfigResource::broker(settings.node_id);
+    let node_resource = ConfigResource::broker(settings.node_id);
     let layers = [
-        (Level::Node, image.config(&node)),
+        (Level::Node, image.config(&node_resource)),
         (Level::Cluster, image.config(&ConfigResource::all_brokers())),
     ];
 
@@ -39,8 +39,8 @@ pub fn unusable<'a>(
             let why = why_ignored(key, value, level)?;
             let effective_value = used_value(image, settings, key);
 
-            // Like the Java controller, elections use a min.insync.replicas that is out of range,
-            // so it does have an effect.
+            // An out-of-range min.insync.replicas is not reported if it is the value in use: as in
+            // the Java controller, elections use it anyway.
             let stored_min_isr = || topic::stored_min_isr(value).map(|count| count.to_string());
             if key == MIN_ISR && effective_value == stored_min_isr() {
                 return None;
@@ -57,8 +57,8 @@ pub fn unusable<'a>(
     })
 }
 
-/// A dynamic `min.insync.replicas` below 1, which elections still use as in the Java controller,
-/// and whether it is a cluster default.
+/// If the effective `min.insync.replicas` is a dynamic value below 1, returns its text and whether
+/// it is a cluster default. Elections still use such a value, as in the Java controller.
 #[must_use]
 pub fn min_isr_below_one<'a>(image: &'a Image, settings: &'a Settings) -> Option<(&'a str, bool)> {
     match topic::effective_min_isr(image, settings)? {
@@ -68,7 +68,7 @@ pub fn min_isr_below_one<'a>(image: &'a Image, settings: &'a Settings) -> Option
     }
 }
 
-/// The value that this node uses for a config that has an invalid value in some layer.
+/// The value that this node uses for a config that has an ignored dynamic value.
 fn used_value(image: &Image, settings: &Settings, key: &str) -> Option<String> {
     match key {
         // Elections read this config and min.insync.replicas as stored, without skipping invalid
@@ -81,9 +81,11 @@ fn used_value(image: &Image, settings: &Settings, key: &str) -> Option<String> {
         _ => {}
     }
 
-    let usable = topic::Layers::usable(image, settings).lookup(key).next();
-    let default = || keys::find(key)?.default;
-    let value = usable.map(|(_, value)| value).or_else(default);
+    let first_usable_value = topic::Layers::usable(image, settings).lookup(key).next();
+    let default_value = || keys::find(key)?.default;
+    let value = first_usable_value
+        .map(|(_, value)| value)
+        .or_else(default_value);
     value.map(|value| masked(key, value).to_owned())
 }
 
