@@ -8,7 +8,7 @@ use kafka_protocol::messages::describe_user_scram_credentials_response::{
 use kafka_protocol::messages::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
-    alter_user_scram_credentials_response as altered,
+    alter_user_scram_credentials_response as alter_response,
 };
 
 use crate::controller::response_size::{self, ResponseSize};
@@ -32,10 +32,10 @@ pub(in crate::controller) fn decide(
     request: &AlterUserScramCredentialsRequest,
 ) -> Result<Decision, ApiError> {
     check_batch_item_limit(request.deletions.len() + request.upsertions.len())?;
-    let is_supported = levels::metadata_version(view.image).supports_scram();
+    let is_scram_supported = levels::metadata_version(view.image).supports_scram();
 
     // Deletions are checked before upsertions.
-    let mut users: IndexMap<&str, Result<Change<'_>, ApiError>> = IndexMap::new();
+    let mut changes_by_user: IndexMap<&str, Result<Change<'_>, ApiError>> = IndexMap::new();
     let deletions = request.deletions.iter();
     let deletions = deletions.map(|deletion| (deletion.name.as_str(), deletion.mechanism, None));
     let upsertions = request.upsertions.iter();
@@ -47,14 +47,14 @@ pub(in crate::controller) fn decide(
         )
     });
     for (name, mechanism, upsertion) in deletions.chain(upsertions) {
-        let change = match users.get(name) {
-            // The first error of a user is reported.
+        let change = match changes_by_user.get(name) {
+            // This user already has an error. Keep it, because only the first error is reported.
             Some(Err(_)) => continue,
             Some(Ok(_)) => Err(error(
                 ErrorCode::DuplicateResource,
                 "A user credential cannot be altered twice in the same request",
             )),
-            None => check_user(name, mechanism, is_supported).and_then(|mechanism| {
+            None => check_user(name, mechanism, is_scram_supported).and_then(|mechanism| {
                 let change = Change {
                     mechanism,
                     upsertion,
@@ -62,12 +62,12 @@ pub(in crate::controller) fn decide(
                 change.check(view.image, name).map(|()| change)
             }),
         };
-        users.insert(name, change);
+        changes_by_user.insert(name, change);
     }
 
     let mut records = Vec::new();
-    let mut results = Vec::with_capacity(users.len());
-    for (name, change) in users {
+    let mut results = Vec::with_capacity(changes_by_user.len());
+    for (name, change) in changes_by_user {
         let error = match change.and_then(|change| change.record(name)) {
             Ok(record) => {
                 records.push(record);
@@ -77,7 +77,7 @@ pub(in crate::controller) fn decide(
         };
         let (code, message) = error_fields(error);
         results.push(
-            altered::AlterUserScramCredentialsResult::default()
+            alter_response::AlterUserScramCredentialsResult::default()
                 .with_user(text(name))
                 .with_error_code(code)
                 .with_error_message(message),
@@ -95,8 +95,12 @@ fn error(code: ErrorCode, message: &str) -> ApiError {
 }
 
 /// Checks the user's name and the mechanism, and returns the mechanism.
-fn check_user(name: &str, mechanism: i8, is_supported: bool) -> Result<ScramMechanism, ApiError> {
-    if !is_supported {
+fn check_user(
+    name: &str,
+    mechanism: i8,
+    is_scram_supported: bool,
+) -> Result<ScramMechanism, ApiError> {
+    if !is_scram_supported {
         let message = "The current metadata.version does not support SCRAM";
         return Err(error(ErrorCode::UnsupportedVersion, message));
     }
@@ -104,13 +108,13 @@ fn check_user(name: &str, mechanism: i8, is_supported: bool) -> Result<ScramMech
         let message = "Username must not be empty";
         return Err(error(ErrorCode::UnacceptableCredential, message));
     }
-    let unknown = || {
+    let unknown_mechanism_error = || {
         error(
             ErrorCode::UnsupportedSaslMechanism,
             "Unknown SCRAM mechanism",
         )
     };
-    ScramMechanism::of(mechanism).ok_or_else(unknown)
+    ScramMechanism::of(mechanism).ok_or_else(unknown_mechanism_error)
 }
 
 /// A change of one SCRAM credential: its new value, or its deletion if there is no upsertion.
@@ -180,44 +184,45 @@ pub fn describe(
     image: &Image,
     request: &DescribeUserScramCredentialsRequest,
 ) -> Result<DescribeUserScramCredentialsResponse, ApiError> {
-    let requested = request.users.as_deref().unwrap_or_default();
-    // A user that the request names twice has the value `None`.
-    let mut users = unique_items(requested.iter().map(|user| (user.name.as_str(), ())));
-    if requested.is_empty() {
+    let requested_users = request.users.as_deref().unwrap_or_default();
+    // Maps each user name to `Some(())`, or to `None` if the request names the user twice.
+    let mut users = unique_items(requested_users.iter().map(|user| (user.name.as_str(), ())));
+    if requested_users.is_empty() {
         users.extend(image.scram().keys().map(|(name, _)| (&**name, Some(()))));
     }
 
     let mut size = ResponseSize::default();
-    let results = users.into_iter().map(|(name, unique)| {
+    let results = users.into_iter().map(|(name, if_named_once)| {
         size.add(response_size::item_size([name]))?;
         let result = DescribeUserScramCredentialsResult::default().with_user(text(name));
-        let failed = |code: ErrorCode, message: &str| {
+        let failure_fields = |code: ErrorCode, message: &str| {
             let message = text(&format!("{message}: {name}"));
             (code.code(), Some(message), Vec::new())
         };
 
-        let infos = Vec::from_iter(image.scram_of(name).map(|(mechanism, credential)| {
-            CredentialInfo::default()
-                .with_mechanism(mechanism)
-                .with_iterations(credential.iterations)
-        }));
-        let (code, message, infos) = if unique.is_none() {
-            failed(
+        let credential_infos =
+            Vec::from_iter(image.scram_of(name).map(|(mechanism, credential)| {
+                CredentialInfo::default()
+                    .with_mechanism(mechanism)
+                    .with_iterations(credential.iterations)
+            }));
+        let (code, message, credential_infos) = if if_named_once.is_none() {
+            failure_fields(
                 ErrorCode::DuplicateResource,
                 "Cannot describe SCRAM credentials for the same user twice in a single request",
             )
-        } else if infos.is_empty() {
-            failed(
+        } else if credential_infos.is_empty() {
+            failure_fields(
                 ErrorCode::ResourceNotFound,
                 "Attempt to describe a user credential that does not exist",
             )
         } else {
-            (0, None, infos)
+            (0, None, credential_infos)
         };
         Ok(result
             .with_error_code(code)
             .with_error_message(message)
-            .with_credential_infos(infos))
+            .with_credential_infos(credential_infos))
     });
     let results = results.collect::<Result<_, ApiError>>()?;
     Ok(DescribeUserScramCredentialsResponse::default()

@@ -58,9 +58,11 @@ impl<'a> Filter<'a> {
     }
 
     pub(super) fn matches(&self, acl: &Acl) -> bool {
-        let code_matches = |wanted: i8, actual: i8| wanted == ANY || wanted == actual;
-        let text_matches =
-            |wanted: Option<&str>, actual: &str| wanted.is_none_or(|wanted| wanted == actual);
+        let code_matches =
+            |filter_value: i8, acl_value: i8| filter_value == ANY || filter_value == acl_value;
+        let text_matches = |filter_value: Option<&str>, acl_value: &str| {
+            filter_value.is_none_or(|filter_value| filter_value == acl_value)
+        };
         code_matches(self.resource_type, acl.resource_type)
             && self.matches_name(acl)
             && text_matches(self.principal, &acl.principal)
@@ -83,7 +85,7 @@ impl<'a> Filter<'a> {
     }
 }
 
-/// The code that replaces a value which Kafka's enums do not have.
+/// The code that stands for any value that Kafka's ACL enums do not define.
 pub(super) const UNKNOWN: i8 = 0;
 
 /// The code with which a filter matches every value.
@@ -92,7 +94,7 @@ pub(super) const ANY: i8 = 1;
 /// The pattern type with which a filter matches every ACL that applies to its resource name.
 pub(super) const MATCH: i8 = 2;
 
-// The highest code of each of Kafka's enums.
+// The highest code in each of Kafka's ACL enums.
 pub(super) const RESOURCE_TYPE_MAX: i8 = 7;
 
 pub(super) const PATTERN_TYPE_MAX: i8 = 4;
@@ -102,10 +104,10 @@ pub(super) const OPERATION_MAX: i8 = 15;
 pub(super) const PERMISSION_TYPE_MAX: i8 = 3;
 
 /// The code of an enum as Kafka reads it: a code outside of its range becomes [`UNKNOWN`].
-pub(super) const fn code_or_unknown(number: i8, max: i8) -> i8 {
-    if number < ANY || number > max {
+pub(super) const fn code_or_unknown(code: i8, max_code: i8) -> i8 {
+    if code < ANY || code > max_code {
         UNKNOWN
     } else {
-        number
+        code
     }
 }

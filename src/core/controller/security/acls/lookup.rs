@@ -1,6 +1,6 @@
 //! Finds the ACLs that a filter matches. A request may have thousands of filters, and the cluster
-//! thousands of ACLs. So a filter with a resource name searches only the ACLs of that resource, and
-//! the total cost is limited, because the search blocks all other requests.
+//! thousands of ACLs. So a filter with a resource name searches only the ACLs of that resource. The
+//! total cost of a request is also limited, because the search blocks all other requests.
 
 use std::sync::Arc;
 
@@ -10,22 +10,24 @@ use crate::controller::too_large_error;
 use crate::image::{Acl, Acls};
 use crate::types::{ApiError, Uuid};
 
-/// The maximum number of ACLs that the filters of one request may check, which takes about a tenth
-/// of a second.
+/// The maximum number of comparisons between a filter and an ACL in one request. That many take
+/// about a tenth of a second.
 const CHECKS_MAX: usize = 10_000_000;
 
 /// An ACL with its id.
 type Entry<'a> = (&'a Uuid, &'a Arc<Acl>);
 
-/// The matching ACLs, sorted by id. It stops at one more than a request may delete, which is enough
-/// to reject the request.
+/// The ACLs that match the filter, sorted by id. The search stops after one ACL more than a request
+/// may delete, which is enough to reject the request.
 pub(super) fn matching<'a>(acls: &'a Acls, filter: &Filter<'a>) -> Vec<Entry<'a>> {
     let is_match = |(_, acl): &Entry<'_>| filter.matches(acl);
     let count_max = RECORDS_PER_OPERATION_MAX + 1;
     match filter.resource() {
-        Some((kind, name)) => {
-            let of_resource = acls.with_resource_name(kind, name).filter(is_match);
-            let mut matches: Vec<_> = of_resource.take(count_max).collect();
+        Some((resource_type, name)) => {
+            let resource_matches = acls
+                .with_resource_name(resource_type, name)
+                .filter(is_match);
+            let mut matches: Vec<_> = resource_matches.take(count_max).collect();
             matches.sort_unstable_by_key(|(id, _)| **id);
             matches
         }
@@ -40,37 +42,37 @@ pub(super) fn matching<'a>(acls: &'a Acls, filter: &Filter<'a>) -> Vec<Entry<'a>
 
 /// The matching ACLs, sorted by resource type and name.
 pub(super) fn in_order<'a>(acls: &'a Acls, filter: &Filter<'a>) -> impl Iterator<Item = &'a Acl> {
-    let named = filter
+    let resource_acls = filter
         .resource()
-        .map(|(kind, name)| acls.with_resource_name(kind, name));
-    let all = named.is_none().then(|| acls.in_order());
-    let named = named.into_iter().flatten().map(|(_, acl)| &**acl);
-    let candidates = named.chain(all.into_iter().flatten());
+        .map(|(resource_type, name)| acls.with_resource_name(resource_type, name));
+    let all_acls = resource_acls.is_none().then(|| acls.in_order());
+    let resource_acls = resource_acls.into_iter().flatten().map(|(_, acl)| &**acl);
+    let candidates = resource_acls.chain(all_acls.into_iter().flatten());
     candidates.filter(|acl| filter.matches(acl))
 }
 
-/// Rejects filters that would check too many ACLs.
+/// Rejects a request whose filters would have to be compared with too many ACLs.
 ///
 /// # Errors
-/// `POLICY_VIOLATION` if they would check more than [`CHECKS_MAX`].
+/// `POLICY_VIOLATION` if that takes more than [`CHECKS_MAX`] comparisons.
 pub(super) fn check_cost<'f>(
     acls: &'f Acls,
     filters: impl Iterator<Item = Filter<'f>>,
 ) -> Result<(), ApiError> {
     let mut checks_left = CHECKS_MAX;
     for filter in filters {
-        let checks = match filter.resource() {
+        let check_count = match filter.resource() {
             // The lookup of the resource counts as one check, even if it finds no ACL.
-            Some((kind, name)) => {
+            Some((resource_type, name)) => {
                 1 + acls
-                    .with_resource_name(kind, name)
+                    .with_resource_name(resource_type, name)
                     .take(checks_left)
                     .count()
             }
             None => acls.by_id().len(),
         };
         checks_left = checks_left
-            .checked_sub(checks)
+            .checked_sub(check_count)
             .ok_or_else(too_large_error)?;
     }
     Ok(())

@@ -39,7 +39,7 @@ const CLUSTER_TYPE: i8 = 4;
 const CIDR_UNSUPPORTED: &str =
     "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.";
 /// The maximum number of ACLs in a DeleteAcls response. Each filter lists all ACLs that it matches,
-/// so the response can have more than are deleted.
+/// so the response can list more ACLs than are deleted.
 const MATCHES_PER_RESPONSE_MAX: usize = 10 * RECORDS_PER_OPERATION_MAX;
 
 fn no_authorizer() -> ApiError {
@@ -70,20 +70,21 @@ pub(in crate::controller) fn create(
         return Err(ErrorCode::UnknownServerError.into());
     }
 
-    let checked: Vec<Result<Acl, ApiError>> = request.creations.iter().map(check_name).collect();
+    let name_checked_acls: Vec<Result<Acl, ApiError>> =
+        request.creations.iter().map(check_name).collect();
     let supports_cidr = levels::metadata_version(view.image).cidr_acls();
 
     let mut records: Vec<VersionedRecord> = Vec::new();
-    let mut added = IndexSet::new();
+    let mut added_acls = IndexSet::new();
     let mut new_ids = BTreeSet::new();
-    let mut outcomes = Vec::with_capacity(checked.len());
+    let mut outcomes = Vec::with_capacity(name_checked_acls.len());
     let mut is_too_large = false;
-    for acl in &checked {
+    for acl in &name_checked_acls {
         let valid_acl = acl.as_ref().map_err(ApiError::clone);
         let valid_acl = valid_acl.and_then(|acl| check_acl(acl, supports_cidr).map(|()| acl));
         if let Ok(acl) = valid_acl
             && !view.image.acls().contains(acl)
-            && added.insert(acl)
+            && added_acls.insert(acl)
         {
             is_too_large |= records.len() == RECORDS_PER_OPERATION_MAX;
             if !is_too_large {
@@ -95,9 +96,9 @@ pub(in crate::controller) fn create(
     }
 
     if is_too_large {
-        // No ACL is created. One with an invalid resource name keeps that error, because Kafka
-        // checks the names first.
-        let failures = checked.iter().map(|acl| match acl {
+        // No ACL is created. An ACL with an invalid resource name keeps that error, because Kafka
+        // checks the names before the size of the request.
+        let failures = name_checked_acls.iter().map(|acl| match acl {
             Ok(_) => Err(too_large_error()),
             Err(error) => Err(error.clone()),
         });
@@ -106,7 +107,7 @@ pub(in crate::controller) fn create(
     }
 
     let results = outcomes.into_iter().map(|outcome| match outcome {
-        // A success has an empty message and not a null one, as from the Java controller.
+        // As in the Java controller, a success has an empty error message, not a null one.
         Ok(()) => AclCreationResult::default(),
         Err(error) => {
             let (code, message) = error_fields(Some(error));
@@ -119,7 +120,7 @@ pub(in crate::controller) fn create(
     Ok(Decision::atomic(records, Reply::CreateAcls(reply)))
 }
 
-/// Draws an id that neither a stored ACL nor another ACL of this request has.
+/// Generates a random id that neither a stored ACL nor another ACL of this request has.
 fn new_id(view: &View<'_>, soft: &mut SoftState, new_ids: &mut BTreeSet<Uuid>) -> Uuid {
     loop {
         let id = soft.rng.uuid();
@@ -129,13 +130,15 @@ fn new_id(view: &View<'_>, soft: &mut SoftState, new_ids: &mut BTreeSet<Uuid>) -
     }
 }
 
-/// Whether the ACL has ANY or MATCH in a field. The Java controller fails to construct such an ACL.
+/// Whether the ACL has ANY or MATCH in a field. These values are valid only in filters, and the
+/// Java controller fails on an ACL that has them.
 fn is_only_for_filters(acl: &AclCreation) -> bool {
     [acl.resource_type, acl.operation, acl.permission_type].contains(&ANY)
         || [ANY, MATCH].contains(&acl.resource_pattern_type)
 }
 
-/// Checks the resource name, as Kafka's API layer does before its controller sees the ACL.
+/// Checks the resource name, and converts the request's entry to an [`Acl`]. Kafka makes this check
+/// in its API layer, before all other checks.
 fn check_name(acl: &AclCreation) -> Result<Acl, ApiError> {
     let name = acl.resource_name.as_str();
     if acl.resource_type == CLUSTER_TYPE && name != CLUSTER {
@@ -160,7 +163,7 @@ fn check_name(acl: &AclCreation) -> Result<Acl, ApiError> {
 
 /// Checks the ACL's fields in the order of the Java controller.
 fn check_acl(acl: &Acl, supports_cidr: bool) -> Result<(), ApiError> {
-    for (field, number, name) in [
+    for (field, code, name_of_code) in [
         (
             "resourceType",
             acl.resource_type,
@@ -170,8 +173,8 @@ fn check_acl(acl: &Acl, supports_cidr: bool) -> Result<(), ApiError> {
         ("operation", acl.operation, operation_name),
         ("permissionType", acl.permission_type, permission_name),
     ] {
-        if number == UNKNOWN {
-            return Err(invalid(format!("Invalid {field} {}", name(number))));
+        if code == UNKNOWN {
+            return Err(invalid(format!("Invalid {field} {}", name_of_code(code))));
         }
     }
 
@@ -200,7 +203,7 @@ fn check_host(host: &str, supports_cidr: bool) -> Result<(), ApiError> {
     }
     match CidrBlock::parse(host) {
         Ok(_) => Ok(()),
-        Err(why) => Err(invalid(format!("Invalid CIDR notation '{host}': {why}"))),
+        Err(error) => Err(invalid(format!("Invalid CIDR notation '{host}': {error}"))),
     }
 }
 
@@ -221,7 +224,7 @@ pub(in crate::controller) fn delete(
     let acls = view.image.acls();
     lookup::check_cost(acls, request.filters.iter().map(Filter::from))?;
 
-    let mut deleted = BTreeSet::new();
+    let mut deleted_ids = BTreeSet::new();
     let mut match_count = 0;
     let mut size = ResponseSize::default();
     let mut results = Vec::new();
@@ -234,25 +237,25 @@ pub(in crate::controller) fn delete(
             continue;
         }
 
-        let mut matching = Vec::new();
+        let mut matching_acls = Vec::new();
         for (id, acl) in lookup::matching(acls, &filter) {
-            if deleted.len() >= RECORDS_PER_OPERATION_MAX {
+            if deleted_ids.len() >= RECORDS_PER_OPERATION_MAX {
                 return Err(invalid(
                     "Cannot remove more than 10000 acls in a single delete operation.",
                 ));
             }
-            deleted.insert(*id);
+            deleted_ids.insert(*id);
             match_count += 1;
             if match_count > MATCHES_PER_RESPONSE_MAX {
                 return Err(too_large_error());
             }
             size.add(acl.resource_name.len() + acl.principal.len() + acl.host.len())?;
-            matching.push(matching_acl(acl));
+            matching_acls.push(matching_acl(acl));
         }
-        results.push(result.with_matching_acls(matching));
+        results.push(result.with_matching_acls(matching_acls));
     }
 
-    let removal = |id| {
+    let removal_record = |id| {
         let record = RemoveAccessControlEntryRecord {
             id,
             ..RemoveAccessControlEntryRecord::default()
@@ -260,7 +263,7 @@ pub(in crate::controller) fn delete(
         Record::RemoveAccessControlEntry(record).at(0)
     };
     let reply = km::DeleteAclsResponse::default().with_filter_results(results);
-    let records = deleted.into_iter().map(removal).collect();
+    let records = deleted_ids.into_iter().map(removal_record).collect();
     Ok(Decision::atomic(records, Reply::DeleteAcls(reply)))
 }
 
@@ -304,14 +307,15 @@ pub fn describe(
             &acl.host,
         ]))?;
 
-        // The ACLs are sorted by resource, so only the last resource can be that of this ACL.
-        let is_same_resource = |last: &&mut DescribeAclsResource| {
-            last.resource_type == acl.resource_type
-                && last.pattern_type == acl.pattern_type
-                && last.resource_name.as_str() == acl.resource_name
+        // The ACLs are sorted by resource. So if this ACL's resource is already in the list, it is
+        // the last entry.
+        let is_same_resource = |last_resource: &&mut DescribeAclsResource| {
+            last_resource.resource_type == acl.resource_type
+                && last_resource.pattern_type == acl.pattern_type
+                && last_resource.resource_name.as_str() == acl.resource_name
         };
-        if let Some(last) = resources.last_mut().filter(is_same_resource) {
-            last.acls.push(entry);
+        if let Some(last_resource) = resources.last_mut().filter(is_same_resource) {
+            last_resource.acls.push(entry);
             continue;
         }
 

@@ -39,33 +39,36 @@ impl CidrBlock {
     }
 
     fn parse_v4(text: &str) -> Result<Self, CidrError<'_>> {
-        let malformed = CidrError::Malformed(text);
-        let (address, length) = text.split_once('/').ok_or(malformed)?;
-        let numbers: Option<Vec<u32>> = address
+        let malformed_error = CidrError::Malformed(text);
+        let (address, prefix_length) = text.split_once('/').ok_or(malformed_error)?;
+        let octets: Option<Vec<u32>> = address
             .split('.')
             .map(|part| parse_digits(part, 3))
             .collect();
-        let numbers: [u32; 4] = numbers.ok_or(malformed)?.try_into().or(Err(malformed))?;
-        let length = parse_digits(length, 2).ok_or(malformed)?;
+        let octets: [u32; 4] = octets
+            .ok_or(malformed_error)?
+            .try_into()
+            .or(Err(malformed_error))?;
+        let prefix_length = parse_digits(prefix_length, 2).ok_or(malformed_error)?;
 
         let mut network = 0;
-        for number in numbers {
-            network = network << 8 | in_range(number, 255)?;
+        for octet in octets {
+            network = network << 8 | in_range(octet, 255)?;
         }
         let mask = u32::MAX
-            .checked_shl(32 - in_range(length, 32)?)
+            .checked_shl(32 - in_range(prefix_length, 32)?)
             .unwrap_or(0);
         Ok(Self::V4(network & mask, mask))
     }
 
     fn parse_v6(text: &str) -> Result<Self, CidrError<'_>> {
-        let (address, length) = text
+        let (address, prefix_length) = text
             .split_once('/')
             .ok_or(CidrError::MissingPrefixLength(text))?;
-        let length: i32 = length
+        let prefix_length: i32 = prefix_length
             .parse()
             .map_err(|_| CidrError::InvalidPrefixLength(text))?;
-        let Ok(length @ 0..=128) = u32::try_from(length) else {
+        let Ok(prefix_length @ 0..=128) = u32::try_from(prefix_length) else {
             return Err(CidrError::PrefixLengthOutOfRange(text));
         };
 
@@ -73,7 +76,7 @@ impl CidrBlock {
         if network.to_ipv4_mapped().is_some() {
             return Err(CidrError::Ipv4Mapped(address));
         }
-        let mask = u128::MAX.checked_shl(128 - length).unwrap_or(0);
+        let mask = u128::MAX.checked_shl(128 - prefix_length).unwrap_or(0);
         Ok(Self::V6(network.to_bits() & mask, mask))
     }
 
@@ -89,10 +92,11 @@ impl CidrBlock {
     }
 }
 
-/// Parses a number of 1 to `most` decimal digits.
-fn parse_digits(text: &str, most: usize) -> Option<u32> {
-    let fits = (1..=most).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
-    fits.then(|| text.parse().ok())?
+/// Parses a number of 1 to `max_digits` decimal digits.
+fn parse_digits(text: &str, max_digits: usize) -> Option<u32> {
+    let is_valid =
+        (1..=max_digits).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
+    is_valid.then(|| text.parse().ok())?
 }
 
 fn in_range(number: u32, most: u32) -> Result<u32, CidrError<'static>> {
@@ -102,16 +106,16 @@ fn in_range(number: u32, most: u32) -> Result<u32, CidrError<'static>> {
     Ok(number)
 }
 
-/// Parses an address as Java does: with or without brackets, and with an interface number, which is
-/// ignored.
+/// Parses an IPv6 address as Java does: brackets are optional, and a numeric zone id after `%` is
+/// accepted and ignored.
 fn parse_ipv6_address(text: &str) -> Option<Ipv6Addr> {
-    let inner = text
+    let unbracketed_text = text
         .strip_prefix('[')
-        .and_then(|inner| inner.strip_suffix(']'));
-    let inner = inner.unwrap_or(text);
-    let address = match inner.split_once('%') {
+        .and_then(|unbracketed_text| unbracketed_text.strip_suffix(']'));
+    let unbracketed_text = unbracketed_text.unwrap_or(text);
+    let address = match unbracketed_text.split_once('%') {
         Some((address, zone)) => parse_digits(zone, 9).map(|_| address)?,
-        None => inner,
+        None => unbracketed_text,
     };
     address.parse().ok()
 }

@@ -17,7 +17,7 @@ use cidr::CidrBlock;
 pub use crate::controller::settings::AuthorizerRules;
 pub use names::{operation_name, pattern_name, permission_name, resource_type_name};
 
-/// The logger of authorization decisions, which has Kafka's name.
+/// The name of the logger for authorization decisions, the same as in Kafka.
 const AUDIT: &str = "kafka.authorizer.logger";
 /// The name or host with which an ACL applies to every principal or every address.
 pub const WILDCARD: &str = "*";
@@ -71,14 +71,17 @@ impl Operation {
         self as i8
     }
 
-    /// Whether an ACL that allows the operation with the code `allowed` implies this operation too.
-    fn is_implied_by(self, allowed: i8) -> bool {
-        let implying: &[Self] = match self {
+    /// Whether an ACL that allows the operation `allowed_code` implicitly allows this operation
+    /// too.
+    fn is_implied_by(self, allowed_code: i8) -> bool {
+        let implying_operations: &[Self] = match self {
             Self::Describe => &[Self::Read, Self::Write, Self::Delete, Self::Alter],
             Self::DescribeConfigs => &[Self::AlterConfigs],
             _ => &[],
         };
-        implying.iter().any(|operation| operation.code() == allowed)
+        implying_operations
+            .iter()
+            .any(|operation| operation.code() == allowed_code)
     }
 }
 
@@ -114,7 +117,7 @@ impl<'a> Resource<'a> {
     }
 }
 
-/// Which decisions the authorizer's logger reports. It logs the others only at level TRACE.
+/// Which authorization decisions are logged above level TRACE: denials at INFO, approvals at DEBUG.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Audit {
     /// Report both an approval and a denial.
@@ -163,10 +166,11 @@ pub fn allows(
     };
 
     let principal = requester.principal;
-    let (kind, name) = resource.parts();
+    let (resource_type, name) = resource.parts();
     let host = Host::new(address);
     let principal_text = principal.to_string();
-    let resource_acls = acls.matching_for_principals(kind, name, Some([&principal_text, "User:*"]));
+    let resource_acls =
+        acls.matching_for_principals(resource_type, name, Some([&principal_text, "User:*"]));
 
     let reason = decide(rules, resource_acls, principal, operation, |acl| {
         host.is_matched_by(acl)
@@ -209,13 +213,13 @@ impl Reason<'_> {
         match self {
             Self::SuperUser => true,
             Self::Entry(acl) => acl.permission_type == ALLOW,
-            Self::Default(allowed) => allowed,
+            Self::Default(is_allowed) => is_allowed,
         }
     }
 }
 
-/// Decides an operation by the ACLs of its resource. `matches_host` tells whether an ACL applies to
-/// the client's address.
+/// Decides from the ACLs of a resource whether the principal may perform the operation.
+/// `matches_host` tells whether an ACL applies to the client's address.
 pub fn decide<'a>(
     rules: &AuthorizerRules,
     resource_acls: impl Iterator<Item = &'a Acl>,
@@ -258,7 +262,7 @@ pub fn matches_principal(acl: &Acl, principal: &Principal) -> bool {
     })
 }
 
-/// The address of a client, also as the text that an ACL would have.
+/// The address of a client, together with its text in the format of an ACL's host.
 pub struct Host {
     address: IpAddr,
     text: String,
@@ -284,15 +288,16 @@ impl Host {
     }
 }
 
-/// Whether the ACL applies to this operation. Only an ALLOW also covers the operations that it
-/// implies.
+/// Whether the ACL applies to this operation. An ALLOW ACL also applies to implied operations, such
+/// as DESCRIBE for READ; a DENY ACL does not.
 pub fn matches_operation(acl: &Acl, operation: Operation) -> bool {
     acl.operation == ALL
         || acl.operation == operation.code()
         || (acl.permission_type == ALLOW && operation.is_implied_by(acl.operation))
 }
 
-/// The address as an ACL has it. Java writes all eight parts of an IPv6 address, without `::`.
+/// Formats an address as it appears in the host of an ACL. Java writes all eight parts of an IPv6
+/// address, without `::`.
 fn host_text(address: IpAddr) -> String {
     match address {
         IpAddr::V4(v4) => v4.to_string(),
@@ -315,12 +320,12 @@ fn log_decision(
     reason: Reason<'_>,
     audit: Audit,
 ) {
-    let text = || log_line(requester, address, (operation, resource), reason);
+    let build_line = || log_line(requester, address, (operation, resource), reason);
     // The macros build the text only if the level is enabled.
     match (reason.allows(), audit) {
-        (false, Audit::Both) => tracing::info!(target: AUDIT, "{}", text()),
-        (true, Audit::Both | Audit::Allowed) => tracing::debug!(target: AUDIT, "{}", text()),
-        (_, Audit::Allowed | Audit::Nothing) => tracing::trace!(target: AUDIT, "{}", text()),
+        (false, Audit::Both) => tracing::info!(target: AUDIT, "{}", build_line()),
+        (true, Audit::Both | Audit::Allowed) => tracing::debug!(target: AUDIT, "{}", build_line()),
+        (_, Audit::Allowed | Audit::Nothing) => tracing::trace!(target: AUDIT, "{}", build_line()),
     }
 }
 

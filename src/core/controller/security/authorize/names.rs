@@ -1,15 +1,15 @@
 //! Kafka's names for the codes in an ACL.
 
-/// The name with this code as its index. An unknown code gets the first name.
-fn name_at(names: &[&'static str], number: i8) -> &'static str {
-    let index = usize::try_from(number).unwrap_or(0);
+/// Returns `names[code]`, or the first name (the one for unknown codes) if `code` is out of range.
+fn name_at(names: &[&'static str], code: i8) -> &'static str {
+    let index = usize::try_from(code).unwrap_or(0);
     names.get(index).copied().unwrap_or(names[0])
 }
 
 const UNKNOWN: &str = "UNKNOWN";
 
 /// The name of a resource type.
-pub fn resource_type_name(number: i8) -> &'static str {
+pub fn resource_type_name(code: i8) -> &'static str {
     const NAMES: [&str; 8] = [
         UNKNOWN,
         "ANY",
@@ -20,11 +20,11 @@ pub fn resource_type_name(number: i8) -> &'static str {
         "DELEGATION_TOKEN",
         "USER",
     ];
-    name_at(&NAMES, number)
+    name_at(&NAMES, code)
 }
 
 /// The name of a resource type as Kafka's authorizer logs it.
-pub(super) fn resource_word(number: i8) -> &'static str {
+pub(super) fn resource_word(code: i8) -> &'static str {
     const NAMES: [&str; 8] = [
         "Unknown",
         "Any",
@@ -35,16 +35,16 @@ pub(super) fn resource_word(number: i8) -> &'static str {
         "DelegationToken",
         "User",
     ];
-    name_at(&NAMES, number)
+    name_at(&NAMES, code)
 }
 
 /// The name of a pattern type.
-pub fn pattern_name(number: i8) -> &'static str {
-    name_at(&[UNKNOWN, "ANY", "MATCH", "LITERAL", "PREFIXED"], number)
+pub fn pattern_name(code: i8) -> &'static str {
+    name_at(&[UNKNOWN, "ANY", "MATCH", "LITERAL", "PREFIXED"], code)
 }
 
 /// The name of an operation.
-pub fn operation_name(number: i8) -> &'static str {
+pub fn operation_name(code: i8) -> &'static str {
     const NAMES: [&str; 16] = [
         UNKNOWN,
         "ANY",
@@ -63,10 +63,10 @@ pub fn operation_name(number: i8) -> &'static str {
         "DESCRIBE_TOKENS",
         "TWO_PHASE_COMMIT",
     ];
-    name_at(&NAMES, number)
+    name_at(&NAMES, code)
 }
 
 /// The name of a permission type.
-pub fn permission_name(number: i8) -> &'static str {
-    name_at(&[UNKNOWN, "ANY", "DENY", "ALLOW"], number)
+pub fn permission_name(code: i8) -> &'static str {
+    name_at(&[UNKNOWN, "ANY", "DENY", "ALLOW"], code)
 }

@@ -1,5 +1,6 @@
 //! DescribeDelegationToken, which every controller answers from the published image. The Java
-//! controller advertises this API but has no handler for it, so these are the rules of a broker.
+//! controller advertises this API but has no handler for it, so kraftd answers as a Kafka broker
+//! does.
 
 use std::collections::BTreeSet;
 
@@ -18,8 +19,9 @@ use crate::controller::{Context, Settings, text};
 use crate::image::{DelegationToken, Image};
 use crate::types::{ApiError, ErrorCode, Principal};
 
-/// Returns the tokens of the requested owners that the principal may see: those that it has
-/// requested, owns or may renew, and those that `allows` permits by ACL.
+/// Returns the tokens of the requested owners that the principal may see. A principal may see a
+/// token if it is the token's requester, owner or renewer, or if `allows` finds a permission in the
+/// ACLs.
 ///
 /// # Errors
 /// `POLICY_VIOLATION` if the response is too large.
@@ -31,17 +33,18 @@ pub fn describe(
     request: &DescribeDelegationTokenRequest,
     allows: impl Fn(Operation, Resource<'_>) -> bool,
 ) -> Result<DescribeDelegationTokenResponse, ApiError> {
-    let rejected = |code: ErrorCode| {
+    let error_response = |code: ErrorCode| {
         Ok(DescribeDelegationTokenResponse::default().with_error_code(code.code()))
     };
     if !is_request_allowed(context) {
-        return rejected(ErrorCode::DelegationTokenRequestNotAllowed);
+        return error_response(ErrorCode::DelegationTokenRequestNotAllowed);
     }
     let Some(secret) = &settings.tokens.secret else {
-        return rejected(ErrorCode::DelegationTokenAuthDisabled);
+        return error_response(ErrorCode::DelegationTokenAuthDisabled);
     };
 
-    // Like a broker, match the requested owners against the requester and the renewers too.
+    // As on a broker, a token also matches a requested owner that is only its requester or a
+    // renewer.
     let owners = request.owners.as_ref();
     let owners: Option<BTreeSet<(&str, &str)>> =
         owners.map(|owners| owners.iter().map(type_and_name).collect());
@@ -69,11 +72,11 @@ pub fn describe(
         .filter(|(id, token)| is_visible(id, token))
         .map(|(id, token)| {
             let names = [id.as_str(), &token.owner, &token.requester];
-            let renewers = token
+            let renewer_sizes = token
                 .renewers
                 .iter()
                 .map(|name| response_size::item_size([name.as_str()]));
-            size.add(response_size::item_size(names) + renewers.sum::<usize>())?;
+            size.add(response_size::item_size(names) + renewer_sizes.sum::<usize>())?;
             let hmac = hmacs::hmac(secret, id).to_vec();
             Ok(describe_token(version, id, token, hmac))
         });
@@ -104,7 +107,7 @@ fn describe_token(
             .with_principal_name(name)
     });
 
-    let mut described = DescribedDelegationToken::default()
+    let mut described_token = DescribedDelegationToken::default()
         .with_principal_type(kind)
         .with_principal_name(name)
         .with_issue_timestamp(token.issued_at.0)
@@ -116,10 +119,10 @@ fn describe_token(
 
     if version >= 3 {
         let (kind, name) = split_principal(&token.requester);
-        described.token_requester_principal_type = kind;
-        described.token_requester_principal_name = name;
+        described_token.token_requester_principal_type = kind;
+        described_token.token_requester_principal_name = name;
     }
-    described
+    described_token
 }
 
 /// Splits a principal of the form `Type:name` into its type and its name.

@@ -38,31 +38,32 @@ pub(super) struct Hmacs {
 type Tokens = OrderedMap<String, Arc<DelegationToken>>;
 
 impl Hmacs {
-    /// The token with this HMAC. An unknown HMAC triggers an update, which costs nothing while the
-    /// tokens are unchanged.
+    /// Returns the id and the token that have this HMAC. If the HMAC is not in the index, the index
+    /// is updated first, which costs nothing while the tokens are unchanged.
     pub(super) fn find<'a>(
         &mut self,
         secret: &TokenSecret,
         tokens: &'a Tokens,
         hmac: &[u8],
     ) -> Option<(String, &'a DelegationToken)> {
-        let wanted = <[u8; HMAC_BYTES]>::try_from(hmac).ok()?;
-        if !self.ids.contains_key(&wanted) {
+        let wanted_hmac = <[u8; HMAC_BYTES]>::try_from(hmac).ok()?;
+        if !self.ids.contains_key(&wanted_hmac) {
             self.update(secret, tokens);
         }
-        let id = self.ids.get(&wanted)?;
+        let id = self.ids.get(&wanted_hmac)?;
         Some((id.clone(), tokens.get(id)?))
     }
 
-    /// Updates the HMACs of new and deleted tokens. Returns how many were computed.
+    /// Adds new tokens to the index and removes deleted tokens. Returns how many HMACs it computed.
     fn update(&mut self, secret: &TokenSecret, tokens: &Tokens) -> usize {
-        let mut count = 0;
+        let mut computed_count = 0;
         let mut hmac_of = |id: &str| {
-            count += 1;
+            computed_count += 1;
             hmac(secret, id)
         };
 
-        // Only the chunks that the two maps do not share can hold a difference.
+        // The old and the new token map share their unchanged chunks, so only the other chunks are
+        // compared.
         for (id, _) in self.indexed.unshared(tokens) {
             if !tokens.contains_key(id) {
                 self.ids.remove(&hmac_of(id));
@@ -74,7 +75,7 @@ impl Hmacs {
             }
         }
         self.indexed = tokens.clone();
-        count
+        computed_count
     }
 }
 

@@ -1,8 +1,8 @@
 //! Delegation tokens (KIP-48, KIP-900): CreateDelegationToken, RenewDelegationToken,
 //! ExpireDelegationToken, and the removal of expired tokens.
 //!
-//! The HMAC of a token is its password, and requests identify the token by it. It is computed from
-//! the secret key that all nodes share, and is neither stored nor logged.
+//! The HMAC of a token is its password, and requests identify the token by it. The HMAC is computed
+//! from the secret key that all nodes share, and is neither stored nor logged.
 
 mod describe;
 mod hmacs;
@@ -27,16 +27,16 @@ pub use hmacs::password;
 
 pub use crate::controller::settings::TokenSecret;
 
-/// The maximum number of expired tokens that one step of the periodic check removes.
+/// The maximum number of expired tokens that one call of [`remove_expired`] removes.
 const REMOVALS_MAX: usize = 1_000;
-/// The maximum number of tokens that one step of the periodic check looks at.
+/// The maximum number of tokens that one call of [`remove_expired`] checks for expiry.
 const CHECKS_MAX: usize = 10_000;
-/// The only type of principals that may renew a token.
+/// The only principal type that the renewers of a token may have.
 const USER: &str = "User";
 
-/// Whether the client may send requests about tokens, as in Java's controller: it must be
-/// authenticated, and not by a token, which could otherwise be renewed forever. For a forwarded
-/// request the broker has checked that.
+/// Whether the client may send delegation token requests, by the Java controller's rule. The client
+/// must be authenticated; for a forwarded request, the broker has checked that. It must not have
+/// authenticated with a token, because it could then extend its access forever.
 fn is_request_allowed(context: &Context) -> bool {
     let is_authenticated = match context.protocol {
         SecurityProtocol::Plaintext => false,
@@ -57,9 +57,9 @@ fn secret_if_enabled<'a>(view: &View<'a>) -> Result<&'a TokenSecret, ErrorCode> 
     Ok(secret)
 }
 
-/// Whether `text` (`Type:name`) is this principal.
-fn is_principal(text: &str, principal: &Principal) -> bool {
-    text.split_once(':') == Some((&principal.kind, &principal.name))
+/// Whether `principal_text` (`Type:name`) is this principal.
+fn is_principal(principal_text: &str, principal: &Principal) -> bool {
+    principal_text.split_once(':') == Some((&principal.kind, &principal.name))
 }
 
 fn may_renew(token: &DelegationToken, principal: &Principal) -> bool {
@@ -153,24 +153,29 @@ pub(in crate::controller) fn create(
     let requester = &context.principal;
     let owner = owner_of(context, request)?;
     let reply_only = |reply| Ok(Decision::reply_only(Reply::CreateDelegationToken(reply)));
-    let rejected = |code| reply_only(create_response(version, &owner, requester, code));
+    let api_layer_rejection = |code| reply_only(create_response(version, &owner, requester, code));
 
     if !is_request_allowed(context) {
-        return rejected(ErrorCode::DelegationTokenRequestNotAllowed);
+        return api_layer_rejection(ErrorCode::DelegationTokenRequestNotAllowed);
     }
 
     // A token for another principal needs the permission CREATE_TOKENS on that user.
     let is_for_requester = (&owner.kind, &owner.name) == (&requester.kind, &requester.name);
-    let resource = owner.to_string();
+    let owner_name = owner.to_string();
     if !is_for_requester
-        && !view.allows(context, Operation::CreateTokens, Resource::User(&resource))
+        && !view.allows(
+            context,
+            Operation::CreateTokens,
+            Resource::User(&owner_name),
+        )
     {
-        return rejected(ErrorCode::DelegationTokenAuthorizationFailed);
+        return api_layer_rejection(ErrorCode::DelegationTokenAuthorizationFailed);
     }
 
-    // The checks above belong to Kafka's API layer, whose errors have the timestamps -1. Those
-    // below belong to its controller, whose errors have 0.
-    let invalid = |code| {
+    // Kafka's error responses have -1 as their timestamps if its API layer rejects the request, as
+    // in the checks above. They have 0 if its controller rejects the request, as in the checks
+    // below.
+    let controller_rejection = |code| {
         reply_only(
             create_response(version, &owner, requester, code)
                 .with_issue_timestamp_ms(0)
@@ -180,23 +185,23 @@ pub(in crate::controller) fn create(
     };
     let secret = match secret_if_enabled(view) {
         Ok(secret) => secret,
-        Err(code) => return invalid(code),
+        Err(code) => return controller_rejection(code),
     };
     let renewers = &request.renewers;
     if renewers
         .iter()
         .any(|renewer| &*renewer.principal_type != USER)
     {
-        return invalid(ErrorCode::InvalidPrincipalType);
+        return controller_rejection(ErrorCode::InvalidPrincipalType);
     }
 
     let now = view.now.wall.0;
     let settings = &view.settings.tokens;
-    let max_at = now.saturating_add(capped_period_ms(
+    let max_expires_at = now.saturating_add(capped_period_ms(
         settings.max_lifetime_ms,
         request.max_lifetime_ms,
     ));
-    let expires_at = max_at.min(now.saturating_add(settings.expiry_time_ms));
+    let expires_at = max_expires_at.min(now.saturating_add(settings.expiry_time_ms));
     let id = ids::base64url(soft.rng.uuid());
     let token = DelegationToken {
         owner: owner.to_string(),
@@ -206,7 +211,7 @@ pub(in crate::controller) fn create(
             .map(|renewer| format!("{USER}:{}", renewer.principal_name.as_str()))
             .collect(),
         issued_at: view.now.wall,
-        max_at: Timestamp(max_at),
+        max_at: Timestamp(max_expires_at),
         expires_at: Timestamp(expires_at),
     };
 
@@ -214,7 +219,7 @@ pub(in crate::controller) fn create(
     let reply = create_response(version, &owner, requester, ErrorCode::None)
         .with_issue_timestamp_ms(now)
         .with_expiry_timestamp_ms(expires_at)
-        .with_max_timestamp_ms(max_at)
+        .with_max_timestamp_ms(max_expires_at)
         .with_hmac(hmacs::hmac(secret, &id).to_vec().into())
         .with_token_id(text(&id));
     let reply = Reply::CreateDelegationToken(reply);
@@ -234,8 +239,8 @@ fn capped_period_ms(max_ms: i64, requested_ms: i64) -> i64 {
 /// Finds the token with this HMAC.
 ///
 /// # Errors
-/// The error code and the expiry timestamp for the response. That timestamp is -1 or 0 by the same
-/// rule as in [`create`].
+/// The error code and the expiry timestamp for the response. As in Kafka, the timestamp is -1 if
+/// the client may not send token requests, and 0 for other errors.
 fn find_token<'a>(
     view: &View<'a>,
     soft: &mut SoftState,
@@ -277,8 +282,11 @@ pub(in crate::controller) fn renew(
         return Decision::reply_only(reply(ErrorCode::DelegationTokenOwnerMismatch, 0));
     }
 
-    let period = capped_period_ms(view.settings.tokens.expiry_time_ms, request.renew_period_ms);
-    let expires_at = token.max_at.0.min(view.now.wall.0.saturating_add(period));
+    let period_ms = capped_period_ms(view.settings.tokens.expiry_time_ms, request.renew_period_ms);
+    let expires_at = token
+        .max_at
+        .0
+        .min(view.now.wall.0.saturating_add(period_ms));
     let records = vec![token_record(&id, token, expires_at)];
     Decision::atomic(records, reply(ErrorCode::None, expires_at))
 }
@@ -314,36 +322,39 @@ pub(in crate::controller) fn expire(
     if is_expired(token, now) {
         return Decision::reply_only(reply(ErrorCode::DelegationTokenExpired, 0));
     }
-    let requested = now.0.saturating_add(request.expiry_time_period_ms);
-    let expires_at = token.max_at.0.min(requested);
+    let requested_expires_at = now.0.saturating_add(request.expiry_time_period_ms);
+    let expires_at = token.max_at.0.min(requested_expires_at);
     let records = vec![token_record(&id, token, expires_at)];
     Decision::atomic(records, reply(ErrorCode::None, expires_at))
 }
 
-/// Runs one step of the periodic check for expired tokens: removes some of them, and schedules the
-/// next step.
+/// Runs the periodic check for expired tokens on a limited number of tokens, and returns the
+/// records that remove the expired tokens. After the last token, it schedules the next check.
 pub(in crate::controller) fn remove_expired(
     view: &View<'_>,
     soft: &mut SoftState,
 ) -> Vec<VersionedRecord> {
-    let after = soft.tokens.resume_after.take();
-    let start = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+    let last_checked_id = soft.tokens.resume_after.take();
+    let start_bound = last_checked_id
+        .as_deref()
+        .map_or(Bound::Unbounded, Bound::Excluded);
     let mut records = Vec::new();
-    let unchecked = view.image.tokens().range(start);
+    let unchecked_tokens = view.image.tokens().range(start_bound);
 
-    for (count, (id, token)) in (1..).zip(unchecked) {
+    for (checked_count, (id, token)) in (1..).zip(unchecked_tokens) {
         if is_expired(token, view.now.wall) {
             tracing::info!("Removing expired delegation token {id} of {}", token.owner);
             records.push(removal_record(id));
         }
-        if records.len() == REMOVALS_MAX || count == CHECKS_MAX {
-            // The check stays due and continues after this token.
+        if records.len() == REMOVALS_MAX || checked_count == CHECKS_MAX {
+            // The time of the next check stays unchanged, so the check runs again at once and
+            // continues after this token.
             soft.tokens.resume_after = Some(id.clone());
             return records;
         }
     }
 
-    let interval = view.settings.tokens.check_interval_ms;
-    soft.tokens.next_check = view.now.instant.plus_ms(interval);
+    let interval_ms = view.settings.tokens.check_interval_ms;
+    soft.tokens.next_check = view.now.instant.plus_ms(interval_ms);
     records
 }
