@@ -45,13 +45,14 @@ pub struct Node {
     pub(super) registrar: Registrar,
     pub(super) activation: Activation,
     pub(super) leader_stage: LeaderStage,
-    /// The prober of broker listeners while this node is a standby. On the active controller, the
-    /// soft state owns it.
+    /// Probes the brokers' listeners for crash detection while this node is a standby controller.
+    /// While this node is the active controller, the prober is in the `SoftState` instead.
     pub(super) standby_prober: PortProber,
     pub(super) audit: AuditLog,
     pub(super) propagation: Propagation,
-    /// How often this node has skipped periodic work with invalid records. `Some` only if such work
-    /// has ended its last leadership.
+    /// How many periodic tasks this node has skipped because their records were invalid. `Some`
+    /// only if this node resigned from its last leadership over such a task. With `None`, an
+    /// invalid task makes the node resign.
     pub(super) skipped_periodic_tasks: Option<u64>,
     /// Whether the replay of committed batches from memory continues at the next [`Event::WakeUp`].
     pub(super) is_replay_paused: bool,
@@ -66,8 +67,8 @@ pub struct Node {
 impl Node {
     /// Creates a controller. Its first event must be [`Event::WakeUp`].
     pub fn new(parts: NodeParts) -> Self {
-        let supported = parts.settings.supported_features.get(METADATA_VERSION);
-        let metadata_version_max = supported.map_or(i16::MAX, |(_, max)| *max);
+        let supported_range = parts.settings.supported_features.get(METADATA_VERSION);
+        let metadata_version_max = supported_range.map_or(i16::MAX, |(_, max)| *max);
         Self::with_policy(
             parts,
             ReplayPolicy::Strict {
@@ -77,11 +78,12 @@ impl Node {
         )
     }
 
-    /// Creates an observer, which never registers and skips records that it cannot apply.
-    /// `incomplete` describes the records that the initial image already lacks.
-    pub fn observer(parts: NodeParts, incomplete: Option<SkippedRecords>) -> Self {
-        log_skipped(incomplete.as_ref(), None);
-        Self::with_policy(parts, ReplayPolicy::Skip, incomplete)
+    /// Creates an observer, which never registers as a controller and skips records that it cannot
+    /// apply. `skipped_records` describes the records that were skipped when the initial image was
+    /// loaded.
+    pub fn observer(parts: NodeParts, skipped_records: Option<SkippedRecords>) -> Self {
+        log_skipped(skipped_records.as_ref(), None);
+        Self::with_policy(parts, ReplayPolicy::Skip, skipped_records)
     }
 
     /// Whether this node was created with [`Self::observer`].
@@ -92,7 +94,7 @@ impl Node {
     fn with_policy(
         parts: NodeParts,
         policy: ReplayPolicy,
-        incomplete: Option<SkippedRecords>,
+        skipped_records: Option<SkippedRecords>,
     ) -> Self {
         // The snapshot at offset 0 is the bootstrap snapshot, which has no records of the log.
         let newest_snapshot = parts
@@ -103,12 +105,17 @@ impl Node {
         let timestamp = newest_snapshot
             .and_then(|snapshot| snapshot.last_timestamp)
             .unwrap_or(Timestamp(0));
-        let first_image =
-            NodeImage::new(parts.image, parts.image_end, timestamp, incomplete, policy);
+        let initial_image = NodeImage::new(
+            parts.image,
+            parts.image_end,
+            timestamp,
+            skipped_records,
+            policy,
+        );
 
         Self {
-            start_check: StartCheck::new(&first_image, parts.raft.log_end()),
-            metadata: Metadata::new(first_image, parts.local_log_image, &parts.raft),
+            start_check: StartCheck::new(&initial_image, parts.raft.log_end()),
+            metadata: Metadata::new(initial_image, parts.local_log_image, &parts.raft),
             propagation: Propagation::new(parts.settings.propagation_wait_ms),
             raft: parts.raft,
             settings: parts.settings,
@@ -141,7 +148,7 @@ impl Node {
             return;
         }
 
-        // While the log is checked at the start, only disk completions get through.
+        // During the startup check of the log, all events except disk completions are deferred.
         let log_end = self.raft.log_end();
         let Some(event) = self
             .start_check
@@ -194,9 +201,11 @@ impl Node {
         }
     }
 
-    /// Finishes a group of events; call it after the last available one. It proposes the open
-    /// batch, unless the log is being written: the next write would wait for that write anyway, and
-    /// further decisions can join the batch meanwhile.
+    /// Does the work that follows a group of events; call it after the last available event.
+    ///
+    /// It proposes the open batch of records to raft, but usually not while a disk write is in
+    /// progress. The batch would have to wait for that write anyway, so it stays open and collects
+    /// more records.
     pub fn finish_events(&mut self, now: Now, effects: &mut Vec<Effect>) {
         if self.raft.is_leader() {
             self.vitals
@@ -258,7 +267,7 @@ impl Node {
 
         self.leader_stage.note_fetch(&request, now);
         self.vitals.note_request(&request);
-        let fetcher = match &request {
+        let fetcher_id = match &request {
             raft::Request::Fetch(fetch) => Some(fetch.replica.id),
             _ => None,
         };
@@ -269,24 +278,25 @@ impl Node {
             request,
         };
         self.drive_raft(now, input, effects);
-        if let Some(id) = fetcher {
+        if let Some(id) = fetcher_id {
             self.propagation.on_fetch(now.instant, id, &self.raft);
         }
     }
 
-    /// Rejects an AddRaftVoter request for a broker. Raft cannot detect that: a broker fetches like
-    /// a new voter, and the endpoint in the request may be that of any controller. Only the
-    /// registrations show that the node cannot vote.
+    /// Returns an error response if `request` is an AddRaftVoter for a node that is only a broker.
+    /// Raft cannot detect this case: a broker fetches like a new voter, and the endpoint in the
+    /// request may belong to any controller. Only the registrations in the image show that the node
+    /// cannot vote.
     fn reject_broker_as_voter(&self, request: &raft::Request) -> Option<Response> {
-        let raft::Request::AddVoter(add) = request else {
+        let raft::Request::AddVoter(add_request) = request else {
             return None;
         };
 
-        let id = add.voter.id;
+        let id = add_request.voter.id;
         let image = &self.metadata.published().image;
         let is_broker = image.broker(id).is_some() && !image.controllers().contains_key(&id);
-        let can_add = self.raft.is_leader() && self.raft.kraft_version() > 0;
-        (is_broker && can_add).then(|| {
+        let can_add_voters = self.raft.is_leader() && self.raft.kraft_version() > 0;
+        (is_broker && can_add_voters).then(|| {
             Response::AddVoter(raft::ChangeVoterResponse {
                 error: ErrorCode::InvalidRequest,
                 message: Some(format!(
@@ -305,7 +315,7 @@ impl Node {
         effects: &mut Vec<Effect>,
     ) {
         let outcome = outcome.and_then(validate);
-        let served_in_epoch = match &outcome {
+        let serving_leader_epoch = match &outcome {
             Ok(PeerResponse::Fetch { response, .. }) => {
                 self.metadata.note_response(response, self.raft.epoch());
                 (response.error == RaftError::None).then_some(response.hint.epoch)
@@ -318,12 +328,13 @@ impl Node {
 
         // The response can move raft to a newer epoch, so the epochs are compared afterwards.
         self.drive_raft(now, Input::Answered { call, outcome }, effects);
-        if served_in_epoch == Some(self.raft.epoch()) {
+        if serving_leader_epoch == Some(self.raft.epoch()) {
             self.vitals
                 .record_leader_contact(&self.raft, &mut self.counters, now);
         }
 
-        // A response without new records can make the image current, and no commit publishes that.
+        // Even a response without records can show that the image has caught up with the leader's
+        // high watermark. No commit follows in that case, so publish the new state here.
         if self.metadata.has_become_current(&self.raft) {
             self.publish_again(effects);
         }
@@ -339,7 +350,7 @@ impl Node {
         }
 
         // `Instant(0)` requests a wake-up at once.
-        let work_due = match &self.leader_stage {
+        let work_due_at = match &self.leader_stage {
             _ if self.is_replay_paused => Instant(0),
             LeaderStage::Active { soft, .. } if self.can_run_periodic() => {
                 self.periodic_due_at(soft)
@@ -356,20 +367,22 @@ impl Node {
             .min(self.registrar.deadline())
             .min(writer.map_or(Instant::NEVER, Writer::deadline))
             .min(self.propagation.deadline())
-            .min(work_due)
+            .min(work_due_at)
     }
 
     pub const fn raft(&self) -> &Raft {
         &self.raft
     }
 
-    /// The state for readers, which they need before the first [`Effect::Publish`].
+    /// The state that was published last. Readers outside of the core get their initial state here,
+    /// before the first [`Effect::Publish`].
     pub const fn published(&self) -> &PublishedState {
         self.metadata.published()
     }
 
-    /// The status of this node, without its connections and the start time of the process, which
-    /// the shell adds. The cost depends only on the number of nodes.
+    /// Builds the status of this node, except for its connections and the start time of the
+    /// process, which the shell adds. The cost grows with the number of nodes, not with the size of
+    /// the metadata.
     pub fn status(&mut self, now: Now) -> Status {
         self.counters.advance(now.instant);
         let raft = &self.raft;
@@ -399,30 +412,33 @@ impl Node {
             .responding_leader(&self.raft, &self.snapshots, now)
     }
 
-    /// Counts the time that the shell measured for a step.
+    /// Adds the duration of one call of [`Self::step`], as the shell measured it, to the metrics.
     pub fn add_busy_time(&mut self, microseconds: u64) {
         self.counters.busy_us.add(microseconds);
     }
 
     /// Gives an input to raft and executes its outputs.
     pub(super) fn drive_raft(&mut self, now: Now, input: Input, effects: &mut Vec<Effect>) {
-        // Earlier decisions go first. A lingering batch stays open only if the input cannot take
-        // its offsets or drop it.
+        // Propose the open batch first, because its records were decided before this input. It may
+        // keep waiting for more records only if the input can neither append a control record at
+        // the batch's offsets nor make raft drop the batch.
         if self.raft.must_follow_proposals(&input) {
             self.propose(now, effects);
         } else {
             self.propose_after_linger(now, effects);
         }
 
-        // Raft cannot read the image, so it first gets the config and the facts that it needs from
-        // it.
+        // Raft cannot read the metadata image. So first tell raft of a changed `kraftd.leadership`,
+        // and of any facts about brokers and topics that it is waiting for.
         let mut outputs = Vec::new();
         let is_active = self.leader_stage.is_active();
-        for setting in leadership_inputs(&self.raft, self.published(), &self.settings, is_active) {
-            self.raft.handle(now, setting, &mut outputs);
+        for leadership_input in
+            leadership_inputs(&self.raft, self.published(), &self.settings, is_active)
+        {
+            self.raft.handle(now, leadership_input, &mut outputs);
         }
-        if let Some(facts) = histories::awaited_input(&self.raft, self.newest_image()) {
-            self.raft.handle(now, facts, &mut outputs);
+        if let Some(metadata_input) = histories::awaited_input(&self.raft, self.newest_image()) {
+            self.raft.handle(now, metadata_input, &mut outputs);
         }
 
         self.raft.handle(now, input, &mut outputs);
@@ -509,8 +525,8 @@ impl Node {
         }
     }
 
-    /// Sends a response of raft, after adding the parts of the local status that raft does not
-    /// know.
+    /// Sends a response that raft has built. If the response carries kraftd's status of this node,
+    /// first adds the facts about brokers and topics, which raft does not know.
     fn send_raft_response(
         &mut self,
         now: Now,
@@ -518,8 +534,8 @@ impl Node {
         mut response: Response,
         effects: &mut Vec<Effect>,
     ) {
-        if let Response::DescribeQuorum(described) = &mut response
-            && let Some(local_status) = &mut described.local_status
+        if let Response::DescribeQuorum(description) = &mut response
+            && let Some(local_status) = &mut description.local_status
         {
             local_status.notes = self.broker_notes(now);
             local_status.topics = self.conflict_topic_count();
@@ -538,7 +554,8 @@ impl Node {
         effects.push(Effect::Reply { ticket, answer });
     }
 
-    /// Publishes the new state of the quorum, and registers with a new leader if necessary.
+    /// Handles a change of the role, leader or epoch: publishes the new state, and registers this
+    /// controller with a new leader if necessary.
     fn handle_quorum_change(&mut self, now: Now, effects: &mut Vec<Effect>) {
         if !self.raft.is_leader() {
             self.disk.cancel_fetches(effects);
@@ -547,12 +564,13 @@ impl Node {
         self.register_self(now, effects);
     }
 
-    /// Submits a write of raft to the disk. The outputs in `then` wait until it is durable.
+    /// Submits a write that raft has requested to the disk. `waiting_outputs` are executed once the
+    /// write is durable.
     fn submit_write(
         &mut self,
         token: Token,
         write: Write,
-        then: Vec<Output>,
+        waiting_outputs: Vec<Output>,
         effects: &mut Vec<Effect>,
     ) {
         self.start_check.note_write(&write);
@@ -561,7 +579,7 @@ impl Node {
             self.audit.on_control_records(*first, voters, records);
         }
 
-        let command = self.disk.write(token, write, then);
+        let command = self.disk.write(token, write, waiting_outputs);
         if let Command::Append {
             first,
             end,
@@ -672,7 +690,8 @@ impl Node {
         }
     }
 
-    /// Stops the process. `record` is the offset of the record that has caused this, if any.
+    /// Stops the process after a fatal error. `record` is the offset of the record that has caused
+    /// the error, if any.
     pub(super) fn halt(
         &mut self,
         reason: String,

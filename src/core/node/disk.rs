@@ -1,4 +1,5 @@
-//! Writes and reads of the disk, and the data for fetches.
+//! Tracks the pending writes and reads of the disk, and supplies the data for Fetch and
+//! FetchSnapshot responses.
 
 use std::collections::BTreeMap;
 
@@ -13,16 +14,18 @@ use crate::raft::{
 use crate::records::batch::BatchBuilder;
 use crate::types::{ErrorCode, Offset, Ticket, Token};
 
-/// The limit of open reads, so that the core never waits for space in the disk's queue. The number
-/// of connections does not bound them, because peers can disconnect before their reads complete.
+/// The maximum number of pending disk reads, so that the core thread never blocks on a full disk
+/// queue. The connection limit does not bound the reads, because a peer can disconnect before its
+/// read completes.
 pub(super) const OPEN_READS_MAX: usize = 1_000;
 
-/// With this many open writes, the disk counts as falling behind, long before its queue is full.
+/// With this many pending writes, the disk counts as having a backlog. That is long before its
+/// queue is full.
 pub(super) const BACKLOG_WRITES: usize = 16;
 
-/// The limit of durable batches in memory: about ten steps with the most partition changes
-/// (`Settings::changes_per_step`). A replica that is further behind gets its records from the page
-/// cache.
+/// The size limit of the in-memory cache of the newest batches. It holds about ten times the
+/// partition changes that the controller writes at once (`Settings::changes_per_step`). A replica
+/// that is further behind gets its records from the log file, usually from the page cache.
 const TAIL_BYTES_MAX: usize = 1 << 20;
 
 /// A write that is not durable yet.
@@ -35,25 +38,26 @@ struct OpenWrite {
     waiting_outputs: Vec<Output>,
 }
 
-/// The purpose of an open read.
+/// What a pending disk read is for, with the state that is needed to use its result.
 pub(super) enum ReadPurpose {
-    /// The records complete the response to a Fetch request.
+    /// The read supplies the records for the response to a Fetch request.
     Fetch {
         ticket: Ticket,
         response: FetchResponse,
         from: Offset,
     },
-    /// The bytes complete the response to a FetchSnapshot request.
+    /// The read supplies the bytes for the response to a FetchSnapshot request.
     Snapshot {
         ticket: Ticket,
         response: FetchSnapshotResponse,
         position: i64,
     },
-    /// This node replays the committed batches from this offset on.
+    /// The read supplies committed batches from the offset `from` on, which this node replays.
     Replay { from: Offset },
-    /// This node checks its log before it handles the first event.
+    /// The read supplies batches for the startup check that the whole log can be replayed.
     StartCheck,
-    /// The read was for a fetch that already has its response, because the leadership was lost.
+    /// The result is not needed. This node has lost its leadership, and has already responded to
+    /// the Fetch request.
     Cancelled,
 }
 
@@ -66,7 +70,8 @@ pub(super) struct ReadRange {
     pub(super) max_bytes: usize,
 }
 
-/// The commands that the disk has not completed, and the newest batches.
+/// Tracks the writes and reads that the disk has not completed, and caches the newest batches of
+/// the log.
 pub(super) struct DiskQueue {
     last_token: u64,
     open_writes: BTreeMap<Token, OpenWrite>,
@@ -98,8 +103,8 @@ impl DiskQueue {
     }
 
     pub(super) fn is_reading_for_replay(&self) -> bool {
-        let mut readings = self.open_reads.values();
-        readings.any(|reading| matches!(reading, ReadPurpose::Replay { .. }))
+        let mut purposes = self.open_reads.values();
+        purposes.any(|purpose| matches!(purpose, ReadPurpose::Replay { .. }))
     }
 
     /// The batch that begins at `first`, if it is in memory.
@@ -107,10 +112,16 @@ impl DiskQueue {
         self.tail.batch(first)
     }
 
-    /// Turns a write of raft into a disk command, and tracks it until it is durable. The outputs in
-    /// `then` wait for that.
-    pub(super) fn write(&mut self, raft_token: Token, write: Write, then: Vec<Output>) -> Command {
-        // The disk cannot use raft's tokens, because it also gets reads, which raft does not know.
+    /// Turns a write that raft has requested into a disk command, and tracks it until it is
+    /// durable. [`Self::complete_write`] then returns `waiting_outputs`.
+    pub(super) fn write(
+        &mut self,
+        raft_token: Token,
+        write: Write,
+        waiting_outputs: Vec<Output>,
+    ) -> Command {
+        // The command gets a token of its own, because reads need unique tokens too, and raft does
+        // not know about reads.
         let token = self.next_token();
         let command = match write {
             Write::Append {
@@ -169,7 +180,7 @@ impl DiskQueue {
         let write = OpenWrite {
             end,
             raft_token,
-            waiting_outputs: then,
+            waiting_outputs,
         };
         self.open_writes.insert(token, write);
         command
@@ -185,8 +196,8 @@ impl DiskQueue {
         Some((write.raft_token, write.waiting_outputs))
     }
 
-    /// Forgets the batches in memory and the ends of open appends, because a snapshot replaces the
-    /// log.
+    /// Clears the cached batches and the end offsets of pending appends. Call this when a snapshot
+    /// replaces the log.
     pub(super) fn forget_log(&mut self) {
         self.tail.clear();
         for write in self.open_writes.values_mut() {
@@ -220,7 +231,7 @@ impl DiskQueue {
             return None;
         };
 
-        let error = RaftError::Partition;
+        let partition_error = RaftError::Partition;
         match chunk {
             SnapshotChunk::Bytes { size, bytes } => {
                 response.slice = Some(SnapshotSlice {
@@ -229,12 +240,16 @@ impl DiskQueue {
                     bytes,
                 });
             }
-            SnapshotChunk::NotFound => response.error = error(ErrorCode::SnapshotNotFound),
-            SnapshotChunk::OutOfRange => response.error = error(ErrorCode::PositionOutOfRange),
+            SnapshotChunk::NotFound => {
+                response.error = partition_error(ErrorCode::SnapshotNotFound)
+            }
+            SnapshotChunk::OutOfRange => {
+                response.error = partition_error(ErrorCode::PositionOutOfRange)
+            }
             // The follower repeats its request after a while.
             SnapshotChunk::Failed(reason) => {
                 tracing::error!("Cannot serve a snapshot: {reason}");
-                response.error = error(ErrorCode::KafkaStorageError);
+                response.error = partition_error(ErrorCode::KafkaStorageError);
             }
         }
 
@@ -244,10 +259,10 @@ impl DiskQueue {
 
     /// Responds to all fetches that wait for the disk, because this node no longer leads.
     pub(super) fn cancel_fetches(&mut self, effects: &mut Vec<Effect>) {
-        for reading in self.open_reads.values_mut() {
+        for purpose in self.open_reads.values_mut() {
             let ReadPurpose::Fetch {
                 ticket, response, ..
-            } = reading
+            } = purpose
             else {
                 continue;
             };
@@ -256,7 +271,7 @@ impl DiskQueue {
                 ticket: *ticket,
                 answer,
             });
-            *reading = ReadPurpose::Cancelled;
+            *purpose = ReadPurpose::Cancelled;
         }
     }
 
@@ -272,12 +287,12 @@ impl DiskQueue {
         let records = self.tail.read(range.from, range.until, range.max_bytes);
         let from = range.from;
         if records.is_none() && self.open_reads.len() < OPEN_READS_MAX {
-            let reading = ReadPurpose::Fetch {
+            let purpose = ReadPurpose::Fetch {
                 ticket,
                 response,
                 from,
             };
-            return self.submit_read(range, reading, effects);
+            return self.submit_read(range, purpose, effects);
         }
 
         // With too many open reads, the response has no records, and the replica fetches again.
@@ -318,12 +333,12 @@ impl DiskQueue {
         }
 
         let id = response.id;
-        let reading = ReadPurpose::Snapshot {
+        let purpose = ReadPurpose::Snapshot {
             ticket,
             response,
             position,
         };
-        let token = self.begin_read(reading);
+        let token = self.begin_read(purpose);
         effects.push(Effect::Disk(Command::ReadSnapshot {
             token,
             id,

@@ -1,5 +1,6 @@
-//! Elections of partition leaders from outside of the ISR. Every node reports them once they are
-//! committed, whichever controller decided them.
+//! Counts the elections of partition leaders from outside of the ISR, and logs the unclean ones.
+//! Every node does so when it publishes the committed record, whichever controller decided the
+//! election.
 
 use std::collections::VecDeque;
 
@@ -9,7 +10,7 @@ use crate::records::Record;
 use crate::records::rescue::Rescue;
 use crate::types::{Offset, OneLine, PartitionId};
 
-/// A record about an election that is replayed, but not published yet.
+/// A partition leader election whose record has been replayed, but not published yet.
 pub(super) struct ReplayedElection {
     offset: Offset,
     kind: ElectionKind,
@@ -20,8 +21,8 @@ enum ElectionKind {
     Eligible,
     /// An unclean election, with the partition and its new leader as text for the log.
     Unclean(String),
-    /// The next record elects another replica than Kafka would. `is_unclean` tells whether Kafka's
-    /// election would have been unclean.
+    /// A marker record, which announces that the next record elects a different replica than Kafka
+    /// would elect. `is_unclean` tells whether Kafka's election would have been unclean.
     Rescue { is_unclean: bool },
 }
 
@@ -37,13 +38,13 @@ impl ReplayedElection {
 
         // An unclean election and one from the ELR both make the leader the only member of the ISR.
         let leader = change.leader;
-        let index = change.partition_id;
+        let partition_index = change.partition_id;
         if change.isr.as_deref() != Some(&[leader]) {
             return None;
         }
 
         let topic = image.topic_by_id(change.topic_id)?;
-        let old_partition = topic.partition(PartitionId(index))?;
+        let old_partition = topic.partition(PartitionId(partition_index))?;
         let is_recovering = match change.leader_recovery_state {
             // The record leaves the recovery state unchanged.
             -1 => old_partition.recovering(),
@@ -52,7 +53,7 @@ impl ReplayedElection {
 
         let kind = if old_partition.is_unclean_election(leader, is_recovering) {
             ElectionKind::Unclean(format!(
-                "partition={}-{index} leader={leader}",
+                "partition={}-{partition_index} leader={leader}",
                 topic.name()
             ))
         } else if old_partition.elr().contains(&leader) {
@@ -69,27 +70,30 @@ impl ReplayedElection {
 pub(super) struct PendingElections(VecDeque<ReplayedElection>);
 
 impl PendingElections {
-    /// Adds replayed elections. A rescue counts as unclean only if Kafka's election would have been
-    /// unclean.
+    /// Queues replayed elections until their records are committed.
+    ///
+    /// When kraftd elects a different replica than Kafka would, the partition change can look like
+    /// an unclean election. Such a change is left out if the marker record before it says that
+    /// Kafka's election would have been clean.
     pub(super) fn add(&mut self, elections: impl IntoIterator<Item = ReplayedElection>) {
-        for elected in elections {
+        for election in elections {
             let follows_clean_rescue = self.0.back().is_some_and(|last| {
                 matches!(last.kind, ElectionKind::Rescue { is_unclean: false })
-                    && last.offset.next() == elected.offset
+                    && last.offset.next() == election.offset
             });
-            if !(follows_clean_rescue && matches!(elected.kind, ElectionKind::Unclean(_))) {
-                self.0.push_back(elected);
+            if !(follows_clean_rescue && matches!(election.kind, ElectionKind::Unclean(_))) {
+                self.0.push_back(election);
             }
         }
     }
 
-    /// Forgets the elections from `begin` on, whose records will not be committed.
+    /// Forgets the elections at `begin` and later offsets, because their records were rolled back.
     pub(super) fn discard_from(&mut self, begin: Offset) {
-        self.0.retain(|elected| elected.offset < begin);
+        self.0.retain(|election| election.offset < begin);
     }
 
-    /// Removes the elections below `end`. With `counters`, it also counts them and logs the unclean
-    /// ones.
+    /// Removes the elections below the committed offset `end` from the queue. If `counters` is
+    /// given, also counts them and logs the unclean ones.
     pub(super) fn commit(&mut self, end: Offset, mut counters: Option<&mut Counters>) {
         while let Some(ReplayedElection { offset, kind }) =
             self.0.pop_front_if(|first| first.offset < end)

@@ -1,4 +1,5 @@
-//! What raft must know of the metadata when a cluster has conflicting metadata logs or two quorums.
+//! Supplies the facts about brokers and topics that raft needs when a cluster has conflicting
+//! metadata logs or two quorums, and the messages with which a node then halts.
 
 use std::collections::BTreeSet;
 
@@ -8,8 +9,8 @@ use crate::raft::{Input, Raft};
 use crate::types::conflict::{Member, Registration};
 use crate::types::{NodeId, Uuid};
 
-/// The facts about the metadata that raft is waiting for, if any. `image` is the newest image of
-/// the local log.
+/// The input that raft is waiting for, if any: either the brokers that host replicas, or the fact
+/// that topics exist. `image` is the newest image of the local log.
 pub(super) fn awaited_input(raft: &Raft, image: &Image) -> Option<Input> {
     if raft.needs_brokers_with_replicas() {
         let replicas = image
@@ -20,7 +21,7 @@ pub(super) fn awaited_input(raft: &Raft, image: &Image) -> Option<Input> {
             broker,
             incarnation: image
                 .broker(broker)
-                .map_or(Uuid::nil(), |registered| registered.incarnation),
+                .map_or(Uuid::nil(), |broker_state| broker_state.incarnation),
         });
         return Some(Input::BrokersWithReplicas(registrations.collect()));
     }
@@ -30,19 +31,22 @@ pub(super) fn awaited_input(raft: &Raft, image: &Image) -> Option<Input> {
 
 /// The registered brokers, each with whether the active controller has heard from it. `None` unless
 /// this node is the active controller.
-pub(super) fn registered_brokers(leading: &LeaderStage, committed: &Image) -> Option<Vec<Member>> {
-    let LeaderStage::Active { soft, .. } = leading else {
+pub(super) fn registered_brokers(
+    leader_stage: &LeaderStage,
+    committed_image: &Image,
+) -> Option<Vec<Member>> {
+    let LeaderStage::Active { soft, .. } = leader_stage else {
         return None;
     };
-    Some(Vec::from_iter(committed.brokers().values().map(|broker| {
-        Member {
+    Some(Vec::from_iter(committed_image.brokers().values().map(
+        |broker| Member {
             registration: Registration {
                 broker: broker.id,
                 incarnation: broker.incarnation,
             },
             is_heard: soft.brokers.has_reported_offset(broker.id),
-        }
-    })))
+        },
+    )))
 }
 
 /// The message with which a sole voter halts when it finds that `member` belongs to another quorum.
@@ -57,7 +61,8 @@ pub(super) fn other_quorum_message(member: NodeId) -> String {
     )
 }
 
-/// The message with which a node halts when `voters` come from another run of a restore.
+/// The message with which a node halts when its directory and the logs of `voters` come from
+/// different runs of `kraftd move` or `kraftd recover`.
 pub(super) fn other_restore_message(voters: &[NodeId]) -> String {
     format!(
         "The directory of this node comes from a different run of `kraftd move` or `kraftd \

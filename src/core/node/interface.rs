@@ -35,9 +35,9 @@ pub enum Event {
         call: CallId,
         outcome: Result<PeerAnswer, CallFault>,
     },
-    /// The connection for this request has completed another step of its setup.
+    /// The connection for this request is still being set up, and has made progress.
     Connecting(CallId),
-    /// More bytes of a long response arrived.
+    /// More bytes of a long response to this request have arrived.
     Receiving(CallId),
     /// A connection to another controller is open.
     PeerFound {
@@ -88,7 +88,7 @@ pub enum Request {
     },
 }
 
-/// The response to a [`Request`].
+/// The node's response to a [`Request`].
 #[derive(Clone, Debug)]
 pub enum Answer {
     Raft(raft::Response),
@@ -108,7 +108,8 @@ pub enum PeerAnswer {
 }
 
 impl PeerAnswer {
-    /// Whether a leader has served a fetch of its log or of a snapshot.
+    /// Whether this is a Fetch or FetchSnapshot response without an error, which only a leader
+    /// sends.
     #[must_use]
     pub fn is_served_fetch(&self) -> bool {
         match self {
@@ -121,7 +122,8 @@ impl PeerAnswer {
     }
 }
 
-/// A command for the shell, which executes the effects of a step in order.
+/// An action that the node asks the shell, which does all IO, to perform. The shell executes the
+/// effects in order.
 #[derive(Debug)]
 pub enum Effect {
     Reply {
@@ -174,7 +176,7 @@ impl Effect {
     }
 }
 
-/// A client request without its body.
+/// The metadata of a request to the controller: everything except its body.
 pub(super) struct RequestMeta {
     pub(super) ticket: Ticket,
     pub(super) arrived: Instant,
@@ -196,13 +198,13 @@ pub struct PublishedState {
     pub last_timestamp: Timestamp,
     /// Whether `image` lacks the changes of a metadata transaction that is open at `end`.
     pub has_open_transaction: bool,
-    /// The end offset of the last snapshot that replaced the log. Records below it that are still
-    /// on disk may never have been committed.
+    /// The end offset of the last snapshot from the leader that replaced the local log. Old records
+    /// below this offset may still be on disk, and may never have been committed.
     pub replaced_end: Offset,
     /// The log start offset. Records below it may be deleted.
     pub log_start: Offset,
-    /// The end offset of the decision that last changed the finalized features, exclusive. Brokers
-    /// and clients use the offset before it as the epoch of the features.
+    /// The end offset, exclusive, of the records that last changed the finalized features. Brokers
+    /// and clients get this offset minus one as the finalized features epoch.
     pub features_end: Offset,
     pub role: RoleName,
     pub leader: Option<NodeId>,
@@ -213,12 +215,12 @@ pub struct PublishedState {
     pub kraft_version: i16,
     /// Whether this node is the active controller.
     pub is_active: bool,
-    /// Whether `image` has caught up since the process started: it has reached the high watermark
-    /// of this node as the leader, or the one that the leader reported. Until then, ACLs and
-    /// credentials may be missing. As in Kafka's authorizer, it stays true if the image lags later.
-    /// Only a snapshot of the leader resets it.
+    /// Whether `image` has reached the leader's high watermark at least once since the process
+    /// started. Until then, ACLs and credentials may be missing. As in Kafka's authorizer, the flag
+    /// stays true if the image lags later. Only loading a snapshot from the leader resets it.
     pub is_current: bool,
-    /// Whether the records come from the files of another node, and so may not be committed.
+    /// Whether `image` was read from the log files of another node, and so may contain uncommitted
+    /// records.
     pub is_provisional: bool,
     /// The image with the ACLs and credentials of the whole local log
     /// ([`NodeParts::local_log_image`]). `None` once `image` is current or comes from the leader's
@@ -250,8 +252,9 @@ impl PublishedState {
         }
     }
 
-    /// The image for authentication and authorization between controllers. They need it before
-    /// there is a leader, and so before the committed image is known.
+    /// The image with the ACLs and credentials for requests between controllers. Controllers must
+    /// authenticate each other to elect a leader, before they know what is committed. So until the
+    /// node has caught up, this image includes the whole local log.
     pub fn quorum_auth_image(&self) -> &Image {
         self.local_log_image.as_ref().unwrap_or(&self.image)
     }

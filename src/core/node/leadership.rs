@@ -1,4 +1,5 @@
-//! Passes `kraftd.leadership` to raft.
+//! Tells raft whether this node should prefer or avoid the leadership, as the config
+//! `kraftd.leadership` says.
 
 use super::interface::PublishedState;
 use crate::controller::Settings;
@@ -14,30 +15,34 @@ pub(super) fn leadership_inputs(
     is_active: bool,
 ) -> Vec<Input> {
     let mut inputs = Vec::new();
-    let (value, overridden) = own::leadership(&published.image, settings);
+    let (configured_mode, overridden_static_mode) = own::leadership(&published.image, settings);
 
-    // After a loss of metadata, only this leader knows that it has to write an epoch bump. So it
-    // must not give up the leadership before it is active.
+    // A leader that may lack committed records must skip the partition epochs and producer ids that
+    // those records may have used (the epoch bump). No other node knows that this is due, so ignore
+    // "avoid" until this node is active.
     let owes_epoch_bump = raft.leads_unproven() && !is_active;
-    let mode = if owes_epoch_bump && value == "avoid" {
+    let mode = if owes_epoch_bump && configured_mode == "avoid" {
         "normal"
     } else {
-        value
+        configured_mode
     };
-    let avoids = mode == "avoid";
-    let prefers = mode == "prefer";
-    if (avoids, prefers) != (raft.avoids_leading(), raft.prefers_leading()) {
+    let avoids_leading = mode == "avoid";
+    let prefers_leading = mode == "prefer";
+    if (avoids_leading, prefers_leading) != (raft.avoids_leading(), raft.prefers_leading()) {
         tracing::info!("This node now uses kraftd.leadership={mode}");
-        inputs.extend([Input::AvoidLeading(avoids), Input::PreferLeading(prefers)]);
+        inputs.extend([
+            Input::AvoidLeading(avoids_leading),
+            Input::PreferLeading(prefers_leading),
+        ]);
     }
 
     if published.is_current && !raft.has_caught_up() {
         inputs.push(Input::CaughtUp);
-        if let Some(ignored) = overridden {
+        if let Some(ignored) = overridden_static_mode {
             tracing::warn!(
-                "The dynamic config kraftd.leadership={value} overrides \"{ignored}\" in this \
-                 node's server.properties. To use the static config, delete the dynamic one: see \
-                 \"Prefer leading\" in docs/operations.md"
+                "The dynamic config kraftd.leadership={configured_mode} overrides \"{ignored}\" in \
+     this node's server.properties. To use the static config, delete the dynamic one: \
+     see \"Prefer leading\" in docs/operations.md"
             );
         }
     }

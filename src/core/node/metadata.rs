@@ -26,10 +26,11 @@ pub(super) enum ReplayStop {
 
 /// The working, committed and published images of a node, with its high watermark.
 pub(super) struct Metadata {
-    /// On the leader, the image with the uncommitted records. On other nodes, the image into which
-    /// committed records are replayed.
+    /// The image into which records are replayed. On the leader it includes uncommitted records; on
+    /// other nodes it has only committed records.
     working: NodeImage,
-    /// The image of the committed records that were published last, including an open transaction.
+    /// The image of all records up to the last published offset. Unlike `published`, it includes
+    /// the changes of an open metadata transaction.
     committed: NodeImage,
     /// The state that readers see.
     published: PublishedState,
@@ -42,24 +43,28 @@ pub(super) struct Metadata {
 }
 
 impl Metadata {
-    /// Starts with `first_image`, the image of the newest snapshot. For `own_log`, see
-    /// [`super::Parts::local_log_image`].
-    pub(super) fn new(first_image: NodeImage, own_log: Option<Image>, raft: &Raft) -> Self {
-        let end = first_image.end();
+    /// Starts with `initial_image`, the image of the newest snapshot. For `local_log_image`, see
+    /// [`super::NodeParts::local_log_image`].
+    pub(super) fn new(
+        initial_image: NodeImage,
+        local_log_image: Option<Image>,
+        raft: &Raft,
+    ) -> Self {
+        let end = initial_image.end();
         let published = PublishedState {
-            image: first_image.image().without_open_transaction().clone(),
+            image: initial_image.image().without_open_transaction().clone(),
             end,
             features_end: end,
-            local_log_image: own_log,
+            local_log_image,
             last_epoch: raft.epoch_of(end.prev()),
-            last_timestamp: first_image.timestamp(),
+            last_timestamp: initial_image.timestamp(),
             log_start: raft.log_start(),
             ..PublishedState::empty()
         };
 
         Self {
-            working: first_image.clone(),
-            committed: first_image,
+            working: initial_image.clone(),
+            committed: initial_image,
             published,
             high_watermark: end,
             reported_high_watermark: None,
@@ -93,7 +98,7 @@ impl Metadata {
         self.working.end() >= self.high_watermark
     }
 
-    /// The state that a rule of the controller reads.
+    /// Builds the read-only input for the controller's request handlers and periodic tasks.
     pub(super) fn view<'a>(
         &'a self,
         settings: &'a Settings,
@@ -146,18 +151,20 @@ impl Metadata {
         self.working.replay_record(record, offset)
     }
 
-    /// Marks the records from `begin` on as one complete decision.
+    /// Tells the working image that the records from the offset `begin` on are all the records of
+    /// one controller operation.
     pub(super) fn end_decision(&mut self, begin: Offset) {
         self.working.end_decision(begin);
     }
 
-    /// Returns to `earlier`, an image without the decision that starts at `begin`.
-    pub(super) fn undo(&mut self, begin: Offset, earlier: NodeImage) {
+    /// Rolls the working image back to `earlier_image`, which lacks the records from the offset
+    /// `begin` on.
+    pub(super) fn undo(&mut self, begin: Offset, earlier_image: NodeImage) {
         self.pending_elections.discard_from(begin);
-        self.working = earlier;
+        self.working = earlier_image;
     }
 
-    /// Returns to the committed image, because the leadership has ended.
+    /// Resets the working image to the committed image, because this node has lost its leadership.
     pub(super) fn discard_uncommitted(&mut self) {
         self.pending_elections = PendingElections::default();
         self.working = self.committed.clone();
@@ -170,9 +177,9 @@ impl Metadata {
         mut bytes: Bytes,
     ) -> Result<ReplayStop, (Offset, String)> {
         loop {
-            let next = Batch::take_from(&mut bytes);
-            let next = next.map_err(|error| (self.working.end(), error.to_string()))?;
-            let Some(batch) = next else {
+            let next_batch = Batch::take_from(&mut bytes);
+            let next_batch = next_batch.map_err(|error| (self.working.end(), error.to_string()))?;
+            let Some(batch) = next_batch else {
                 return Ok(ReplayStop::AtEnd);
             };
 
@@ -183,13 +190,13 @@ impl Metadata {
                 return Ok(ReplayStop::NotCommitted);
             }
 
-            let elected = self.working.replay_batch(&batch)?;
-            self.pending_elections.add(elected);
+            let elections = self.working.replay_batch(&batch)?;
+            self.pending_elections.add(elections);
         }
     }
 
-    /// Replaces the working image with an image of committed records, if that is ahead. Returns
-    /// whether it was.
+    /// Replaces the working image with `image`, which has only committed records, if `image` ends
+    /// at a later offset. Returns whether the working image was replaced.
     pub(super) fn skip_to(&mut self, image: NodeImage) -> bool {
         let is_ahead = image.end() > self.working.end();
         if is_ahead {
@@ -198,8 +205,8 @@ impl Metadata {
         is_ahead
     }
 
-    /// Replaces the working image with that of the leader's snapshot. `replaces_log` tells whether
-    /// the snapshot also replaces the local log.
+    /// Replaces the working image with the image of the leader's snapshot. `replaces_log` tells
+    /// whether the snapshot also replaces the local log.
     pub(super) fn adopt_snapshot(&mut self, image: NodeImage, replaces_log: bool) {
         self.working = image;
         if self.working.image().without_open_transaction().features()
@@ -211,7 +218,8 @@ impl Metadata {
             self.published.replaced_end = self.working.end();
         }
 
-        // The reported high watermark is older than the snapshot.
+        // The high watermark that the leader reported last predates the snapshot, so the node must
+        // catch up anew.
         self.reported_high_watermark = None;
         self.published.is_current = false;
         self.published.local_log_image = None;
@@ -230,7 +238,7 @@ impl Metadata {
         committed: NodeImage,
         last_epoch: Epoch,
         raft: &Raft,
-        active: bool,
+        is_active: bool,
         counters: &mut Counters,
     ) -> Effect {
         let end = committed.end();
@@ -243,7 +251,7 @@ impl Metadata {
 
         let image = committed.image().without_open_transaction().clone();
         let is_current = self.published.is_current || self.has_caught_up(&image, end, raft);
-        let own_log = if is_current {
+        let local_log_image = if is_current {
             None
         } else {
             self.published.local_log_image.take()
@@ -262,10 +270,10 @@ impl Metadata {
             leader_endpoint: raft.leader_peer().map(|peer| (peer.host, peer.port)),
             epoch: raft.epoch(),
             kraft_version: raft.kraft_version().cast_signed(),
-            is_active: active,
+            is_active,
             is_current,
             is_provisional: false,
-            local_log_image: own_log,
+            local_log_image,
         };
 
         log_skipped(committed.incomplete(), self.committed.incomplete());
@@ -279,14 +287,14 @@ impl Metadata {
     fn has_caught_up(&self, image: &Image, end: Offset, raft: &Raft) -> bool {
         // A new leader knows the high watermark only after it has committed a record of its own
         // epoch.
-        let committed = if raft.is_leader() {
+        let high_watermark = if raft.is_leader() {
             raft.active_epoch().and_then(|_| raft.high_watermark())
         } else {
             self.reported_high_watermark
         };
         let has_records =
             image.features().metadata_version().is_some() || self.working.incomplete().is_some();
-        has_records && committed.is_some_and(|committed| committed <= end)
+        has_records && high_watermark.is_some_and(|high_watermark| high_watermark <= end)
     }
 
     /// Adds the state of the metadata to `status`.

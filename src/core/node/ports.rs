@@ -7,7 +7,7 @@ use crate::controller::safeguards::PortProber;
 use crate::raft::Raft;
 use crate::types::Now;
 
-/// Passes the probes that the rules have requested to the shell.
+/// Turns the queued probes of broker listeners into effects, so that the shell sends them.
 pub(super) fn send_probes(prober: &mut PortProber, effects: &mut Vec<Effect>) {
     effects.extend(
         prober
@@ -17,8 +17,9 @@ pub(super) fn send_probes(prober: &mut PortProber, effects: &mut Vec<Effect>) {
     );
 }
 
-/// Gives a standby's prober, and the ids of the replicas that have fetched from this leader, to the
-/// soft state of the new active controller.
+/// Hands the evidence for crash detection to this node's new `SoftState` when it becomes the active
+/// controller: the prober that it used as a standby, and the ids of the replicas that have fetched
+/// from it.
 pub(super) fn hand_over_prober(prober: PortProber, soft: &mut SoftState, raft: &Raft, now: Now) {
     let (voters, observers) = raft.replicas(now).unwrap_or_default();
     let replicas = voters.iter().chain(&observers);

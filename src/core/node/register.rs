@@ -1,8 +1,8 @@
 //! The registration of this controller's endpoints and supported features with the active
 //! controller (KIP-919).
 //!
-//! The node repeats it, with a growing backoff, until the published image contains the incarnation
-//! id of this process.
+//! The node repeats the registration, with a growing backoff, until the published image contains
+//! the incarnation id of this process.
 
 use crate::controller::brokers::register_controller::Registration;
 use crate::image::Image;
@@ -10,8 +10,8 @@ use crate::raft::{CallFault, Peer, Raft};
 use crate::types::features::MetadataVersion;
 use crate::types::{ApiError, Epoch, ErrorCode, Instant, NodeId, Now};
 
-/// How long an attempt waits for its response and then for its record. This is longer than the
-/// timeout of the request.
+/// How long to wait for a registration to appear in the image before sending it again. This is
+/// longer than the timeout of the request itself.
 const TIMEOUT_MS: u64 = 10_000;
 
 /// The backoff after the first failure. It doubles with each failure, as in Kafka.
@@ -46,7 +46,7 @@ pub(super) enum RegistrationRoute {
     Remote(Peer),
 }
 
-/// The registration of this controller with the active one.
+/// Registers this controller with the active controller, and schedules the retries.
 pub(super) struct Registrar {
     registration: Registration,
     attempts: Attempts,
@@ -69,13 +69,14 @@ impl Registrar {
         self.attempts.retry_at.unwrap_or(Instant::NEVER)
     }
 
-    /// Whether the metadata.version of `image` supports controller registrations, and the image
-    /// lacks that of this process as controller `id`.
+    /// Whether this process still has to register as controller `id`. That is the case if the
+    /// metadata.version of `image` supports controller registrations, and `image` has no
+    /// registration with this process's incarnation id.
     pub(super) fn is_missing_in(&self, image: &Image, id: NodeId) -> bool {
-        let level = image.features().metadata_version();
-        let registered = image.controllers().get(&id);
-        level.is_some_and(MetadataVersion::controller_registration)
-            && registered
+        let metadata_version = image.features().metadata_version();
+        let stored_registration = image.controllers().get(&id);
+        metadata_version.is_some_and(MetadataVersion::controller_registration)
+            && stored_registration
                 .is_none_or(|controller| controller.incarnation != self.registration.incarnation_id)
     }
 
@@ -84,7 +85,8 @@ impl Registrar {
         self.attempts = Attempts::default();
     }
 
-    /// Begins an attempt, if one is due and the leader is known.
+    /// Begins a registration attempt, and returns where to send it. Returns `None` if no attempt is
+    /// due or the leader is unknown.
     pub(super) fn begin_attempt(
         &mut self,
         raft: &Raft,

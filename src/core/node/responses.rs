@@ -1,8 +1,8 @@
 //! Validation of responses of other controllers, above all of fetched records.
 //!
-//! A leader sends whole batches and cuts the last one by size, so an incomplete batch at the end is
+//! A leader cuts the fetched records at the size limit, so an incomplete batch at the end is
 //! normal. Any other error is corruption on the network or on the leader's disk. The batches before
-//! it are accepted, and the rest is dropped with a warning and fetched again.
+//! the error are accepted, and the rest is dropped with a warning and fetched again.
 
 use std::fmt::Write as _;
 
@@ -17,12 +17,12 @@ use crate::types::Epoch;
 /// Checks the response of another controller, and splits fetched records into batches.
 ///
 /// # Errors
-/// A response with records but no valid batch is invalid. So the next fetch waits for a backoff,
-/// and the voters replace a leader that sends only invalid batches.
+/// Fails if a Fetch response has records but no valid batch. Raft treats that as a failed fetch: it
+/// backs off, and the voters eventually replace a leader that sends only invalid batches.
 pub fn validate(answer: PeerAnswer) -> Result<PeerResponse, CallFault> {
     Ok(match answer {
-        // A fetch response without records also counts, unless it reports a diverging epoch or a
-        // snapshot.
+        // An empty Fetch response becomes an empty list of batches. But if it reports a diverging
+        // epoch or a snapshot, the next arm passes it on unchanged.
         PeerAnswer::Raft(Response::Fetch(mut response))
             if !response.records.is_empty()
                 || response.diverging.or(response.snapshot).is_none() =>
@@ -53,8 +53,9 @@ fn valid_batches(response: &FetchResponse, records: Bytes) -> Result<Vec<Fetched
     Ok(batches)
 }
 
-/// Returns the valid batches at the front of `records`, and why the rest is invalid, if it is.
-/// `leader_epoch` is the newest valid epoch. Only control records are decoded.
+/// Returns the valid batches at the front of `records`, and an error message if an invalid batch
+/// follows them. A batch with an epoch above `leader_epoch` is invalid. Only control records are
+/// decoded.
 fn split_batches(mut records: Bytes, leader_epoch: Epoch) -> (Vec<FetchedBatch>, Option<String>) {
     let size = records.len();
     let mut batches: Vec<FetchedBatch> = Vec::new();
@@ -100,12 +101,12 @@ fn next_batch(
     batch.verify_crc().map_err(|error| error.to_string())?;
 
     // The checksum covers neither the offset nor the epoch, so they are checked separately.
-    let first = batch.base_offset();
+    let base_offset = batch.base_offset();
     let epoch = batch.epoch();
     if let Some(previous) = previous {
-        if first != previous.end {
+        if base_offset != previous.end {
             return Err(format!(
-                "it begins at offset {first}, but the previous one ends at {}",
+                "it begins at offset {base_offset}, but the previous one ends at {}",
                 previous.end
             ));
         }
@@ -129,7 +130,7 @@ fn next_batch(
         Vec::new()
     };
     Ok(Some(FetchedBatch {
-        first,
+        first: base_offset,
         end: batch.end_offset(),
         epoch,
         time: batch.max_timestamp(),

@@ -1,4 +1,5 @@
-//! The newest batches in memory, so that followers rarely need the disk.
+//! A cache of the newest batches of the log, so that the fetches of followers rarely need a disk
+//! read.
 //!
 //! All batches that are not durable are here, because a read of the disk may not see them. The
 //! oldest durable batches are removed while the size limit is exceeded.
@@ -34,8 +35,8 @@ impl LogTail {
         }
     }
 
-    /// Adds the whole batches in `batches`. It stops at invalid bytes, so the rest can only be read
-    /// from the disk.
+    /// Adds the complete batches in `batches`. It stops at the first invalid bytes, and caches
+    /// nothing after them.
     pub(crate) fn append(&mut self, mut batches: Bytes) {
         while let Ok(Some(batch)) = Batch::take_from(&mut batches) {
             let first = batch.base_offset();
@@ -63,11 +64,12 @@ impl LogTail {
         }
     }
 
-    /// Removes the oldest batches below `durable` while the limit is exceeded.
-    pub(crate) fn trim(&mut self, durable: Offset) {
+    /// Evicts the oldest batches while the size limit is exceeded, but only batches that end at or
+    /// before `durable_end`.
+    pub(crate) fn trim(&mut self, durable_end: Offset) {
         while self.bytes > self.bytes_max {
             match self.entries.front() {
-                Some(entry) if entry.end <= durable => {
+                Some(entry) if entry.end <= durable_end => {
                     self.bytes -= entry.batch.len();
                     self.entries.pop_front();
                 }
@@ -85,27 +87,27 @@ impl LogTail {
             return None;
         }
 
-        let start = self.entries.partition_point(|entry| entry.end <= from);
+        let start_index = self.entries.partition_point(|entry| entry.end <= from);
         let mut total_bytes = 0;
-        let mut count = 0;
-        for entry in self.entries.range(start..) {
-            let exceeds_limit = count > 0 && total_bytes + entry.batch.len() > bytes_max;
+        let mut batch_count = 0;
+        for entry in self.entries.range(start_index..) {
+            let exceeds_limit = batch_count > 0 && total_bytes + entry.batch.len() > bytes_max;
             if entry.first >= until || exceeds_limit {
                 break;
             }
             total_bytes += entry.batch.len();
-            count += 1;
+            batch_count += 1;
         }
 
         // A single batch is shared without a copy.
-        if count == 1 {
-            return Some(self.entries[start].batch.clone());
+        if batch_count == 1 {
+            return Some(self.entries[start_index].batch.clone());
         }
-        let mut joined = BytesMut::with_capacity(total_bytes);
-        for entry in self.entries.range(start..start + count) {
-            joined.extend_from_slice(&entry.batch);
+        let mut joined_batches = BytesMut::with_capacity(total_bytes);
+        for entry in self.entries.range(start_index..start_index + batch_count) {
+            joined_batches.extend_from_slice(&entry.batch);
         }
-        Some(joined.freeze())
+        Some(joined_batches.freeze())
     }
 
     /// The batch whose base offset is `first`, if it is in memory.

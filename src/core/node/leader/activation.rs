@@ -1,9 +1,10 @@
-//! From the election to the first decision: the activation records, and the epoch bump after a loss
-//! of metadata.
+//! What a new leader does before it handles requests: it writes the activation records and, after a
+//! loss of metadata, the epoch bump. The epoch bump skips the partition epochs and producer ids
+//! that the lost records may have used.
 //!
 //! The epoch bump has a record for each partition, so the leader writes it in pieces and handles
-//! other events in between. It decides nothing before the last piece. The log shows whether an
-//! epoch bump is unfinished (`image::gap`), and the next leader then writes it again.
+//! other events in between. It accepts no controller request before the last piece. The log shows
+//! whether an epoch bump is unfinished (`image::gap`), and the next leader then writes it again.
 
 use crate::controller::configs::min_isr::MinIsrDefaults;
 use crate::controller::safeguards::SafeguardPolicy;
@@ -14,7 +15,7 @@ use crate::records::VersionedRecord;
 use crate::types::time::iso_time;
 use crate::types::{Epoch, SplitMix};
 
-/// The inputs with which each leadership of this node begins.
+/// The fixed inputs that this node needs each time it becomes the active controller.
 pub(in crate::node) struct Activation {
     bootstrap: Vec<VersionedRecord>,
     /// The seed for the random decisions of the controller.
@@ -31,25 +32,28 @@ impl Activation {
         &self.bootstrap
     }
 
-    /// Creates the soft state with which this node becomes the active controller of `epoch`.
+    /// Creates the unreplicated state, such as broker sessions, with which this node starts as the
+    /// active controller of `epoch`.
     pub(super) fn soft_state(&self, view: &View<'_>, epoch: Epoch) -> Box<SoftState> {
-        // Each epoch gets different random numbers, which the seed still determines.
+        // Mix the epoch into the seed, so that each leadership gets different but reproducible
+        // random numbers.
         let seed = SplitMix::new(self.seed ^ u64::from(epoch.0.cast_unsigned())).next_u64();
         Box::new(SoftState::new(view.settings, view.image, view.now, seed))
     }
 }
 
-/// Returns whether this leader has to write an epoch bump, and logs why. `is_unproven` means that
-/// it leads without proof that it has all committed records.
-pub(super) fn check_epoch_bump_needed(working: &NodeImage, is_unproven: bool) -> bool {
-    let is_unfinished = gap::is_unfinished(working.image());
+/// Returns whether this leader has to skip partition epochs and producer ids after a possible loss
+/// of metadata, and logs why. `is_unproven` means that it leads without proof that it has all
+/// committed records.
+pub(super) fn check_epoch_bump_needed(working_image: &NodeImage, is_unproven: bool) -> bool {
+    let is_unfinished = gap::is_unfinished(working_image.image());
     if is_unproven {
         tracing::warn!(
             "The quorum continues without proof that it has all committed metadata. Its newest \
              record is from {}. Producer ids and leader epochs skip ahead. If there were later \
              changes, they are lost: `kraftd recover` can restore them from a broker's copy of the \
              metadata log",
-            iso_time(working.last_data_timestamp())
+            iso_time(working_image.last_data_timestamp())
         );
     } else if is_unfinished {
         tracing::info!(
@@ -63,8 +67,10 @@ pub(super) fn check_epoch_bump_needed(working: &NodeImage, is_unproven: bool) ->
 /// Logs that this node has become the active controller, and how its shutdown guard is configured.
 pub(super) fn log_activation(view: &View<'_>, epoch: Epoch) {
     tracing::info!("This node is the active controller in epoch {epoch}");
-    if let limit @ 1.. = SafeguardPolicy::of(view).shutdown_guard_ms() {
-        tracing::info!("The shutdown guard delays an unsafe broker shutdown by up to {limit} ms");
+    if let delay_ms @ 1.. = SafeguardPolicy::of(view).shutdown_guard_ms() {
+        tracing::info!(
+            "The shutdown guard delays an unsafe broker shutdown by up to {delay_ms} ms"
+        );
         if MinIsrDefaults::new(view.image, view.settings.min_isr()).is_guessed() {
             tracing::warn!(
                 "The shutdown guard assumes min.insync.replicas=1 for topics that do not set it: \

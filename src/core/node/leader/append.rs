@@ -18,7 +18,8 @@ use crate::types::features::MetadataVersion;
 use crate::types::{ApiError, Epoch, Now, Offset};
 
 impl Node {
-    /// Begins the activation if this node is elected and has replayed its whole log.
+    /// Starts to make this node the active controller, if it is the elected leader and has replayed
+    /// its whole log.
     pub(in crate::node) fn activate_if_ready(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let LeaderStage::Elected(epoch) = self.leader_stage else {
             return;
@@ -34,18 +35,20 @@ impl Node {
         let voters = self.raft.voter_ids();
         let view = self.view(now, &voters);
         let bootstrap = self.activation.bootstrap();
-        let (records, atomic) = match controller::activation::activation_records(&view, bootstrap) {
-            Ok(activation) => activation,
-            Err(error) => return self.halt(error.to_string(), None, effects),
-        };
+        let (records, is_atomic) =
+            match controller::activation::activation_records(&view, bootstrap) {
+                Ok(activation) => activation,
+                Err(error) => return self.halt(error.to_string(), None, effects),
+            };
 
         let needs_epoch_bump =
             check_epoch_bump_needed(self.metadata.working(), self.raft.leads_unproven());
-        if !self.write_activation(now, records, atomic, effects) {
+        if !self.write_activation(now, records, is_atomic, effects) {
             return;
         }
 
-        // After a loss of metadata, the epoch bump must be complete before the first decision.
+        // After a loss of metadata, partition epochs and producer ids must skip ahead (the epoch
+        // bump) before the controller handles its first request.
         if !needs_epoch_bump {
             return self.activate(now, epoch, effects);
         }
@@ -55,7 +58,9 @@ impl Node {
         }
     }
 
-    /// Writes the records for the next partitions of the epoch bump, if this node is writing one.
+    /// Continues an epoch bump, which raises the epochs of all partitions after a loss of metadata.
+    /// Writes the records for the next group of partitions, and activates this node after the last
+    /// group. Does nothing if no epoch bump is in progress.
     pub(in crate::node) fn continue_epoch_bump(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let LeaderStage::Activating { writer, position } = &self.leader_stage else {
             return;
@@ -67,7 +72,7 @@ impl Node {
         }
 
         let image = self.metadata.working().image();
-        let (records, next) = EpochBump::of_leader(epoch).next_partition_records(
+        let (records, next_position) = EpochBump::of_leader(epoch).next_partition_records(
             image,
             position,
             self.settings.changes_per_step,
@@ -76,10 +81,10 @@ impl Node {
             return;
         }
 
-        match next {
-            Some(next) => {
+        match next_position {
+            Some(next_position) => {
                 if let LeaderStage::Activating { position, .. } = &mut self.leader_stage {
-                    *position = next;
+                    *position = next_position;
                 }
                 self.propose(now, effects);
             }
@@ -120,10 +125,10 @@ impl Node {
         &mut self,
         now: Now,
         records: Vec<VersionedRecord>,
-        atomic: bool,
+        is_atomic: bool,
         effects: &mut Vec<Effect>,
     ) -> bool {
-        let Err(error) = self.append(now, records, atomic, None, effects) else {
+        let Err(error) = self.append(now, records, is_atomic, None, effects) else {
             return true;
         };
         if self.leader_stage.writer().is_some() {
@@ -135,13 +140,16 @@ impl Node {
 
     /// The offset that the next appended record gets.
     pub fn next_offset(&self) -> Offset {
-        let open_end = self.leader_stage.writer().and_then(Writer::open_end);
-        open_end.unwrap_or_else(|| self.raft.log_end())
+        let open_batch_end = self.leader_stage.writer().and_then(Writer::open_end);
+        open_batch_end.unwrap_or_else(|| self.raft.log_end())
     }
 
-    /// Replays records on the working image and adds them to the open batch. With `atomic`, all of
-    /// them go into the same batch. With an `origin`, the records in each batch get a line in the
-    /// audit log, and an audit record before them if audit records are enabled.
+    /// Replays records on the working image and adds them to the open batch, which is proposed to
+    /// raft later. With `is_atomic`, all records go into the same batch.
+    ///
+    /// `origin` is the request that caused the records, if it is audited. Each batch with records
+    /// of that request then gets a line in the audit log, and also an audit record before those
+    /// records if audit records are enabled.
     ///
     /// # Errors
     /// NOT_CONTROLLER if this node loses leadership. UNKNOWN_SERVER_ERROR if a record cannot be
@@ -151,7 +159,7 @@ impl Node {
         &mut self,
         now: Now,
         records: Vec<VersionedRecord>,
-        atomic: bool,
+        is_atomic: bool,
         origin: Option<&RequestOrigin>,
         effects: &mut Vec<Effect>,
     ) -> Result<(), ApiError> {
@@ -161,21 +169,22 @@ impl Node {
 
         // An audit record is a NoOpRecord, which an old metadata.version does not support.
         let working = self.metadata.working();
-        let level = working.image().features().metadata_version();
-        let has_audit_records =
-            self.settings.has_audit_records && level.is_some_and(MetadataVersion::supports_no_op);
+        let metadata_version = working.image().features().metadata_version();
+        let has_audit_records = self.settings.has_audit_records
+            && metadata_version.is_some_and(MetadataVersion::supports_no_op);
         let encode_audit_record = |count| match origin {
             Some(origin) if has_audit_records => encode(&origin.audit_record(count)).map(Some),
             _ => Ok(None),
         };
 
-        // Each batch reserves space for the audit record of the whole decision, because the audit
-        // record of a part is never larger.
+        // The records may be split over several batches, each with an audit record for its part.
+        // Reserve the size of an audit record for all the records, because one for a part is never
+        // larger.
         let whole_audit_record = encode_audit_record(records.len())?;
         let audit_bytes = whole_audit_record.as_ref().map(Vec::len);
-        let encoded = EncodedRecords::new(&records, atomic, audit_bytes)?;
+        let encoded_records = EncodedRecords::new(&records, is_atomic, audit_bytes)?;
 
-        let begin = self.next_offset();
+        let begin_offset = self.next_offset();
         let features_end = working.features_end();
         working.image().preload(&records);
 
@@ -183,10 +192,11 @@ impl Node {
         let mut appended_count = 0;
         while appended_count < records.len() {
             let writer = self.leader_stage.writer();
-            if writer.is_some_and(|writer| writer.lacks_space(&encoded, appended_count)) {
+            if writer.is_some_and(|writer| writer.lacks_space(&encoded_records, appended_count)) {
                 self.propose(now, effects);
             }
-            let part_end = appended_count + encoded.count_fitting_empty_batch(appended_count);
+            let part_end =
+                appended_count + encoded_records.count_fitting_empty_batch(appended_count);
             let part = &records[appended_count..part_end];
             let part_audit_record = if part.len() < records.len() {
                 encode_audit_record(part.len())?
@@ -213,12 +223,13 @@ impl Node {
                 _ => None,
             };
 
-            for (record, value) in part.iter().zip(encoded.values(appended_count)) {
+            for (record, value) in part.iter().zip(encoded_records.values(appended_count)) {
                 let offset = writer.push(value, log_end, now);
                 if let Err(reason) = self.metadata.replay_leader_record(&record.record, offset) {
                     self.counters.metadata_errors += 1;
                     tracing::error!("Rejected a decision with an invalid record (bug): {reason}");
-                    if let Err(why) = writer.undo(begin, features_end, log_end, &mut self.metadata)
+                    if let Err(why) =
+                        writer.undo(begin_offset, features_end, log_end, &mut self.metadata)
                     {
                         let why = format!("Cannot roll back the records of a request: {why}");
                         self.halt(why, None, effects);
@@ -234,7 +245,7 @@ impl Node {
             appended_count += part.len();
         }
 
-        self.metadata.end_decision(begin);
+        self.metadata.end_decision(begin_offset);
         if self
             .leader_stage
             .writer()
@@ -264,7 +275,8 @@ impl Node {
         }
     }
 
-    /// Fails with NOT_CONTROLLER unless this node appends records as the leader.
+    /// Fails with NOT_CONTROLLER unless this node is the leader and has begun or completed its
+    /// activation.
     fn check_still_leader(&self) -> Result<(), ApiError> {
         match self.leader_stage.writer() {
             Some(_) => Ok(()),
@@ -272,26 +284,28 @@ impl Node {
         }
     }
 
-    /// Discards the uncommitted state of the leadership, and responds to all requests that wait.
+    /// Handles the loss of the leadership: discards the uncommitted state, and responds to all
+    /// waiting requests.
     pub(in crate::node) fn lose_leadership(&mut self, effects: &mut Vec<Effect>) {
         self.audit
             .abandon(self.leader_stage.writer().and_then(Writer::open_start));
 
-        let mut waiting = Vec::new();
-        let mut unfinished = Vec::new();
+        let mut deferred_tickets = Vec::new();
+        let mut unfinished_tickets = Vec::new();
         if let LeaderStage::Active { soft, .. } = &mut self.leader_stage {
-            unfinished.extend(soft.unfinished_requests.drain());
+            unfinished_tickets.extend(soft.unfinished_requests.drain());
             self.standby_prober = std::mem::take(soft.safeguards.port_prober());
         }
         if let Some(writer) = self.leader_stage.take_writer() {
-            waiting = writer.abandon(&mut self.metadata);
+            deferred_tickets = writer.abandon(&mut self.metadata);
             self.skipped_periodic_tasks = None;
         }
 
-        // A committed write keeps its response. Only the requests without a commit fail.
+        // Committed writes that only waited for the brokers get their normal response. All other
+        // waiting requests fail with NOT_CONTROLLER.
         self.propagation.release_all(effects);
         self.disk.cancel_fetches(effects);
-        for ticket in waiting.into_iter().chain(unfinished) {
+        for ticket in deferred_tickets.into_iter().chain(unfinished_tickets) {
             effects.push(Effect::controller_reply(ticket, Err(self.not_controller())));
         }
         self.publish_again(effects);

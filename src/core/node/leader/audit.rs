@@ -15,13 +15,13 @@ struct AuditLine {
     changes: ChangeSummary,
 }
 
-/// The audit lines that are not logged yet. The limits of waiting replies and of uncommitted
-/// batches also bound its size.
+/// The audit lines that are not logged yet. It needs no size limit of its own, because the numbers
+/// of waiting replies and of uncommitted batches are limited.
 #[derive(Default)]
 pub(in crate::node) struct AuditLog {
     /// The lines that wait for their commit, by ascending offset.
     lines: VecDeque<AuditLine>,
-    /// The origins of the requests that continue in further steps.
+    /// Who sent each large request that is processed in several steps and has steps left.
     pub(super) unfinished_origins: BTreeMap<Ticket, RequestOrigin>,
     /// The requests to add or remove a voter that have no response yet.
     voter_requests: BTreeMap<Ticket, (RequestOrigin, ReplicaKey)>,
@@ -46,9 +46,9 @@ impl AuditLog {
         }
     }
 
-    /// Logs the uncommitted lines with an unknown outcome, because the leadership ends. The next
-    /// leader may still commit their records, and does not know who requested them. Records from
-    /// `proposed_end` on never reached raft, so their lines are dropped.
+    /// Logs the uncommitted lines as having an unknown outcome, because this node has lost its
+    /// leadership. The next leader may still commit their records, but does not know who requested
+    /// them. Records from `proposed_end` on never reached raft, so their lines are dropped.
     pub(super) fn abandon(&mut self, proposed_end: Option<Offset>) {
         self.unfinished_origins.clear();
 
@@ -81,32 +81,36 @@ impl AuditLog {
         self.voter_requests.remove(&ticket);
     }
 
-    /// Adds a line if the control records at `offset` add or remove a voter on request. `before`
-    /// are the voters before these records.
+    /// Adds an audit line if the control records at `offset` add or remove a voter because of a
+    /// pending request. `old_voters` are the voters before these records.
     pub(in crate::node) fn on_control_records(
         &mut self,
         offset: Offset,
-        before: &[VoterNode],
+        old_voters: &[VoterNode],
         records: &[ControlRecord],
     ) {
-        let [ControlRecord::Voters(after)] = records else {
+        let [ControlRecord::Voters(new_voters)] = records else {
             return;
         };
 
-        // The record does not name its request, so look for one whose voter has joined or left.
-        let contains = |nodes: &[VoterNode], voter| nodes.iter().any(|node| node.key == voter);
+        // The record does not say which request caused it. So find a pending request whose voter
+        // has joined or left the voter set.
+        let contains_voter =
+            |nodes: &[VoterNode], voter| nodes.iter().any(|node| node.key == voter);
         let mut requests = self.voter_requests.values();
-        let cause = requests.find(|(_, voter)| contains(before, *voter) != contains(after, *voter));
-        let Some((origin, voter)) = cause.cloned() else {
+        let matching_request = requests.find(|(_, voter)| {
+            contains_voter(old_voters, *voter) != contains_voter(new_voters, *voter)
+        });
+        let Some((origin, voter)) = matching_request.cloned() else {
             return;
         };
 
-        let verb = if contains(after, voter) {
+        let verb = if contains_voter(new_voters, voter) {
             "added"
         } else {
             "removed"
         };
-        let [before, after] = [before, after].map(|nodes| {
+        let [old_ids, new_ids] = [old_voters, new_voters].map(|nodes| {
             let ids: Vec<String> = nodes.iter().map(|node| node.key.id.to_string()).collect();
             ids.join(",")
         });
@@ -115,7 +119,7 @@ impl AuditLog {
 
         let mut changes = ChangeSummary::default();
         changes.add(format_args!(
-            "{verb} voter {id} (directory {directory}): voters {before} -> {after}"
+            "{verb} voter {id} (directory {directory}): voters {old_ids} -> {new_ids}"
         ));
         self.add(offset, &origin, changes);
     }

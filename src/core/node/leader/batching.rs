@@ -5,7 +5,8 @@ use crate::records::VersionedRecord;
 use crate::records::batch::{BATCH_BYTES_MAX, BatchBuilder, HEADER_BYTES, record_bytes};
 use crate::types::{ApiError, ErrorCode, Now, Offset};
 
-/// A batch that accepts more records. Its records are in the working image.
+/// A batch that the leader is still filling and has not proposed to raft. Its records are already
+/// replayed on the working image.
 pub(in crate::node) struct OpenBatch {
     /// When the batch was opened.
     pub(super) opened_at: Now,
@@ -47,10 +48,10 @@ impl EncodedRecords {
     ///
     /// # Errors
     /// UNKNOWN_SERVER_ERROR if a record cannot be encoded at its version or is too large for a
-    /// batch; with `atomic`, if all records together are too large.
+    /// batch; with `is_atomic`, if all records together are too large.
     pub(super) fn new(
         records: &[VersionedRecord],
-        atomic: bool,
+        is_atomic: bool,
         audit_bytes: Option<usize>,
     ) -> Result<Self, ApiError> {
         let mut encoded = Self {
@@ -63,10 +64,11 @@ impl EncodedRecords {
             encoded.ends.push(encoded.bytes.len());
         }
 
-        // An atomic decision gets one batch. Any other gets as many as it needs, so the count stops
-        // early only at a record that is too large for an empty batch.
+        // Count how many records can be written. Atomic records must fit into one batch. Other
+        // records may fill any number of batches, so only a record that is too large for an empty
+        // batch stops the count.
         let mut fitting_count = encoded.count_fitting_empty_batch(0);
-        while !atomic && let count @ 1.. = encoded.count_fitting_empty_batch(fitting_count) {
+        while !is_atomic && let count @ 1.. = encoded.count_fitting_empty_batch(fitting_count) {
             fitting_count += count;
         }
         if fitting_count == records.len() {
@@ -95,21 +97,21 @@ impl EncodedRecords {
         self.count_fitting_after(0, HEADER_BYTES, from)
     }
 
-    /// How many records from the index `from` on fit into a batch that already has `count` records
-    /// and `size` bytes. The audit record counts only towards the size, so that it does not reduce
-    /// the number of records that an operation may have.
-    fn count_fitting_after(&self, mut count: u32, mut size: usize, from: usize) -> usize {
-        let free_count = RECORDS_PER_OPERATION_MAX.saturating_sub(count as usize);
+    /// How many records from the index `from` on fit into a batch that already has `record_count`
+    /// records and `size` bytes. The audit record counts only towards the size, so that it does not
+    /// reduce the number of records that an operation may have.
+    fn count_fitting_after(&self, mut record_count: u32, mut size: usize, from: usize) -> usize {
+        let free_record_slots = RECORDS_PER_OPERATION_MAX.saturating_sub(record_count as usize);
         let mut try_add = |bytes| {
-            size += record_bytes(count, None, Some(bytes));
-            count += 1;
+            size += record_bytes(record_count, None, Some(bytes));
+            record_count += 1;
             size <= BATCH_BYTES_MAX
         };
 
         if !self.audit_bytes.is_none_or(&mut try_add) {
             return 0;
         }
-        let values = self.values(from).take(free_count);
+        let values = self.values(from).take(free_record_slots);
         values.take_while(|value| try_add(value.len())).count()
     }
 }
@@ -120,8 +122,8 @@ pub(super) fn encode(record: &VersionedRecord) -> Result<Vec<u8>, ApiError> {
 }
 
 fn encode_into(record: &VersionedRecord, bytes: &mut Vec<u8>) -> Result<(), ApiError> {
-    let encoded = record.encode_into(bytes);
-    encoded.map_err(|error| server_error(format!("a record cannot be written: {error}")))
+    let result = record.encode_into(bytes);
+    result.map_err(|error| server_error(format!("a record cannot be written: {error}")))
 }
 
 pub(super) fn server_error(text: String) -> ApiError {

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use crate::types::{Offset, Ticket};
 
-/// The replies that wait for a commit, each with the end offset that it waits for. They have the
-/// order of their decisions, so the offsets ascend.
+/// The replies that wait for a commit, each with the end offset that must be committed first. They
+/// are queued in the order in which their requests were decided, so the offsets never decrease.
 pub(crate) struct DeferredReplies<R> {
     queue: VecDeque<(Offset, Ticket, R)>,
 }
@@ -18,8 +18,8 @@ impl<R> Default for DeferredReplies<R> {
     }
 }
 
-/// The limit of waiting replies. The limit of open requests per connection does not bound them,
-/// because clients can disconnect while the disk is slow.
+/// The maximum number of replies that wait for a commit. The limit of requests per connection does
+/// not bound them, because clients can disconnect while the disk is slow.
 const REPLIES_MAX: usize = 10_000;
 
 impl<R> DeferredReplies<R> {
@@ -34,9 +34,9 @@ impl<R> DeferredReplies<R> {
     }
 
     /// Removes the next reply whose records are committed.
-    pub(crate) fn pop(&mut self, commit: Offset) -> Option<(Ticket, R)> {
+    pub(crate) fn pop(&mut self, high_watermark: Offset) -> Option<(Ticket, R)> {
         let (end, ..) = self.queue.front()?;
-        if *end > commit {
+        if *end > high_watermark {
             return None;
         }
         self.queue

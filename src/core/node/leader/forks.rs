@@ -1,8 +1,8 @@
 //! Images that are ahead of the high watermark, one for each uncommitted batch.
 //!
-//! The leader decides on the working image. For each appended batch it keeps a copy (O(1)) of the
-//! image. A commit publishes the newest copy that it covers; a loss of leadership discards all
-//! copies.
+//! The leader decides requests on the working image. For each proposed batch it keeps a copy of
+//! that image, called a fork; copying takes constant time. A commit publishes the newest fork whose
+//! records are all committed. A loss of leadership discards all forks.
 
 use std::collections::VecDeque;
 
@@ -19,7 +19,7 @@ pub(in crate::node) struct Fork {
     appended_at: Instant,
 }
 
-/// The forks of all uncommitted batches, oldest first.
+/// One copy of the working image for each uncommitted batch, oldest first.
 #[derive(Default)]
 pub(crate) struct Forks {
     queue: VecDeque<Fork>,
@@ -37,27 +37,31 @@ impl Forks {
     /// twice until its commit.
     const BUSY_BYTES: usize = 4 << 20;
 
-    /// Adds `state`, the image after a newly proposed batch of `bytes` bytes.
-    pub(super) fn push(&mut self, bytes: usize, state: NodeImage, appended_at: Instant) {
-        debug_assert!(self.end().is_none_or(|last| last < state.end()));
+    /// Adds `image`, the image after a newly proposed batch of `bytes` bytes.
+    pub(super) fn push(&mut self, bytes: usize, image: NodeImage, appended_at: Instant) {
+        debug_assert!(self.end().is_none_or(|last| last < image.end()));
         self.bytes += bytes;
         self.queue.push_back(Fork {
             bytes,
-            image: state,
+            image,
             appended_at,
         });
     }
 
-    /// Removes the forks whose records are all below `commit`, and records their commit latency.
-    /// Returns the newest of them, with the total size of all their batches.
+    /// Removes the image copies of the batches below `high_watermark`, and records the commit
+    /// latency of each batch. Returns the newest removed copy, with `bytes` set to the total size
+    /// of all these batches.
     pub(in crate::node) fn commit(
         &mut self,
-        commit: Offset,
+        high_watermark: Offset,
         now: Instant,
         latency_ms: &mut Series,
     ) -> Option<Fork> {
         let mut newest: Option<Fork> = None;
-        while let Some(fork) = self.queue.pop_front_if(|fork| fork.image.end() <= commit) {
+        while let Some(fork) = self
+            .queue
+            .pop_front_if(|fork| fork.image.end() <= high_watermark)
+        {
             self.bytes -= fork.bytes;
             latency_ms.add(now.since(fork.appended_at));
             let bytes = fork.bytes + newest.map_or(0, |older| older.bytes);
@@ -73,7 +77,7 @@ impl Forks {
 
     /// The end offset of the newest uncommitted batch.
     pub(crate) fn end(&self) -> Option<Offset> {
-        self.newest().map(|state| state.end())
+        self.newest().map(|image| image.end())
     }
 
     /// Whether so much is uncommitted that new requests must fail.

@@ -1,4 +1,5 @@
-//! The stages of a leadership, each with the state that ends with it.
+//! The stages from the election as Raft leader to the active controller. Each stage holds the state
+//! that exists only during that stage.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +15,8 @@ pub(in crate::node) enum LeaderStage {
     NotLeader,
     /// This node leads this epoch, but has not yet replayed all committed records.
     Elected(Epoch),
-    /// This node writes its activation records. An epoch bump continues at the partition at
-    /// `position`.
+    /// This node is writing its activation records. If it must also raise the epochs of all
+    /// partitions after a loss of metadata, `position` is the partition at which it continues.
     Activating {
         writer: Writer,
         position: ScanPosition,
@@ -48,8 +49,7 @@ impl LeaderStage {
         }
     }
 
-    /// Resets the stage to that of a node that does not lead, and returns the writer if there was
-    /// one.
+    /// Resets the stage to `NotLeader`, and returns the writer if the old stage had one.
     pub(super) fn take_writer(&mut self) -> Option<Writer> {
         match std::mem::replace(self, Self::NotLeader) {
             Self::Activating { writer, .. } | Self::Active { writer, .. } => Some(writer),
@@ -57,8 +57,8 @@ impl LeaderStage {
         }
     }
 
-    /// Reports a metadata fetch to the safeguards. It shows that a broker is running, even before
-    /// its next heartbeat.
+    /// If `request` is a Fetch and this node is active, reports it to crash detection. A fetch
+    /// shows that a broker is running, even before its next heartbeat.
     pub(in crate::node) fn note_fetch(&mut self, request: &Request, now: Now) {
         if let (Request::Fetch(fetch), Self::Active { soft, .. }) = (request, self) {
             soft.safeguards

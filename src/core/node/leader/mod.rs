@@ -1,4 +1,5 @@
-//! Runs the controller's rules for requests, for periodic work, and for evidence of broker crashes.
+//! Runs the controller's logic for requests, for periodic tasks, and for evidence of broker
+//! crashes.
 
 pub(super) mod activation;
 mod append;
@@ -33,12 +34,14 @@ impl Node {
     /// Whether the request is an ordinary heartbeat or metadata fetch of a broker, which this node
     /// handles within microseconds.
     pub fn is_routine(&self, request: &super::Request) -> bool {
-        // Each request can add a write, which blocks once the disk's queue is full.
+        // Each request can add a disk write, and submitting a write blocks once the disk's queue is
+        // full. So no request counts as fast while the disk has a backlog.
         if self.disk.has_backlog() {
             return false;
         }
 
-        let is_active = |id| self.leader_stage.is_active() && self.published().image.is_active(id);
+        let is_active_broker =
+            |id| self.leader_stage.is_active() && self.published().image.is_active(id);
         match request {
             super::Request::Controller {
                 request: Request::BrokerHeartbeat(heartbeat),
@@ -47,7 +50,7 @@ impl Node {
                 let requests_no_change = !heartbeat.want_fence && !heartbeat.want_shut_down;
                 requests_no_change
                     && heartbeat.offline_log_dirs.is_empty()
-                    && is_active(heartbeat.broker_id)
+                    && is_active_broker(heartbeat.broker_id)
             }
             // The fetch of a voter is not routine, because it can commit many records.
             super::Request::Raft {
@@ -62,8 +65,9 @@ impl Node {
         }
     }
 
-    /// The progress of the AlterPartition requests that take several steps, so that the simulation
-    /// can check each step by itself. See [`works::WorkQueue::isr_progress`].
+    /// The unfinished AlterPartition requests, each with the number of partitions decided so far.
+    /// The simulation uses this to check each part of a large request separately. See
+    /// [`works::WorkQueue::isr_progress`].
     pub fn isr_progress(&self) -> Vec<(Ticket, usize)> {
         match &self.leader_stage {
             LeaderStage::Active { soft, .. } => soft.unfinished_requests.isr_progress().collect(),
@@ -86,7 +90,7 @@ impl Node {
         }
         self.propagation.on_request(ticket, &meta.context, &request);
 
-        // Without a result, the request continues in further steps.
+        // A large request has no result yet. `continue_work` processes the rest of it and replies.
         if let Some(result) = self.decide(now, meta, request, effects).transpose() {
             self.reply(now, ticket, result, effects);
         }
@@ -161,20 +165,20 @@ impl Node {
             return Err(self.not_controller());
         };
 
-        let waited = now.instant.since(meta.arrived);
-        self.counters.queue_ms.add(waited);
+        let queued_ms = now.instant.since(meta.arrived);
+        self.counters.queue_ms.add(queued_ms);
 
-        // A timeout of 0 always expires. It must not hide the errors of a request that the Java
-        // controller refuses before it queues the request.
-        let is_refused =
+        // A request with a timeout of 0 always times out. But the Java controller rejects some
+        // requests before it queues them, and those must get their own error and not the timeout.
+        let is_refused_before_queue =
             || controller::is_refused_at_once(&self.view(now, &[]), &meta.context, request);
         let limit_ms = match queue_limit_ms(request, &self.settings) {
-            Some(0) if is_refused() => None,
+            Some(0) if is_refused_before_queue() => None,
             limit_ms => limit_ms,
         };
 
-        let message = if limit_ms.is_some_and(|limit_ms| waited >= limit_ms) {
-            tracing::debug!("Rejected a request that was queued for {waited} ms");
+        let message = if limit_ms.is_some_and(|limit_ms| queued_ms >= limit_ms) {
+            tracing::debug!("Rejected a request that was queued for {queued_ms} ms");
             None
         } else if let Some(overload_message) = writer.overload_message() {
             Some(overload_message)
@@ -199,8 +203,8 @@ impl Node {
         })
     }
 
-    /// Decides a request, appends its records and logs the outcome. Returns no reply if the request
-    /// needs more steps.
+    /// Decides a request, appends its records and logs the outcome. Returns `None` for a large
+    /// request that continues in later steps.
     fn decide(
         &mut self,
         now: Now,
@@ -211,21 +215,24 @@ impl Node {
         let begin = self.next_offset();
         let result = self.decide_and_append(now, &meta, request, effects);
 
-        let name = meta.context.request;
+        let request_name = meta.context.request;
         let principal = &meta.context.principal;
         let end = self.next_offset();
         match &result {
             Ok(reply) => {
                 let is_done = reply.is_some();
-                tracing::debug!(is_done, "{name} of {principal}: records {begin} to {end}");
+                tracing::debug!(
+                    is_done,
+                    "{request_name} of {principal}: records {begin} to {end}"
+                );
             }
-            Err(error) => tracing::debug!("{name} of {principal}: {}", error.code),
+            Err(error) => tracing::debug!("{request_name} of {principal}: {}", error.code),
         }
         result
     }
 
-    /// Runs the rule for a request and appends the records of its decision. Returns no reply if the
-    /// request needs more steps.
+    /// Runs the controller's handler for a request, and appends the resulting records. Returns
+    /// `None` for a large request that continues in later steps.
     fn decide_and_append(
         &mut self,
         now: Now,
@@ -233,8 +240,8 @@ impl Node {
         request: Request,
         effects: &mut Vec<Effect>,
     ) -> Result<Option<Reply>, ApiError> {
-        // The rule consumes the request and changes the soft state, so the rollback and the audit
-        // log take what they need first.
+        // The handler consumes the request and changes the soft state. So first save what is needed
+        // to roll that state back, and the request's origin for the audit log.
         let rollback = self.with_soft_state(now, |_, soft| soft.rollback_for_request(&request));
         let is_audited =
             request.is_administrative() && (self.settings.has_audit_records || is_enabled());
@@ -250,7 +257,8 @@ impl Node {
             controller::decide(view, soft, meta.version, &meta.context, request)
         })?;
 
-        // Raft keeps kraft.version, so the rule can only request the upgrade.
+        // kraft.version is stored by raft, not in the image. So the handler only asks for the
+        // upgrade, and it is carried out here.
         if let Some(KraftUpgrade {
             level,
             validate_only,
@@ -267,8 +275,8 @@ impl Node {
         if !records.is_empty() {
             self.propagation.on_records(meta.ticket);
         }
-        let appended = self.append(now, records, atomic, origin.as_ref(), effects);
-        self.restore_on_error(appended, rollback)?;
+        let append_result = self.append(now, records, atomic, origin.as_ref(), effects);
+        self.restore_on_error(append_result, rollback)?;
 
         // `continue_work` runs the remaining steps of a large request, between other events.
         let Some(work) = unfinished else {
@@ -293,21 +301,24 @@ impl Node {
         effects: &mut Vec<Effect>,
     ) {
         let offset = self.next_offset();
-        let old = self.raft.kraft_version();
+        let old_version = self.raft.kraft_version();
         self.drive_raft(now, Input::UpgradeKraftVersion(level), effects);
-        let new = self.raft.kraft_version();
+        let new_version = self.raft.kraft_version();
 
         if let Some(origin) = origin
-            && new != old
+            && new_version != old_version
             && self.raft.is_leader()
         {
             let mut changes = ChangeSummary::default();
-            changes.add(format_args!("feature kraft.version {old} -> {new}"));
+            changes.add(format_args!(
+                "feature kraft.version {old_version} -> {new_version}"
+            ));
             self.audit.add(offset, origin, changes);
         }
     }
 
-    /// If the records of a decision were not appended, restores the soft state from before it.
+    /// Returns `result`, the outcome of an append. If the append has failed, first undoes the
+    /// changes that the request has made to the brokers' soft state.
     fn restore_on_error(
         &mut self,
         result: Result<(), ApiError>,
@@ -322,11 +333,12 @@ impl Node {
         result
     }
 
-    /// Runs a rule on the working image and the soft state.
+    /// Calls `action` with the controller's read-only input and its unreplicated state
+    /// (`SoftState`). Panics unless this node is the active controller.
     fn with_soft_state<T>(
         &mut self,
         now: Now,
-        rule: impl FnOnce(&View<'_>, &mut SoftState) -> T,
+        action: impl FnOnce(&View<'_>, &mut SoftState) -> T,
     ) -> T {
         let metadata = &self.metadata;
         let voters = self.raft.voter_ids();
@@ -334,16 +346,18 @@ impl Node {
         let LeaderStage::Active { soft, .. } = &mut self.leader_stage else {
             unreachable!("rules run only on the active controller");
         };
-        rule(&view, soft)
+        action(&view, soft)
     }
 
-    /// The state that a rule reads, for a caller that changes no soft state.
+    /// The read-only input of the controller's logic, for a caller that does not change the
+    /// `SoftState`.
     fn view<'a>(&'a self, now: Now, voters: &'a [NodeId]) -> View<'a> {
         self.metadata
             .view(&self.settings, &self.raft, self.next_offset(), now, voters)
     }
 
-    /// What the safeguards know about individual brokers. Only the active controller has notes.
+    /// The safeguards' notes about individual brokers, for status reports. Empty unless this node
+    /// is the active controller.
     pub(super) fn broker_notes(&self, now: Now) -> Vec<BrokerNote> {
         match &self.leader_stage {
             LeaderStage::Active { soft, .. } => {
@@ -361,8 +375,8 @@ impl Node {
             && !self.leader_stage.writer().is_some_and(Writer::is_busy)
     }
 
-    /// When the next periodic task is due. A leadership handover between brokers can pause the
-    /// tasks, so that they do not delay the commit of its new partition leaders.
+    /// When the next periodic task is due. While partition leaderships are moved between brokers,
+    /// the tasks can be paused, so that they do not delay the commit of the new partition leaders.
     pub(super) fn periodic_due_at(&self, soft: &SoftState) -> Instant {
         let paused_until = soft.handovers.paused_until(self.metadata.high_watermark());
         controller::periodic::next_due(soft).max(paused_until)
@@ -378,7 +392,8 @@ impl Node {
             return;
         }
 
-        // Requests that need several steps get every second turn.
+        // Unfinished large requests alternate with periodic tasks, so that neither starves the
+        // other.
         if self.with_soft_state(now, |_, soft| soft.unfinished_requests.take_turn()) {
             return self.continue_work(now, effects);
         }
@@ -406,8 +421,8 @@ impl Node {
             return;
         }
 
-        // A controller that cannot do periodic work discards the evidence. The broker is then
-        // fenced when its session expires.
+        // While this controller is stopping or has too many uncommitted records, it discards the
+        // evidence. A crashed broker is then fenced only when its session expires.
         let signal = match signal {
             _ if self.can_run_periodic() => signal,
             CrashSignal::Probed(probe, _) => CrashSignal::Probed(probe, PortState::Unknown),
@@ -427,7 +442,8 @@ impl Node {
         }
     }
 
-    /// Sends the probes of broker listeners that the rules of the active controller have requested.
+    /// Sends the probes of broker listeners that crash detection has queued on the active
+    /// controller.
     fn send_requested_probes(&mut self, now: Now, effects: &mut Vec<Effect>) {
         self.with_soft_state(now, |_, soft| {
             send_probes(soft.safeguards.port_prober(), effects)
@@ -449,21 +465,22 @@ impl Node {
         }
     }
 
-    /// Runs a rule of a standby controller on its prober of broker listeners.
-    fn with_standby_prober(&mut self, now: Now, rule: impl FnOnce(&mut PortProber, &View<'_>)) {
+    /// Calls `action` with the prober of broker listeners that this node uses as a standby, and
+    /// with the controller's read-only input.
+    fn with_standby_prober(&mut self, now: Now, action: impl FnOnce(&mut PortProber, &View<'_>)) {
         let next_offset = self.next_offset();
         let view = self
             .metadata
             .view(&self.settings, &self.raft, next_offset, now, &[]);
-        rule(&mut self.standby_prober, &view);
+        action(&mut self.standby_prober, &view);
     }
 
-    /// Writes the records of periodic work. If that fails, this node resigns: the soft state has
-    /// already changed, and the next leader starts with a new one.
+    /// Appends the records of a periodic task. If that fails, this node resigns: the task has
+    /// already changed the unreplicated `SoftState`, and the next leader starts with a fresh one.
     ///
-    /// All voters have the same rules. So if the last leadership of this node ended for the same
-    /// reason, the next leader would fail too, and the cluster would be without a controller for a
-    /// long time. In that case this node skips the work and stays active.
+    /// All voters run the same logic. So if this node's last leadership ended for the same reason,
+    /// the next leader would fail too, and the cluster would be without a controller for a long
+    /// time. In that case this node skips the task and stays active.
     pub(super) fn write_periodic(
         &mut self,
         now: Now,
@@ -481,8 +498,8 @@ impl Node {
         if let Some(count) = &mut self.skipped_periodic_tasks {
             *count += 1;
             let count = *count;
-            // The failure can repeat for as long as this node leads, so it is logged ever more
-            // rarely.
+            // The failure can repeat for as long as this node leads, so log only the 1st, 2nd, 4th,
+            // 8th failure and so on.
             if count.is_power_of_two() {
                 tracing::error!(
                     count,
@@ -506,7 +523,8 @@ impl Node {
         self.drive_raft(now, Input::Resign, effects);
     }
 
-    /// Runs the next step of a request that needs several steps.
+    /// Processes the next part of a large request that is split into steps, and replies if the
+    /// request has ended.
     fn continue_work(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let Some(step) = self.with_soft_state(now, works::step) else {
             return;
@@ -516,8 +534,8 @@ impl Node {
             self.propagation.on_records(step.ticket);
         }
         let origin = self.audit.unfinished_origins.remove(&step.ticket);
-        let appended = self.append(now, step.records, false, origin.as_ref(), effects);
-        let result = self.restore_on_error(appended, step.rollback);
+        let append_result = self.append(now, step.records, false, origin.as_ref(), effects);
+        let result = self.restore_on_error(append_result, step.rollback);
 
         // The audit log needs the origin again if another step follows.
         if let Some(origin) = origin
@@ -529,18 +547,18 @@ impl Node {
         self.reply_if_work_ended(now, step.ticket, step.answer, result, effects);
     }
 
-    /// Replies to a request with several steps after its last step, or after a step whose records
-    /// cannot be written.
+    /// Replies to a large request that is processed in steps, if it has ended. It ends with its
+    /// last step, which supplies `reply`, or with a step whose records could not be appended.
     pub(super) fn reply_if_work_ended(
         &mut self,
         now: Now,
         ticket: Ticket,
         reply: Option<Result<Reply, ApiError>>,
-        appended: Result<(), ApiError>,
+        append_result: Result<(), ApiError>,
         effects: &mut Vec<Effect>,
     ) {
-        let result = match (reply, appended) {
-            (Some(reply), appended) => appended.and(reply),
+        let result = match (reply, append_result) {
+            (Some(reply), append_result) => append_result.and(reply),
             (None, Ok(())) => return,
             (None, Err(error)) => {
                 // If the leadership was lost, `lose_leadership` has already failed the request.
@@ -562,8 +580,9 @@ fn error_text(error: ApiError) -> String {
     error.message.unwrap_or_else(|| error.code.to_string())
 }
 
-/// How long a request may be queued before its decision. The limit is exclusive, so 0 always fails.
-/// `None` if the request has no timeout or no items.
+/// The time in the queue after which a request times out. A request that has waited exactly this
+/// long times out too, so a limit of 0 always fails. `None` if the request has no timeout, or is an
+/// empty election or reassignment.
 fn queue_limit_ms(request: &Request, settings: &Settings) -> Option<u64> {
     let timeout_ms = match request {
         Request::CreateTopics(body) => body.timeout_ms,

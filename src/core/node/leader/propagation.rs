@@ -8,9 +8,9 @@
 //! 2. It waits [`apply_ms`] more. Another thread of the broker applies the records, and no request
 //!    shows when it is done.
 //!
-//! `kraftd.broker.propagation.wait.ms` limits both stages together, and so also the number of held
-//! responses. The write is committed, so its response never changes, and leaves at once if the
-//! leadership ends.
+//! `kraftd.broker.propagation.wait.ms` limits both stages together, which also bounds the number of
+//! held responses. The write is already committed, so its response never changes. If this node
+//! loses its leadership, it sends the response at once.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -22,25 +22,27 @@ use crate::node::interface::{Effect, PublishedState};
 use crate::raft::Raft;
 use crate::types::{Instant, NodeId, Offset, Ticket};
 
-/// The longest wait for the brokers to apply a commit that they have received. With this wait,
-/// brokers on a fully loaded machine have served no stale read.
+/// The longest wait for the brokers to apply a commit that they have received. In measurements with
+/// this wait, brokers served no stale read even on a fully loaded machine.
 const APPLY_MS_MAX: u64 = 20;
 
-/// A late broker is awaited again after it has received this many commits in a row within the
-/// limit. Fewer would let a broker that is often slow delay many writes.
+/// Responses wait for a late broker again after it has received this many commits in a row within
+/// the wait limit. With a lower number, a broker that is often slow would delay many writes.
 pub(in crate::node) const TIMELY_COMMITS_MIN: u32 = 3;
 
-/// The time for the brokers to apply records that they have received. It grows with the limit,
-/// because a busy broker is slow in both stages, and an operator raises the limit for such brokers.
+/// How long to wait for the brokers to apply records that they have received. The time grows with
+/// the configured wait limit, because an operator raises that limit for busy brokers, which are
+/// slow both to fetch and to apply.
 fn apply_ms(limit_ms: u64) -> u64 {
     (limit_ms / 3).min(APPLY_MS_MAX)
 }
 
-/// The responses to the writes of one commit.
+/// The responses to the admin writes of one commit, which are held until the brokers have that
+/// commit.
 struct HeldResponses {
     /// The high watermark after the commit.
     end: Offset,
-    /// When the responses leave at the latest.
+    /// When the responses are sent at the latest.
     deadline: Instant,
     /// The brokers that may still lack the commit. Only the last broker in the list is checked, and
     /// removed once it has the commit, so that a fetch costs the same in a cluster of any size.
@@ -65,7 +67,8 @@ struct LateBroker {
     timely_commits: u32,
 }
 
-/// The responses that wait for the brokers, and the brokers for which they do not wait.
+/// Holds the responses to forwarded admin writes until the brokers have the writes, and tracks the
+/// brokers that are too slow to wait for.
 pub(in crate::node) struct Propagation {
     /// The longest wait of a response for the brokers: `kraftd.broker.propagation.wait.ms`.
     limit_ms: u64,
@@ -89,7 +92,8 @@ impl Propagation {
         }
     }
 
-    /// Notes a request before its decision, if its response may have to wait.
+    /// Starts to track a request before it is decided, if it is a forwarded admin write whose
+    /// response may have to wait for the brokers.
     pub(super) fn on_request(&mut self, ticket: Ticket, context: &Context, request: &Request) {
         // A client that sends its write directly to the controller also reads from the controller,
         // so it need not wait for the brokers.
@@ -99,14 +103,16 @@ impl Propagation {
         }
     }
 
-    /// Notes that a step of this request appends records.
+    /// Notes that this request has appended records. Only then does its response wait for the
+    /// brokers.
     pub(super) fn on_records(&mut self, ticket: Ticket) {
         if let Some(has_written) = self.open_requests.get_mut(&ticket) {
             *has_written = true;
         }
     }
 
-    /// Sends or holds the response to a request whose records are all in `published`.
+    /// Holds the response to a successful forwarded write until the brokers have the write, and
+    /// sends any other response at once. All records of the request must be in `published`.
     pub(super) fn respond(
         &mut self,
         now: Instant,
@@ -130,17 +136,17 @@ impl Propagation {
         }
     }
 
-    /// Gives each late broker a new commit to receive in time, unless it still has one. Commits of
-    /// NoOpRecords count too, so a broker that was slow once is awaited again by the time of the
-    /// next admin request.
+    /// Sets this commit as the one that each late broker must receive in time, unless the broker
+    /// still owes an earlier commit. Commits of NoOpRecords count too. So a broker that was slow
+    /// only once soon stops being late, even without admin writes.
     pub(super) fn on_commit(&mut self, now: Instant, published: &PublishedState) {
-        let expected = (published.end, now.plus_ms(self.limit_ms));
+        let expected_commit = (published.end, now.plus_ms(self.limit_ms));
 
         // A fenced broker usually returns as a new process, so it no longer counts as late.
         self.late_brokers
             .retain(|id, _| published.image.is_active(id.0));
         for broker in self.late_brokers.values_mut() {
-            broker.expected.get_or_insert(expected);
+            broker.expected.get_or_insert(expected_commit);
         }
     }
 
@@ -166,8 +172,8 @@ impl Propagation {
         }
     }
 
-    /// Sends the responses whose wait is over. Returns how many responses have reached the wait
-    /// limit before the brokers had their commit.
+    /// Sends the responses whose wait is over. Returns the number of responses that reached the
+    /// wait limit while a broker still lacked their commit.
     pub(super) fn release_due(
         &mut self,
         now: Instant,
@@ -175,34 +181,40 @@ impl Propagation {
         raft: &Raft,
         effects: &mut Vec<Effect>,
     ) -> u64 {
-        let mut timeouts = 0;
+        let mut timeout_count = 0;
 
-        // A broker that lacks one commit also lacks the later ones, so only the oldest is checked.
-        while let Some(mut held) = self.receiving.pop_front() {
+        // A broker that lacks one commit also lacks the later ones, so the loop stops at the oldest
+        // commit that must keep waiting.
+        while let Some(mut held_commit) = self.receiving.pop_front() {
             let lacks_commit = |id: &NodeId| {
                 let is_awaited = image.is_active(id.0) && !self.late_brokers.contains_key(id);
-                is_awaited && raft.received_commit(*id) < held.end
+                is_awaited && raft.received_commit(*id) < held_commit.end
             };
-            while held.brokers.pop_if(|id| !lacks_commit(id)).is_some() {}
+            while held_commit.brokers.pop_if(|id| !lacks_commit(id)).is_some() {}
 
-            if !held.brokers.is_empty() {
-                if now < held.deadline {
-                    self.receiving.push_front(held);
+            if !held_commit.brokers.is_empty() {
+                if now < held_commit.deadline {
+                    self.receiving.push_front(held_commit);
                     break;
                 }
-                held.brokers.retain(lacks_commit);
-                self.mark_late(&held.brokers);
-                timeouts += held.responses.len() as u64;
+                held_commit.brokers.retain(lacks_commit);
+                self.mark_late(&held_commit.brokers);
+                timeout_count += held_commit.responses.len() as u64;
             }
 
-            held.deadline = held.deadline.min(now.plus_ms(apply_ms(self.limit_ms)));
-            self.applying.push_back(held);
+            held_commit.deadline = held_commit
+                .deadline
+                .min(now.plus_ms(apply_ms(self.limit_ms)));
+            self.applying.push_back(held_commit);
         }
 
-        while let Some(held) = self.applying.pop_front_if(|held| held.deadline <= now) {
-            held.release(effects);
+        while let Some(held_commit) = self
+            .applying
+            .pop_front_if(|held_commit| held_commit.deadline <= now)
+        {
+            held_commit.release(effects);
         }
-        timeouts
+        timeout_count
     }
 
     fn mark_late(&mut self, brokers: &[NodeId]) {
@@ -222,7 +234,7 @@ impl Propagation {
         stages.flat_map(|held| &held.responses)
     }
 
-    /// When the next response leaves at the latest.
+    /// When the oldest held response is sent at the latest.
     pub(in crate::node) fn deadline(&self) -> Instant {
         let oldest = self.applying.front().or_else(|| self.receiving.front());
         oldest.map_or(Instant::NEVER, |held| held.deadline)
@@ -230,8 +242,8 @@ impl Propagation {
 
     /// Sends all held responses unchanged and resets the state, because the leadership has ended.
     pub(super) fn release_all(&mut self, effects: &mut Vec<Effect>) {
-        let ended = std::mem::replace(self, Self::new(self.limit_ms));
-        for held in ended.applying.into_iter().chain(ended.receiving) {
+        let old_state = std::mem::replace(self, Self::new(self.limit_ms));
+        for held in old_state.applying.into_iter().chain(old_state.receiving) {
             held.release(effects);
         }
     }

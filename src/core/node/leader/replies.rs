@@ -1,5 +1,6 @@
-//! When the reply to a decided request leaves: after the commit of the records on which it depends
-//! (`deferred.rs`), and for a forwarded write, after the brokers have it (`propagation.rs`).
+//! Sends the reply to a decided request. The reply waits for the commit of the records on which it
+//! depends (`deferred.rs`). The reply to a forwarded write also waits until the brokers have the
+//! write (`propagation.rs`).
 
 use crate::controller::Reply;
 use crate::node::core::Node;
@@ -50,7 +51,8 @@ impl Node {
         }
     }
 
-    /// The replies that wait for the brokers. The simulation checks them at their commit.
+    /// The replies whose records are committed, but which still wait for the brokers. The
+    /// simulation uses this to check each reply at the time of its commit.
     pub fn held_replies(&self) -> impl Iterator<Item = (Ticket, &Result<Reply, ApiError>)> {
         let held = self.propagation.held_responses();
         held.map(|(ticket, result)| (*ticket, result))

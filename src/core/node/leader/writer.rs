@@ -1,5 +1,6 @@
-//! What a leader has decided, but not committed. Decisions that are made at the same time, or while
-//! the log is being written, share a batch, a copy of the image and a write.
+//! The leader's uncommitted records and the replies that wait for them. Requests that are decided
+//! together, or while the log is being written, share one batch, one copy of the image and one disk
+//! write.
 
 use super::batching::{EncodedRecords, OpenBatch};
 use super::deferred::DeferredReplies;
@@ -17,11 +18,12 @@ use crate::types::{ApiError, Epoch, Instant, Now, Offset, Ticket};
 /// A batch of this size no longer waits for further decisions to join it.
 const LARGE_BATCH_BYTES: usize = 64 << 10;
 
-/// How long decisions may wait for the previous write of the log. The wait is limited because the
-/// other voters can commit them even if this node's disk is slow.
+/// The longest time that an open batch waits for the previous write of the log, if no linger is
+/// configured. The wait is limited because the other voters can commit the batch even if this
+/// node's disk is slow.
 pub(in crate::node) const BATCH_WAIT_MS_MAX: u64 = 5;
 
-/// The result of a request that has not been sent yet.
+/// The ticket and the result of a request that is decided, but whose reply has not been sent yet.
 pub(super) type DecidedReply = (Ticket, Result<Reply, ApiError>);
 
 /// The uncommitted batches and the waiting replies of a leader. It exists only while this node
@@ -71,11 +73,13 @@ impl Writer {
         })
     }
 
-    /// Whether the open batch must wait for more records, because of the configured linger. During
-    /// a stream of writes, a small batch also waits for the commit of the previous batch: the
-    /// voters fetch no further records before that.
-    pub(super) fn is_lingering(&self, now: Instant, has_stream: bool) -> bool {
-        let awaits_commit = has_stream && self.forks.end().is_some() && !self.has_large_batch();
+    /// Whether the open batch must wait for more records, because of the configured linger. While
+    /// commits follow each other closely (`has_stream_of_writes`), a small batch also waits for the
+    /// commit of the previous batch, because the voters fetch no further records before that
+    /// commit.
+    pub(super) fn is_lingering(&self, now: Instant, has_stream_of_writes: bool) -> bool {
+        let awaits_commit =
+            has_stream_of_writes && self.forks.end().is_some() && !self.has_large_batch();
         (self.linger_ms > 0 || awaits_commit) && now < self.deadline()
     }
 
@@ -120,10 +124,12 @@ impl Writer {
         open_batch.push(value)
     }
 
-    /// Removes the records from `begin` on from the open batch and the working image.
+    /// Rolls back the records from the offset `begin` on, in the open batch and in the working
+    /// image.
     ///
-    /// The image is rebuilt from the last full batch. A copy before each decision would be slower,
-    /// because each decision would then copy the parts that it changes.
+    /// The image is rebuilt by replaying the remaining records on the image after the last closed
+    /// batch. Saving a copy of the image before each request would be slower, because each request
+    /// would then have to copy the shared parts that it changes.
     pub(super) fn undo(
         &mut self,
         begin: Offset,
@@ -145,11 +151,16 @@ impl Writer {
         Ok(())
     }
 
-    /// Closes the open batch for raft, and keeps a copy of `working`, the image after it.
-    pub(super) fn close_batch(&mut self, working: &NodeImage, now: Instant) -> Option<Proposal> {
+    /// Closes the open batch and returns it as a proposal for raft. Keeps a copy of
+    /// `working_image`, which includes the batch, to publish at the commit.
+    pub(super) fn close_batch(
+        &mut self,
+        working_image: &NodeImage,
+        now: Instant,
+    ) -> Option<Proposal> {
         let open_batch = self.open_batch.take()?;
         let batch = open_batch.builder.build();
-        let mut image = working.clone();
+        let mut image = working_image.clone();
         image.end_leader_batch(open_batch.opened_at.wall);
 
         let proposal = Proposal {
@@ -162,8 +173,8 @@ impl Writer {
         Some(proposal)
     }
 
-    /// Defers a reply until all uncommitted records are committed, because any decision, even an
-    /// error, depends on them. Returns the reply if there are no such records.
+    /// Defers a reply until all records that are uncommitted now are committed, because any result,
+    /// even an error, may depend on them. Returns the reply if nothing is uncommitted.
     pub(super) fn defer(&mut self, reply: DecidedReply) -> Option<DecidedReply> {
         let Some(end) = self.open_end().or_else(|| self.forks.end()) else {
             return Some(reply);
@@ -173,7 +184,8 @@ impl Writer {
         None
     }
 
-    /// Returns the newest fork whose records are all below `end`. See [`Forks::commit`].
+    /// Handles the commit of the records below `end`, and returns the saved image after the newest
+    /// committed batch. See [`Forks::commit`].
     pub(in crate::node) fn commit(
         &mut self,
         end: Offset,
@@ -188,7 +200,7 @@ impl Writer {
         self.deferred_replies.pop(end)
     }
 
-    /// The first offset that raft does not have, if there is an open batch.
+    /// The base offset of the open batch, if there is one. Raft has only the records below it.
     pub(super) fn open_start(&self) -> Option<Offset> {
         self.open_batch.as_ref().map(OpenBatch::first_offset)
     }
@@ -201,7 +213,8 @@ impl Writer {
     }
 }
 
-/// Why the records before a rejected decision cannot be replayed again, which is a bug.
+/// Why a rollback has failed: the earlier records of the open batch could not be replayed a second
+/// time. This is always a bug.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum UndoError {
     #[error(transparent)]
@@ -210,24 +223,24 @@ pub(super) enum UndoError {
     Replay(#[from] BadRecord),
 }
 
-/// Builds a batch with only the records of `open_batch` from `first` up to `begin`, exclusive, and
-/// replays them on `image`. `None` if there are no such records.
+/// Builds a batch with only the records of `open_batch` below `end_offset`, and replays them on
+/// `image`. `base_offset` is the first offset of `open_batch`. Returns `None` if no record remains.
 fn rebuild_until(
-    first: Offset,
-    begin: Offset,
+    base_offset: Offset,
+    end_offset: Offset,
     open_batch: OpenBatch,
     image: &mut NodeImage,
 ) -> Result<Option<OpenBatch>, UndoError> {
-    let since = open_batch.opened_at;
-    if begin <= first {
+    let opened_at = open_batch.opened_at;
+    if end_offset <= base_offset {
         return Ok(None);
     }
 
     let batch = open_batch.builder.build();
-    let mut builder = BatchBuilder::data(first, batch.epoch(), since.wall);
+    let mut builder = BatchBuilder::data(base_offset, batch.epoch(), opened_at.wall);
     for record in batch.records() {
         let record = record.map_err(DecodeError::Batch)?;
-        if record.offset >= begin {
+        if record.offset >= end_offset {
             break;
         }
         let value = record.value.unwrap_or_default();
@@ -235,8 +248,5 @@ fn rebuild_until(
         image.replay_record(&decoded.record, record.offset)?;
         builder.push(None, Some(&value));
     }
-    Ok(Some(OpenBatch {
-        opened_at: since,
-        builder,
-    }))
+    Ok(Some(OpenBatch { opened_at, builder }))
 }

@@ -1,5 +1,5 @@
-//! From the log to the published image: the check at the start, commits, and the replay of
-//! committed batches while this node does not lead.
+//! How the log becomes the published image: the startup check of the log, the handling of commits,
+//! and the replay of committed batches while this node does not lead.
 
 use bytes::Bytes;
 
@@ -13,29 +13,29 @@ use crate::node::metadata::ReplayStop;
 use crate::types::features::UnsupportedVersion;
 use crate::types::{Epoch, Now, Offset, OffsetAndEpoch};
 
-/// The size limit of one read of the log for the replay. All records of a read are replayed in one
-/// step.
+/// The size limit of one read of the log for the replay. It is small because the node handles no
+/// other event while it replays the records of a read.
 const REPLAY_BYTES_MAX: usize = 128 << 10;
 
 impl Node {
     /// Checks the initial image, and also the bootstrap records if the log is empty.
     ///
     /// # Errors
-    /// This controller does not support their `metadata.version`, and so must not start.
+    /// Fails if this controller does not support their `metadata.version`. It must then not start.
     pub fn check_first_image(&self) -> Result<(), UnsupportedVersion> {
         let policy = self.metadata.working().policy();
         policy.check_image(self.metadata.working().image())?;
 
         if self.raft.log_end() == Offset::ZERO {
-            for bootstrap in self.activation.bootstrap() {
-                policy.check_record(&bootstrap.record)?;
+            for bootstrap_record in self.activation.bootstrap() {
+                policy.check_record(&bootstrap_record.record)?;
             }
         }
         Ok(())
     }
 
-    /// Continues the check at the start with the batches that the disk has read. After the last
-    /// ones, handles the events that have waited.
+    /// Continues the startup check of the log with the batches that the disk has read. After the
+    /// last batches, handles the events that were deferred during the check.
     pub(in crate::node) fn continue_start_check(
         &mut self,
         now: Now,
@@ -59,13 +59,14 @@ impl Node {
         }
     }
 
-    /// The committed image, or the image of the start check if that is ahead. After a start, only
-    /// that check has replayed the records after the snapshot.
+    /// The committed image, or the image from the startup check of the log if that ends later.
+    /// Right after a start, only the check has replayed the records that follow the snapshot.
     pub(in crate::node) fn newest_image(&self) -> &Image {
         let committed = self.metadata.committed();
-        let checked = self.start_check.image();
-        let checked = checked.filter(|checked| checked.end() > committed.end());
-        checked.unwrap_or(committed).image()
+        let checked_image = self.start_check.image();
+        let checked_image =
+            checked_image.filter(|checked_image| checked_image.end() > committed.end());
+        checked_image.unwrap_or(committed).image()
     }
 
     /// The number of topics in the local log, while this node knows of conflicting metadata logs.
@@ -100,28 +101,30 @@ impl Node {
         };
         effects.push(Effect::Disk(Command::SaveCommit { commit }));
 
-        // A node without a writer has not replayed these records yet.
+        // Only a node with a writer replays records before their commit. Any other node replays
+        // them now.
         let Some(writer) = self.leader_stage.writer_mut() else {
             return self.replay_more(now, effects);
         };
 
-        // The leader has a fork for each of its metadata batches. Control batches have none,
-        // because they do not change the image.
-        let mut committed = self.metadata.committed().clone();
+        // The leader has saved a copy of the image for each of its metadata batches. Control
+        // batches have no copy, because they do not change the image.
+        let mut committed_image = self.metadata.committed().clone();
         if let Some(fork) = writer.commit(end, now.instant, &mut self.counters.commit_ms) {
-            committed = fork.image;
+            committed_image = fork.image;
             self.snapshots.add_committed(fork.bytes);
         }
-        committed.pass_control_batches(end);
+        committed_image.pass_control_batches(end);
 
-        self.publish(committed, effects);
+        self.publish(committed_image, effects);
         self.snapshot_if_due(now, effects);
         self.release_committed_replies(now, end, effects);
         self.register_self(now, effects);
     }
 
-    /// Replays committed batches: from memory as far as possible, then from the disk. It pauses
-    /// after a slice of records, so that this node keeps fetching and voting.
+    /// Replays committed batches: from memory as far as possible, then from the disk. After about
+    /// `changes_per_step` records from memory it pauses until the next wake-up, so that this node
+    /// keeps fetching and voting.
     pub(in crate::node) fn replay_more(&mut self, now: Now, effects: &mut Vec<Effect>) {
         self.is_replay_paused = false;
         if self.disk.is_reading_for_replay()
@@ -131,7 +134,8 @@ impl Node {
             return;
         }
 
-        // The check at the start has replayed the log already, so its image saves a second replay.
+        // The startup check has already replayed the log. If all those records are committed, take
+        // its image instead of replaying them again.
         let start_offset = self.metadata.working().end();
         let high_watermark = self.metadata.high_watermark();
         if let Some((image, bytes)) = self.start_check.take_committed(high_watermark)
@@ -140,13 +144,13 @@ impl Node {
             self.snapshots.add_committed(bytes);
         }
 
-        let slice_end = self
+        let pause_offset = self
             .replayed_end()
             .plus(self.settings.changes_per_step as i64);
         while !self.metadata.is_replayed()
             && let Some(batch) = self.disk.cached_batch(self.metadata.working().end())
         {
-            if self.replayed_end() >= slice_end {
+            if self.replayed_end() >= pause_offset {
                 self.is_replay_paused = true;
                 return;
             }
@@ -182,7 +186,8 @@ impl Node {
     }
 
     /// Publishes the working image once it has all committed records. Publishing earlier would slow
-    /// the replay, because later changes must copy the parts that a published image shares.
+    /// the replay: a published image shares its data with the working image, so later changes would
+    /// have to copy that data.
     fn publish_if_complete(&mut self, now: Now, effects: &mut Vec<Effect>) {
         if self.metadata.is_replayed() {
             self.publish(self.metadata.working().clone(), effects);

@@ -1,5 +1,6 @@
-//! What a node adds to the replay of an image: it rejects an unsupported metadata.version, tracks
-//! the epoch of the finalized features, and notices elections of partition leaders.
+//! Wraps the image's replayer with what a node also needs: it rejects an unsupported
+//! metadata.version, tracks the finalized features epoch, and collects elections of partition
+//! leaders.
 
 use crate::image::replayer::{Admission, BadRecord, OnFault, Replayer, SkippedRecords, Visitor};
 use crate::image::{Features, Image};
@@ -42,24 +43,25 @@ impl ReplayPolicy {
     }
 }
 
-/// An image of the node: the working one, the committed one, or a fork.
+/// A metadata image with its position in the log, into which the node replays records. The node has
+/// a working one, a committed one, and one for each uncommitted batch.
 #[derive(Clone)]
 pub(in crate::node) struct NodeImage {
     replayer: Replayer,
     /// The timestamp of the last batch with metadata records.
     last_data_timestamp: Timestamp,
-    /// The end offset of the decision that last changed the finalized features.
+    /// The end offset of the records of the operation that last changed the finalized features.
     features_end: Offset,
     policy: ReplayPolicy,
 }
 
 impl NodeImage {
-    /// Begins with a snapshot that ends at `end`, or with the empty image.
+    /// Creates an image from a snapshot that ends at `end`, or from the empty image.
     pub(in crate::node) fn new(
         image: Image,
         end: Offset,
         timestamp: Timestamp,
-        incomplete: Option<SkippedRecords>,
+        skipped_records: Option<SkippedRecords>,
         policy: ReplayPolicy,
     ) -> Self {
         let on_fault = match policy {
@@ -67,7 +69,8 @@ impl NodeImage {
             ReplayPolicy::Skip => OnFault::Skip,
         };
         Self {
-            replayer: Replayer::new(image, end, on_fault).with_initial_state(timestamp, incomplete),
+            replayer: Replayer::new(image, end, on_fault)
+                .with_initial_state(timestamp, skipped_records),
             last_data_timestamp: timestamp,
             features_end: end,
             policy,
@@ -94,9 +97,9 @@ impl NodeImage {
         self.last_data_timestamp
     }
 
-    /// The end offset of the decision that last changed the features, exclusive. Its batch may
-    /// contain other decisions after it. After a snapshot was loaded, this is the end of the
-    /// snapshot.
+    /// The end offset, exclusive, of the records of the operation that last changed the finalized
+    /// features. It can lie inside a batch, because operations share batches. After a snapshot was
+    /// loaded, this is the end of the snapshot.
     pub(in crate::node) const fn features_end(&self) -> Offset {
         self.features_end
     }
@@ -109,7 +112,7 @@ impl NodeImage {
         self.replayer.incomplete()
     }
 
-    /// Replays a record of this leader.
+    /// Replays a record that this node has created as the leader.
     pub(in crate::node) fn replay_record(
         &mut self,
         record: &Record,
@@ -119,8 +122,8 @@ impl NodeImage {
         self.replayer.visit(Ok(record), offset, &mut visitor)
     }
 
-    /// Marks the records from `begin` on as one complete decision. If it has changed the features,
-    /// `features_end` moves to its end.
+    /// Marks the end of the controller operation whose records start at `begin`. If the operation
+    /// has changed the features, `features_end` moves to the end of its last record.
     pub(in crate::node) fn end_decision(&mut self, begin: Offset) {
         if self.features_end > begin {
             self.features_end = self.end();
@@ -133,14 +136,14 @@ impl NodeImage {
         self.last_data_timestamp = timestamp;
     }
 
-    /// Advances the image to `end`, over control batches. This leader has written no further
-    /// metadata records below `end`.
+    /// Advances the end offset of the image to `end` without changing the metadata. The caller
+    /// guarantees that only control batches lie in between.
     pub(in crate::node) const fn pass_control_batches(&mut self, end: Offset) {
         self.replayer.advance(end, self.timestamp());
     }
 
-    /// Takes `features_end` from an image with the same features that this one replaces, so that
-    /// the features keep their epoch.
+    /// Sets `features_end` to the value of the image that this image replaces. Call it only if both
+    /// have the same features, whose epoch must then stay the same.
     pub(in crate::node) const fn keep_features_end(&mut self, features_end: Offset) {
         self.features_end = features_end;
     }
@@ -155,13 +158,14 @@ impl NodeImage {
             self.last_data_timestamp = batch.max_timestamp();
         }
 
-        let mut elected = Vec::new();
-        let mut visitor = NodeVisitor::new(self.policy, &mut self.features_end, Some(&mut elected));
-        let replayed = self.replayer.replay_batch(batch, &mut visitor);
-        replayed.map_err(|bad_record| (bad_record.offset, bad_record.to_string()))?;
+        let mut elections = Vec::new();
+        let mut visitor =
+            NodeVisitor::new(self.policy, &mut self.features_end, Some(&mut elections));
+        let replay_result = self.replayer.replay_batch(batch, &mut visitor);
+        replay_result.map_err(|bad_record| (bad_record.offset, bad_record.to_string()))?;
 
         self.end_decision(batch.base_offset());
-        Ok(elected)
+        Ok(elections)
     }
 
     #[cfg(test)]
@@ -197,8 +201,8 @@ impl<'a> NodeVisitor<'a> {
 
 impl Visitor for NodeVisitor<'_> {
     fn before(&mut self, image: &Image, record: &Record, offset: Offset) -> Admission {
-        if let Some(elected) = &mut self.elected {
-            elected.extend(ReplayedElection::from_record(record, offset, image));
+        if let Some(elections) = &mut self.elected {
+            elections.extend(ReplayedElection::from_record(record, offset, image));
         }
 
         // The end of a transaction can change the features too, because it makes its records
@@ -215,8 +219,8 @@ impl Visitor for NodeVisitor<'_> {
     }
 
     fn after(&mut self, image: &Image, _: &Record, offset: Offset) {
-        if let Some(before) = &self.features_before
-            && before != image.without_open_transaction().features()
+        if let Some(old_features) = &self.features_before
+            && old_features != image.without_open_transaction().features()
         {
             *self.features_end = offset.next();
         }

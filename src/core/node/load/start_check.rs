@@ -1,12 +1,17 @@
-//! The check of the log before the node votes, leads or writes.
+//! Checks at startup that this release can replay the whole local log, before the node votes, leads
+//! or writes.
 //!
-//! A newer release may have written records, or finalized a metadata.version, that this one cannot
-//! apply. If the node noticed that only after a commit, each restart would begin with a new epoch
-//! and new records. So the first step replays the whole log on a copy of the image, committed or
-//! not, while all other events wait. Every leader replays its records before it appends them, so a
-//! log that this release supports always passes.
+//! A newer release may have written records, or finalized a metadata.version, that this release
+//! cannot apply. Without the check, the node would notice that only after a commit, and halt. It
+//! would then be caught in a loop of restarts, and each restart could start a new epoch and append
+//! more records before the node halts again.
 //!
-//! The node uses this image once all records in it are committed, so no record is replayed twice.
+//! So the node first replays the whole log, committed or not, on a copy of the image, while all
+//! other events wait. Uncommitted records cause no false alarm, because every leader replays its
+//! records before it appends them.
+//!
+//! Once all checked records are committed, the node adopts the copy, so that it need not replay
+//! them again.
 
 use bytes::Bytes;
 
@@ -20,7 +25,7 @@ use crate::types::Offset;
 /// The size limit of one read of the log.
 const READ_BYTES_MAX: usize = 4 << 20;
 
-/// The image after the records that were checked.
+/// The image into which the startup check replays the log.
 #[derive(Clone)]
 pub(in crate::node) struct CheckedImage {
     image: NodeImage,
@@ -28,7 +33,7 @@ pub(in crate::node) struct CheckedImage {
     bytes: usize,
 }
 
-/// The stage of the check of the log at the start.
+/// The stage of the startup check that the whole log can be replayed.
 pub(in crate::node) enum StartCheck {
     /// The log is being read and replayed.
     Running {
@@ -38,7 +43,8 @@ pub(in crate::node) enum StartCheck {
     },
     /// The check has passed, and its image waits for the commit of its records.
     Passed(CheckedImage),
-    /// The checked image is in use or outdated, or the log had nothing to check.
+    /// The check is over and holds no image: the node has adopted the image, the image was
+    /// discarded as outdated, or the log had nothing to check.
     Over,
 }
 
@@ -68,8 +74,8 @@ impl StartCheck {
         }
     }
 
-    /// Returns the event, unless it has to wait for the check. The first event that waits starts
-    /// the check.
+    /// Returns the event if it can be handled now, or else keeps it until the check ends. Disk
+    /// completions are never deferred. The first deferred event starts the first read of the log.
     pub(in crate::node) fn admit(
         &mut self,
         event: Event,
@@ -104,13 +110,13 @@ impl StartCheck {
             return Ok(Vec::new());
         };
 
-        let from = checked.image.end();
+        let previous_end = checked.image.end();
         checked.replay(batches)?;
 
-        // A read without progress also ends the check. The missing batches are reported by the
-        // replay, once they are committed.
+        // Read on until the log end. A read that yields no new batch also ends the check: the
+        // normal replay reports the missing batches once they are committed.
         let end = checked.image.end();
-        if end > from && end < log_end {
+        if end > previous_end && end < log_end {
             checked.read_more(log_end, disk, effects);
             return Ok(Vec::new());
         }
@@ -127,21 +133,18 @@ impl StartCheck {
         }
     }
 
-    /// Takes the checked image and the size of its batches, if all its records are below
-    /// `committed`.
+    /// Takes the checked image and the total size of its batches, if all its records are below
+    /// `high_watermark`.
     pub(in crate::node) fn take_committed(
         &mut self,
-        committed: Offset,
+        high_watermark: Offset,
     ) -> Option<(NodeImage, usize)> {
-        let CheckedImage {
-            image: state,
-            bytes,
-        } = match self {
-            Self::Passed(checked) if checked.image.end() <= committed => checked.clone(),
+        let CheckedImage { image, bytes } = match self {
+            Self::Passed(checked) if checked.image.end() <= high_watermark => checked.clone(),
             _ => return None,
         };
         *self = Self::Over;
-        Some((state, bytes))
+        Some((image, bytes))
     }
 }
 
@@ -157,8 +160,8 @@ impl CheckedImage {
 
     fn replay(&mut self, mut batches: Bytes) -> Result<(), (Offset, String)> {
         loop {
-            let next = Batch::take_from(&mut batches);
-            match next.map_err(|error| (self.image.end(), error.to_string()))? {
+            let next_batch = Batch::take_from(&mut batches);
+            match next_batch.map_err(|error| (self.image.end(), error.to_string()))? {
                 Some(batch) if batch.last_offset() < self.image.end() => {}
                 Some(batch) => {
                     self.image.replay_batch(&batch)?;

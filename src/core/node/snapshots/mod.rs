@@ -5,9 +5,9 @@
 //! continue during a write. There is at most one write of a snapshot and one move of the log start
 //! at a time.
 //!
-//! A leader's snapshot is on disk before the shell replays it in the background. Then the node
-//! replaces the image, and raft the log, in one step. After a crash before this step, the next
-//! start completes it.
+//! A snapshot from the leader is first stored on disk, and the shell then replays it in the
+//! background. After that, the node replaces its image and raft replaces its log, while handling a
+//! single event. If the process crashes before that, the next start completes the replacement.
 
 pub(super) mod retention;
 pub(super) mod snapshot_state;
@@ -46,15 +46,15 @@ impl Content for ImageContent {
 impl Node {
     /// Handles the operator's request for a snapshot, and logs why if it cannot be written at once.
     pub(super) fn handle_snapshot_request(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let newest = self.snapshots.newest_end;
+        let newest_end = self.snapshots.newest_end;
         let committed = self.metadata.committed();
         if self.is_stopping {
             return tracing::info!("No snapshot is written during the shutdown");
         }
-        if committed.end() <= newest {
+        if committed.end() <= newest_end {
             return tracing::info!(
                 "No snapshot is needed: no records were committed after the newest one, which \
-                 ends at {newest}"
+                 ends at {newest_end}"
             );
         }
 
@@ -78,12 +78,13 @@ impl Node {
         if self.is_stopping || self.is_halted || image.open_transaction().is_some() {
             return;
         }
-        // An epoch bump changes every partition, so a snapshot during it would keep a whole second
-        // image in memory.
+        // After a loss of metadata, the activation changes the epochs of every partition. A
+        // snapshot that is written meanwhile would keep a whole second image in memory.
         if matches!(self.leader_stage, LeaderStage::Activating { .. }) {
             return;
         }
-        // Skipped records must stay on disk, for a restart and for a newer release.
+        // An observer that has skipped records writes no snapshot. The snapshot would lack those
+        // records, and a restart or a newer release must still find them in the log.
         if committed.incomplete().is_some() {
             return;
         }
@@ -120,7 +121,8 @@ impl Node {
         records.iter().map(disk::control::to_wire).collect()
     }
 
-    /// Records a snapshot that the disk has written, tells raft of it, and applies the retention.
+    /// Handles a snapshot that the disk has written: records it, tells raft, and deletes old
+    /// snapshots and log segments as the retention requires.
     pub(super) fn handle_written_snapshot(
         &mut self,
         now: Now,
@@ -133,7 +135,8 @@ impl Node {
         self.snapshots.is_writing = false;
         self.snapshots.last_written = Some((now.instant, bytes));
 
-        // If a leader's snapshot has replaced the log meanwhile, the next start deletes the file.
+        // A snapshot below the log start is obsolete: a snapshot from the leader has replaced the
+        // log during the write. It is ignored here, and the next start deletes its file.
         if id.offset >= self.raft.log_start() {
             self.snapshots.newest_end = self.snapshots.newest_end.max(id.offset);
             self.snapshots.stored.add(stored);
@@ -150,7 +153,8 @@ impl Node {
         self.snapshot_if_due(now, effects);
     }
 
-    /// Applies the retention if its regular check is due, and then retries a failed snapshot.
+    /// Runs the periodic retention check if it is due: deletes old snapshots and log segments, and
+    /// retries a snapshot whose write has failed.
     pub(super) fn check_retention(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let next_check_at = now.instant.plus_ms(CHECK_INTERVAL_MS);
         if now.instant
@@ -178,7 +182,9 @@ impl Node {
         let rules = self.snapshots.rules.retention;
         while let Some((deletion, why)) = self.snapshots.stored.next_deletion(rules, now.wall) {
             match deletion {
-                Deletion::Before(to) => return self.move_log_start(now, to, &why, effects),
+                Deletion::Before(new_start) => {
+                    return self.move_log_start(now, new_start, &why, effects);
+                }
                 Deletion::Only(id) => {
                     tracing::info!(
                         "Deleting the snapshot {id}, but not the log before it: {why}, and the \
@@ -191,22 +197,22 @@ impl Node {
         }
     }
 
-    /// Deletes the log and the snapshots before the snapshot `to`.
+    /// Deletes the log and the snapshots before the snapshot `new_start`.
     fn move_log_start(
         &mut self,
         now: Now,
-        to: OffsetAndEpoch,
+        new_start: OffsetAndEpoch,
         why: &str,
         effects: &mut Vec<Effect>,
     ) {
-        self.snapshots.pending_log_start = Some(to);
-        self.drive_raft(now, Input::Clean(to), effects);
-        if self.raft.log_start() != to.offset {
+        self.snapshots.pending_log_start = Some(new_start);
+        self.drive_raft(now, Input::Clean(new_start), effects);
+        if self.raft.log_start() != new_start.offset {
             self.snapshots.pending_log_start = None;
-            tracing::error!("Raft does not know snapshot {to} (bug)");
+            tracing::error!("Raft does not know snapshot {new_start} (bug)");
             return;
         }
-        tracing::info!("Deleting the log and snapshots before {to}: {why}");
+        tracing::info!("Deleting the log and snapshots before {new_start}: {why}");
     }
 
     /// Records that the disk has deleted the log before the new log start, and continues with the
@@ -217,8 +223,10 @@ impl Node {
         removed_bytes: u64,
         effects: &mut Vec<Effect>,
     ) {
-        if let Some(to) = self.snapshots.pending_log_start.take() {
-            self.snapshots.stored.remove_before(to, removed_bytes);
+        if let Some(new_start) = self.snapshots.pending_log_start.take() {
+            self.snapshots
+                .stored
+                .remove_before(new_start, removed_bytes);
         }
         self.delete_old_snapshots(now, effects);
     }
@@ -261,16 +269,17 @@ impl Node {
     pub(super) fn handle_loaded_snapshot(
         &mut self,
         now: Now,
-        loaded: Result<Box<ReplayedSnapshot>, FailedSnapshotLoad>,
+        load_result: Result<Box<ReplayedSnapshot>, FailedSnapshotLoad>,
         effects: &mut Vec<Effect>,
     ) {
         self.snapshots.is_loading = false;
 
-        // A new leader can offer its snapshot while that of the old leader still loads. The one
-        // that the node adopts first can delete the file of the other, whose load then fails.
-        let id = match &loaded {
+        // A new leader can offer its snapshot while the old leader's snapshot is still loading.
+        // Adopting one of the two can delete the other's file, so that its load fails. So check
+        // whether the snapshot is still needed before treating a failure as fatal.
+        let id = match &load_result {
             Ok(loaded) => loaded.stored.id,
-            Err(failed) => failed.id,
+            Err(failure) => failure.id,
         };
         let is_needed =
             id.offset > self.metadata.committed().end() && self.raft.accepts_snapshot(id);
@@ -284,9 +293,9 @@ impl Node {
             image,
             control,
             incomplete,
-        } = match loaded {
+        } = match load_result {
             Ok(loaded) => *loaded,
-            Err(failed) => return self.halt(failed.reason, None, effects),
+            Err(failure) => return self.halt(failure.reason, None, effects),
         };
         let policy = self.metadata.working().policy();
         if let Err(why) = policy.check_image(&image) {

@@ -4,19 +4,22 @@
 //! its newest record exceeds the age limit; the log then starts at the end of the next snapshot.
 //! The newest snapshot is never deleted. The bootstrap snapshot counts, too.
 //!
-//! In a large cluster, two snapshots exceed the default size limit. Each new snapshot would then
-//! delete the log before it, just when it is needed: incidents cause snapshots. So with the default
-//! limits and enough free space, kraftd keeps the snapshot from which the last hour can be
-//! replayed, and deletes those after it instead.
+//! In a large cluster, two snapshots already exceed the default size limit. Each new snapshot would
+//! then delete the log before it. An incident writes many records and so triggers a snapshot, which
+//! would delete the log just when the operator needs it. So with the default limits and enough free
+//! space, kraftd keeps the snapshot from which the last hour can be replayed, and deletes later
+//! snapshots instead.
 
 use crate::disk::StoredSnapshot;
 use crate::types::{OffsetAndEpoch, Timestamp};
 
-/// How long the log stays replayable with the default retention.
+/// With the default retention, kraftd keeps enough log and an old enough snapshot to replay this
+/// much of the recent past.
 pub const REPLAYABLE_MS: u64 = 3_600_000;
 
-/// The log stays replayable only while the disk has this much free space, the size of a log
-/// segment, plus that of two snapshots. Otherwise Kafka's rule applies.
+/// The free disk space, on top of the size of two snapshots, that kraftd needs to keep more log
+/// than Kafka would. It is the size of a log segment. With less free space, Kafka's retention
+/// applies.
 const FREE_BYTES_MIN: u64 = 1 << 30;
 
 /// The configured limits of the snapshots and the log on disk.
@@ -27,8 +30,8 @@ pub struct RetentionRules {
     pub bytes_max: Option<u64>,
     /// `metadata.max.retention.ms`. `None` means no limit.
     pub ms_max: Option<u64>,
-    /// How long the log stays replayable despite these limits. `None` if the operator has
-    /// configured one of the limits.
+    /// How much of the recent past must stay replayable, even if that exceeds the size or age
+    /// limit. `None` if the operator has configured one of those limits.
     pub replayable_ms: Option<u64>,
 }
 
@@ -48,8 +51,8 @@ pub struct StoredFiles {
     pub snapshots: Vec<StoredSnapshot>,
     /// The size of the log, including appends that are not durable yet.
     pub log_bytes: u64,
-    /// The free space of the disk before the last snapshot, or else at the start; `None` if it is
-    /// unknown.
+    /// The free space of the disk, measured before the last snapshot was written, or else at
+    /// startup. `None` if it is unknown.
     pub free_bytes: Option<u64>,
 }
 
@@ -78,40 +81,43 @@ impl StoredFiles {
         self.log_bytes = self.log_bytes.saturating_sub(log_bytes);
     }
 
-    /// What to delete next, with the reason for the log message.
+    /// What the retention must delete next, if anything, with the reason as text for the log
+    /// message.
     pub(super) fn next_deletion(
         &self,
         rules: RetentionRules,
         now: Timestamp,
     ) -> Option<(Deletion, String)> {
-        let (next, why) = self.next_start(rules, now)?;
+        let (next_snapshot_id, why) = self.next_start(rules, now)?;
 
         let needed_bytes = FREE_BYTES_MIN.saturating_add(self.newest_bytes().saturating_mul(2));
         let has_space = self
             .free_bytes
             .is_some_and(|free_bytes| free_bytes > needed_bytes);
-        // A timestamp far in the future comes from a wrong clock, and must not keep the log until
-        // then.
-        let is_within = |period_ms| {
+        // The second snapshot would become the log start. If it lies within the period, the log
+        // before it is still needed. The distance is absolute, so that a timestamp far in the
+        // future, from a wrong clock, does not keep the log until then.
+        let is_next_snapshot_within = |period_ms| {
             let time = self.snapshots[1].last_timestamp;
             time.is_some_and(|time| time.0.abs_diff(now.0) < period_ms)
         };
 
         match rules.replayable_ms {
-            Some(period_ms) if has_space && is_within(period_ms) => {
+            Some(period_ms) if has_space && is_next_snapshot_within(period_ms) => {
                 Some((Deletion::Only(self.needless_snapshot(period_ms)?), why))
             }
-            _ => Some((Deletion::Before(next), why)),
+            _ => Some((Deletion::Before(next_snapshot_id), why)),
         }
     }
 
-    /// A snapshot between the oldest and the newest one that is not needed to replay the last
-    /// `period_ms`.
+    /// Picks a snapshot that can be deleted without deleting any log. It is neither the oldest nor
+    /// the newest snapshot.
     ///
-    /// The first snapshot that is at least a period newer than the oldest one stays, to replace it
-    /// later. Without that, the log of a cluster with frequent snapshots would grow for ever.
+    /// The first snapshot that is at least `period_ms` newer than the oldest snapshot is kept too,
+    /// because it will become the next log start. Otherwise the log of a cluster with frequent
+    /// snapshots would grow for ever.
     fn needless_snapshot(&self, period_ms: u64) -> Option<OffsetAndEpoch> {
-        let [oldest, between @ .., _newest] = &self.snapshots[..] else {
+        let [oldest, middle_snapshots @ .., _newest] = &self.snapshots[..] else {
             return None;
         };
         let oldest_time = oldest.last_timestamp.unwrap_or_default();
@@ -119,10 +125,12 @@ impl StoredFiles {
             let time = snapshot.last_timestamp;
             time.is_some_and(|time| time.0.abs_diff(oldest_time.0) >= period_ms)
         };
-        let successor = between.iter().find(is_of_next_period);
+        let successor = middle_snapshots.iter().find(is_of_next_period);
 
-        let needless = between.iter().find(|snapshot| Some(*snapshot) != successor);
-        needless.map(|snapshot| snapshot.id)
+        let deletable_snapshot = middle_snapshots
+            .iter()
+            .find(|snapshot| Some(*snapshot) != successor);
+        deletable_snapshot.map(|snapshot| snapshot.id)
     }
 
     /// If Kafka's rule deletes the oldest snapshot, returns the snapshot after it and the reason.
@@ -135,21 +143,22 @@ impl StoredFiles {
             return None;
         };
 
-        let log = self.log_bytes;
-        let snapshots: u64 = self.snapshots.iter().map(|stored| stored.bytes).sum();
-        let total = log.saturating_add(snapshots);
-        if let Some(allowed) = rules.bytes_max.filter(|allowed| total > *allowed) {
+        let log_bytes = self.log_bytes;
+        let snapshot_bytes: u64 = self.snapshots.iter().map(|stored| stored.bytes).sum();
+        let total_bytes = log_bytes.saturating_add(snapshot_bytes);
+        if let Some(bytes_max) = rules.bytes_max.filter(|bytes_max| total_bytes > *bytes_max) {
             let why = format!(
-                "the log ({log} bytes) and the snapshots ({snapshots} bytes) exceed {allowed} bytes"
+                "the log ({log_bytes} bytes) and the snapshots ({snapshot_bytes} bytes) exceed \
+         {bytes_max} bytes"
             );
             return Some((next.id, why));
         }
 
         let last_timestamp = oldest.last_timestamp?;
         let age_ms = u64::try_from(now.0.saturating_sub(last_timestamp.0)).unwrap_or(0);
-        let allowed = rules.ms_max.filter(|allowed| age_ms > *allowed)?;
+        let limit_ms = rules.ms_max.filter(|limit_ms| age_ms > *limit_ms)?;
         let why =
-            format!("its newest record is {age_ms} ms old, more than the allowed {allowed} ms");
+            format!("its newest record is {age_ms} ms old, more than the allowed {limit_ms} ms");
         Some((next.id, why))
     }
 }

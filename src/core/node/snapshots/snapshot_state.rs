@@ -5,12 +5,13 @@ use crate::disk::StoredSnapshot;
 use crate::node::status::Status;
 use crate::types::{Instant, Now, Offset, OffsetAndEpoch};
 
-/// The interval between two checks of the retention, as in Kafka. It is also the backoff before a
-/// failed snapshot is written again, unless the operator requests one: each attempt reads the whole
-/// image, and may fill the disk for a moment.
+/// The interval between two checks of the retention, as in Kafka. It is also the backoff after a
+/// failed snapshot, unless the operator requests a snapshot. The backoff is long because each
+/// attempt reads the whole image, and may briefly fill the disk.
 pub(super) const CHECK_INTERVAL_MS: u64 = 60_000;
 
-/// A commit of this size belongs to a burst, such as the restart of a broker with many partitions.
+/// A commit of at least this size counts as part of a burst of writes, such as the restart of a
+/// broker with many partitions causes.
 const BURST_BYTES: u64 = 32 << 10;
 /// A burst has ended after this long without a commit of [`BURST_BYTES`].
 const BURST_END_MS: u64 = 700;
@@ -32,14 +33,17 @@ pub(in crate::node) struct Snapshots {
     pub(super) rules: SnapshotRules,
     /// The bytes that were committed since the newest snapshot.
     bytes_since_snapshot: u64,
-    /// The value of `bytes` at the last check for a due snapshot, which follows each commit.
+    /// The value of `bytes_since_snapshot` when it was last checked whether a snapshot is due. That
+    /// check follows each commit, so the difference is the size of the latest commit.
     checked_bytes: u64,
-    /// When the current burst counts as ended.
+    /// When the current burst of large commits counts as ended, unless another large commit
+    /// follows.
     burst_ends_at: Instant,
     /// The end offset of the newest snapshot, exclusive, or 0 if there is none.
     pub(super) newest_end: Offset,
-    /// When the newest snapshot was begun or adopted, or else the time of the first check for a due
-    /// snapshot. `None` before that check.
+    /// The time from which the snapshot interval counts: when the newest snapshot was begun or
+    /// adopted, or else when it was first checked whether a snapshot is due. `None` before that
+    /// check.
     last_snapshot_at: Option<Instant>,
     /// Whether the operator has requested a snapshot that has not begun yet.
     pub(super) is_requested: bool,
@@ -47,14 +51,14 @@ pub(in crate::node) struct Snapshots {
     /// When to try again, if the last snapshot could not be written.
     pub(super) retry_at: Option<Instant>,
     pub(in crate::node) stored: StoredFiles,
-    /// The snapshot to whose end the disk is moving the log start, if it is moving it.
+    /// The snapshot that becomes the new log start, while the disk is deleting the log before it.
     pub(super) pending_log_start: Option<OffsetAndEpoch>,
     /// When to check the retention next. `None` before the first check.
     pub(super) retention_check_at: Option<Instant>,
     /// When a replica last fetched a part of a snapshot.
     fetched_at: Option<Instant>,
-    /// Whether the disk had no space for the last part of the leader's snapshot. The warning is
-    /// then not repeated.
+    /// Whether the last download of a leader's snapshot failed because the disk was full. While
+    /// this is set, the warning about it is not repeated.
     pub(in crate::node) is_disk_full: bool,
     /// Whether the shell is replaying the leader's snapshot.
     pub(super) is_loading: bool,
@@ -65,7 +69,7 @@ pub(in crate::node) struct Snapshots {
 impl Snapshots {
     pub(in crate::node) const fn new(
         rules: SnapshotRules,
-        newest: Offset,
+        newest_end: Offset,
         stored: StoredFiles,
     ) -> Self {
         Self {
@@ -73,7 +77,7 @@ impl Snapshots {
             bytes_since_snapshot: 0,
             checked_bytes: 0,
             burst_ends_at: Instant(0),
-            newest_end: newest,
+            newest_end,
             last_snapshot_at: None,
             is_requested: false,
             is_writing: false,
@@ -183,12 +187,18 @@ impl Snapshots {
         );
     }
 
-    /// Tracks bursts of commits, and returns whether a snapshot should wait for the end of one. A
-    /// snapshot keeps its image in memory, and a burst soon makes that a whole second copy. The
-    /// wait ends when twice the configured bytes are committed.
+    /// Tracks bursts of large commits, and returns whether a due snapshot should wait for the
+    /// current burst to end. A snapshot holds on to its image while it is written, and a burst soon
+    /// changes so much that this image is a whole second copy in memory. The snapshot stops waiting
+    /// once twice the configured `bytes_between` are committed.
     fn waits_for_burst_end(&mut self, now: Instant) -> bool {
-        let checked_before = std::mem::replace(&mut self.checked_bytes, self.bytes_since_snapshot);
-        if self.bytes_since_snapshot.saturating_sub(checked_before) >= BURST_BYTES {
+        let previously_checked_bytes =
+            std::mem::replace(&mut self.checked_bytes, self.bytes_since_snapshot);
+        if self
+            .bytes_since_snapshot
+            .saturating_sub(previously_checked_bytes)
+            >= BURST_BYTES
+        {
             self.burst_ends_at = now.plus_ms(BURST_END_MS);
         }
         now < self.burst_ends_at
@@ -197,7 +207,7 @@ impl Snapshots {
 
     /// If a snapshot of the records below `end` is due, returns the reason for the log message.
     pub(super) fn check_due(&mut self, now: Instant, end: Offset) -> Option<String> {
-        let since = *self.last_snapshot_at.get_or_insert(now);
+        let interval_start = *self.last_snapshot_at.get_or_insert(now);
         let waits_for_burst_end = self.waits_for_burst_end(now);
         if self.is_writing || end <= self.newest_end {
             return None;
@@ -217,12 +227,12 @@ impl Snapshots {
             ));
         }
 
-        let age = now.since(since);
-        let is_old = self
+        let age_ms = now.since(interval_start);
+        let is_interval_over = self
             .rules
             .interval_ms
-            .is_some_and(|interval_ms| age >= interval_ms);
-        is_old.then(|| format!("the last snapshot is {age} ms old"))
+            .is_some_and(|interval_ms| age_ms >= interval_ms);
+        is_interval_over.then(|| format!("the last snapshot is {age_ms} ms old"))
     }
 }
 

@@ -19,17 +19,18 @@ pub struct Counters {
     pub fetched_records: Series,
     /// How long each request to the controller waited for the core thread.
     pub queue_ms: Series,
-    /// How long each step of the core thread took, in microseconds.
+    /// How long the core thread was busy each time that it handled events, in microseconds.
     pub busy_us: Series,
     /// Requests, including heartbeats, that were rejected because they were queued for too long or
     /// the controller was overloaded.
     pub timed_out_requests: u64,
     pub timed_out_heartbeats: u64,
-    /// Brokers that this node has fenced at once, because they had crashed.
+    /// Brokers that this node has fenced before their session expired, because they had crashed.
     pub crashed_brokers: u64,
-    /// Responses to admin writes that have reached the limit of their wait for the brokers.
+    /// Responses to admin writes that were sent after the wait limit, although a broker still
+    /// lacked the write.
     pub propagation_timeouts: u64,
-    /// Partition leaders that this node has elected after a comparison.
+    /// Partition leaders that this node has elected after comparing the log ends of the replicas.
     pub comparisons: ComparisonCounts,
     /// Partition leaders that any controller elected from outside of ISR and ELR.
     pub unclean_elections: u64,
@@ -37,10 +38,11 @@ pub struct Counters {
     pub elr_elections: u64,
     pub unclean_election_rates: Rates,
     pub elr_election_rates: Rates,
-    /// Committed elections of another replica than Kafka would have elected.
+    /// Committed partition leader elections in which kraftd chose a different replica than Kafka
+    /// would have elected.
     pub rescues: u64,
     pub snapshots_loaded: u64,
-    /// Decisions with invalid records, and records that an observer skipped.
+    /// Operations that were rejected for an invalid record, plus records that an observer skipped.
     pub metadata_errors: u64,
 }
 

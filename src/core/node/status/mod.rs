@@ -1,8 +1,8 @@
 //! The state of a node for health checks, metrics and people.
 //!
-//! Times are measured with the monotonic clock, and converted with the wall clock at
-//! [`Status::at`]. Compare them only with each other and with `at`, never with another status or
-//! with the wall clock.
+//! The timestamps in a status are measured with the monotonic clock, and converted to wall-clock
+//! time when the status is taken ([`Status::at`]). The wall clock can jump, so compare them only
+//! with each other and with `at`, never with another status or with the current time.
 
 pub(super) mod counters;
 mod report;
@@ -39,7 +39,8 @@ pub struct Status {
     /// Whether this node is the active controller.
     pub is_active: bool,
     pub is_stopping: bool,
-    /// Whether the metadata has caught up since the start; see [`super::Published::is_current`].
+    /// Whether the metadata has caught up with the leader since the start; see
+    /// [`super::PublishedState::is_current`].
     pub is_current: bool,
     pub epoch: Epoch,
     pub vote: Option<ReplicaKey>,
@@ -50,9 +51,10 @@ pub struct Status {
     pub last_election: Option<Election>,
     /// The epoch and the time at which this node last saw evidence that the quorum commits.
     pub last_progress: Option<(Epoch, Timestamp)>,
-    /// How long ago the metadata last had all records that were known to be committed.
+    /// How long ago the published metadata last contained all records that this node knew to be
+    /// committed.
     pub metadata_age_ms: u64,
-    /// Whether a vote request or a leader's announcement has reached this process.
+    /// Whether this process has received a Vote or BeginQuorumEpoch request.
     pub has_election_request: bool,
     pub reachability: Reachability,
     pub kraft_version: u16,
@@ -64,7 +66,7 @@ pub struct Status {
     pub observers: Vec<Replica>,
     /// When the leader reported the progress of the replicas, if the leader is another node.
     pub reported_at: Option<Timestamp>,
-    /// The bootstrap servers that this node has called, by `host:port`.
+    /// The connections to the bootstrap servers that this node has contacted, by `host:port`.
     pub bootstrap_servers: Vec<(String, Connection)>,
     pub log_start: Offset,
     /// The log end offset, exclusive.
@@ -78,23 +80,24 @@ pub struct Status {
     /// The time and size of the last snapshot that this process wrote.
     pub snapshot_written: Option<(Timestamp, u64)>,
     pub download: Option<DownloadProgress>,
-    /// For how long this node's disk has completed no write, if that is too long; see
-    /// [`crate::raft::Raft::disk_overdue_ms`].
+    /// For how long this node's disk has completed none of its pending writes, if that is at least
+    /// a fetch timeout; see [`crate::raft::Raft::disk_overdue_ms`].
     pub disk_overdue_ms: Option<u64>,
     /// The leader's `disk_overdue_ms`, as the leader reported it last.
     pub leader_disk_overdue_ms: Option<u64>,
     /// Milliseconds since the last heartbeat of each broker with a session. Only the active
     /// controller knows them.
     pub heartbeat_ages_ms: BTreeMap<NodeId, u64>,
-    /// The active controller's notes about individual brokers, if it is kraftd.
+    /// The notes of the active controller's safeguards about individual brokers. Empty unless the
+    /// active controller runs kraftd.
     pub notes: Vec<BrokerNote>,
     /// What this node would respond to DescribeQuorum.
     pub local_quorum_description: Option<DescribeQuorumResponse>,
     /// The leader's last response to DescribeQuorum, if it is recent and the leader is another
     /// node.
     pub leader_quorum_description: Option<DescribeQuorumResponse>,
-    /// The state of each protection on this controller, and on the kraftd voters that have
-    /// responded.
+    /// The state of each of kraftd's protections, by controller: for this node, and for the other
+    /// kraftd voters that have responded.
     pub protections: BTreeMap<NodeId, Arc<[Standing]>>,
     /// The clients that this node has refused, and those that a kraftd leader has refused.
     pub refusals: Vec<Refusal>,
@@ -118,21 +121,22 @@ pub struct Status {
     /// The state of the followed files, on an observer that reads the files of another node. Of the
     /// quorum, such an observer knows only `leader`, `epoch` and `kraft_version`.
     pub source: Option<SourceState>,
-    /// The state of the metadata, on an observer with broker access only. Its log is a local
-    /// journal, not the quorum's log.
+    /// The state of the metadata, on an observer that can reach only the brokers. Such an
+    /// observer's log is a local journal, not the quorum's log.
     pub brokers: Option<BrokersState>,
-    /// The counts of the rehearsal, on an observer that rehearses the controller's decisions.
+    /// The totals of an observer that rehearses the controller: it computes what kraftd would
+    /// decide, without writing anything to the quorum.
     pub rehearsal_counts: Option<crate::controller::rehearsal::RehearsalCounts>,
 }
 
-/// The state of the metadata of an observer with broker access only.
+/// The state of the metadata of an observer that can reach only the brokers, not the controllers.
 #[derive(Clone, Debug)]
 pub struct BrokersState {
-    /// Why the metadata may be outdated, as a sentence.
+    /// Why the metadata may be outdated, as text for the user.
     pub staleness_reason: Option<String>,
 }
 
-/// The files that an observer follows.
+/// The state of another node's log files, on an observer that follows those files.
 #[derive(Clone, Debug)]
 pub struct SourceState {
     /// For how long the files have not grown. `None` if they never grew while the observer watched.
@@ -185,7 +189,8 @@ pub enum Reachability {
     #[default]
     Unknown,
     Confirmed,
-    /// Other voters cannot reach this node. The text is the reason, as a clause of a sentence.
+    /// Other voters cannot reach this node. The text is the reason, worded to be embedded in a
+    /// longer message.
     Failed(String),
 }
 
@@ -210,7 +215,8 @@ pub struct Replica {
     pub log_end: Option<Offset>,
     pub last_fetch: Option<Timestamp>,
     pub last_caught_up: Option<Timestamp>,
-    /// The connection from this node to the replica. `None` if this node has never called it.
+    /// The connection from this node to the replica. `None` if this node has never contacted the
+    /// replica.
     pub connection: Option<Connection>,
 }
 

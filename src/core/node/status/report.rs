@@ -8,8 +8,8 @@ use crate::types::Now;
 impl Status {
     /// A status with only the fields that come from raft and from the config.
     pub(in crate::node) fn of_quorum(raft: &Raft, settings: &Settings, now: Now) -> Self {
-        // Raft keeps a conflict until the recovery has ended. The status shows it only while it
-        // halts this node.
+        // Raft remembers a conflict of metadata logs until the recovery from it has ended. The
+        // status shows the conflict only while this node is halted by it.
         let conflict = if raft.is_halted_by_conflict() {
             raft.conflict()
         } else {

@@ -1,4 +1,5 @@
-//! The evidence that the quorum works and that this node takes part. No decision depends on it.
+//! Tracks contacts with the leader and the progress of commits, to show that the quorum works and
+//! that this node takes part. This is only reported; no decision depends on it.
 
 use super::counters::Counters;
 use super::{Election, Status};
@@ -8,7 +9,8 @@ use crate::raft::{self, Raft};
 use crate::types::silence::LEADER_LOST_MS;
 use crate::types::{Epoch, Instant, NodeId, Now, Offset};
 
-/// The contact with the last leader that responded to this node, or with itself as the leader.
+/// When this node was in contact with its most recent leader. A node that leads counts as being in
+/// contact with itself.
 #[derive(Clone, Copy)]
 struct LeaderContact {
     epoch: Epoch,
@@ -18,7 +20,8 @@ struct LeaderContact {
     last_at: Instant,
 }
 
-/// The last evidence that the quorum commits.
+/// The last time that this node saw the quorum able to commit, with the epoch and the high
+/// watermark at that time.
 #[derive(Clone, Copy)]
 struct Progress {
     epoch: Epoch,
@@ -42,12 +45,13 @@ pub(in crate::node) struct Vitals {
     last_election: Option<Election>,
     progress: Option<Progress>,
     freshness: Freshness,
-    /// Whether a vote request or a leader's announcement has reached this process.
+    /// Whether this process has received a Vote or BeginQuorumEpoch request.
     has_election_request: bool,
 }
 
 impl Vitals {
-    /// Takes a sample of the progress, and adds the vitals to `status`.
+    /// Updates the progress of commits and the age of the metadata. Then adds both to `status`,
+    /// with the leader and the last election.
     pub(in crate::node) fn sample(
         &mut self,
         raft: &Raft,
@@ -57,14 +61,16 @@ impl Vitals {
         status: &mut Status,
     ) {
         let leader = self.responding_leader(raft, snapshots, now);
-        // Without a leader, this node does not know the end of the log.
+        // Without a responding leader, this node cannot tell whether the quorum has newer records,
+        // so the old values stay.
         if leader.is_some() {
             self.progress = self.new_progress(raft, metadata, now).or(self.progress);
             self.update_freshness(raft, metadata, now);
         }
 
-        // Without a responding leader, the time counts from the last contact.
-        let since = |contact: LeaderContact| {
+        // With a responding leader, `leader_since` is the first contact with it. Without one, it is
+        // the last contact with the previous leader.
+        let leader_since = |contact: LeaderContact| {
             now.wall_at(if leader.is_some() {
                 contact.first_at
             } else {
@@ -72,7 +78,7 @@ impl Vitals {
             })
         };
         status.leader = leader;
-        status.leader_since = self.leader_contact.map(since).unwrap_or_default();
+        status.leader_since = self.leader_contact.map(leader_since).unwrap_or_default();
         status.last_election = self.last_election;
         status.last_progress = self
             .progress
@@ -96,18 +102,19 @@ impl Vitals {
         snapshots: &Snapshots,
         now: Now,
     ) -> Option<NodeId> {
-        let responds = self.leader_contact.is_some_and(|contact| {
+        let is_responding = self.leader_contact.is_some_and(|contact| {
             let is_recent = now.instant.since(contact.last_at) < LEADER_LOST_MS;
             contact.epoch == raft.epoch() && (is_recent || snapshots.is_loading())
         });
         raft.leader().filter(|id| {
-            raft.is_leader() || (responds && !raft.is_halted_by_conflict() && *id != raft.key().id)
+            raft.is_leader()
+                || (is_responding && !raft.is_halted_by_conflict() && *id != raft.key().id)
         })
     }
 
-    /// The current evidence of progress, if any. The quorum makes progress if its leader has
-    /// committed a record of its own epoch, and either the commit offset has advanced or no record
-    /// is waiting. So an idle quorum needs no writes to show progress.
+    /// Returns evidence that the quorum can commit right now, if there is any. The leader must have
+    /// committed a record of its own epoch, and either the high watermark has advanced or no record
+    /// is uncommitted. So an idle quorum needs no writes to show progress.
     fn new_progress(&self, raft: &Raft, metadata: &Metadata, now: Now) -> Option<Progress> {
         let epoch = raft.epoch();
         let committed = raft.high_watermark()?;
@@ -136,17 +143,17 @@ impl Vitals {
 
     /// Updates the time at which the published metadata was last complete.
     fn update_freshness(&mut self, raft: &Raft, metadata: &Metadata, now: Now) {
-        let (awaited, learned_at) = self.freshness.awaited;
+        let (awaited_offset, learned_at) = self.freshness.awaited;
         let high_watermark = raft
             .high_watermark()
             .max(metadata.reported_high_watermark());
         let high_watermark = high_watermark.unwrap_or_default();
 
-        // Under constant writes the metadata may never reach the newest high watermark, so reaching
-        // an earlier one counts too.
+        // Under constant writes, the metadata may never reach the newest high watermark. If it has
+        // reached an earlier one, it is complete as of the time when this node learned of that one.
         if metadata.published().end >= high_watermark {
             self.freshness.complete_at = now.instant;
-        } else if metadata.published().end >= awaited {
+        } else if metadata.published().end >= awaited_offset {
             self.freshness.complete_at = learned_at;
         } else {
             return;
