@@ -45,7 +45,8 @@ pub(in crate::cli) struct ApplyArgs {
     accept_loss: bool,
 }
 
-/// The node before the change, with the `server.properties` that it will have afterwards.
+/// The node on which the folder is installed: its current log directory, and the
+/// `server.properties` that it will have afterwards.
 struct TargetNode<'a> {
     id: NodeId,
     /// The folder's `server.properties`, or else the node's current one.
@@ -71,12 +72,13 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
     let is_in_use = node.dir.exists() && lock::is_held(&node.dir)?;
     let has_new_log = node.has_log_from(&folder);
 
-    // Decide whether to replace `server.properties`. If an earlier run has installed the log, the
-    // operator may have edited the file since then, so only the quorum's configs are compared.
-    let quorum_configs = [ROLES, VOTERS, SERVERS];
+    // Decide whether to replace `server.properties`. If an earlier `kraftd apply` has installed the
+    // log, the operator may have edited the file since then. In that case compare only the roles
+    // and the quorum's addresses, so that other edits stay.
+    let quorum_config_keys = [ROLES, VOTERS, SERVERS];
     let is_up_to_date = |new: &NodeFile, old: &NodeFile| {
         if has_new_log {
-            quorum_configs
+            quorum_config_keys
                 .iter()
                 .all(|key| old.get(key) == new.get(key))
         } else {
@@ -105,18 +107,18 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
         risks::refuse_or_warn(node.risks(&folder), args.accept_loss)?;
     }
 
-    let file = new_config.map(|new| NewConfigFile {
+    let config_to_write = new_config.map(|new| NewConfigFile {
         bytes: new.bytes(),
         has_new_secret: current_config
             .as_ref()
             .is_some_and(|old| new.adds_secret_to(old)),
     });
-    let mut lines = node.write(&folder, &args.config, file, owner)?;
+    let mut lines = node.write(&folder, &args.config, config_to_write, owner)?;
 
-    let reverted = new_config
+    let reverted_keys = new_config
         .zip(current_config.as_ref())
         .map(|(new, old)| new.reverts(old));
-    if let Some(keys) = reverted.filter(|keys| !keys.is_empty()) {
+    if let Some(keys) = reverted_keys.filter(|keys| !keys.is_empty()) {
         lines.push(format!(
             "Warning: the old server.properties had different values for {}. Check these configs \
              before you start the node.",
@@ -147,11 +149,10 @@ impl<'a> TargetNode<'a> {
         current_config: Option<&'a NodeFile>,
         path: &Path,
     ) -> anyhow::Result<Self> {
-        let name = path.display();
-        let file =
-            folder.file.as_ref().or(current_config).with_context(|| {
-                format!("{name} does not exist: pass the node's server.properties")
-            })?;
+        let config_name = path.display();
+        let file = folder.file.as_ref().or(current_config).with_context(|| {
+            format!("{config_name} does not exist: pass the node's server.properties")
+        })?;
         let id = file.id()?;
         if let Some(other_id) = current_config
             .map(NodeFile::id)
@@ -159,9 +160,9 @@ impl<'a> TargetNode<'a> {
             .filter(|other_id| *other_id != id)
         {
             bail!(
-                "{name} is the config of node {other_id}, but the folder is for node {id}: pass \
-                 the FOLDER and the server.properties of the same node. If {name} is a leftover \
-                 that no node uses, move it away, and this command writes a new one"
+                "{config_name} is the config of node {other_id}, but the folder is for node {id}: \
+                 pass the FOLDER and the server.properties of the same node. If {config_name} is a \
+                 leftover that no node uses, move it away, and this command writes a new one"
             );
         }
 
@@ -179,28 +180,33 @@ impl<'a> TargetNode<'a> {
             |old: &NodeFile| old.is_broker() && old.directories() == file.directories();
         if file.is_broker() && !current_config.is_some_and(is_same_broker) {
             bail!(
-                "{name} is not the current config of broker {id}, whose log directory is {}: pass \
-                 the server.properties that this broker starts with",
+                "{config_name} is not the current config of broker {id}, whose log directory is \
+                 {}: pass the server.properties that this broker starts with",
                 dir.display()
             );
         }
 
         let mut parents = dir.ancestors().skip(1);
-        if let Some(other) = parents.find(|path| path.join(META_PROPERTIES_FILE).exists()) {
-            let inner = dir.display();
-            let outer = other.display();
+        if let Some(outer_dir) = parents.find(|path| path.join(META_PROPERTIES_FILE).exists()) {
+            let inner_name = dir.display();
+            let outer_name = outer_dir.display();
             bail!(
-                "{inner} lies inside the log directory {outer}: choose another metadata log \
-                 directory for this node"
+                "{inner_name} lies inside the log directory {outer_name}: choose another metadata \
+                 log directory for this node"
             );
         }
 
         let identity = MetaProperties::read(&dir.join(META_PROPERTIES_FILE))?;
 
-        // An unreadable log is no reason to refuse: it may be what the recovery replaces.
-        let load = || Origin::Files(dir.clone()).load(None, &mut phase("Reading"));
-        let past = dir.join(PARTITION_DIR).exists().then(load).transpose();
-        let past = past.unwrap_or_else(|why| {
+        // An unreadable log only causes a note, because a damaged log may be the reason for the
+        // recovery.
+        let load_metadata = || Origin::Files(dir.clone()).load(None, &mut phase("Reading"));
+        let load_result = dir
+            .join(PARTITION_DIR)
+            .exists()
+            .then(load_metadata)
+            .transpose();
+        let past = load_result.unwrap_or_else(|why| {
             report::note(&format!(
                 "cannot read the node's current metadata log to compare it with the new one: {why}"
             ));
@@ -218,35 +224,36 @@ impl<'a> TargetNode<'a> {
     /// Checks that `server.properties` gives the node the role and the voters of the new quorum.
     fn check_config(&self, folder: &Folder<'_>) -> anyhow::Result<()> {
         let id = self.id;
-        let name = self.file.path.display();
-        let voters = Vec::from_iter(folder.quorum.voters.iter().map(|voter| voter.key.id));
+        let config_name = self.file.path.display();
+        let voter_ids = Vec::from_iter(folder.quorum.voters.iter().map(|voter| voter.key.id));
         let is_voter = folder.voter(id).is_some();
         if is_voter != self.file.is_controller() {
             let action = if is_voter { "add" } else { "remove" };
             bail!(
-                "the new voters are {}, and {name} is the config of node {id}: pass another \
+                "the new voters are {}, and {config_name} is the config of node {id}: pass another \
                  server.properties, or {action} the controller role in {ROLES}",
-                list(voters)
+                list(voter_ids)
             );
         }
         if is_voter && folder.identity.node_id != Some(id) {
-            let other = folder.path.display();
+            let folder_name = folder.path.display();
             bail!(
-                "{other} is not the folder of voter {id}: pass the directory that `kraftd move` or \
-                 `kraftd recover` wrote for this node"
+                "{folder_name} is not the folder of voter {id}: pass the directory that `kraftd \
+                 move` or `kraftd recover` wrote for this node"
             );
         }
 
-        let listed = Vec::from_iter(self.file.static_voters().into_keys());
-        // A config provider's variable cannot be compared with the voters here.
+        let static_voter_ids = Vec::from_iter(self.file.static_voters().into_keys());
+        // A value with a config provider's `${...}` variable is not resolved here, so it cannot be
+        // compared with the new voters.
         let has_variable = self
             .file
             .get(VOTERS)
             .is_some_and(|text| text.contains("${"));
-        if folder.quorum.is_static() && listed != voters && !has_variable {
+        if folder.quorum.is_static() && static_voter_ids != voter_ids && !has_variable {
             bail!(
-                "list the new voters {} in {VOTERS} of {name} first",
-                list(voters)
+                "list the new voters {} in {VOTERS} of {config_name} first",
+                list(voter_ids)
             );
         }
 
@@ -263,8 +270,9 @@ impl<'a> TargetNode<'a> {
         let id = self.id;
         let dir = self.dir.display();
         let Some(identity) = &self.identity else {
-            // Only a controller can get an unformatted directory. If the folder's config also makes
-            // it a broker, it must keep its partitions.
+            // The directory is not formatted, which is fine only for a controller. If the folder's
+            // `server.properties` also makes the node a broker, its existing directory is needed,
+            // because a broker must keep its partitions.
             if self.file.is_controller() && (folder.file.is_none() || !self.file.is_broker()) {
                 return Ok(());
             }
@@ -300,28 +308,31 @@ impl<'a> TargetNode<'a> {
     /// Returns the user who must own the new files, so that the node can read them. Only root can
     /// write files for another user.
     fn owner(&self) -> anyhow::Result<Option<Owner>> {
-        let log = self.dir.join(PARTITION_DIR);
-        let owner = Owner::of(&log);
+        let log_dir = self.dir.join(PARTITION_DIR);
+        let owner = Owner::of(&log_dir);
         let current_user = geteuid();
-        match owner.filter(|owner| log.exists() && owner.user != current_user.as_raw()) {
-            Some(other) if !current_user.is_root() => bail!(
+        match owner.filter(|owner| log_dir.exists() && owner.user != current_user.as_raw()) {
+            Some(other_owner) if !current_user.is_root() => bail!(
                 "{} belongs to the user {}: run this command as that user, or as root",
                 self.dir.display(),
-                other.user
+                other_owner.user
             ),
             _ => Ok(owner),
         }
     }
 
-    /// Whether the node's log is the folder's log, or continues it. In a static quorum, it does not
-    /// count if the node, now only a broker, has registered in it as a controller: with its old
-    /// `server.properties`, it can have led a quorum of its own on that log.
+    /// Whether the node's log is the folder's log, or continues it.
+    ///
+    /// There is one exception, in a static quorum: the node is now only a broker, but its log shows
+    /// it as a registered controller. The node may then have been started with its old
+    /// `server.properties`, and have led a separate quorum on that log.
     fn has_log_from(&self, folder: &Folder<'_>) -> bool {
         let may_have_forked = |past: &Past| {
             let was_controller = past.image.controllers().contains_key(&self.id);
             was_controller && folder.quorum.is_static() && !self.file.is_controller()
         };
-        LogOrigin::read(&self.dir.join(PARTITION_DIR)).is_ok_and(|run| run == Some(folder.run))
+        LogOrigin::read(&self.dir.join(PARTITION_DIR))
+            .is_ok_and(|origin| origin == Some(folder.run))
             && !self.past.as_ref().is_some_and(may_have_forked)
     }
 
@@ -329,12 +340,12 @@ impl<'a> TargetNode<'a> {
     fn risks(&self, folder: &Folder<'_>) -> Vec<Risk> {
         let mut risks = Vec::new();
         if let Some(past) = &self.past
-            && let Some(lost) = folder.describe_missing(&self.dir, past)
+            && let Some(lost_metadata) = folder.describe_missing(&self.dir, past)
         {
             risks.push(Risk::NewerLog {
                 node: self.id,
                 dir: self.dir.clone(),
-                lost,
+                lost: lost_metadata,
             });
         }
         // `recover --compare` has noted in the folder that a newer copy exists.
@@ -347,26 +358,27 @@ impl<'a> TargetNode<'a> {
         risks
     }
 
-    /// Probes the other brokers, because a running broker deletes the topics that the new log
-    /// lacks.
+    /// Probes the ports of the other brokers, and returns the risks if they are or may be running.
+    /// A running broker deletes the topics that the new log lacks.
     fn running_brokers(&self, folder: &Folder<'_>) -> Vec<Risk> {
-        let is_other = |(id, _): &ports::Port| *id != self.id;
+        let is_other_node = |(id, _): &ports::Port| *id != self.id;
 
-        // Only the node's current log knows a broker that has joined or moved since a backup.
-        let mut brokers = Vec::from_iter(ports::of_brokers(&folder.past.image));
+        // Also take the addresses in the node's current log. The folder may come from a backup, and
+        // so lack brokers that have joined or moved since.
+        let mut broker_ports = Vec::from_iter(ports::of_brokers(&folder.past.image));
         if let Some(past) = &self.past {
             let mut newer_ports = Vec::from_iter(ports::of_brokers(&past.image));
-            newer_ports.retain(|port| !brokers.contains(port));
-            brokers.append(&mut newer_ports);
+            newer_ports.retain(|port| !broker_ports.contains(port));
+            broker_ports.append(&mut newer_ports);
         }
-        brokers.retain(is_other);
+        broker_ports.retain(is_other_node);
 
-        let voters = ports::of_voters(&folder.quorum.voters).chain(self.file.static_voters());
-        risks::of_running_brokers(brokers, voters.filter(is_other).collect())
+        let voter_ports = ports::of_voters(&folder.quorum.voters).chain(self.file.static_voters());
+        risks::of_running_brokers(broker_ports, voter_ports.filter(is_other_node).collect())
     }
 
     /// Replaces the node's log, `meta.properties` and `server.properties` as far as necessary.
-    /// Returns the lines that report it.
+    /// Returns the lines that tell the operator what was changed.
     fn write(
         &self,
         folder: &Folder<'_>,
@@ -379,7 +391,7 @@ impl<'a> TargetNode<'a> {
             .or_else(|_| std::path::absolute(config));
         let config_path = config_path.with_context(|| config.display().to_string())?;
 
-        let log = folder.path.join(PARTITION_DIR);
+        let new_log_dir = folder.path.join(PARTITION_DIR);
         let has_new_log = self.has_log_from(folder);
         let has_run_on_new_log = has_new_log
             && !self
@@ -394,37 +406,37 @@ impl<'a> TargetNode<'a> {
             root: &self.dir,
             config: &config_path,
             owner,
-            log: (!has_new_log).then_some(&log),
-            // With its old `server.properties`, a broker of Kafka 3.9 starts elections, and then
-            // ignores every leader of an earlier epoch. It is not a voter, so its vote can be
-            // deleted safely.
+            log: (!has_new_log).then_some(&new_log_dir),
+            // A Kafka 3.9 broker that was started with its old `server.properties` has held
+            // elections, and would then ignore every leader of an earlier epoch. So delete its
+            // stored vote, which is safe because it is not a voter.
             forgets_vote: has_new_log && !self.file.is_controller(),
             identity: (!keeps_identity).then_some(&folder.identity),
             file,
         };
-        let saved = replacement.write()?;
+        let saved_paths = replacement.write()?;
 
         let dir = self.dir.display();
-        let name = config_path.display();
+        let config_name = config_path.display();
         let mut lines = vec![if has_new_log {
             format!("{dir} has the new log already.")
         } else {
             format!("{dir} has the new log.")
         }];
-        let saved_logs = list(saved.logs.iter().map(|path| path.display()));
-        lines.extend(match saved.logs.len() {
+        let saved_logs = list(saved_paths.logs.iter().map(|path| path.display()));
+        lines.extend(match saved_paths.logs.len() {
             0 => None,
             1 => Some(format!("The old log is in {saved_logs}.")),
             _ => Some(format!(
                 "The old log and the leftovers of an interrupted run are in {saved_logs}."
             )),
         });
-        lines.extend(replacement.file.map(|_| match saved.file {
+        lines.extend(replacement.file.map(|_| match saved_paths.file {
             Some(old) => format!(
-                "{name} has the new config. The old one is saved as {}.",
+                "{config_name} has the new config. The old one is saved as {}.",
                 old.display()
             ),
-            None => format!("{name} has the new config."),
+            None => format!("{config_name} has the new config."),
         }));
         Ok(lines)
     }

@@ -26,7 +26,8 @@ pub(crate) struct NewQuorumPlan {
     pub(crate) source_node: Option<NodeId>,
     pub(crate) old_quorum: Quorum,
     pub(crate) new_quorum: Quorum,
-    /// The epoch bump that skips what the lost records can have used.
+    /// How far the new log skips ahead in partition epochs and producer ids, so that it reuses none
+    /// that lost records may have used.
     pub(crate) gap: EpochBump,
     /// The offset and the epoch at which the new log starts.
     pub(crate) log_start: OffsetAndEpoch,
@@ -39,15 +40,15 @@ pub(crate) struct NewQuorumPlan {
 
 /// The key by which copies of the log are ranked, as in Raft: by their last epoch, then by their
 /// last offset.
-pub(crate) fn recency(past: &Past) -> impl Ord + use<> {
-    (past.provenance.epoch, past.provenance.offset)
+pub(crate) fn recency(copy: &Past) -> impl Ord + use<> {
+    (copy.provenance.epoch, copy.provenance.offset)
 }
 
 /// The offset and the epoch of the last record in a copy of the metadata.
-pub(crate) const fn position(past: &Past) -> OffsetAndEpoch {
+pub(crate) const fn position(copy: &Past) -> OffsetAndEpoch {
     OffsetAndEpoch {
-        offset: past.provenance.offset,
-        epoch: past.provenance.epoch,
+        offset: copy.provenance.offset,
+        epoch: copy.provenance.epoch,
     }
 }
 
@@ -98,8 +99,9 @@ impl NewQuorumPlan {
         }
     }
 
-    /// The id of the only old voter, if it is also a broker and hands its complete log to other
-    /// nodes. Nothing is lost in that case, because no other node can have later changes.
+    /// Detects a move of the controller out of a combined node, and returns that node's id. The
+    /// node must be the only old voter, a broker, not a new voter, and the source of a complete
+    /// log. Nothing is lost in that case, because no other node can have later changes.
     pub(crate) fn combined_node(&self) -> Option<NodeId> {
         self.source_node.filter(|id| {
             matches!(&self.old_quorum.voters[..], [only] if only.key.id == *id)
@@ -117,12 +119,12 @@ impl NewQuorumPlan {
     /// The path of the compared copy and the changes that only it has, if that copy is newer than
     /// the source.
     pub(crate) fn loss(&self) -> Option<(&Path, Changes<'_>)> {
-        let (path, other) = self.newest_compared.as_ref()?;
+        let (path, compared_copy) = self.newest_compared.as_ref()?;
         let changes = Changes {
             before: (&self.kept.image, self.kept.provenance),
-            after: (&other.image, other.provenance),
+            after: (&compared_copy.image, compared_copy.provenance),
             show_secrets: false,
         };
-        (recency(other) > recency(&self.kept)).then_some((path, changes))
+        (recency(compared_copy) > recency(&self.kept)).then_some((path, changes))
     }
 }

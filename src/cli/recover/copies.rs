@@ -1,5 +1,5 @@
-//! The copies from which `kraftd move` takes the metadata. Unlike a recovery, a move must lose
-//! nothing, so it needs evidence that one copy has all committed records.
+//! The log directories from which `kraftd move` takes the metadata. Unlike a recovery, a move must
+//! lose nothing, so it needs evidence that one of these copies has all committed records.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -28,45 +28,46 @@ pub(super) struct LogCopy<'a> {
     committed: Option<Offset>,
 }
 
-/// Reads all copies, and returns them with the path of the one with the newest log.
-/// `allows_running` accepts directories that a running node has locked, for a dry run.
+/// Reads the log directories in `paths`. Returns all of them, and the path of the directory with
+/// the newest log. With `allows_running`, which is for a dry run, a directory may be locked by a
+/// running node.
 pub(super) fn read(
     paths: &[PathBuf],
     allows_running: bool,
 ) -> anyhow::Result<(Vec<LogCopy<'_>>, &Path)> {
     let mut copies = Vec::new();
-    let mut newest = None;
+    let mut newest_copy = None;
     for path in paths {
         let owner = read_owner(path, allows_running)?;
-        let past = Origin::Files(path.clone()).load(None, &mut phase("Reading"))?;
-        let committed = past.provenance.committed;
+        let metadata = Origin::Files(path.clone()).load(None, &mut phase("Reading"))?;
+        let committed = metadata.provenance.committed;
         copies.push(LogCopy {
             path,
             owner,
             committed,
         });
-        newest = newest.max(Some((recency(&past), path)));
+        newest_copy = newest_copy.max(Some((recency(&metadata), path)));
     }
 
-    let (_, source) = newest.context("pass the log directories of the stopped nodes")?;
+    let (_, source) = newest_copy.context("pass the log directories of the stopped nodes")?;
     Ok((copies, source))
 }
 
 /// Reads which node a log directory belongs to.
 fn read_owner(source: &Path, allows_running: bool) -> anyhow::Result<ReplicaKey> {
     let name = source.display();
-    let root = if source.is_dir() {
+    let log_dir = if source.is_dir() {
         Location::of(source).root
     } else {
         None
     };
-    let is_locked = |root: &PathBuf| lock::is_held(root).unwrap_or(false);
-    if !allows_running && root.as_ref().is_some_and(is_locked) {
+    let is_locked = |log_dir: &PathBuf| lock::is_held(log_dir).unwrap_or(false);
+    if !allows_running && log_dir.as_ref().is_some_and(is_locked) {
         bail!("{name} is in use: stop all nodes first; --dry-run works while they are running");
     }
 
-    let identity =
-        root.and_then(|root| MetaProperties::read(&root.join(META_PROPERTIES_FILE)).ok()?);
+    let identity = log_dir
+        .and_then(|log_dir| MetaProperties::read(&log_dir.join(META_PROPERTIES_FILE)).ok()?);
     let key = identity.and_then(|identity| {
         let directory = identity.directory_id.unwrap_or_default();
         Some(ReplicaKey {
@@ -95,7 +96,8 @@ pub(super) fn check_complete(
         bail!("the metadata in {source} does not list the voters");
     }
 
-    // Each copy must be a part of the source's history, and belong to a node of its cluster.
+    // No copy may have committed records beyond the source's end, and each copy must belong to a
+    // broker or a voter that the source knows.
     for copy in copies {
         let name = copy.path.display();
         if copy.committed > Some(plan.kept.provenance.offset) {
@@ -114,33 +116,33 @@ pub(super) fn check_complete(
         }
     }
 
-    let missing = voters
+    let missing_voters = voters
         .iter()
         .filter(|voter| !copies.iter().any(|copy| voter.key.names(copy.owner)));
-    let missing = Vec::from_iter(missing.map(|voter| voter.key.id));
-    if voters.len() - missing.len() < majority(voters.len()) {
+    let missing_voter_ids = Vec::from_iter(missing_voters.map(|voter| voter.key.id));
+    if voters.len() - missing_voter_ids.len() < majority(voters.len()) {
         bail!(
             "{source} may lack committed records of {} {}: also pass the log directories of all \
              other voters. If those directories are lost, use `kraftd recover`",
-            form(missing.len(), "voter", "voters"),
-            list(missing)
+            form(missing_voter_ids.len(), "voter", "voters"),
+            list(missing_voter_ids)
         );
     }
     Ok(())
 }
 
-/// Refuses while a node still listens. A running voter would commit more records, and a running
-/// broker would delete the topics that the copy lacks.
+/// Fails if a broker or controller still accepts connections. A running voter would commit more
+/// records, and a running broker would delete the topics that the copied log lacks.
 pub(super) fn check_stopped(plan: &NewQuorumPlan) -> anyhow::Result<()> {
     let image = &plan.kept.image;
     let voters = &plan.old_quorum.voters;
     let controllers = image.controllers().values();
-    let controllers = controllers.flat_map(|node| ports::registered(node.id, &node.endpoints));
-    let registered_ports = ports::of_brokers(image).chain(controllers);
+    let controller_ports = controllers.flat_map(|node| ports::registered(node.id, &node.endpoints));
+    let registered_ports = ports::of_brokers(image).chain(controller_ports);
 
     // A node counts as stopped once one of its ports refuses the connection.
-    let mut unverified = BTreeSet::from_iter(voters.iter().map(|voter| voter.key.id));
-    unverified.extend(image.brokers().keys());
+    let mut unverified_ids = BTreeSet::from_iter(voters.iter().map(|voter| voter.key.id));
+    unverified_ids.extend(image.brokers().keys());
     for (id, address, state) in ports::probe(registered_ports.chain(ports::of_voters(voters)))? {
         match state {
             PortState::Accepts => {
@@ -150,29 +152,29 @@ pub(super) fn check_stopped(plan: &NewQuorumPlan) -> anyhow::Result<()> {
                      use `kraftd recover`"
                 );
             }
-            PortState::Refuses => unverified.retain(|other| *other != id),
+            PortState::Refuses => unverified_ids.retain(|other| *other != id),
             PortState::Unknown => {}
         }
     }
-    if !unverified.is_empty() {
-        let ids = list(&unverified);
+    if !unverified_ids.is_empty() {
+        let ids = list(&unverified_ids);
         report::note(&format!(
             "cannot tell from their ports whether these nodes have stopped: {ids}. Make sure that \
              they are down"
         ));
     }
 
-    // A broker without a logged shutdown suggests a copy that was made too early. This is only a
-    // warning, because the operator may have killed the broker.
-    let active = image.brokers().values().filter(|node| node.is_active());
-    let active = Vec::from_iter(active.map(|node| node.id));
-    if !active.is_empty() {
+    // If the log shows no shutdown of a broker, the directories were probably copied before the
+    // nodes stopped. This is only a warning, because the operator may have killed the broker.
+    let active_brokers = image.brokers().values().filter(|node| node.is_active());
+    let active_broker_ids = Vec::from_iter(active_brokers.map(|node| node.id));
+    if !active_broker_ids.is_empty() {
         report::note(&format!(
             "warning: the newest copy ends at {}, and records no shutdown of {} {}. If you copied \
              the directories before the nodes stopped, copy them again, and repeat this command",
             iso_time(plan.kept.provenance.time),
-            form(active.len(), "broker", "brokers"),
-            list(&active)
+            form(active_broker_ids.len(), "broker", "brokers"),
+            list(&active_broker_ids)
         ));
     }
     Ok(())

@@ -1,4 +1,5 @@
-//! The folder that `move` or `recover` has written for one node, and what its use would lose.
+//! Reads the folder that `move` or `recover` has written for one node, and finds the metadata that
+//! the node would lose by installing it.
 
 use std::path::Path;
 
@@ -24,7 +25,8 @@ use crate::observer::tree::iso_time;
 /// The name of the node's new config file in its folder.
 pub(super) const NODE_FILE: &str = "server.properties";
 
-/// A complete folder on which no node has run.
+/// The directory that `move` or `recover` has written for one node. It is verified to be complete,
+/// and no node has run on it.
 pub(super) struct Folder<'a> {
     pub(super) path: &'a Path,
     pub(super) identity: MetaProperties,
@@ -61,8 +63,11 @@ impl<'a> Folder<'a> {
             );
         }
 
-        let file = path.join(NODE_FILE);
-        let file = file.exists().then(|| NodeFile::read(&file)).transpose()?;
+        let config_path = path.join(NODE_FILE);
+        let file = config_path
+            .exists()
+            .then(|| NodeFile::read(&config_path))
+            .transpose()?;
         Ok(Self {
             quorum: verified::quorum(&origin, &past)?,
             file: file.map(NodeFile::resolved),
@@ -73,60 +78,68 @@ impl<'a> Folder<'a> {
         })
     }
 
-    /// The key of this node in the new voter set, or `None` if it is not a voter.
+    /// The replica key of node `id` in the new voter set, or `None` if it is not a voter.
     pub(super) fn voter(&self, id: NodeId) -> Option<ReplicaKey> {
         let mut keys = self.quorum.voters.iter().map(|voter| voter.key);
         keys.find(|key| key.id == id)
     }
 
-    /// Describes the metadata that the node's log in `dir` has and this folder lacks. Conflicting
-    /// logs cannot be ranked by their ends, so a missing topic always counts.
-    pub(super) fn describe_missing(&self, dir: &Path, current: &Past) -> Option<String> {
-        let mut topics = Vec::from_iter(current.image.topics());
-        topics.retain(|topic| self.past.image.topic_by_id(topic.id()).is_none());
-        let names = Vec::from_iter(topics.iter().take(5).map(|topic| topic.name()));
+    /// Describes the metadata that the node's current log in `dir` has and this folder lacks, if
+    /// any. A topic that the folder lacks always counts, even if the folder's log seems newer:
+    /// offsets and epochs do not show which of two conflicting logs is newer.
+    pub(super) fn describe_missing(&self, dir: &Path, current_metadata: &Past) -> Option<String> {
+        let mut missing_topics = Vec::from_iter(current_metadata.image.topics());
+        missing_topics.retain(|topic| self.past.image.topic_by_id(topic.id()).is_none());
+        let example_names = Vec::from_iter(missing_topics.iter().take(5).map(|topic| topic.name()));
 
-        let mut lost = Vec::new();
-        if !topics.is_empty() {
-            let noun = form(topics.len(), "topic", "topics");
-            lost.push(format!("the {noun} {}", examples(&names, topics.len())));
+        let mut losses = Vec::new();
+        if !missing_topics.is_empty() {
+            let noun = form(missing_topics.len(), "topic", "topics");
+            losses.push(format!(
+                "the {noun} {}",
+                examples(&example_names, missing_topics.len())
+            ));
         }
         // Besides topics, the node's log can have newer ACLs, configs and SCRAM users.
-        if self.is_behind(dir, current) {
-            let time = iso_time(current.provenance.time);
-            lost.push(format!("changes up to {time}"));
+        if self.is_behind(dir, current_metadata) {
+            let time = iso_time(current_metadata.provenance.time);
+            losses.push(format!("changes up to {time}"));
         }
-        (!lost.is_empty()).then(|| lost.join(" and "))
+        (!losses.is_empty()).then(|| losses.join(" and "))
     }
 
     /// Whether this folder lacks changes of the log in `dir`. Records without an effect, such as
     /// no-ops, do not count.
-    fn is_behind(&self, dir: &Path, current: &Past) -> bool {
+    fn is_behind(&self, dir: &Path, current_metadata: &Past) -> bool {
         let rank = |end: OffsetAndEpoch| (end.epoch, end.offset);
-        let source = self.run.source;
+        let source_end = self.run.source;
 
-        // If the log comes from an earlier recovery and nothing has happened since, its high offset
-        // means nothing. It is only as new as the source of that recovery.
+        // A recovery makes offset and epoch jump ahead. So if the node's log comes from an earlier
+        // recovery and nothing has happened since, compare the position of that recovery's source
+        // instead.
         let earlier_run = LogOrigin::read(&dir.join(PARTITION_DIR)).ok().flatten();
         let current_end = match earlier_run {
-            Some(run) if is_idle(dir, current, run) => run.source,
-            _ => position(current),
+            Some(run) if is_idle(dir, current_metadata, run) => run.source,
+            _ => position(current_metadata),
         };
 
-        rank(current_end) > rank(source) && has_changed(dir, source, current, counts_as_loss)
+        rank(current_end) > rank(source_end)
+            && has_changed(dir, source_end, current_metadata, counts_as_loss)
     }
 }
 
-/// Whether the log still ends where `run` has left it, so that no node has appended to it.
-pub(super) fn is_unused(past: &Past, run: LogOrigin) -> bool {
-    past.provenance.offset.next() == run.start.offset
+/// Whether the log still ends where the run of `move` or `recover` has left it, which means that no
+/// node has appended to it.
+pub(super) fn is_unused(metadata: &Past, run: LogOrigin) -> bool {
+    metadata.provenance.offset.next() == run.start.offset
 }
 
-/// Whether no broker has joined the quorum of `run`, and no administrator has changed anything.
-/// Such a quorum only fences the absent brokers.
-fn is_idle(dir: &Path, current: &Past, run: LogOrigin) -> bool {
-    let mut brokers = current.image.brokers().values();
-    let start = OffsetAndEpoch {
+/// Whether the quorum that `run` created has been idle: no broker has registered with it, and no
+/// administrator has changed anything. Changes of brokers and partitions are ignored, because even
+/// an idle quorum fences the absent brokers.
+fn is_idle(dir: &Path, current_metadata: &Past, run: LogOrigin) -> bool {
+    let mut brokers = current_metadata.image.brokers().values();
+    let initial_position = OffsetAndEpoch {
         offset: run.start.offset.prev(),
         epoch: run.start.epoch,
     };
@@ -134,26 +147,27 @@ fn is_idle(dir: &Path, current: &Past, run: LogOrigin) -> bool {
         counts_as_loss(change) && !matches!(change, Change::Broker(..) | Change::Partition(_))
     };
     brokers.all(|broker| broker.epoch.0 < run.start.offset.0)
-        && !has_changed(dir, start, current, is_relevant)
+        && !has_changed(dir, initial_position, current_metadata, is_relevant)
 }
 
-/// Whether the log has a relevant change after the record `last`. A log that lacks that record
-/// counts as changed.
+/// Whether the log in `dir` has a relevant change after the record at `baseline`. A log that lacks
+/// that record counts as changed.
 fn has_changed(
     dir: &Path,
-    last: OffsetAndEpoch,
-    current: &Past,
+    baseline: OffsetAndEpoch,
+    current_metadata: &Past,
     is_relevant: impl Fn(&Change) -> bool,
 ) -> bool {
-    let at = Some(At(Target::Offset(last.offset)));
-    let earlier = match Origin::Files(dir.into()).load(at, &mut phase("Reading")) {
-        Ok(earlier) if position(&earlier) == last => earlier,
+    let load_target = Some(At(Target::Offset(baseline.offset)));
+    let baseline_metadata = match Origin::Files(dir.into()).load(load_target, &mut phase("Reading"))
+    {
+        Ok(baseline_metadata) if position(&baseline_metadata) == baseline => baseline_metadata,
         _ => return true,
     };
 
     let changes = Changes {
-        before: (&earlier.image, earlier.provenance),
-        after: (&current.image, current.provenance),
+        before: (&baseline_metadata.image, baseline_metadata.provenance),
+        after: (&current_metadata.image, current_metadata.provenance),
         show_secrets: false,
     };
     changes.any(is_relevant)

@@ -38,10 +38,13 @@ pub(super) fn read(paths: &[PathBuf]) -> anyhow::Result<Files> {
 
         let file = NodeFile::read(path)?;
         let id = file.id()?;
-        if let Some(other) = files.insert(id, file).filter(|other| other.path != *path) {
-            let first = other.path.display();
-            let second = path.display();
-            bail!("{first} and {second} both have node.id={id}");
+        if let Some(previous_file) = files
+            .insert(id, file)
+            .filter(|previous_file| previous_file.path != *path)
+        {
+            let first_path = previous_file.path.display();
+            let second_path = path.display();
+            bail!("{first_path} and {second_path} both have node.id={id}");
         }
     }
     Ok(files)
@@ -58,11 +61,14 @@ pub(super) fn quorum(files: &Files) -> Quorum {
             .next()
             .unwrap_or_default();
 
-        // A controller's file names that node itself, and in a static quorum all other voters too.
-        let listed = file.static_voters();
-        is_static |= !listed.is_empty();
-        let listed = listed.into_iter().map(|(id, address)| (id, Some(address)));
-        for (id, address) in listed.chain([(*id, file.controller_address())]) {
+        // A controller's file gives its own address. In a static quorum, it also lists all other
+        // voters.
+        let static_voters = file.static_voters();
+        is_static |= !static_voters.is_empty();
+        let static_voters = static_voters
+            .into_iter()
+            .map(|(id, address)| (id, Some(address)));
+        for (id, address) in static_voters.chain([(*id, file.controller_address())]) {
             let mut voter = Quorum::voter_without_address(id);
             voter
                 .endpoints
@@ -91,7 +97,7 @@ pub(super) struct NewConfigFiles<'a> {
 impl<'a> NewConfigFiles<'a> {
     /// Derives the new files for a plan, and checks them against the plan's metadata.
     pub(super) fn of_plan(
-        old: &'a Files,
+        old_files: &'a Files,
         plan: &NewQuorumPlan,
         overrides: &[Override],
     ) -> anyhow::Result<Self> {
@@ -103,10 +109,10 @@ impl<'a> NewConfigFiles<'a> {
                 .any(|voter| voter.key.id == id)
         };
 
-        // A new voter inherits its configs from its own file if it is a broker, and from an old
-        // voter's.
+        // A new voter's config is derived from an old voter's file, and also from its own file if
+        // it is a broker. So check that those files were passed.
         let mut brokers_without_file = Vec::from_iter(image.brokers().keys().copied());
-        brokers_without_file.retain(|id| !old.get(id).is_some_and(NodeFile::is_broker));
+        brokers_without_file.retain(|id| !old_files.get(id).is_some_and(NodeFile::is_broker));
         if let Some(id) = brokers_without_file.iter().find(|id| is_voter(**id)) {
             bail!("voter {id} is a broker: also pass its server.properties with --config");
         }
@@ -116,7 +122,7 @@ impl<'a> NewConfigFiles<'a> {
                 .iter()
                 .any(|voter| voter.key.id == *id)
         };
-        if !old
+        if !old_files
             .iter()
             .any(|(id, file)| file.is_controller() && was_voter(id))
         {
@@ -126,8 +132,12 @@ impl<'a> NewConfigFiles<'a> {
             );
         }
 
-        let new = Self::derive(old, &plan.new_quorum, overrides)?;
-        for node in new.nodes.iter().filter(|node| node.file.is_controller()) {
+        let new_files = Self::derive(old_files, &plan.new_quorum, overrides)?;
+        for node in new_files
+            .nodes
+            .iter()
+            .filter(|node| node.file.is_controller())
+        {
             let warning = runtime::check_authorizer(image, node.file.get(AUTHORIZER))
                 .map_err(|why| anyhow!("node {}: {why:#}. Use --override for that", node.id))?;
             if let Some(warning) = warning {
@@ -142,21 +152,23 @@ impl<'a> NewConfigFiles<'a> {
                 list(brokers_without_file)
             ));
         }
-        Ok(new)
+        Ok(new_files)
     }
 
-    /// Derives the new files from the old ones, and checks each as a start of its node would.
+    /// Derives the new files from the old ones, and runs on each file the checks that its node
+    /// would run at startup.
     pub(super) fn derive(
-        old: &'a Files,
-        new: &Quorum,
+        old_files: &'a Files,
+        new_quorum: &Quorum,
         overrides: &[Override],
     ) -> anyhow::Result<Self> {
-        let current_voters = quorum(old).voters;
-        // A new address comes first. A voter without one keeps that of the current files.
+        let current_voters = quorum(old_files).voters;
+        // Use each voter's address in the new quorum. If it has none there, it keeps its address
+        // from the current files.
         let mut voters = BTreeMap::new();
-        for id in new.voters.iter().map(|voter| voter.key.id) {
+        for id in new_quorum.voters.iter().map(|voter| voter.key.id) {
             let mut addresses =
-                ports::of_voters(&new.voters).chain(ports::of_voters(&current_voters));
+                ports::of_voters(&new_quorum.voters).chain(ports::of_voters(&current_voters));
             let (_, address) = addresses.find(|(owner, _)| *owner == id).with_context(|| {
                 format!("voter {id} has no known address: write {id}@HOST:PORT in --voters")
             })?;
@@ -165,10 +177,10 @@ impl<'a> NewConfigFiles<'a> {
 
         let target = Target {
             voters,
-            is_static: new.is_static(),
+            is_static: new_quorum.is_static(),
             overrides,
         };
-        let nodes = moved::derive(old, &target)?;
+        let nodes = moved::derive(old_files, &target)?;
 
         let mut findings = BTreeMap::new();
         for node in &nodes {
@@ -184,7 +196,7 @@ impl<'a> NewConfigFiles<'a> {
         }
         moved::check_apart(&nodes)?;
         Ok(Self {
-            old,
+            old: old_files,
             nodes,
             findings,
         })
@@ -206,25 +218,25 @@ impl<'a> NewConfigFiles<'a> {
         Ok(())
     }
 
-    /// Gives each node that is only a broker a copy of the new log, so that no
-    /// `server.properties`, not even its old one, can start it as an empty cluster.
+    /// Gives each node that is only a broker a copy of the new log. With an empty log, the node
+    /// could form an empty cluster if it were started with its old `server.properties`.
     pub(super) fn copy_logs(
         &self,
         plan: &NewQuorumPlan,
         copies: &[LogCopy<'_>],
     ) -> anyhow::Result<()> {
-        let first = plan
+        let first_voter = plan
             .new_quorum
             .voters
             .first()
             .context("the quorum has no voter")?;
-        let log = plan.directory(first.key.id).join(PARTITION_DIR);
+        let new_log_dir = plan.directory(first_voter.key.id).join(PARTITION_DIR);
         for node in self.nodes.iter().filter(|node| !node.file.is_controller()) {
             let dir = plan.directory(node.id);
-            copy_log(&log, &dir.join(PARTITION_DIR), None)?;
+            copy_log(&new_log_dir, &dir.join(PARTITION_DIR), None)?;
 
             // The broker keeps its directory id, if its directory was passed.
-            let owner = copies
+            let broker_key = copies
                 .iter()
                 .map(|copy| copy.owner)
                 .find(|key| key.id == node.id);
@@ -232,7 +244,9 @@ impl<'a> NewConfigFiles<'a> {
                 version: 1,
                 cluster_id: Some(plan.cluster_id.clone()),
                 node_id: Some(node.id),
-                directory_id: owner.map(|key| key.directory).filter(|id| !id.is_nil()),
+                directory_id: broker_key
+                    .map(|key| key.directory)
+                    .filter(|id| !id.is_nil()),
             };
             identity.write(&dir.join(META_PROPERTIES_FILE))?;
         }
@@ -241,11 +255,11 @@ impl<'a> NewConfigFiles<'a> {
 
     /// Prints what changes in each node's file, and the findings of the checks.
     pub(super) fn print(&self, out: &mut dyn Write) -> io::Result<()> {
-        let mut omitted_by_controllers = BTreeSet::new();
+        let mut omitted_controller_keys = BTreeSet::new();
         for node in &self.nodes {
-            let voter = node.voter.filter(|voter| voter.path != node.base.path);
-            let paths = [Some(node.base), voter].into_iter().flatten();
-            let paths = Vec::from_iter(paths.map(|file| file.path.display().to_string()));
+            let voter_file = node.voter.filter(|voter| voter.path != node.base.path);
+            let source_files = [Some(node.base), voter_file].into_iter().flatten();
+            let paths = Vec::from_iter(source_files.map(|file| file.path.display().to_string()));
             writeln!(
                 out,
                 "Node {}, from {}:",
@@ -257,7 +271,7 @@ impl<'a> NewConfigFiles<'a> {
                 writeln!(out, "  {}", OneLine(&change))?;
             }
             match node.dropped() {
-                keys if !node.file.is_broker() => omitted_by_controllers.extend(keys),
+                keys if !node.file.is_broker() => omitted_controller_keys.extend(keys),
                 keys if keys.is_empty() => {}
                 keys => writeln!(out, "  omitted configs: {}", OneLine(&list(keys)))?,
             }
@@ -279,8 +293,8 @@ impl<'a> NewConfigFiles<'a> {
             }
         }
 
-        if !omitted_by_controllers.is_empty() {
-            let keys = OneLine(&list(omitted_by_controllers)).to_string();
+        if !omitted_controller_keys.is_empty() {
+            let keys = OneLine(&list(omitted_controller_keys)).to_string();
             writeln!(
                 out,
                 "\nThe controllers inherit all other configs, except: {keys}"
@@ -300,29 +314,31 @@ impl<'a> NewConfigFiles<'a> {
             .try_for_each(|line| writeln!(out, "  {}", OneLine(line)))
     }
 
-    /// Sums up in one sentence whether the nodes can start with the new files.
+    /// The closing message for the operator, which says whether the nodes can start with the new
+    /// files.
     pub(super) fn verdict(&self) -> String {
-        let mut missing = Vec::from_iter(quorum(self.old).voters.iter().map(|voter| voter.key.id));
-        missing.retain(|id| !self.old.contains_key(id));
+        let mut voters_without_file =
+            Vec::from_iter(quorum(self.old).voters.iter().map(|voter| voter.key.id));
+        voters_without_file.retain(|id| !self.old.contains_key(id));
 
-        let failing = self
+        let failing_nodes = self
             .findings
             .iter()
             .filter(|(_, findings)| findings.iter().any(Finding::refuses));
-        let failing = Vec::from_iter(failing.map(|(id, _)| id));
+        let failing_node_ids = Vec::from_iter(failing_nodes.map(|(id, _)| id));
         let has_warnings = self.findings.values().any(|findings| !findings.is_empty());
 
-        if !failing.is_empty() {
+        if !failing_node_ids.is_empty() {
             format!(
                 "It is unknown whether these nodes can start: {}. Each needs its keystores and the \
                  other files that its config refers to. Run --dry-run on each node's machine, with \
                  the user and the KAFKA_OPTS of that node's service.",
-                list(failing)
+                list(failing_node_ids)
             )
-        } else if !missing.is_empty() {
+        } else if !voters_without_file.is_empty() {
             format!(
                 "--config lacks the server.properties of these voters: {}.",
-                list(missing)
+                list(voters_without_file)
             )
         } else if has_warnings {
             "The new configs have no errors on this machine, but read the warnings.".to_owned()

@@ -49,7 +49,7 @@ pub(super) fn check_target(dir: &Path) -> anyhow::Result<()> {
         return refuse("is a log directory or inside one");
     }
 
-    // A new file system has only `lost+found`.
+    // A freshly created file system contains `lost+found`, and still counts as empty.
     let is_empty = dir.read_dir().map(|entries| {
         entries
             .flatten()
@@ -65,81 +65,95 @@ pub(super) fn check_target(dir: &Path) -> anyhow::Result<()> {
 }
 
 /// Reads the source and the copies to compare, and plans the new log. Writes nothing.
-pub(super) fn prepare(args: &RecoveryRequest<'_>) -> anyhow::Result<NewQuorumPlan> {
-    let name = args.source.name;
-    let root = Location::of(args.source.path).root;
-    let is_locked = |root: &PathBuf| lock::is_held(root).unwrap_or(false);
-    if !args.is_dry_run && root.as_ref().is_some_and(is_locked) {
+pub(super) fn prepare(request: &RecoveryRequest<'_>) -> anyhow::Result<NewQuorumPlan> {
+    let source_name = request.source.name;
+    let log_dir = Location::of(request.source.path).root;
+    let is_locked = |log_dir: &PathBuf| lock::is_held(log_dir).unwrap_or(false);
+    if !request.is_dry_run && log_dir.as_ref().is_some_and(is_locked) {
         bail!(
             "{} is in use: stop its process first; --dry-run works while it is running",
-            name.display()
+            source_name.display()
         );
     }
 
     let source = Origin::Unpacked {
-        dir: args.source.path.to_owned(),
-        name: name.to_owned(),
+        dir: request.source.path.to_owned(),
+        name: source_name.to_owned(),
     };
-    let checkpoint = args.from.map(|path| Origin::Files(path.into()));
+    let checkpoint = request.from.map(|path| Origin::Files(path.into()));
     let origin = checkpoint.as_ref().unwrap_or(&source);
-    let mut kept = load(origin)?;
-    let old = verified::quorum(origin, &kept)?;
+    let mut kept_metadata = load(origin)?;
+    let old_quorum = verified::quorum(origin, &kept_metadata)?;
 
     // A checkpoint has no cluster id, so the id comes from the source or from `--cluster-id`.
-    let identity =
-        root.and_then(|root| MetaProperties::read(&root.join(META_PROPERTIES_FILE)).ok()?);
-    let (source_cluster_id, owner) =
+    let identity = log_dir
+        .and_then(|log_dir| MetaProperties::read(&log_dir.join(META_PROPERTIES_FILE)).ok()?);
+    let (source_cluster_id, source_node_id) =
         identity.map_or((None, None), |meta| (meta.cluster_id, meta.node_id));
-    let cluster_id = verified::cluster_id(source_cluster_id.as_deref(), args.cluster_id)?;
-    check_cluster(args.from.unwrap_or(name), &kept, &cluster_id)?;
-    let voters = args.voters.new_voters(&old)?;
+    let cluster_id = verified::cluster_id(source_cluster_id.as_deref(), request.cluster_id)?;
+    check_cluster(
+        request.from.unwrap_or(source_name),
+        &kept_metadata,
+        &cluster_id,
+    )?;
+    let voters = request.voters.new_voters(&old_quorum)?;
 
-    let mut copies = args.compare.to_vec();
-    copies.retain(|copy| copy != name);
+    let mut compared_paths = request.compare.to_vec();
+    compared_paths.retain(|copy| copy != source_name);
     // `--from` drops the later records of the source, so the source is one more copy to compare.
-    if args.from.is_some() && load(&source).is_ok_and(|past| is_complete(&past)) {
-        copies.push(name.to_owned());
+    if request.from.is_some() && load(&source).is_ok_and(|past| is_complete(&past)) {
+        compared_paths.push(source_name.to_owned());
     }
-    let newest_copy = newest_of(&copies, &cluster_id)?;
+    let newest_copy = newest_of(&compared_paths, &cluster_id)?;
 
     // The new log must start beyond the offsets and epochs of all known copies.
-    let mut last = kept.provenance;
-    let compared = newest_copy
+    let mut last_record = kept_metadata.provenance;
+    let compared_last_record = newest_copy
         .as_ref()
-        .map_or(last, |(_, past)| past.provenance);
-    last.offset = last.offset.max(compared.offset);
-    last.epoch = last.epoch.max(compared.epoch).max(old.epoch);
+        .map_or(last_record, |(_, past)| past.provenance);
+    last_record.offset = last_record.offset.max(compared_last_record.offset);
+    last_record.epoch = last_record
+        .epoch
+        .max(compared_last_record.epoch)
+        .max(old_quorum.epoch);
 
-    // The size of the jump depends on the time since the last record. Limit that time, in case the
-    // clock is wrong.
+    // Offset and epoch jump ahead in proportion to the time since the last record. Limit that time,
+    // in case the clock is wrong.
     let now = wall_clock();
-    let newest_record_time = last.time.max(compared.time);
+    let newest_record_time = last_record.time.max(compared_last_record.time);
     let capped_now = now.limited_by(newest_record_time);
     if capped_now < now {
-        kept.notes.push(format!(
+        kept_metadata.notes.push(format!(
             "the clock is more than a year after the newest record, so the new log's offset and \
              epoch, which depend on the time, are calculated as if the time were {}",
             iso_time(capped_now)
         ));
     }
 
-    let is_from_log_dir = args.from.is_none() && name.is_dir();
-    let gap = EpochBump::between(last.time, capped_now);
+    let is_from_log_dir = request.from.is_none() && source_name.is_dir();
+    let gap = EpochBump::between(last_record.time, capped_now);
     Ok(NewQuorumPlan {
         log_start: EpochBump::between(newest_record_time, capped_now).snapshot_id_after(
             OffsetAndEpoch {
-                offset: last.offset,
-                epoch: last.epoch,
+                offset: last_record.offset,
+                epoch: last_record.epoch,
             },
         )?,
-        new_quorum: Quorum { voters, ..old },
-        source_node: if is_from_log_dir { owner } else { None },
-        target: args.to.to_owned(),
+        new_quorum: Quorum {
+            voters,
+            ..old_quorum
+        },
+        source_node: if is_from_log_dir {
+            source_node_id
+        } else {
+            None
+        },
+        target: request.to.to_owned(),
         has_folders: false,
         cluster_id,
-        kept,
+        kept: kept_metadata,
         newest_compared: newest_copy,
-        old_quorum: old,
+        old_quorum,
         gap,
         now,
     })
@@ -153,15 +167,15 @@ fn is_complete(copy: &Past) -> bool {
     !copy.lacks_records && copy.provenance.offset.0 >= 0
 }
 
-/// Reads the copies, and returns the one with the newest log. Rejects an incomplete copy, and one
-/// of another cluster.
+/// Reads the copies of the metadata in `paths`, and returns the copy with the newest log. Fails if
+/// a copy is incomplete or belongs to another cluster.
 fn newest_of(paths: &[PathBuf], cluster_id: &str) -> anyhow::Result<Option<(PathBuf, Past)>> {
     let mut newest = None;
     for path in paths {
-        let past = load(&Origin::Files(path.clone()))?;
-        check_cluster(path, &past, cluster_id)?;
-        if !is_complete(&past) {
-            past.notes.iter().for_each(|note| report::note(note));
+        let metadata = load(&Origin::Files(path.clone()))?;
+        check_cluster(path, &metadata, cluster_id)?;
+        if !is_complete(&metadata) {
+            metadata.notes.iter().for_each(|note| report::note(note));
             bail!(
                 "{} is empty or lacks records, so it cannot show what is lost: leave it out of \
                  --compare. `kraftd state` shows the part that is readable",
@@ -171,18 +185,21 @@ fn newest_of(paths: &[PathBuf], cluster_id: &str) -> anyhow::Result<Option<(Path
 
         if newest
             .as_ref()
-            .is_none_or(|(_, best)| recency(&past) > recency(best))
+            .is_none_or(|(_, best)| recency(&metadata) > recency(best))
         {
-            newest = Some((path.clone(), past));
+            newest = Some((path.clone(), metadata));
         }
     }
     Ok(newest)
 }
 
-fn check_cluster(path: &Path, past: &Past, id: &str) -> anyhow::Result<()> {
-    match &past.cluster {
-        Some(other) if other != id => {
-            bail!("{} belongs to cluster {other}, not to {id}", path.display())
+fn check_cluster(path: &Path, metadata: &Past, cluster_id: &str) -> anyhow::Result<()> {
+    match &metadata.cluster {
+        Some(other_id) if other_id != cluster_id => {
+            bail!(
+                "{} belongs to cluster {other_id}, not to {cluster_id}",
+                path.display()
+            )
         }
         _ => Ok(()),
     }

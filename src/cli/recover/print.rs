@@ -26,15 +26,16 @@ fn voter_list(quorum: &Quorum) -> String {
         return "unknown".to_owned();
     }
 
-    let entry = |voter: &VoterNode| match address(voter) {
+    let format_voter = |voter: &VoterNode| match address(voter) {
         Some(address) => format!("{}@{address}", voter.key.id),
         None => voter.key.id.to_string(),
     };
-    Vec::from_iter(quorum.voters.iter().map(entry)).join(",")
+    Vec::from_iter(quorum.voters.iter().map(format_voter)).join(",")
 }
 
 impl NewQuorumPlan {
-    /// Prints what is kept and what is written. The reports of `recover` and `move` both have it.
+    /// Prints the cluster id, the metadata that is kept, the old and new voters, and the new
+    /// directories. This part is common to the reports of `recover` and `move`.
     pub(super) fn print_facts(&self, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "Cluster:    {}", OneLine(&self.cluster_id))?;
         writeln!(out, "Kept:       up to {}", verified::summary(&self.kept))?;
@@ -123,10 +124,10 @@ impl NewQuorumPlan {
         });
 
         let loss = self.loss();
-        let mut lost = Vec::new();
+        let mut lost_changes = Vec::new();
         if let Some((_, changes)) = loss {
             changes.each(&mut |change| {
-                lost.push(change.json());
+                lost_changes.push(change.json());
                 Ok(())
             })?;
         }
@@ -140,7 +141,7 @@ impl NewQuorumPlan {
             "newVoters": Vec::from_iter(new_voters),
             "newLog": {"startOffset": self.log_start.offset.0, "epoch": self.log_start.epoch.0},
             "newerCopy": loss.map(|(path, _)| path.to_string_lossy()),
-            "lost": self.newest_compared.is_some().then_some(lost),
+            "lost": self.newest_compared.is_some().then_some(lost_changes),
         });
         writeln!(out, "{document}")
     }
@@ -169,51 +170,51 @@ impl NewQuorumPlan {
     /// The steps for the operator if the folders have no `server.properties`, so that each node's
     /// file must be edited by hand.
     pub(super) fn steps_by_hand(&self) -> Vec<String> {
-        let ids =
+        let voter_ids =
             |quorum: &Quorum| BTreeSet::from_iter(quorum.voters.iter().map(|voter| voter.key.id));
-        let old = ids(&self.old_quorum);
-        let new = ids(&self.new_quorum);
-        let brokers = BTreeSet::from_iter(self.kept.image.brokers().keys().copied());
+        let old_voter_ids = voter_ids(&self.old_quorum);
+        let new_voter_ids = voter_ids(&self.new_quorum);
+        let broker_ids = BTreeSet::from_iter(self.kept.image.brokers().keys().copied());
 
         // A step is left out if it applies to no node.
-        let step_on = |ids: BTreeSet<NodeId>, action: &str| {
+        let step_for_nodes = |ids: BTreeSet<NodeId>, action: &str| {
             let noun = form(ids.len(), "node", "nodes");
             (!ids.is_empty()).then(|| format!("On {noun} {}, {action}", format::list(&ids)))
         };
-        let key = if self.new_quorum.is_static() {
+        let voters_key = if self.new_quorum.is_static() {
             VOTERS
         } else {
             SERVERS
         };
 
-        let demoted_to_brokers = &(&old - &new) & &brokers;
+        let demoted_to_brokers = &(&old_voter_ids - &new_voter_ids) & &broker_ids;
         let steps = [
-            step_on(
-                &(&new - &old) - &brokers,
+            step_for_nodes(
+                &(&new_voter_ids - &old_voter_ids) - &broker_ids,
                 &format!(
                     "write a server.properties with process.roles=controller. Carry over these \
                      configs from an old voter, or they fall back to their defaults: \
                      {CARRIED_OVER}."
                 ),
             ),
-            step_on(
-                &(&new - &old) & &brokers,
+            step_for_nodes(
+                &(&new_voter_ids - &old_voter_ids) & &broker_ids,
                 "set process.roles=broker,controller, and add the controller listener.",
             ),
-            step_on(
+            step_for_nodes(
                 demoted_to_brokers.clone(),
                 "set process.roles=broker, and remove the controller listener from listeners and \
                  advertised.listeners.",
             ),
             Some(format!(
-                "In the server.properties of all nodes, list only the new voters in {key}."
+                "In the server.properties of all nodes, list only the new voters in {voters_key}."
             )),
-            step_on(
-                new,
+            step_for_nodes(
+                new_voter_ids,
                 "run `kraftd apply FOLDER FILE` with the node's new folder and its \
                  server.properties.",
             ),
-            step_on(
+            step_for_nodes(
                 demoted_to_brokers,
                 "run `kraftd apply` too, with any of the new folders.",
             ),
@@ -229,13 +230,13 @@ const CARRIED_OVER: &str = "authorizer.class.name, super.users, allow.everyone.i
     default.replication.factor, min.insync.replicas, delete.topic.enable, \
     unclean.leader.election.enable, and the other configs in docs/configs.md";
 
-/// The last step after every recovery or move.
+/// The last of the instructions that the operator gets after every recovery or move.
 pub(super) const START_STEP: &str = "Start the voters, then the other brokers.";
 
 pub(super) fn print_steps(
     steps: impl IntoIterator<Item = String>,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    let mut numbered = (1..).zip(steps);
-    numbered.try_for_each(|(number, step)| writeln!(out, "{number}. {step}"))
+    let mut numbered_steps = (1..).zip(steps);
+    numbered_steps.try_for_each(|(number, step)| writeln!(out, "{number}. {step}"))
 }

@@ -53,19 +53,21 @@ pub(in crate::cli) struct MoveArgs {
 
 pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
     args.to.as_deref().map_or(Ok(()), check_target)?;
-    let files = node_files::read(&args.config)?;
+    let old_files = node_files::read(&args.config)?;
 
     // By default, the new voters keep the name of the current controller listener.
-    let mut voters = args.voters.clone();
-    let mut listeners = files.values().flat_map(|file| file.controller_listeners());
-    voters.listener = voters.listener.or_else(|| listeners.next());
+    let mut voter_args = args.voters.clone();
+    let mut listeners = old_files
+        .values()
+        .flat_map(|file| file.controller_listeners());
+    voter_args.listener = voter_args.listener.or_else(|| listeners.next());
     let overrides = [&args.overrides[..], &args.unset].concat();
 
     // Without directories, this is a dry run that checks only the configs.
     if args.sources.is_empty() {
-        let mut quorum = node_files::quorum(&files);
-        quorum.voters = voters.new_voters(&quorum)?;
-        let new_files = NewConfigFiles::derive(&files, &quorum, &overrides)?;
+        let mut quorum = node_files::quorum(&old_files);
+        quorum.voters = voter_args.new_voters(&quorum)?;
+        let new_files = NewConfigFiles::derive(&old_files, &quorum, &overrides)?;
         return Ok(report::print_lines(|out| {
             new_files.print(out)?;
             writeln!(
@@ -80,7 +82,7 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
     let mut plan = prepare(&RecoveryRequest {
         source: source.into(),
         to: args.to.as_deref().unwrap_or_else(|| Path::new("NEW_DIR")),
-        voters: &voters,
+        voters: &voter_args,
         from: None,
         compare: &args.sources,
         cluster_id: None,
@@ -88,19 +90,20 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
     })?;
     copies::check_complete(&plan, source, &copies)?;
 
-    // The notes warn of uncommitted records. Those are no loss here: the new quorum commits them,
-    // as any new leader would.
+    // Drop the notes, which warn that the source has uncommitted records. In a move, those records
+    // are no problem: the new quorum commits them, as any new leader would.
     plan.kept.notes.clear();
-    plan.has_folders = !files.is_empty();
-    keep_directory_ids(&mut plan, &copies, &files)?;
+    plan.has_folders = !old_files.is_empty();
+    keep_directory_ids(&mut plan, &copies, &old_files)?;
     let new_files = plan
         .has_folders
-        .then(|| NewConfigFiles::of_plan(&files, &plan, &overrides));
+        .then(|| NewConfigFiles::of_plan(&old_files, &plan, &overrides));
     let new_files = new_files.transpose()?;
 
     if !args.dry_run {
         copies::check_stopped(&plan)?;
-        // The config files come first, because `meta.properties` marks a folder as complete.
+        // Write each `server.properties` first. `plan.write` then adds `meta.properties`, which
+        // marks a folder as complete.
         if let Some(new_files) = &new_files {
             new_files.write(&plan)?;
         }
@@ -122,7 +125,7 @@ fn keep_directory_ids(
     files: &Files,
 ) -> anyhow::Result<()> {
     let image = &plan.kept.image;
-    let mut missing = Vec::new();
+    let mut brokers_without_directory_id = Vec::new();
     for key in plan
         .new_quorum
         .voters
@@ -135,19 +138,19 @@ fn keep_directory_ids(
         let mut owners = copies.iter().map(|copy| copy.owner);
         match owners.find(|owner| owner.id == key.id && !owner.directory.is_nil()) {
             Some(owner) => *key = owner,
-            None => missing.push(key.id),
+            None => brokers_without_directory_id.push(key.id),
         }
     }
 
     // A static voter set has no directory ids.
-    if missing.is_empty() || plan.new_quorum.is_static() {
+    if brokers_without_directory_id.is_empty() || plan.new_quorum.is_static() {
         return Ok(());
     }
 
     let problem = format!(
         "a dynamic quorum needs the directory id of each broker that becomes a voter: also pass \
          the log directories of these brokers: {}",
-        list(&missing)
+        list(&brokers_without_directory_id)
     );
     // Without their `server.properties`, it is unknown whether these nodes stay brokers, so only
     // warn.
@@ -201,10 +204,10 @@ fn print(
         );
     };
     let folders = new_files.ids().into_iter().map(|id| plan.directory(id));
-    let apply = format!(
+    let apply_step = format!(
         "Copy each folder to its node: {}. On each node, run `kraftd apply FOLDER FILE` with the \
          path of the node's server.properties.",
         list(folders.map(|folder| folder.display().to_string()))
     );
-    print_steps([apply, START_STEP.to_owned()], out)
+    print_steps([apply_step, START_STEP.to_owned()], out)
 }

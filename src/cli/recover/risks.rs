@@ -1,7 +1,8 @@
-//! The guards of `kraftd apply` that `--accept-loss` waives.
+//! The checks for data loss in `kraftd apply`, which `--accept-loss` overrides.
 //!
-//! One flag waives all of them. So the command evaluates all of them, with or without the flag: a
-//! refusal lists each risk, and a run with the flag prints each as a warning.
+//! That one flag overrides all checks, so the operator must see every risk. The command therefore
+//! always runs all checks. Without the flag, its refusal lists each risk; with the flag, it prints
+//! each risk as a warning.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -17,7 +18,8 @@ use crate::cli::report;
 /// A way in which the use of a folder can lose metadata or messages.
 #[derive(Debug)]
 pub(super) enum Risk {
-    /// The current log of the node, in `dir`, has the metadata `lost`, which the folder lacks.
+    /// The node's current log, in `dir`, has metadata that the folder lacks. `lost` describes that
+    /// metadata.
     NewerLog {
         node: NodeId,
         dir: PathBuf,
@@ -25,20 +27,22 @@ pub(super) enum Risk {
     },
     /// `recover --compare` has found metadata that the folder lacks.
     NewerCopy,
-    /// This broker listens although no other voter does, so it has the old metadata.
+    /// This broker accepts connections although no other voter does, so it must still be running
+    /// with the old quorum's metadata.
     RunningBroker(NodeId, HostPort),
     /// No port could be probed, for this reason.
     ProbeFailed(String),
     /// These brokers neither accept nor refuse a connection.
     UnreachableBrokers(Vec<NodeId>),
-    /// These brokers listen, and so does another voter, which may belong to the old or the new
-    /// quorum.
+    /// These brokers accept connections, but so does another voter. That voter may belong to the
+    /// old or the new quorum, so it is unknown which metadata the brokers have.
     BrokersBesideVoter(Vec<NodeId>, NodeId),
 }
 
 impl Risk {
-    /// Whether the command refuses without the flag. A machine that is off is unreachable, and
-    /// brokers run when a voter joins the new quorum late, so those two are only warnings.
+    /// Whether this risk makes the command refuse without `--accept-loss`. Two risks are only
+    /// warnings, because they also occur in safe cases: a broker is unreachable if its machine is
+    /// off, and brokers are already running if this voter joins the new quorum late.
     const fn needs_consent(&self) -> bool {
         !matches!(
             self,
@@ -63,11 +67,11 @@ impl Risk {
     }
 }
 
-/// What a broker that has not stopped does when the new quorum starts.
+/// The warning that follows each message about a broker that is or may be running.
 const DELETION_WARNING: &str = "A running broker deletes the messages of each topic that the new \
     quorum lacks, so stop all brokers before you start this node";
 
-/// Prints the fact, and the data that is at stake.
+/// Describes the risk and the data that can be lost.
 impl fmt::Display for Risk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let broker_list = |ids: &[NodeId]| {
@@ -128,7 +132,8 @@ impl fmt::Display for LossRefused {
     }
 }
 
-/// Refuses with all risks, or prints a warning for each.
+/// Fails with a list of all risks if one of them needs `--accept-loss` and the flag is missing.
+/// Otherwise prints a warning for each risk.
 pub(super) fn refuse_or_warn(risks: Vec<Risk>, accepts_loss: bool) -> anyhow::Result<()> {
     if !accepts_loss && risks.iter().any(Risk::needs_consent) {
         return Err(LossRefused(risks).into());
@@ -140,49 +145,53 @@ pub(super) fn refuse_or_warn(risks: Vec<Risk>, accepts_loss: bool) -> anyhow::Re
     Ok(())
 }
 
-/// Probes the ports of the brokers, and those of the other voters if a broker listens.
-pub(super) fn of_running_brokers(brokers: Vec<Port>, voters: Vec<Port>) -> Vec<Risk> {
-    // A failed probe is one more risk, so that the flag waives it like the others.
-    probe_brokers(brokers, voters).unwrap_or_else(|why| vec![Risk::ProbeFailed(format!("{why:#}"))])
+/// Returns the risks from brokers that are or may be running. Probes the ports of the brokers, and
+/// also the ports of the other voters if a broker accepts connections.
+pub(super) fn of_running_brokers(broker_ports: Vec<Port>, voter_ports: Vec<Port>) -> Vec<Risk> {
+    // A failed probe is reported as a risk and not as an error, so that `--accept-loss` can
+    // override it too.
+    probe_brokers(broker_ports, voter_ports)
+        .unwrap_or_else(|why| vec![Risk::ProbeFailed(format!("{why:#}"))])
 }
 
-fn probe_brokers(brokers: Vec<Port>, voters: Vec<Port>) -> anyhow::Result<Vec<Risk>> {
-    let states = ports::probe(brokers.into_iter())?;
-    let running = open_ports(&states);
+fn probe_brokers(broker_ports: Vec<Port>, voter_ports: Vec<Port>) -> anyhow::Result<Vec<Risk>> {
+    let states = ports::probe(broker_ports.into_iter())?;
+    let running_brokers = open_ports(&states);
 
     let mut risks = Vec::new();
-    if !running.is_empty() {
-        let running_voters = open_ports(&ports::probe(voters.into_iter())?);
+    if !running_brokers.is_empty() {
+        let running_voters = open_ports(&ports::probe(voter_ports.into_iter())?);
         if let Some((voter, _)) = running_voters.first() {
-            let ids = running.iter().map(|(id, _)| *id).collect();
+            let ids = running_brokers.iter().map(|(id, _)| *id).collect();
             risks.push(Risk::BrokersBesideVoter(ids, *voter));
         } else {
-            for (id, address) in running {
+            for (id, address) in running_brokers {
                 risks.push(Risk::RunningBroker(id, address));
             }
         }
     }
 
-    let unreachable = unreachable_nodes(&states);
-    if !unreachable.is_empty() {
-        risks.push(Risk::UnreachableBrokers(unreachable));
+    let unreachable_ids = unreachable_nodes(&states);
+    if !unreachable_ids.is_empty() {
+        risks.push(Risk::UnreachableBrokers(unreachable_ids));
     }
     Ok(risks)
 }
 
 /// One port of each node that listens, sorted by node id.
 fn open_ports(states: &[(NodeId, HostPort, PortState)]) -> Vec<Port> {
-    let open = states
+    let accepting_states = states
         .iter()
         .filter(|(.., state)| *state == PortState::Accepts);
-    let mut open = Vec::from_iter(open.map(|(id, address, _)| (*id, address.clone())));
-    open.sort_by_key(|(id, address)| (*id, address.port));
-    open.dedup_by_key(|(id, _)| *id);
-    open
+    let mut accepting_ports =
+        Vec::from_iter(accepting_states.map(|(id, address, _)| (*id, address.clone())));
+    accepting_ports.sort_by_key(|(id, address)| (*id, address.port));
+    accepting_ports.dedup_by_key(|(id, _)| *id);
+    accepting_ports
 }
 
-/// The nodes of which no port has answered. One answer is enough, because a node often has
-/// listeners that are meant for other networks.
+/// The nodes on which no port has accepted or refused the connection. One such port is enough to
+/// count as reachable, because a node often has listeners that are meant for other networks.
 fn unreachable_nodes(states: &[(NodeId, HostPort, PortState)]) -> Vec<NodeId> {
     let mut ids = BTreeSet::from_iter(states.iter().map(|(id, ..)| *id));
     for (id, _, state) in states {

@@ -54,22 +54,23 @@ fn parse_entry(id: &str, address: Option<&str>) -> Option<VoterEntry> {
 impl VoterArgs {
     /// Builds the new voter set. All voters get new directory ids, so that old disks do not count
     /// as voters.
-    pub(super) fn new_voters(&self, old: &Quorum) -> anyhow::Result<Vec<VoterNode>> {
+    pub(super) fn new_voters(&self, old_quorum: &Quorum) -> anyhow::Result<Vec<VoterNode>> {
         let mut voters = Vec::new();
-        let mut addresses = BTreeSet::new();
-        for (id, address) in self.entries(old)? {
-            let old_voter = old.voters.iter().find(|voter| voter.key.id == id);
+        let mut used_addresses = BTreeSet::new();
+        for (id, address) in self.entries(old_quorum)? {
+            let old_voter = old_quorum.voters.iter().find(|voter| voter.key.id == id);
             let mut voter = old_voter
                 .cloned()
                 .unwrap_or_else(|| Quorum::voter_without_address(id));
             voter.key.directory = random_id();
             if let Some(HostPort { host, port }) = address {
-                // One listener is enough: a voter reports its others to the first leader.
-                voter.endpoints = vec![(self.listener(old)?, host, port)];
+                // One listener is enough, because a voter reports its other listeners to the first
+                // leader.
+                voter.endpoints = vec![(self.listener(old_quorum)?, host, port)];
             }
 
-            // A dynamic quorum takes the addresses from its voter set, so each voter needs one of
-            // its own.
+            // A dynamic quorum takes the addresses from its voter set, so each voter needs an
+            // address there. No two voters may have the same address.
             let is_controller_listener = |name: &str| {
                 self.listener
                     .as_ref()
@@ -80,10 +81,10 @@ impl VoterArgs {
                 .iter()
                 .find(|(name, ..)| is_controller_listener(name))
             {
-                None if !old.is_static() => {
+                None if !old_quorum.is_static() => {
                     bail!("voter {id} has no known address: write {id}@HOST:PORT in --voters");
                 }
-                Some((_, host, port)) if !addresses.insert((host.clone(), *port)) => {
+                Some((_, host, port)) if !used_addresses.insert((host.clone(), *port)) => {
                     bail!("two voters have the address {host}:{port}");
                 }
                 _ => voters.push(voter),
@@ -94,13 +95,13 @@ impl VoterArgs {
 
     /// The ids of the new voters, each with its address if `--voters` or `--set-endpoint` gives
     /// one.
-    fn entries(&self, old: &Quorum) -> anyhow::Result<BTreeMap<NodeId, Option<HostPort>>> {
+    fn entries(&self, old_quorum: &Quorum) -> anyhow::Result<BTreeMap<NodeId, Option<HostPort>>> {
         let mut entries: BTreeMap<_, _> = self.voters.iter().cloned().collect();
         if entries.len() < self.voters.len() {
             bail!("--voters has a node id twice");
         }
         if entries.is_empty() {
-            entries.extend(old.voters.iter().map(|voter| (voter.key.id, None)));
+            entries.extend(old_quorum.voters.iter().map(|voter| (voter.key.id, None)));
         }
         if entries.is_empty() {
             bail!("the source's metadata does not list the voters: pass --voters");
@@ -117,12 +118,12 @@ impl VoterArgs {
     }
 
     /// The name of the listener that a new address belongs to.
-    fn listener(&self, old: &Quorum) -> anyhow::Result<String> {
-        let endpoints = old.voters.iter().flat_map(|voter| &voter.endpoints);
-        let mut names: BTreeSet<_> = endpoints.map(|(name, ..)| name.clone()).collect();
+    fn listener(&self, old_quorum: &Quorum) -> anyhow::Result<String> {
+        let endpoints = old_quorum.voters.iter().flat_map(|voter| &voter.endpoints);
+        let mut listener_names: BTreeSet<_> = endpoints.map(|(name, ..)| name.clone()).collect();
         match &self.listener {
             Some(name) => Ok(name.to_uppercase()),
-            None if names.len() <= 1 => Ok(names.pop_first().unwrap_or_default()),
+            None if listener_names.len() <= 1 => Ok(listener_names.pop_first().unwrap_or_default()),
             None => bail!(
                 "the voters have several listeners: pass the first name in \
                  controller.listener.names with --listener"
