@@ -220,10 +220,13 @@ fn fill(dir: &Path, cluster: &Cluster) -> Result<()> {
     let found = bootstrap::load(dir)?;
     let partition = dir.join(directory::PARTITION_DIR);
     let id = write_snapshot(&partition, cluster, &found)?;
-    let mut voters = found.control.iter().filter_map(|record| match record {
-        Control::Voters(voters) => Some(voters),
-        _ => None,
-    });
+    let mut voters = found
+        .control_records
+        .iter()
+        .filter_map(|record| match record {
+            Control::Voters(voters) => Some(voters),
+            _ => None,
+        });
     let voters = voters.next().context("formatted without voters")?;
     let id_of_node = meta.node_id.context("no node.id")?;
     let options = OpenOptions {

@@ -187,7 +187,7 @@ impl Builder {
             owner,
             renewers: Vec::new(),
             issued_at: Timestamp(0),
-            max_at: never,
+            max_expires_at: never,
             expires_at: never,
         };
         let id = self.rng.uuid().to_string();

@@ -18,7 +18,7 @@ use kraftd_core::types::{Instant, NodeId, Offset};
 use kraftd_diagnosis::acceptance::Acceptance;
 use kraftd_diagnosis::facts::digest::TopicDigestTracker;
 use kraftd_diagnosis::facts::meter::job::{
-    Outcome, Plan, QueriedOffsets, TICK_MS, Task, TransactionOffsets,
+    MeterOptions, Outcome, QueriedOffsets, TICK_MS, Task, TransactionOffsets,
 };
 use kraftd_diagnosis::facts::meter::{Meter, MeterInput};
 use kraftd_diagnosis::facts::report;
@@ -258,7 +258,7 @@ fn all_passed(image: &Image) -> (AccessDoubts, BTreeMap<i32, Trial>) {
     let mut doubts = AccessDoubts::of(image, LOGIN);
     let trial = Trial {
         has_read: Some(true),
-        passed: doubts.all().collect(),
+        passed: doubts.all_hashes().collect(),
         ..Trial::default()
     };
     let trials = BTreeMap::from([(FIRST_BROKER, trial)]);
@@ -296,7 +296,7 @@ fn protections(scene: &mut Scene<'_>, version: i16, request: Request) {
         };
         means.standings()
     });
-    assert!(doubts.untried(&trials).count() <= 1);
+    assert!(doubts.untested_access(&trials).count() <= 1);
 }
 
 fn outcome(task: &Task) -> Outcome {
@@ -305,35 +305,39 @@ fn outcome(task: &Task) -> Outcome {
         ..QueriedOffsets::default()
     };
     match task {
-        Task::Disks { .. } => Outcome::Disks(Ok(Vec::new())),
-        Task::Describe(_) => Outcome::Described(Ok(Description::default())),
+        Task::DescribeLogDirs { .. } => Outcome::Disks(Ok(Vec::new())),
+        Task::DescribeConfigs(_) => Outcome::Configs(Ok(Description::default())),
         Task::Connect => Outcome::Connected(Err(Reason::Other(String::new()))),
-        Task::TimeResponse => Outcome::ResponseMs(Ok(1)),
-        Task::Visit(probes) | Task::CatchUp(probes) => Outcome::Ends(ends(probes)),
-        Task::Groups(probes) => Outcome::Groups(Ok(vec![None; probes.len()])),
-        Task::Stability(probes) => Outcome::Stability(Box::new(TransactionOffsets {
-            watermarks: ends(probes),
-            stable: ends(probes),
-            starts: ends(probes),
-        })),
+        Task::MeasureResponseTime => Outcome::ResponseMs(Ok(1)),
+        Task::FindLateFollowers(probes) | Task::MeasureLag(probes) => {
+            Outcome::LogEndOffsets(ends(probes))
+        }
+        Task::DescribeGroups(probes) => Outcome::Groups(Ok(vec![None; probes.len()])),
+        Task::FindOpenTransactions(probes) => {
+            Outcome::TransactionOffsets(Box::new(TransactionOffsets {
+                high_watermarks: ends(probes),
+                last_stable_offsets: ends(probes),
+                log_start_offsets: ends(probes),
+            }))
+        }
     }
 }
 
 fn ends_of(
-    probe: &kraftd_diagnosis::facts::meter::job::Probe,
+    probe: &kraftd_diagnosis::facts::meter::job::PartitionProbe,
 ) -> impl Iterator<Item = ((kraftd_core::image::PartitionKey, i32), i64)> {
     probe.peers.iter().map(|peer| ((probe.key(), *peer), 0))
 }
 
 /// The measurements at the brokers, after their first minute.
 fn meter(scene: &mut Scene<'_>) {
-    let mut meter = Meter::new(Plan::default(), BTreeSet::new());
+    let mut meter = Meter::new(MeterOptions::default(), BTreeSet::new());
     let mut run = |from_ms: u64, to_ms: u64| {
         let mut jobs = 0;
         for tick in from_ms / TICK_MS..to_ms / TICK_MS {
             let present = MeterInput {
                 image: scene.image,
-                offset: Some(Offset::ZERO),
+                metadata_offset: Some(Offset::ZERO),
                 warn_percent: 90,
                 now: Instant(tick * TICK_MS),
             };

@@ -148,7 +148,7 @@ fn node(at: usize, image: &Image, settings: Settings) -> Node {
         image_end: SNAPSHOT.offset,
         local_log_image: None,
         snapshot_rules: SnapshotRules {
-            bytes_between: u64::MAX,
+            bytes_between_snapshots: u64::MAX,
             interval_ms: None,
             retention: RetentionRules::default(),
         },
@@ -163,7 +163,7 @@ fn node(at: usize, image: &Image, settings: Settings) -> Node {
             vec![listener],
         ),
         settings,
-        bootstrap: Vec::new(),
+        bootstrap_records: Vec::new(),
         seed: 1,
     })
 }

@@ -61,7 +61,7 @@ impl<'a> Controller<'a> {
         let brokers = ids.filter_map(|id| self.image.broker(NodeId(id)));
         let mut sessions =
             Vec::from_iter(brokers.filter(|it| !it.fenced).map(|it| (it.id, it.epoch)));
-        sessions.sort_by_key(|it| self.soft.brokers.last_contact(it.0, it.1));
+        sessions.sort_by_key(|it| self.soft.brokers.last_heartbeat_time(it.0, it.1));
         for (id, epoch) in sessions {
             self.soft.brokers.renew(id, epoch, Instant(0));
             self.soft.fencing_due = self.now.instant;

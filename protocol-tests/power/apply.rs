@@ -106,12 +106,12 @@ impl Tool for Apply {
         let has_log = LogOrigin::read(&partition()).ok() == LogOrigin::read(&log).ok();
         let replacement = Replacement {
             root: Path::new(ROOT),
-            config: Path::new(CONFIG),
+            config_path: Path::new(CONFIG),
             owner: None,
-            log: (!has_log).then_some(&log),
-            forgets_vote: has_log && self.node == Node::Broker,
-            identity: (self.node != Node::Broker).then_some(&identity),
-            file: (!has_new_file(disk)).then(|| NewConfigFile {
+            new_log_dir: (!has_log).then_some(&log),
+            deletes_quorum_state: has_log && self.node == Node::Broker,
+            new_meta_properties: (self.node != Node::Broker).then_some(&identity),
+            new_config: (!has_new_file(disk)).then(|| NewConfigFile {
                 bytes: NEW_FILE.to_vec(),
                 has_new_secret: false,
             }),

@@ -32,15 +32,15 @@ pub(super) fn write_folder(root: &Path, epoch: i32) -> Verdict {
         epoch: Epoch(epoch),
     };
     let content = NewLogDirectory {
-        id: start,
+        snapshot_id: start,
         time: Timestamp(1),
         quorum: &Quorum::default(),
         origin: Some(LogOrigin {
-            start,
-            source: start,
-            is_behind: false,
+            initial_snapshot_id: start,
+            source_position: start,
+            is_source_behind: false,
         }),
-        records: &|sink| sink(Record::from(NoOpRecord::default()).at(0)),
+        emit_records: &|sink| sink(Record::from(NoOpRecord::default()).at(0)),
     };
     content
         .write(root, &identity(epoch))

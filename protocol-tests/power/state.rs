@@ -31,7 +31,7 @@ pub(super) fn format(memory: &Memory) -> Result<(), StorageFault> {
     let identity = MetaProperties::new("cluster".to_owned(), NodeId(1), Uuid::from_u128(700));
     let snapshot = FirstSnapshot {
         time: Timestamp(0),
-        control: &[],
+        control_records: &[],
         records: &[],
     };
     format::write(Path::new(ROOT), &identity, Some(snapshot))
@@ -57,7 +57,7 @@ pub(super) fn open_with(
         snapshot_delete_delay_ms: 10,
         repair: RepairOptions {
             has_peers: true,
-            has_certain_peers: true,
+            definitely_has_peers: true,
             accept_lost_log: false,
             keep_history,
         },

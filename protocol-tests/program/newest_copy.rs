@@ -98,7 +98,7 @@ impl History {
             ..FeatureLevelRecord::default()
         });
         let content = NewLogDirectory {
-            id: OffsetAndEpoch {
+            snapshot_id: OffsetAndEpoch {
                 offset: Offset(compacted.len() as i64 + 1),
                 epoch: Epoch(compacted.last().map_or(1, |entry| entry.epoch)),
             },
@@ -113,7 +113,7 @@ impl History {
                 epoch: Epoch(LAST_EPOCH + rng.below(5) as i32),
             },
             origin: None,
-            records: &|sink| {
+            emit_records: &|sink| {
                 sink(level.clone().at(0));
                 compacted
                     .iter()
@@ -127,7 +127,7 @@ impl History {
             batch.push_record(&entry.record().at(0)).unwrap();
             batch.build().bytes().to_vec()
         });
-        let segment = log_path(&dir.join(PARTITION_DIR), content.id.offset);
+        let segment = log_path(&dir.join(PARTITION_DIR), content.snapshot_id.offset);
         fs::write(segment, Vec::from_iter(batches)).unwrap();
     }
 }

@@ -243,7 +243,7 @@ impl Config {
         if let Kind::Script(Scenario::Sick(episode)) = kind {
             config.use_defaults(rng);
             if episode == Episode::SlowLink {
-                config.snapshots.bytes_between = u64::MAX;
+                config.snapshots.bytes_between_snapshots = u64::MAX;
             }
         }
         if let Kind::Script(Scenario::Takeover(scene)) = kind {
@@ -293,7 +293,7 @@ impl Config {
             self.cluster.slice = self.cluster.slice.max(50);
         }
         if edge == Edge::DoubtedSnapshot {
-            self.snapshots.bytes_between = 6_000;
+            self.snapshots.bytes_between_snapshots = 6_000;
             self.snapshots.retention.bytes_max = Some(0);
         }
         if edge == Edge::OwnWrites {
@@ -308,9 +308,9 @@ impl Config {
             self.cluster.session_ms = 60_000;
         }
         if edge == Edge::LastPeriod {
-            self.snapshots.bytes_between = 1_000;
+            self.snapshots.bytes_between_snapshots = 1_000;
             self.snapshots.retention.bytes_max = Some(0);
-            self.snapshots.retention.replayable_ms = Some(REPLAYABLE_MS);
+            self.snapshots.retention.replayable_period_ms = Some(REPLAYABLE_MS);
         }
         if edge == Edge::UnawareVoter {
             (self.voters, self.observers, self.listed) = (2, 1, 3);
@@ -335,13 +335,13 @@ impl Config {
             scene,
             Interrupted::SnapshotWrite | Interrupted::SnapshotTransfer
         ) {
-            self.snapshots.bytes_between = 2_000;
+            self.snapshots.bytes_between_snapshots = 2_000;
             self.snapshots.retention.bytes_max = Some(0);
             self.piece_bytes = 200;
         }
         // A leader that has deleted the diverging records would send a snapshot instead.
         if scene == Interrupted::Truncation {
-            self.snapshots.bytes_between = u64::MAX;
+            self.snapshots.bytes_between_snapshots = u64::MAX;
         }
     }
 
@@ -457,12 +457,12 @@ impl Config {
             cut_ms: Span(50, pick(rng, &[500, 4_000])),
             pause_ms: Span(50, pick(rng, &[500, 4_000])),
             snapshots: SnapshotRules {
-                bytes_between: pick(rng, &[u64::MAX, 2_000, 6_000]),
+                bytes_between_snapshots: pick(rng, &[u64::MAX, 2_000, 6_000]),
                 interval_ms: None,
                 retention: RetentionRules {
                     bytes_max: pick(rng, &[None, Some(0), Some(0), Some(20_000)]),
-                    ms_max: None,
-                    replayable_ms: None,
+                    age_ms_max: None,
+                    replayable_period_ms: None,
                 },
             },
             segment_bytes: pick(rng, &[1_000, 4_000, 1 << 20]),

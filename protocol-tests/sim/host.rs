@@ -67,7 +67,7 @@ impl<Event> Host<Event> {
             snapshot_delete_delay_ms: 500,
             repair: RepairOptions {
                 has_peers: config.listed > 1 || at > 0,
-                has_certain_peers: config.listed > 1,
+                definitely_has_peers: config.listed > 1,
                 accept_lost_log: false,
                 keep_history: None,
             },
@@ -94,7 +94,7 @@ impl<Event> Host<Event> {
     pub(crate) fn set_lists_others(&mut self, lists_others: bool) {
         self.lists_others = lists_others;
         let repair = &mut self.disk.options.repair;
-        (repair.has_peers, repair.has_certain_peers) = (lists_others, lists_others);
+        (repair.has_peers, repair.definitely_has_peers) = (lists_others, lists_others);
     }
 
     pub(crate) fn raft_config(&self, config: &Config, seed: u64) -> RaftConfig {

@@ -115,7 +115,7 @@ impl Process {
                 listeners,
             ),
             settings: start.settings,
-            bootstrap: opened.bootstrap.records_or_default(),
+            bootstrap_records: opened.bootstrap.records_or_default(),
             seed: rng.next_u64(),
         };
         Self {

@@ -124,7 +124,7 @@ fn observe(source: &SourceArgs) -> anyhow::Result<Observation> {
             FailureKind::Unreachable
                 .with("No active controller is available to serve the metadata log")
         };
-        let failure = seen.cluster.source.obstacle.unwrap_or_else(silence);
+        let failure = seen.cluster.source.log_read_failure.unwrap_or_else(silence);
         return Err(failure
             .kind
             .with(format!(

@@ -144,13 +144,13 @@ fn write(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> anyhow::Resu
     let at = past.provenance;
     let content = NewLogDirectory {
         origin: None,
-        id: OffsetAndEpoch {
+        snapshot_id: OffsetAndEpoch {
             offset: at.offset.next(),
             epoch: at.epoch,
         },
         time: at.time,
         quorum: &verified::quorum(origin, &past)?,
-        records: &|sink| {
+        emit_records: &|sink| {
             drop(
                 past.image
                     .emit(&mut verified::with_progress(&past, sink, phase)),

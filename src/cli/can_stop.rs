@@ -105,7 +105,7 @@ fn unknown(is_final: bool, lines: Vec<String>) -> Answer {
 fn observe(collector: &mut Collector<'_>) -> Result<Observation, Failure> {
     let seen = collector.observe()?;
     let source = &seen.cluster.source;
-    match &source.obstacle {
+    match &source.log_read_failure {
         Some(why) if why.kind == FailureKind::Hidden && !source.has_metadata() => Err(why.clone()),
         _ => Ok(seen),
     }
@@ -139,7 +139,7 @@ fn without_forecast(seen: &Observation) -> Option<Answer> {
         }
         SourceKind::Nothing => {
             let found = source
-                .obstacle
+                .log_read_failure
                 .as_ref()
                 .and_then(finding_for_read_failure)
                 .into_iter();
@@ -163,7 +163,11 @@ fn watch(
         return Ok(seen);
     }
     let answer = seen.can_stop(question)?;
-    let lacks = |is_known| !seen.cluster.all_active(seen.image(), is_known);
+    let lacks = |is_known| {
+        !seen
+            .cluster
+            .all_active_brokers_satisfy(seen.image(), is_known)
+    };
     let extent = Extent {
         new_stalls: answer.reply == Reply::Yes,
         log_ends: answer.waits_for_nodes() && lacks(BrokerFacts::is_replication_measured),
@@ -211,7 +215,7 @@ fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, F
     if closed.is_empty() {
         return Ok(answer);
     }
-    seen.cluster.quorum.unproven.extend(closed);
+    seen.cluster.quorum.unproven_nodes.extend(closed);
     seen.can_stop(question)
 }
 

@@ -224,7 +224,7 @@ fn checkpoint(it: &CheckedCheckpoint) -> Value {
         "bytes": it.bytes,
         "records": it.records,
         "sound": it.is_intact,
-        "equalsLog": it.equals_log,
+        "equalsLog": it.matches_log_state,
     })
 }
 

@@ -78,12 +78,12 @@ fn warnings(seen: &Observation) -> anyhow::Result<Vec<String>> {
         return Ok(Vec::from_iter(seen.staleness()));
     };
     source
-        .obstacle
+        .log_read_failure
         .iter()
         .for_each(|why| report::note(&why.text));
     // An error about a topic or a broker needs this explanation, too.
-    report::note(&view.origin(seen.image()));
-    let mut warnings = view.gaps();
+    report::note(&view.describe_origin(seen.image()));
+    let mut warnings = view.missing_fact_warnings();
     warnings.push(
         "With broker access only, the plan does not account for cordoned directories, brokers that \
          are shutting down, or topics that this principal may not describe. A drained broker keeps \
@@ -141,7 +141,7 @@ pub(super) fn run(args: &PlanArgs) -> anyhow::Result<ExitCode> {
     let mut plan = Plan::with_disk_space(image, request, &space)?;
     plan.warnings.extend(unknown);
     if seen.subject().lacks(Need::Moves) {
-        plan.moves
+        plan.reassignments
             .iter()
             .try_for_each(|planned| planned.check_not_reassigning(image))?;
     }
@@ -163,19 +163,19 @@ fn publish(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> anyhow::Result<
         written.with_context(|| failed(path))
     };
     if let Some(path) = &args.rollback {
-        save(path, &plan.moves, true)?;
+        save(path, &plan.reassignments, true)?;
     }
     if let Some(dir) = &args.batches {
         fs::create_dir(dir).with_context(|| failed(dir))?;
-        for (number, batch) in (1..).zip(plan.moves.chunks(BATCH)) {
+        for (number, batch) in (1..).zip(plan.reassignments.chunks(BATCH)) {
             save(&dir.join(format!("rollback-{number:05}.json")), batch, true)?;
             save(&dir.join(format!("batch-{number:05}.json")), batch, false)?;
         }
     }
 
     report::complain(&summary(args, plan, has_sizes));
-    let printed = report::print(|out| write(out, &plan.moves, false));
-    if printed == ExitCode::SUCCESS && !plan.failures.is_empty() {
+    let printed = report::print(|out| write(out, &plan.reassignments, false));
+    if printed == ExitCode::SUCCESS && !plan.failure_messages.is_empty() {
         return Ok(ExitCode::from(2));
     }
     Ok(printed)
@@ -204,12 +204,19 @@ fn write(out: &mut dyn Write, moves: &[Reassignment<'_>], is_inverse: bool) -> i
 }
 
 fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
-    let copies: usize = plan.moves.iter().map(Reassignment::new_replica_count).sum();
-    let without_copy = plan.moves.iter().filter(|it| it.new_replica_count() == 0);
+    let copies: usize = plan
+        .reassignments
+        .iter()
+        .map(Reassignment::new_replica_count)
+        .sum();
+    let without_copy = plan
+        .reassignments
+        .iter()
+        .filter(|it| it.new_replica_count() == 0);
     let (shrinks, reorders): (Vec<_>, Vec<_>) =
         without_copy.partition(|it| it.replicas.len() < it.partition.state.replicas().len());
     let total = plan
-        .loads
+        .load_changes
         .iter()
         .map(|load| load.received_bytes)
         .fold(0, i64::saturating_add);
@@ -221,7 +228,7 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
          free disk space."
             .to_owned()
     };
-    let headline = if plan.moves.is_empty() {
+    let headline = if plan.reassignments.is_empty() {
         "The plan is empty.".to_owned()
     } else {
         format!(
@@ -240,8 +247,8 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
             count(shrinks.len(), "partition")
         ));
     }
-    lines.extend(plan.failures.iter().chain(&plan.warnings).cloned());
-    if plan.moves.len() > BATCH && args.batches.is_none() {
+    lines.extend(plan.failure_messages.iter().chain(&plan.warnings).cloned());
+    if plan.reassignments.len() > BATCH && args.batches.is_none() {
         lines.push("The plan is large for one reassignment: split it with --batches.".to_owned());
     }
     let mut out = Text::for_stderr();
@@ -257,9 +264,9 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
         }
     };
     out.row(&(row("BROKER", "REPLICAS", "PREFERRED LEADERS") + &last("RECEIVES")));
-    for load in &plan.loads {
-        let replicas = change(load.replicas);
-        let leaders = change(load.leaders);
+    for load in &plan.load_changes {
+        let replicas = change(load.replica_counts);
+        let leaders = change(load.leader_counts);
         out.row(
             &(row(&load.broker.to_string(), &replicas, &leaders)
                 + &last(&bytes(load.received_bytes))),

@@ -69,8 +69,8 @@ fn attempt(args: &ProtectionsArgs, remote: &Remote) -> anyhow::Result<Outcome> {
         Force::Unknown => 3,
     };
 
-    let gaps = table.gaps().into_iter();
-    let reasons = gaps.map(|gap| format!("{}: {}.", gap.headline(), gap.example.reason));
+    let gaps = table.missing_protections().into_iter();
+    let reasons = gaps.map(|gap| format!("{}: {}.", gap.headline(), gap.shared_state.reason));
     Ok(Outcome {
         code,
         output: text.into_bytes(),
@@ -138,12 +138,17 @@ const fn severity(force: Force) -> Option<Severity> {
 
 fn text(table: &ProtectionTable, is_of_file: bool) -> String {
     let mut out = Text::for_stdout();
-    let headings = Vec::from_iter(table.columns.keys().map(|id| format!("VOTER {id}  ")));
+    let headings = Vec::from_iter(
+        table
+            .states_by_voter
+            .keys()
+            .map(|id| format!("VOTER {id}  ")),
+    );
     let heading = format!("{:18}{}", "PROTECTION", headings.concat());
     out.row_with_prose(&[(None, heading)], "WHAT IT DOES");
     for protection in Protection::ALL {
         let mut cells = vec![(None, format!("{:18}", protection.name()))];
-        for (column, heading) in table.columns.values().zip(&headings) {
+        for (column, heading) in table.states_by_voter.values().zip(&headings) {
             let force = column[protection as usize].force;
             cells.push((
                 severity(force),
@@ -153,25 +158,28 @@ fn text(table: &ProtectionTable, is_of_file: bool) -> String {
         out.row_with_prose(&cells, protection.purpose());
     }
 
-    for gap in table.gaps() {
-        out.row("");
-        out.prose(0, &format!("{}: {}.", gap.headline(), gap.example.reason));
-        if !gap.example.remedy.is_empty() {
-            out.prose(2, &gap.example.remedy);
-        }
-    }
-    for limit in table.limits() {
+    for gap in table.missing_protections() {
         out.row("");
         out.prose(
             0,
-            &format!("{}, but {}.", limit.headline(), limit.example.reason),
+            &format!("{}: {}.", gap.headline(), gap.shared_state.reason),
         );
-        for remedy in limit.example.remedy.lines() {
+        if !gap.shared_state.remedy.is_empty() {
+            out.prose(2, &gap.shared_state.remedy);
+        }
+    }
+    for limit in table.limited_protections() {
+        out.row("");
+        out.prose(
+            0,
+            &format!("{}, but {}.", limit.headline(), limit.shared_state.reason),
+        );
+        for remedy in limit.shared_state.remedy.lines() {
             out.prose(2, remedy);
         }
     }
 
-    let mut all = table.columns.values().flatten();
+    let mut all = table.states_by_voter.values().flatten();
     let has_exception = all.any(|own| own.force == Force::On && !own.protection.is_report());
     let what = match table.overall_state() {
         Force::On => "all default protections on. Protections shown as unused are optional",

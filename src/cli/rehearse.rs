@@ -82,7 +82,7 @@ pub(super) fn run(args: &RehearseArgs) -> anyhow::Result<ExitCode> {
     }
 
     let found = &rehearsal.report;
-    let differs = found.counts.different > found.counts.known;
+    let differs = found.counts.different_records > found.counts.known_differences;
     let doubt = rehearsal::doubt(found, !past.lacks_records);
     let code = ExitCode::from(match (differs || !starts, doubt.is_some()) {
         (true, _) => 2,

@@ -6,8 +6,8 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use anyhow::{Context as _, bail};
 use kraftd_common::{Failure, FailureKind};
 use kraftd_diagnosis::ClusterFacts;
-use kraftd_diagnosis::checks::quorum::mark_doubted_voters;
-use kraftd_diagnosis::facts::voter::{Answer, Target};
+use kraftd_diagnosis::checks::quorum::mark_voters_with_findings;
+use kraftd_diagnosis::facts::voter::{Answer, ControllerTarget};
 use kraftd_diagnosis::remedies::{ClientConfigFile, Connection};
 use kraftd_shell::config::client::{BootstrapAddresses, ConfigPlace, PeerKind};
 pub(super) use kraftd_shell::storage::backup::archive::temporary_dir;
@@ -340,16 +340,16 @@ impl Remote {
     /// brokers have reported to this command.
     pub(super) fn facts_of(&self, answers: Vec<Answer>) -> ClusterFacts {
         let mut facts = ClusterFacts::new(answers, None);
-        mark_doubted_voters(&mut facts);
+        mark_voters_with_findings(&mut facts);
         if let Ok(Some(brokers)) = self.brokers() {
-            facts.merge(brokers.facts());
+            facts.merge_broker_measurements(brokers.facts());
         }
         facts
     }
 }
 
 /// The answers of the bootstrap servers, of `known`, and of all controllers that they name.
-pub(super) async fn survey(client: &Client, known: &[Target]) -> Vec<Answer> {
+pub(super) async fn survey(client: &Client, known: &[ControllerTarget]) -> Vec<Answer> {
     survey::survey(&client.settings, &client.servers, known).await
 }
 

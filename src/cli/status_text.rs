@@ -29,7 +29,7 @@ fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
             .chain(verdict.unchecked().iter().copied())
     };
     let is_skewed = checks().any(|it| matches!(it, Check::LeaderSkew | Check::LeadersNotPreferred));
-    let has_upgrade = checks().any(Check::is_upgrade);
+    let has_upgrade = checks().any(Check::is_about_upgrade);
     let answers = [
         (is_skewed, balance),
         (has_upgrade, "The metadata.version is up to date."),
@@ -104,7 +104,7 @@ impl Report<'_> {
             self.out.prose(2, &line);
         }
 
-        for finding in verdict.losses() {
+        for finding in verdict.message_loss_findings() {
             let text = format!("{} [{}]", lowercase(&finding.text), finding.check);
             self.out.titled(Severity::Degraded, "Possible loss:", &text);
             self.details(finding, 2);

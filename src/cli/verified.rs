@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::bail;
 use kraftd_core::records::{Record, VersionedRecord};
 use kraftd_core::types::Offset;
-use kraftd_shell::storage::backup::rebuild::{Quorum, Sink};
+use kraftd_shell::storage::backup::rebuild::{Quorum, RecordSink};
 use kraftd_shell::storage::verify::metadata::Metadata;
 use kraftd_shell::storage::verify::{Severity, verify};
 use serde_json::Value;
@@ -72,7 +72,7 @@ pub(crate) fn summary_json(past: &Past) -> Value {
 /// Passes the records of `past` on to `sink`, and shows the progress.
 pub(crate) fn with_progress(
     past: &Past,
-    sink: Sink<'_>,
+    sink: RecordSink<'_>,
     phase: Phase,
 ) -> impl FnMut(VersionedRecord) {
     let total = past.image.partition_count() as u64;

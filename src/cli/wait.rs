@@ -175,7 +175,7 @@ pub(super) fn is_metadata_barred(facts: &ClusterFacts) -> bool {
         return false;
     }
 
-    let obstacle = source.obstacle.as_ref().map(|failure| failure.kind);
+    let obstacle = source.log_read_failure.as_ref().map(|failure| failure.kind);
     match obstacle {
         Some(FailureKind::TooNew | FailureKind::Denied | FailureKind::Hidden) => true,
         Some(FailureKind::Rejected) if facts.controllers().hides_cluster_id() => true,

@@ -35,7 +35,7 @@ struct AcceptanceRule {
     check: Check,
     target: RuleTarget,
     /// The time at which the rule expires.
-    until: Option<Timestamp>,
+    expires_at: Option<Timestamp>,
 }
 
 /// The user's rules for accepting findings. It is parsed from a comma-separated list.
@@ -82,10 +82,10 @@ fn parse_rule(text: &str) -> Result<AcceptanceRule, Failure> {
 
     let target = match target.map(|target| target.split_once('=')) {
         None => RuleTarget::All,
-        Some(Some(("broker", id))) if !check.has(CheckTrait::OfTopics) => {
+        Some(Some(("broker", id))) if !check.has_trait(CheckTrait::OfTopics) => {
             RuleTarget::Broker(id.parse().ok().filter(|id| *id >= 0).ok_or_else(invalid)?)
         }
-        Some(Some(("topic", pattern))) if check.has(CheckTrait::OfTopics) => {
+        Some(Some(("topic", pattern))) if check.has_trait(CheckTrait::OfTopics) => {
             RuleTarget::Topics(parse_topic_pattern(pattern).ok_or_else(invalid)?)
         }
         Some(Some((kind @ ("broker" | "topic"), _))) => {
@@ -97,7 +97,7 @@ fn parse_rule(text: &str) -> Result<AcceptanceRule, Failure> {
     Ok(AcceptanceRule {
         check,
         target,
-        until,
+        expires_at: until,
     })
 }
 
@@ -128,7 +128,7 @@ impl Acceptance {
     /// The targets of the rules for this check that have not expired.
     fn active_targets(&self, check: Check, now: Timestamp) -> impl Iterator<Item = &RuleTarget> {
         let rules = self.rules.iter().filter(move |rule| {
-            rule.check == check && rule.until.is_none_or(|expiry| now < expiry)
+            rule.check == check && rule.expires_at.is_none_or(|expiry| now < expiry)
         });
         rules.map(|rule| &rule.target)
     }
@@ -155,7 +155,7 @@ impl Acceptance {
             }
 
             let why = match rule.target {
-                _ if rule.until.is_some_and(|expiry| expiry <= now) => "has expired",
+                _ if rule.expires_at.is_some_and(|expiry| expiry <= now) => "has expired",
                 RuleTarget::Topics(_) => "matches none of its topics; only * is a wildcard",
                 RuleTarget::Broker(_) if finding.brokers.is_empty() => {
                     "names a broker, but the finding is not about a broker"

@@ -6,7 +6,7 @@
 use kraftd_core::types::format::count;
 
 use crate::facts::condition::Condition;
-use crate::facts::layout::{OFFSETS, SHARE_STATE, TRANSACTIONS};
+use crate::facts::layout::{CONSUMER_OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 
 /// A topic in which coordinators store the state of applications.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,22 +19,22 @@ pub(crate) enum CoordinatorTopic {
 impl CoordinatorTopic {
     pub(crate) const ALL: [Self; 3] = [Self::Offsets, Self::Transactions, Self::ShareState];
 
-    pub(crate) fn named(name: &str) -> Option<Self> {
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|topic| topic.name() == name)
     }
 
     const fn name(self) -> &'static str {
         match self {
-            Self::Offsets => OFFSETS,
-            Self::Transactions => TRANSACTIONS,
-            Self::ShareState => SHARE_STATE,
+            Self::Offsets => CONSUMER_OFFSETS_TOPIC,
+            Self::Transactions => TRANSACTIONS_TOPIC,
+            Self::ShareState => SHARE_STATE_TOPIC,
         }
     }
 
     /// Text that says what applications notice while a partition of this topic is in this
     /// condition. `None` if they notice nothing. A coordinator writes with `acks=all`, so it also
     /// fails below the minimum ISR.
-    const fn outage_clause(self, condition: Condition) -> Option<&'static str> {
+    const fn outage_text(self, condition: Condition) -> Option<&'static str> {
         Some(match (self, condition) {
             (_, Condition::UnderReplicated | Condition::Reassigning) => return None,
             (Self::Offsets, Condition::Offline) => "the consumer groups stored there stop",
@@ -59,7 +59,7 @@ impl CoordinatorTopic {
         condition: Condition,
         partition_count: usize,
     ) -> Option<String> {
-        let outage_text = self.outage_clause(condition)?;
+        let outage_text = self.outage_text(condition)?;
         let partitions = count(partition_count, "partition");
         Some(format!(
             "With {partitions} of {} affected, {outage_text}",
@@ -68,7 +68,7 @@ impl CoordinatorTopic {
     }
 
     /// Text that says what the topic stores, in the terms of an application.
-    const fn content(self) -> &'static str {
+    const fn content_description(self) -> &'static str {
         match self {
             Self::Offsets => "the committed offsets of consumer groups",
             Self::Transactions => "the state of transactions",
@@ -97,11 +97,11 @@ impl CoordinatorTopic {
     }
 
     /// The warning to show before an election in an offline partition of this topic.
-    pub(crate) fn election_risk(self) -> String {
+    pub(crate) fn election_warning(self) -> String {
         format!(
             "An unclean election or an empty disk in {} can lose {}. {}",
             self.name(),
-            self.content(),
+            self.content_description(),
             self.loss_advice()
         )
     }
@@ -111,14 +111,14 @@ impl CoordinatorTopic {
 /// among them, it says what the loss means for applications. The text is empty or starts with a
 /// space.
 pub(crate) fn loss_consequences<'a>(topics: impl Iterator<Item = &'a str>) -> String {
-    let mut coordinator_topics = Vec::from_iter(topics.filter_map(CoordinatorTopic::named));
+    let mut coordinator_topics = Vec::from_iter(topics.filter_map(CoordinatorTopic::from_name));
     coordinator_topics.sort_unstable();
 
     let sentences = coordinator_topics.into_iter().map(|topic| {
         format!(
             " In {}, {} may be lost. {}",
             topic.name(),
-            topic.content(),
+            topic.content_description(),
             topic.loss_advice()
         )
     });

@@ -10,7 +10,7 @@ use super::facts::subject::Subject;
 
 /// What the user can do so that kraftd gets a fact that it lacks.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum GapFix {
+enum MissingFactFix {
     ReachControllers,
     GrantClusterAction,
     PassBootstrapServer,
@@ -23,12 +23,12 @@ enum GapFix {
     Unknown,
 }
 
-impl GapFix {
+impl MissingFactFix {
     fn of(subject: &Subject<'_>, gap: &Gap) -> Self {
         let source = &subject.facts.source;
         let broker_view = source.broker_view();
         let is_denied = source
-            .obstacle
+            .log_read_failure
             .as_ref()
             .is_some_and(|why| why.kind == FailureKind::Denied);
 
@@ -45,7 +45,9 @@ impl GapFix {
             {
                 Self::Permission(Right::DescribeCluster)
             }
-            (Reason::Other(_), need) if broker_view.is_some() && need.is_of_controllers() => {
+            (Reason::Other(_), need)
+                if broker_view.is_some() && need.requires_controller_access() =>
+            {
                 if is_denied {
                     Self::GrantClusterAction
                 } else {
@@ -79,7 +81,7 @@ impl GapFix {
 
 /// The name under which the "Not checked" line lists a missing fact, such as "disks". Several kinds
 /// of facts share a name, so that the line stays short.
-const fn area(need: Need) -> &'static str {
+const fn area_name(need: Need) -> &'static str {
     match need {
         Need::Metadata => "partitions",
         Need::Log => "metadata log",
@@ -100,17 +102,17 @@ const fn area(need: Need) -> &'static str {
 
 /// Builds a line such as `Not checked: disks, replication (needs DESCRIBE on the cluster)`, without
 /// a final period. `None` if each check that can apply to this cluster has its facts.
-pub(super) fn line(subject: &Subject<'_>, gaps: &[Gap]) -> Option<String> {
+pub(super) fn not_checked_line(subject: &Subject<'_>, gaps: &[Gap]) -> Option<String> {
     // Group the unchecked areas by the fix that would let kraftd check them. An area with several
     // fixes is listed only under the first.
-    let mut areas_by_fix = Vec::<(GapFix, Vec<&str>)>::new();
-    for gap in gaps.iter().filter(|gap| gap.can_close(subject)) {
-        let fix = GapFix::of(subject, gap);
+    let mut areas_by_fix = Vec::<(MissingFactFix, Vec<&str>)>::new();
+    for gap in gaps.iter().filter(|gap| gap.can_be_obtained(subject)) {
+        let fix = MissingFactFix::of(subject, gap);
         let area = match fix {
-            GapFix::ReachControllers | GapFix::GrantClusterAction => {
+            MissingFactFix::ReachControllers | MissingFactFix::GrantClusterAction => {
                 "the controllers and their metadata log"
             }
-            _ => area(gap.need),
+            _ => area_name(gap.need),
         };
         if areas_by_fix.iter().any(|(_, areas)| areas.contains(&area)) {
             continue;

@@ -5,12 +5,12 @@ use super::facts::subject::Subject;
 
 /// The line that lists what kraftd never checks. kraftd observes the quorum, the brokers and the
 /// replicas, but does not act as an application's client.
-const NOT_COVERED: &str =
+const NOT_COVERED_LINE: &str =
     "Not covered: clients' credentials, ACLs, quotas, consumer offsets and messages.";
-/// Replaces [`NOT_COVERED`] if kraftd has broker access only. It also lists recent changes, because
-/// only the metadata log shows those.
-const NOT_COVERED_WITHOUT_LOG: &str = "Not covered: clients' credentials, ACLs, quotas, consumer \
-    offsets and messages; with broker access only, also recent changes.";
+/// Replaces [`NOT_COVERED_LINE`] if kraftd has broker access only. It also lists recent changes,
+/// because only the metadata log shows those.
+const NOT_COVERED_LINE_WITHOUT_LOG: &str = "Not covered: clients' credentials, ACLs, quotas, \
+    consumer offsets and messages; with broker access only, also recent changes.";
 
 /// The areas of a cluster that a verdict can list as checked, each with the facts that must be
 /// known for that.
@@ -25,9 +25,9 @@ const AREAS: [(&str, &[Need]); 6] = [
 
 pub(super) struct Coverage {
     /// The names of the areas for which no fact is missing.
-    pub(super) checked: Vec<&'static str>,
+    pub(super) checked_areas: Vec<&'static str>,
     /// The line that tells the user what the verdict does not cover.
-    pub(super) not_covered: &'static str,
+    pub(super) not_covered_line: &'static str,
 }
 
 impl Coverage {
@@ -38,10 +38,10 @@ impl Coverage {
         let checked_areas = AREAS.iter().filter(|(_, needs)| needs.iter().all(is_known));
 
         Self {
-            checked: checked_areas.map(|(name, _)| *name).collect(),
-            not_covered: match source.broker_view() {
-                Some(_) => NOT_COVERED_WITHOUT_LOG,
-                None => NOT_COVERED,
+            checked_areas: checked_areas.map(|(name, _)| *name).collect(),
+            not_covered_line: match source.broker_view() {
+                Some(_) => NOT_COVERED_LINE_WITHOUT_LOG,
+                None => NOT_COVERED_LINE,
             },
         }
     }

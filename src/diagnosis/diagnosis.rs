@@ -13,7 +13,7 @@ use super::checks::run::{RuleInput, run_rules};
 use super::checks::table::{Check, CheckTrait};
 use super::context::{OperationContext, QuorumPhase, frozen};
 use super::coverage::Coverage;
-use super::facts::missing::Place;
+use super::facts::missing::AffectedNodes;
 use super::facts::needs::{Gap, Need};
 use super::facts::source::SourceKind;
 use super::facts::subject::Subject;
@@ -32,7 +32,7 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
     // Drop the observations that prove nothing during the operation that is under way, such as the
     // start of a broker.
     let context = OperationContext::of(subject);
-    let valid_facts = context.valid_evidence(subject.facts);
+    let valid_facts = context.without_misleading_facts(subject.facts);
     let diagnosis_input = &Subject {
         facts: &valid_facts,
         ..*subject
@@ -65,13 +65,13 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
 
     context.adapt_advice(diagnosis_input, &mut findings);
     let mut explanations = explain_topic(diagnosis_input);
-    if context.quorum == QuorumPhase::Leaderless {
+    if context.quorum_phase == QuorumPhase::Leaderless {
         for explanation in &mut explanations {
-            frozen::defer_remedies(explanation);
+            frozen::put_quorum_first_in_explanation(explanation);
         }
     }
 
-    recurrence::add_absent(diagnosis_input, &mut findings);
+    recurrence::add_absent_problems(diagnosis_input, &mut findings);
     findings.sort_by_key(display_order);
     let accepted_findings = findings
         .extract_if(.., |finding| {
@@ -87,12 +87,12 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
         .filter(|check| gaps_of(*check).next().is_some());
     let skipped_checks = unchecked_checks
         .clone()
-        .filter(|check| gaps_of(*check).any(|gap| gap.can_close(diagnosis_input)));
-    let gap_lines = gap_lines(diagnosis_input, &gaps);
+        .filter(|check| gaps_of(*check).any(|gap| gap.can_be_obtained(diagnosis_input)));
+    let gap_lines = missing_fact_lines(diagnosis_input, &gaps);
     let blind_spots = if gap_lines.is_empty() {
         None
     } else {
-        blind_spots::line(diagnosis_input, &gaps)
+        blind_spots::not_checked_line(diagnosis_input, &gaps)
     };
 
     let mut verdict = Verdict {
@@ -104,17 +104,17 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
         overview: overview(diagnosis_input),
         accepted: accepted_findings,
         findings,
-        affected: diagnosis_input
+        affected_partitions: diagnosis_input
             .facts
             .source
             .has_metadata()
-            .then(|| survey.affected.clone()),
+            .then(|| survey.partitions_by_condition.clone()),
         explanations,
         unchecked: unchecked_checks.collect(),
-        skipped: skipped_checks.collect(),
+        skipped_checks: skipped_checks.collect(),
         gaps: gap_lines,
         blind_spots,
-        mode: ProtectionsOff::of(diagnosis_input),
+        protections_off: ProtectionsOff::of(diagnosis_input),
         context,
     };
     summarize(diagnosis_input, &mut verdict);
@@ -132,7 +132,7 @@ fn display_order(finding: &Finding) -> impl Ord + use<> {
     let check = finding.check;
     let worst_effect = finding.effects.first();
     let is_lack_of_evidence = check == Check::PartialView;
-    let loss_rank = if check.has(CheckTrait::Loss) {
+    let loss_rank = if check.has_trait(CheckTrait::Loss) {
         check as usize
     } else {
         usize::MAX
@@ -148,8 +148,8 @@ fn display_order(finding: &Finding) -> impl Ord + use<> {
         is_lack_of_evidence,
         loss_rank,
         is_about_brokers,
-        !check.has(CheckTrait::Cause),
-        check.has(CheckTrait::Guess),
+        !check.has_trait(CheckTrait::Cause),
+        check.has_trait(CheckTrait::Guess),
         effect_rank,
     )
 }
@@ -194,7 +194,7 @@ fn summarize(subject: &Subject<'_>, verdict: &mut Verdict) {
         Scope::Broker(id) => format!("No check has found a problem at broker {id}."),
         Scope::Cluster => verdict.overview.clone(),
     };
-    if verdict.losses().next().is_some() {
+    if verdict.message_loss_findings().next().is_some() {
         verdict.summary += " Messages may have been lost earlier.";
     }
     verdict.headline.clone_from(&verdict.summary);
@@ -202,13 +202,17 @@ fn summarize(subject: &Subject<'_>, verdict: &mut Verdict) {
     // An observer that only follows a log directory cannot prove that the cluster is healthy.
     let follows_log_directory = subject
         .facts
-        .node
+        .local_node
         .iter()
-        .any(|node| node.status.source.is_some());
+        .any(|node| node.status.followed_files.is_some());
     if follows_log_directory && subject.scope == Scope::Cluster {
         verdict.severity = Severity::Unknown;
         verdict.title = "No problem found";
-    } else if verdict.skipped.iter().any(|check| !check.is_advice()) {
+    } else if verdict
+        .skipped_checks
+        .iter()
+        .any(|check| !check.is_advice())
+    {
         verdict.summary += " Some checks could not run.";
     }
 }
@@ -216,8 +220,8 @@ fn summarize(subject: &Subject<'_>, verdict: &mut Verdict) {
 /// Says what works: who leads the quorum, and how many brokers and partitions are online.
 fn overview(subject: &Subject<'_>) -> String {
     let facts = subject.facts;
-    if let Some(local_node) = &facts.node {
-        return node::overview(&local_node.status, subject.image(), subject.now);
+    if let Some(local_node) = &facts.local_node {
+        return node::status_headline(&local_node.status, subject.image(), subject.now);
     }
 
     let voters_text = count(facts.quorum.voters.len(), "voter");
@@ -229,12 +233,12 @@ fn overview(subject: &Subject<'_>) -> String {
         return list(
             leader_text
                 .into_iter()
-                .chain([node::describe_online(subject.image())]),
+                .chain([node::describe_online_counts(subject.image())]),
         ) + ".";
     }
 
     let text = match leader_text {
-        _ if facts.source.obstacle.is_none() => {
+        _ if facts.source.log_read_failure.is_none() => {
             "Brokers and partitions are unknown: only a leader serves the metadata. To see the \
              last state in a node's log directory, run `kraftd status DIR`"
                 .to_owned()
@@ -251,7 +255,7 @@ fn overview(subject: &Subject<'_>) -> String {
 
 /// The lines that tell the user which facts are missing. Facts that are missing for the same reason
 /// at the same nodes share a line.
-fn gap_lines(subject: &Subject<'_>, gaps: &[Gap]) -> Vec<String> {
+fn missing_fact_lines(subject: &Subject<'_>, gaps: &[Gap]) -> Vec<String> {
     // If the source is a log directory, or there is no metadata at all, a finding already says what
     // is unknown.
     if matches!(
@@ -263,9 +267,14 @@ fn gap_lines(subject: &Subject<'_>, gaps: &[Gap]) -> Vec<String> {
 
     let mut remaining_gaps = Vec::from_iter(gaps);
     let mut lines = Vec::new();
-    while let Some(&Gap { reason, place, .. }) = remaining_gaps.first() {
+    while let Some(&Gap {
+        reason,
+        affected_nodes: place,
+        ..
+    }) = remaining_gaps.first()
+    {
         let matching_gaps = remaining_gaps.extract_if(.., |other| {
-            other.place == *place && other.reason.to_string() == reason.to_string()
+            other.affected_nodes == *place && other.reason.to_string() == reason.to_string()
         });
         let missing_facts = match &Vec::from_iter(matching_gaps.map(|gap| gap.need.title()))[..] {
             [other_titles @ .., last_title] if !other_titles.is_empty() => {
@@ -282,9 +291,9 @@ fn gap_lines(subject: &Subject<'_>, gaps: &[Gap]) -> Vec<String> {
             )
         };
         let place = match place {
-            Place::Cluster => String::new(),
-            Place::Brokers(ids) => format_nodes("broker", ids),
-            Place::Controllers(ids) => format_nodes("controller", ids),
+            AffectedNodes::Cluster => String::new(),
+            AffectedNodes::Brokers(ids) => format_nodes("broker", ids),
+            AffectedNodes::Controllers(ids) => format_nodes("controller", ids),
         };
         lines.push(match reason {
             Reason::NotAsked => {

@@ -41,45 +41,45 @@ pub(super) fn group_by_node<'a>(problems: impl Iterator<Item = &'a Finding>) -> 
 
 /// How much a finding says about the cause of a problem. The most informative variant sorts first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Precision {
+enum CausePrecision {
     Specific,
     Symptom,
     /// The problem comes and goes, and is absent at the moment.
     Absent,
 }
 
-fn precision(finding: &Finding) -> Precision {
+fn cause_precision(finding: &Finding) -> CausePrecision {
     if finding.absent_since.is_some() {
-        Precision::Absent
-    } else if finding.check.has(CheckTrait::Symptom) {
-        Precision::Symptom
+        CausePrecision::Absent
+    } else if finding.check.has_trait(CheckTrait::Symptom) {
+        CausePrecision::Symptom
     } else {
-        Precision::Specific
+        CausePrecision::Specific
     }
 }
 
 /// The sort key that picks the finding for an entry's first line. The fields are compared in this
 /// order, and the lowest key wins.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct LeadRank {
+struct LeadFindingRank {
     /// A problem that is absent ranks last, because the first line must describe the present.
     is_absent: bool,
     /// A finding about a voter ranks after a finding about a broker. On a combined node, the broker
     /// role is what clients notice.
-    is_of_voter: bool,
+    is_about_voter: bool,
     /// A finding that names a cause ranks before a finding that only names a symptom.
-    precision: Precision,
+    precision: CausePrecision,
     /// A finding that affects partitions ranks first. Those partitions are printed below the first
     /// line, so that line should name their cause.
     lacks_effects: bool,
 }
 
-impl LeadRank {
+impl LeadFindingRank {
     fn of(finding: &Finding) -> Self {
         Self {
             is_absent: finding.absent_since.is_some(),
-            is_of_voter: finding.brokers.is_empty(),
-            precision: precision(finding),
+            is_about_voter: finding.brokers.is_empty(),
+            precision: cause_precision(finding),
             lacks_effects: finding.effects.is_empty(),
         }
     }
@@ -96,7 +96,7 @@ impl<'a> Entry<'a> {
     /// notice now.
     pub fn lead_finding(&self) -> &'a Finding {
         let findings = self.findings.iter().copied();
-        let lead = findings.min_by_key(|finding| LeadRank::of(finding));
+        let lead = findings.min_by_key(|finding| LeadFindingRank::of(finding));
         lead.expect("an entry has a finding")
     }
 
@@ -115,7 +115,7 @@ impl<'a> Entry<'a> {
         let lead = self.lead_finding();
         let mut others = self.findings.clone();
         others.retain(|finding| !std::ptr::eq(*finding, lead));
-        others.sort_by_key(|finding| precision(finding));
+        others.sort_by_key(|finding| cause_precision(finding));
         others
     }
 
@@ -123,7 +123,7 @@ impl<'a> Entry<'a> {
     /// cause, or else the lead finding. The advice for a mere symptom is only a list of guesses.
     pub fn advising_findings(&self) -> Vec<&'a Finding> {
         let mut specific_findings = self.findings.clone();
-        specific_findings.retain(|finding| precision(finding) == Precision::Specific);
+        specific_findings.retain(|finding| cause_precision(finding) == CausePrecision::Specific);
 
         if specific_findings.is_empty() {
             vec![self.lead_finding()]

@@ -1,7 +1,7 @@
 //! Whether one node is live and ready, and which voters are out of sync or unreachable from that
 //! node's point of view.
 
-use kraftd_core::node::{Connection, Reachability, Replica, SourceState, Status};
+use kraftd_core::node::{Connection, FollowedFilesState, Reachability, Replica, Status};
 use kraftd_core::types::format::{age_ms, clock, count, duration};
 use kraftd_core::types::silence::OUT_OF_SYNC_MS;
 use kraftd_core::types::{self, Offset, Timestamp};
@@ -16,15 +16,15 @@ const BLOCKED_NOT_LIVE_MS: u64 = 60_000;
 /// of `controller.quorum.fetch.timeout.ms`.
 const ELECTION_GRACE_MS: u64 = 2_000;
 /// The quorum counts as stalled if its leader has committed nothing for this long.
-const STALLED_MS: u64 = 5_000;
-/// The node counts as lagging if its metadata is older than this, and more than [`LAG_RECORDS`]
-/// records wait to be applied.
-const LAG_MS: u64 = 10_000;
+const STALLED_AFTER_MS: u64 = 5_000;
+/// The node counts as lagging if its metadata is older than this, and more than
+/// [`UNAPPLIED_RECORDS_MAX`] records wait to be applied.
+const LAGGING_AFTER_MS: u64 = 10_000;
 /// Up to this many records may wait to be applied without the node counting as lagging.
-const LAG_RECORDS: i64 = 10;
+const UNAPPLIED_RECORDS_MAX: i64 = 10;
 
 /// The advice for a node whose write to disk is overdue.
-pub const CHECK_DISK: &str = "Stop no other voter now. Check that disk.";
+pub const CHECK_DISK_ADVICE: &str = "Stop no other voter now. Check that disk.";
 
 /// The message for a node whose disk has not completed a write for `overdue_ms`.
 pub fn slow_disk_sentence(node: impl std::fmt::Display, overdue_ms: u64) -> String {
@@ -83,7 +83,7 @@ pub fn leader_progress(status: &Status) -> Option<&Replica> {
 }
 
 /// A replica's lag and fetch times, as the leader has reported them.
-pub fn member_from_report(status: &Status, replica: &Replica) -> MetadataReplica {
+pub fn reported_progress(status: &Status, replica: &Replica) -> MetadataReplica {
     let leader_log_end = leader_progress(status).and_then(|leader| leader.log_end);
     MetadataReplica::new(replica, leader_log_end, report_time(status))
 }
@@ -98,7 +98,7 @@ pub fn report_time(status: &Status) -> Timestamp {
 
 /// How long ago a replica last had all of the leader's log. `None` if that is unknown.
 pub fn lag_ms(status: &Status, replica: &Replica) -> Option<u64> {
-    let progress = member_from_report(status, replica);
+    let progress = reported_progress(status, replica);
     match progress.lag? {
         0 => Some(0),
         _ => progress.caught_up_age_ms,
@@ -192,8 +192,8 @@ fn lacks_records(status: &Status) -> bool {
 }
 
 /// For how long this node has seen no commit. `None` if that time is still normal: at most
-/// [`STALLED_MS`], or [`ELECTION_GRACE_MS`] after a change of the epoch.
-fn without_progress_ms(status: &Status) -> Option<u64> {
+/// [`STALLED_AFTER_MS`], or [`ELECTION_GRACE_MS`] after a change of the epoch.
+fn time_without_commit_ms(status: &Status) -> Option<u64> {
     let Some((progress_epoch, progress_time)) = status.last_progress else {
         return Some(status.uptime_ms);
     };
@@ -201,7 +201,7 @@ fn without_progress_ms(status: &Status) -> Option<u64> {
     // If the last commit was in an earlier epoch, an election is still under way: it ends only when
     // the new leader commits.
     let limit_ms = if progress_epoch == status.epoch {
-        STALLED_MS
+        STALLED_AFTER_MS
     } else {
         ELECTION_GRACE_MS
     };
@@ -211,7 +211,7 @@ fn without_progress_ms(status: &Status) -> Option<u64> {
 
 /// Why the log directory that an observer follows may be behind the cluster. A leader writes a
 /// record every 500 ms, so a current log keeps growing.
-fn why_stale(source: &SourceState, now: Timestamp) -> Option<String> {
+fn why_stale(source: &FollowedFilesState, now: Timestamp) -> Option<String> {
     let why = match (&source.error, source.idle_ms) {
         (Some(error), _) => format!(
             "The followed log directory cannot be copied: {}",
@@ -220,14 +220,14 @@ fn why_stale(source: &SourceState, now: Timestamp) -> Option<String> {
         (None, None) => {
             "The followed metadata log has not grown since this observer read it".to_owned()
         }
-        (None, Some(idle_ms)) if idle_ms > STALLED_MS => {
+        (None, Some(idle_ms)) if idle_ms > STALLED_AFTER_MS => {
             format!(
                 "The followed metadata log has not grown for {}",
                 duration(idle_ms)
             )
         }
         // A timestamp in the future also counts, because a clock that is ahead could hide any lag.
-        (None, _) if source.newest_timestamp.0.abs_diff(now.0) > STALLED_MS => {
+        (None, _) if source.newest_timestamp.0.abs_diff(now.0) > STALLED_AFTER_MS => {
             "The followed metadata log lags, or a clock is wrong".to_owned()
         }
         (None, _) => return None,
@@ -242,7 +242,7 @@ fn why_stale(source: &SourceState, now: Timestamp) -> Option<String> {
 /// Why the quorum cannot commit, as far as this node can tell.
 pub fn why_stalled(status: &Status) -> Option<String> {
     // An observer that follows a log directory knows nothing about the voters.
-    if status.source.is_some() {
+    if status.followed_files.is_some() {
         return None;
     }
 
@@ -262,8 +262,9 @@ pub fn why_stalled(status: &Status) -> Option<String> {
     // Two cases say nothing about the quorum. An observer with broker access only sees no commits
     // at all. And if this node has not fetched all committed records, it is this node that is
     // behind.
-    let idle_ms = without_progress_ms(status)?;
-    if idle_ms <= ELECTION_GRACE_MS || status.brokers.is_some() || lacks_records(status) {
+    let idle_ms = time_without_commit_ms(status)?;
+    if idle_ms <= ELECTION_GRACE_MS || status.broker_access_state.is_some() || lacks_records(status)
+    {
         return None;
     }
     Some(format!(
@@ -313,13 +314,13 @@ pub fn why_not_ready(status: &Status, applied: LastApplied, now: Timestamp) -> O
     }
 
     // An observer that reads from the brokers or from a log directory only needs current data.
-    if let Some(brokers) = &status.brokers {
+    if let Some(brokers) = &status.broker_access_state {
         return brokers
             .staleness_reason
             .clone()
             .or_else(|| why_stalled(status));
     }
-    if let Some(source) = &status.source {
+    if let Some(source) = &status.followed_files {
         return why_stale(source, now);
     }
 
@@ -336,7 +337,7 @@ pub fn why_not_ready(status: &Status, applied: LastApplied, now: Timestamp) -> O
         .loss
         .map(|loss| format!("This node is recovering: {loss}."));
     let leaderless_ms = age_ms(status.leader_since, now);
-    let has_progress = status.is_current && without_progress_ms(status).is_none();
+    let has_progress = status.is_current && time_without_commit_ms(status).is_none();
     if status.leader.is_none() && (leaderless_ms > ELECTION_GRACE_MS || !has_progress) {
         let mut sentences = vec![format!("No leader for {}.", duration(leaderless_ms))];
         sentences.extend(missing_voters(status).map(|(_, sentence)| sentence));
@@ -365,7 +366,8 @@ pub fn why_not_ready(status: &Status, applied: LastApplied, now: Timestamp) -> O
         .unwrap_or_default()
         .max(status.log_end);
     let unapplied_count = known_log_end.0.saturating_sub(applied.offset.0 + 1).max(0);
-    let is_lagging = unapplied_count > LAG_RECORDS && status.metadata_age_ms > LAG_MS;
+    let is_lagging =
+        unapplied_count > UNAPPLIED_RECORDS_MAX && status.metadata_age_ms > LAGGING_AFTER_MS;
     if is_lagging || !has_progress {
         let records = count(unapplied_count, "known record");
         return Some(format!("This node is catching up: {records} to apply."));
@@ -451,12 +453,12 @@ mod tests {
     #[test]
     fn source_that_grows_is_stale_unless_its_records_are_new() {
         let is_stale = |age_ms: i64| {
-            let source = SourceState {
+            let source = FollowedFilesState {
                 idle_ms: Some(0),
                 newest_timestamp: Timestamp(NOW.0 - age_ms),
                 error: None,
             };
-            reason(|it| it.source = Some(source)).contains("lags, or a clock is wrong")
+            reason(|it| it.followed_files = Some(source)).contains("lags, or a clock is wrong")
         };
         assert_eq!(
             [-6_000, -4_000, 4_000, 6_000].map(is_stale),

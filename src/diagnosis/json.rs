@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::facts::condition::Condition;
 use super::facts::counts::Counts;
-use super::facts::listed::{PartitionList, names};
+use super::facts::listed::{PartitionList, partition_names_json};
 use super::facts::since::Since;
 use super::finding::{Finding, Severity};
 use super::remedies::explain::Explanation;
@@ -38,18 +38,19 @@ pub fn status_document<'a>(
     let partitions = counts.map(|counts| {
         let mut totals = json!({"total": counts.image().partition_count()});
         for condition in Condition::ALL {
-            totals[condition.key()] = counts.partitions_in(condition).into();
+            totals[condition.key()] = counts.partition_count_in(condition).into();
         }
         totals
     });
 
-    let affected_partitions = verdict
-        .affected
-        .as_ref()
-        .map_or(Value::Null.into(), |lists| {
-            let keys = Condition::ALL.into_iter().map(Condition::key);
-            Json::object(keys.zip(lists.iter().map(names)))
-        });
+    let affected_partitions =
+        verdict
+            .affected_partitions
+            .as_ref()
+            .map_or(Value::Null.into(), |lists| {
+                let keys = Condition::ALL.into_iter().map(Condition::key);
+                Json::object(keys.zip(lists.iter().map(partition_names_json)))
+            });
     let explanations = verdict
         .explanations
         .iter()
@@ -57,7 +58,7 @@ pub fn status_document<'a>(
 
     // The values that can be long are null here. `with_streamed_values` fills them in while the
     // JSON is written.
-    let mut affected_lists = verdict.affected.iter().flatten();
+    let mut affected_lists = verdict.affected_partitions.iter().flatten();
     let short_values = json!({
         "clusterId": source["clusterId"],
         "nodeId": source["nodeId"],
@@ -73,7 +74,7 @@ pub fn status_document<'a>(
         "brokers": brokers,
         "topics": image.map(|image| json!({"total": image.topic_count()})),
         "partitions": partitions,
-        "assumedMinIsr": counts.and_then(|counts| counts.default_min_isr.assumed()),
+        "assumedMinIsr": counts.and_then(|counts| counts.default_min_isr.assumed_static_value()),
         "findings": null,
         "affected": null,
         "truncated": affected_lists.any(PartitionList::is_cut),
@@ -81,8 +82,8 @@ pub fn status_document<'a>(
         "sharedRemedies": shared_remedies_json(verdict, bootstrap),
         "recentChanges": source["recentChanges"],
         "accepted": Value::from_iter(verdict.accepted.iter().map(accepted_json)),
-        "mode": verdict.mode.as_ref().map(ToString::to_string),
-        "checked": verdict.coverage.checked,
+        "mode": verdict.protections_off.as_ref().map(ToString::to_string),
+        "checked": verdict.coverage.checked_areas,
         "notCovered": verdict.not_covered_line(),
         "unchecked": verdict.gaps,
         "uncheckedChecks": Value::from_iter(verdict.unchecked.iter().map(|check| check.name())),

@@ -34,7 +34,7 @@
 //! | which findings are shown together? | `entry.rs` | `group_by_node` |
 //! | has the user accepted a finding? | `acceptance.rs` | `accepts` |
 //! | does a problem count as recurring? | `recurrence.rs` | `record_verdict` |
-//! | what was not checked, and why? | `blind_spots.rs` | `line` |
+//! | what was not checked, and why? | `blind_spots.rs` | `not_checked_line` |
 //! | what is in the JSON? | `json.rs` | `status_document` |
 //! | is a node live? | `health.rs` | `why_not_live` |
 //! | is a node ready? | `health.rs` | `why_not_ready` |
@@ -78,7 +78,7 @@
 //! | hanging transactions | `checks/outages/clients.rs` | `hanging_transaction_findings` |
 //! | a flood of new producers | `checks/outages/producers.rs` | `producer_flood_finding` |
 //! | stray replicas in a log directory | `checks/strays.rs` | `findings` |
-//! | which finding explains another | `checks/causes.rs` | `connect_findings` |
+//! | which finding explains another | `checks/causes.rs` | `link_causes_to_problems` |
 //!
 //! **The context**
 //!
@@ -86,10 +86,10 @@
 //! |---|---|---|
 //! | is the quorum forming or handing over? | `context/quorum.rs` | `of_cluster` |
 //! | is a broker starting or stopping on purpose? | `context/brokers.rs` | `of` |
-//! | which observations count meanwhile? | `context/mod.rs` | `valid_evidence` |
+//! | which observations count meanwhile? | `context/mod.rs` | `without_misleading_facts` |
 //! | is a finding a normal part of a restart? | `context/mod.rs` | `is_expected` |
 //! | which brokers died while no voter leads? | `context/frozen.rs` | `find_lost_brokers` |
-//! | does a reassignment explain a finding? | `context/reassignments.rs` | `add_cause` |
+//! | a reassignment as the cause | `context/reassignments.rs` | `add_reassignment_as_cause` |
 //!
 //! **The fixes**
 //!
@@ -98,11 +98,11 @@
 //! | since when is a partition in trouble? | `remedies/explain.rs` | `onset` |
 //! | what brings a replica back? | `remedies/explain.rs` | `recovery_action` |
 //! | what helps an offline partition? | `remedies/explain.rs` | `remedies_for_offline` |
-//! | when does a replica count as lost? | `remedies/explain.rs` | `is_given_up` |
+//! | when does a replica count as lost? | `remedies/explain.rs` | `is_replica_lost` |
 //! | does an observation contradict a fix? | `remedies/premise.rs` | `refutes` |
 //! | can a config change erase messages? | `remedies/inheritance.rs` | `may_erase` |
 //! | which commands carry out a fix? | `remedies/commands.rs` | `commands` |
-//! | which address does a command get? | `remedies/bootstrap.rs` | `at_brokers` |
+//! | which address does a command get? | `remedies/bootstrap.rs` | `command_for_brokers` |
 //!
 //! **`can-stop`**
 //!
@@ -121,8 +121,8 @@
 //! | no: a partition is harmed | `stop/text.rs` | `partitions_objection` |
 //! | unknown: topics or configs are hidden | `stop/limits.rs` | `incomplete_metadata_objection` |
 //! | unknown: a min ISR is not known | `stop/text.rs` | `unknown_min_isr_objection` |
-//! | unknown: a needed broker may be dead | `stop/text.rs` | `doubted_brokers_objection` |
-//! | unknown: stale facts, or a stalled quorum | `stop/mod.rs` | `downgrade_if_in_doubt` |
+//! | unknown: a needed broker may be dead | `stop/text.rs` | `suspect_brokers_objection` |
+//! | unknown: stale facts, stalled quorum | `stop/mod.rs` | `downgrade_to_unknown_if_unreliable` |
 //! | which nodes can restart together | `stop/waves.rs` | `restart_waves` |
 //!
 //! Further reasons for "unknown" are outside this crate, in `src/cli/can_stop.rs` and in
@@ -133,10 +133,10 @@
 //! | question | file | function |
 //! |---|---|---|
 //! | what are the replicas asked? | `elect/questions.rs` | `next_queries` |
-//! | which replica is the best? | `elect/case.rs` | `choose` |
+//! | which replica is the best? | `elect/case.rs` | `choose_leader` |
 //! | which one is recommended without a proof? | `elect/recommend.rs` | `recommend` |
 //! | when is the election refused? | `elect/case.rs` | `check_choice` |
-//! | which risks do the flags accept? | `elect/case.rs` | `find_guards` |
+//! | which risks do the flags accept? | `elect/case.rs` | `find_overridable_obstacles` |
 //! | which replica order elects the chosen leader? | `elect/case.rs` | `plan_reorder` |
 //! | which requests are sent, in which order? | `elect/steps.rs` | `execute` |
 //! | does the plan still hold? | `elect/steps.rs` | `is_plan_valid` |
@@ -148,15 +148,15 @@
 //! |---|---|---|
 //! | what are the steps of a plan? | `plan/mod.rs` | `with_disk_space` |
 //! | which brokers may get replicas? | `plan/mod.rs` | `planned_brokers` |
-//! | which partitions must stay as they are? | `plan/mod.rs` | `present_assignment` |
+//! | which partitions must stay as they are? | `plan/mod.rs` | `current_assignment` |
 //! | where do the replicas of a drained broker go? | `plan/placement.rs` | `drain` |
 //! | how are brokers balanced? | `plan/placement.rs` | `balance` |
 //! | which replica does a new factor add or drop? | `plan/placement.rs` | `resized_replicas` |
 //! | may a replica move to another rack? | `plan/placement.rs` | `keeps_rack_spread` |
-//! | how is each topic spread? | `plan/spread.rs` | `even_topics` |
-//! | who becomes the preferred leader? | `plan/placement.rs` | `even_leaders` |
-//! | why is the goal not reached? | `plan/mod.rs` | `failure_reason` |
-//! | what does a plan warn of? | `plan/warnings.rs` | `collect` |
+//! | how is each topic spread? | `plan/spread.rs` | `spread_topics_evenly` |
+//! | who becomes the preferred leader? | `plan/placement.rs` | `balance_preferred_leaders` |
+//! | why is the goal not reached? | `plan/mod.rs` | `failure_reason_index` |
+//! | what does a plan warn of? | `plan/warnings.rs` | `all_warnings` |
 //!
 //! **`protections`**
 //!
@@ -166,7 +166,7 @@
 //! | on which topics is its access tested? | `protections/rights.rs` | `full_trial_sample` |
 //! | which access needs a new test? | `protections/doubts.rs` | `update` |
 //! | which ACL fixes a denial? | `protections/rights.rs` | `remedy_for_topics` |
-//! | which protections does the quorum lack? | `protections/mod.rs` | `gaps` |
+//! | which protections does the quorum lack? | `protections/mod.rs` | `missing_protections` |
 //!
 //! **`access`**
 //!
@@ -211,11 +211,11 @@ pub use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 pub use self::checks::table::Check;
 pub use self::diagnosis::diagnose;
 pub use self::entry::Entry;
-pub use self::facts::cluster::{ClusterFacts, Suspects};
-pub use self::facts::condition::{ByCondition, Condition};
+pub use self::facts::cluster::{ClusterFacts, SuspectedBrokers};
+pub use self::facts::condition::{Condition, ConditionCounts};
 pub use self::facts::counts::{BrokerLoad, Counts};
 pub use self::facts::fact::Fact;
-pub use self::facts::layout::{THROTTLE_RATES, THROTTLED_REPLICAS_KEYS};
+pub use self::facts::layout::{THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
 pub use self::facts::listed::{PartitionList, PartitionName};
 pub use self::facts::quorum::QuorumView;
 pub use self::facts::since::Since;

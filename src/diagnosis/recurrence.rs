@@ -16,7 +16,7 @@ use super::verdict::Verdict;
 
 /// A problem counts as recurring if it returns within this time. It is then reported until it has
 /// been absent for this time.
-const HOLD_MS: u64 = 120_000;
+const RECURRENCE_WINDOW_MS: u64 = 120_000;
 
 const RECURRENCE_ADVICE: &str = "The problem recurred within 2 minutes, so it is reported until it \
     has been absent for 2 minutes. Look for the cause in the node's log.";
@@ -25,12 +25,12 @@ const RECURRENCE_ADVICE: &str = "The problem recurred within 2 minutes, so it is
 #[derive(Default)]
 pub struct Recurrences {
     /// The key is the id of the affected node and the name of the check.
-    seen: BTreeMap<(i32, &'static str), Occurrence>,
+    occurrences: BTreeMap<(i32, &'static str), Occurrence>,
 }
 
 /// The recent history of one problem at one node.
 struct Occurrence {
-    last: PastProblem,
+    latest_problem: PastProblem,
     /// Whether the newest verdict had the problem.
     is_present: bool,
     /// Whether the problem has ended and come back.
@@ -42,7 +42,7 @@ impl Recurrences {
     /// verdict for the whole cluster.
     pub fn record_verdict(&mut self, subject: &Subject<'_>, verdict: &Verdict) {
         let now = subject.now;
-        let mut earlier_occurrences = std::mem::take(&mut self.seen);
+        let mut earlier_occurrences = std::mem::take(&mut self.occurrences);
         earlier_occurrences.retain(|_, occurrence| occurrence.is_recent(now));
 
         for problem in verdict.problems() {
@@ -52,42 +52,43 @@ impl Recurrences {
             let key = (node, problem.check.name());
             // If a check has several findings for one node, record only the first, which is the
             // worst.
-            if !is_occurrence(&verdict.context, problem) || self.seen.contains_key(&key) {
+            if !is_occurrence(&verdict.context, problem) || self.occurrences.contains_key(&key) {
                 continue;
             }
 
             let previous_occurrence = earlier_occurrences.remove(&key);
             let occurrence = Occurrence {
-                last: to_past_problem(problem, now),
+                latest_problem: to_past_problem(problem, now),
                 is_present: true,
                 has_returned: previous_occurrence
                     .is_some_and(|old| old.has_returned || !old.is_present),
             };
-            self.seen.insert(key, occurrence);
+            self.occurrences.insert(key, occurrence);
         }
 
         // The remaining earlier problems are not in this verdict, or `is_occurrence` has rejected
         // them. Keep them, to notice if they return.
         for (key, mut occurrence) in earlier_occurrences {
             occurrence.is_present &= may_still_be_present(verdict, key);
-            self.seen.insert(key, occurrence);
+            self.occurrences.insert(key, occurrence);
         }
     }
 
-    /// The problems that have ended and come back, and were last seen within [`HOLD_MS`].
+    /// The problems that have ended and come back, and were last seen within
+    /// [`RECURRENCE_WINDOW_MS`].
     pub fn recurring_problems(&self, now: Timestamp) -> Vec<PastProblem> {
-        let occurrences = self.seen.values();
+        let occurrences = self.occurrences.values();
         let recurring_occurrences =
             occurrences.filter(|occurrence| occurrence.has_returned && occurrence.is_recent(now));
         recurring_occurrences
-            .map(|occurrence| occurrence.last.clone())
+            .map(|occurrence| occurrence.latest_problem.clone())
             .collect()
     }
 }
 
 impl Occurrence {
     fn is_recent(&self, now: Timestamp) -> bool {
-        age_ms(self.last.last_seen, now) < HOLD_MS
+        age_ms(self.latest_problem.last_seen, now) < RECURRENCE_WINDOW_MS
     }
 }
 
@@ -150,8 +151,8 @@ fn may_still_be_present(verdict: &Verdict, (node, check): (i32, &str)) -> bool {
 }
 
 /// Adds a finding for each recurring problem that the checks have not found this time.
-pub(super) fn add_absent(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
-    let past_problems = subject.facts.recurring.iter();
+pub(super) fn add_absent_problems(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
+    let past_problems = subject.facts.recurring_problems.iter();
     for absent_finding in
         past_problems.filter_map(|past| finding_for_absent_problem(past, subject.now))
     {
@@ -160,8 +161,8 @@ pub(super) fn add_absent(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
         });
         // A problem without brokers is about a voter, and so affects the whole quorum. It is
         // reported even if the user has asked only about one topic or broker.
-        let is_in_scope =
-            absent_finding.brokers.is_empty() || subject.concerns(&absent_finding.brokers);
+        let is_in_scope = absent_finding.brokers.is_empty()
+            || subject.scope_involves_any(&absent_finding.brokers);
 
         if is_in_scope && !is_present {
             findings.push(absent_finding);

@@ -26,17 +26,17 @@ pub struct Verdict {
     pub(super) findings: Vec<Finding>,
     pub(super) accepted: Vec<Finding>,
     /// The partitions in each [`Condition`], or `None` without metadata.
-    pub(super) affected: Option<[PartitionList; Condition::ALL.len()]>,
+    pub(super) affected_partitions: Option<[PartitionList; Condition::ALL.len()]>,
     pub(super) explanations: Vec<Explanation>,
     /// The checks that lack some of their facts.
     pub(super) unchecked: Vec<Check>,
     /// The `unchecked` checks whose missing facts kraftd could get in this cluster, for example
     /// with another flag or permission.
-    pub(super) skipped: Vec<Check>,
+    pub(super) skipped_checks: Vec<Check>,
     pub(super) gaps: Vec<String>,
     pub(super) blind_spots: Option<String>,
     /// Set if the operator has turned the protections off.
-    pub(super) mode: Option<ProtectionsOff>,
+    pub(super) protections_off: Option<ProtectionsOff>,
     pub(super) context: OperationContext,
 }
 
@@ -65,14 +65,14 @@ impl Verdict {
     /// The line that names the checked areas. `None` if there is no metadata, or if the verdict is
     /// "unknown".
     pub fn checked_line(&self) -> Option<String> {
-        let areas = &self.coverage.checked;
+        let areas = &self.coverage.checked_areas;
         (!areas.is_empty() && self.severity != Severity::Unknown)
             .then(|| format!("Checked: {}.", list(areas)))
     }
 
     /// The line that says what kraftd never looks at, or cannot see from this source.
     pub const fn not_covered_line(&self) -> &'static str {
-        self.coverage.not_covered
+        self.coverage.not_covered_line
     }
 
     /// What kraftd could not see, and which flag or permission would show it, without a final
@@ -85,12 +85,12 @@ impl Verdict {
     /// are missing.
     pub fn skipped_line(&self) -> Option<String> {
         self.blind_spots.as_ref()?;
-        let skipped_count = self.skipped.len();
+        let skipped_count = self.skipped_checks.len();
         Some(format!(
             "{} {} skipped or incomplete: {}.",
             count(skipped_count, "check"),
             form(skipped_count, "was", "were"),
-            list(&self.skipped)
+            list(&self.skipped_checks)
         ))
     }
 
@@ -127,7 +127,9 @@ impl Verdict {
 
     /// The line that says that the protections are off. `None` if they are on, as by default.
     pub fn mode_line(&self) -> Option<String> {
-        self.mode.as_ref().map(|mode| format!("Mode: {mode}."))
+        self.protections_off
+            .as_ref()
+            .map(|mode| format!("Mode: {mode}."))
     }
 
     /// The line that counts the accepted findings and names their checks, if there are any.
@@ -144,7 +146,7 @@ impl Verdict {
 
     /// The remedies that several partitions in [`Self::explanations`] have in common.
     pub fn shared_remedies(&self) -> Vec<SharedRemedy<'_>> {
-        let affected_lists = self.affected.as_ref();
+        let affected_lists = self.affected_partitions.as_ref();
         let offline_count =
             affected_lists.map_or(0, |lists| lists[Condition::Offline as usize].count);
         let remedies = self
@@ -155,7 +157,7 @@ impl Verdict {
     }
 
     /// The findings that say that messages may have been lost.
-    pub fn losses(&self) -> impl Iterator<Item = &Finding> {
+    pub fn message_loss_findings(&self) -> impl Iterator<Item = &Finding> {
         self.findings
             .iter()
             .filter(|finding| finding.check.reports_message_loss())

@@ -98,7 +98,7 @@ pub fn run(
     let files = OpenFiles::raise();
     let repair = RepairOptions {
         has_peers: config.has_peers(),
-        has_certain_peers: config.has_certain_peers(),
+        definitely_has_peers: config.has_certain_peers(),
         accept_lost_log: recovery.accept_lost_log,
         keep_history: recovery.keep_history,
     };
@@ -206,7 +206,7 @@ impl Start<'_> {
         let published = Arc::clone(&secured.published);
         let node = Node::new(parts);
         let dir = &config.metadata_log_dir;
-        node.check_first_image()
+        node.check_initial_image()
             .with_context(|| format!("Cannot start with {}", dir.display()))?;
 
         let live = Arc::new(Live::new(

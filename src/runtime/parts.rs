@@ -9,7 +9,9 @@ use kraftd_core::controller::brokers::register_controller::{self, Registration};
 use kraftd_core::controller::configs::policies::Policies;
 use kraftd_core::controller::security::authorize::AuthorizerRules;
 use kraftd_core::image::Image;
-use kraftd_core::node::{NodeParts, REPLAYABLE_MS, RetentionRules, SnapshotRules, StoredFiles};
+use kraftd_core::node::{
+    NodeParts, REPLAYABLE_PERIOD_MS, RetentionRules, SnapshotRules, StoredFiles,
+};
 use kraftd_core::raft::{ControlRecord, Raft, RaftConfig, RecoveryOptions, VoterNode};
 use kraftd_core::records::ControllerEndpoint;
 use kraftd_core::types::features::{KRAFT_VERSION, METADATA_VERSION};
@@ -63,9 +65,9 @@ pub(super) fn build(
         image_end: first.end,
         local_log_image: first.own_log,
         registration: registration(&endpoints, &settings),
-        bootstrap: opened.bootstrap.records_or_default(),
+        bootstrap_records: opened.bootstrap.records_or_default(),
         snapshot_rules: SnapshotRules {
-            bytes_between: config.snapshots.record_bytes_between,
+            bytes_between_snapshots: config.snapshots.record_bytes_between,
             interval_ms: config.snapshots.interval_ms,
             retention: retention(config),
         },
@@ -253,8 +255,8 @@ fn raft_config(
 pub(super) fn retention(config: &Config) -> RetentionRules {
     RetentionRules {
         bytes_max: u64::try_from(config.snapshots.retention_bytes).ok(),
-        ms_max: u64::try_from(config.snapshots.retention_ms).ok(),
-        replayable_ms: (!config.snapshots.is_retention_set).then_some(REPLAYABLE_MS),
+        age_ms_max: u64::try_from(config.snapshots.retention_ms).ok(),
+        replayable_period_ms: (!config.snapshots.is_retention_set).then_some(REPLAYABLE_PERIOD_MS),
     }
 }
 

@@ -123,7 +123,7 @@ pub async fn try_file(
     let trier = trier(policy, &login, cluster_id);
 
     // One trial reads a limited number of topics.
-    while let left @ 1.. = doubts.untried(&trials).count()
+    while let left @ 1.. = doubts.untested_access(&trials).count()
         && left < std::mem::replace(&mut open, left)
         && trials.values().all(|trial| trial.obstacle.is_none())
     {
@@ -301,7 +301,7 @@ impl Trials {
     /// Schedules a short trial of each broker that can settle a doubt, unless it has refused.
     fn pursue(&mut self, image: &Image) {
         let mut wanted = BTreeSet::new();
-        for example in self.doubts.untried(&self.results) {
+        for example in self.doubts.untested_access(&self.results) {
             match example.and_then(|name| image.topic_by_name(name)) {
                 Some(topic) => wanted.extend(topic.partitions().map(|(_, state)| state.leader())),
                 None => wanted.extend(self.results.keys()),
@@ -455,7 +455,7 @@ mod tests {
             in_controlled_shutdown: false,
             is_migrating: false,
             directories: Vec::new(),
-            cordoned: None,
+            cordoned_directories: None,
         };
         if let Some(last) = trials.attempts.get_mut(&ID) {
             last.is_short = is_short;

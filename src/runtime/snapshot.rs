@@ -82,8 +82,8 @@ pub fn load_whole<'a>(
             last_timestamp: Some(summary.last_timestamp),
         },
         image,
-        incomplete,
-        control: summary.control,
+        skipped_records: incomplete,
+        control_records: summary.control_records,
     })
 }
 
@@ -134,7 +134,7 @@ pub(super) fn load<'a>(
         loading.at(batch.position, replayer.image().partition_count());
         replay(&mut replayer, batch, id.offset.prev()).with_context(file_name)
     })?;
-    let incomplete = replayer.incomplete().cloned();
+    let incomplete = replayer.skipped_records().cloned();
     Ok((replayer.into_image(), incomplete))
 }
 
@@ -156,7 +156,7 @@ impl Visitor for Numbered {
 }
 
 fn replay(replayer: &mut Replayer, batch: &Decoded, offset: Offset) -> anyhow::Result<()> {
-    replayer.replay_in_runs(
+    replayer.replay_in_bulk(
         &batch.records,
         |(_, record)| Some((record.as_ref().ok()?, offset)),
         |replayer, (number, record)| {

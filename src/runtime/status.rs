@@ -27,7 +27,7 @@ pub(super) struct Probed {
     /// The last response of the leader to DescribeQuorum, with its time.
     pub(super) described: ArcSwapOption<(tokio::time::Instant, DescribeQuorumResponse)>,
     pub(super) reachability: ArcSwap<Reachability>,
-    /// For each voter, whether it runs kraftd; see [`Status::is_kraftd`].
+    /// For each voter, whether it runs kraftd; see [`Status::is_kraftd_by_node`].
     pub(super) is_kraftd: ArcSwap<BTreeMap<NodeId, bool>>,
     /// The protections that each voter reports; see [`Status::protections`].
     pub(super) protections: ArcSwap<BTreeMap<NodeId, Arc<[Standing]>>>,
@@ -71,7 +71,7 @@ impl Reporter {
         (self.next, self.last) = (now.instant.plus_ms(PERIOD_MS), state);
 
         let mut status = node.status(now);
-        status.started = self.started.wall;
+        status.started_at = self.started.wall;
         status.uptime_ms = now.instant.since(self.started.instant);
         status.leader_since = status.leader_since.max(now.wall_at(self.started.instant));
 
@@ -81,9 +81,9 @@ impl Reporter {
             self.probed.reachability.store(confirmed);
         }
         status.reachability = Reachability::clone(&self.probed.reachability.load());
-        status.is_kraftd = BTreeMap::clone(&self.probed.is_kraftd.load());
+        status.is_kraftd_by_node = BTreeMap::clone(&self.probed.is_kraftd.load());
         status.protections = BTreeMap::clone(&self.probed.protections.load());
-        status.is_kraftd.insert(status.node_id, true);
+        status.is_kraftd_by_node.insert(status.node_id, true);
         status.refusals = refusals().report(status.node_id, tokio::time::Instant::now(), status.at);
         status.expiring_certificates = Vec::from_iter(self.tls.iter().filter_map(|(name, tls)| {
             Some((
@@ -172,7 +172,7 @@ fn add_described(
     let is_recent = age_ms < DESCRIBED_MS_MAX;
     if status.leader.is_some() && is_recent && described.hint.epoch == status.epoch {
         status.add_progress(&described.voters, &described.observers);
-        status.is_kraftd.extend(
+        status.is_kraftd_by_node.extend(
             status
                 .leader
                 .map(|id| (id, described.local_status.is_some())),
@@ -183,7 +183,7 @@ fn add_described(
         if let Some(own) = &described.local_status
             && !status.is_active
         {
-            status.notes.clone_from(&own.notes);
+            status.broker_notes.clone_from(&own.notes);
             let others = own
                 .report
                 .refusals

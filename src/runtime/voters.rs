@@ -97,7 +97,7 @@ impl Absences {
 
 /// Whether the leader reports that the voter has missed several fetches.
 fn is_late(status: &Status, voter: &Replica) -> bool {
-    let contact = health::member_from_report(status, voter).contact(STOP_EVIDENCE_MS);
+    let contact = health::reported_progress(status, voter).contact(STOP_EVIDENCE_MS);
     health::leader_progress(status).is_some() && contact == Contact::NotFetching
 }
 
@@ -152,7 +152,7 @@ pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Ar
             let heard = VoterQueryResult {
                 leadership_at_query: leadership(&status),
                 view,
-                returned_ms: None,
+                since_return_ms: None,
             };
             known.insert(
                 id,
@@ -183,7 +183,7 @@ pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Ar
 
         let heard = known.iter().map(|(id, old)| {
             let heard = VoterQueryResult {
-                returned_ms: absences.elapsed_ms(*id),
+                since_return_ms: absences.elapsed_ms(*id),
                 ..old.heard.clone()
             };
             (*id, heard)

@@ -75,7 +75,7 @@ fn one_command_serves_all_partitions_or_throttles() {
     cluster.create("pair", "3,4;3,4", &[]);
     cluster.job("produce", &["pair", "20", "plain"]);
     let messages = cluster.job("read", &["pair"]);
-    let rates = kraftd_diagnosis::THROTTLE_RATES
+    let rates = kraftd_diagnosis::THROTTLE_RATE_KEYS
         .map(|key| format!("{key}=9000000"))
         .join(",");
     let words = format!("--alter --entity-type brokers --entity-name 2 --add-config {rates}");

@@ -16,7 +16,7 @@ use kraftd_core::records::VersionedRecord;
 use kraftd_core::types::{ReplicaKey, SplitMix, Timestamp};
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::format::FirstSnapshot;
-use kraftd_shell::storage::fs::{self, FileSystem as _, Mode, Mounted, SyncCallSite};
+use kraftd_shell::storage::fs::{self, FileSystem as _, Mode, MountGuard, SyncCallSite};
 
 use self::calls::Shared;
 use self::inode::{Content, Inode};
@@ -38,7 +38,7 @@ impl Memory {
         new
     }
 
-    pub(crate) fn mount(&self) -> Mounted {
+    pub(crate) fn mount(&self) -> MountGuard {
         fs::mount(Arc::new(self.0.clone()))
     }
 
@@ -253,7 +253,7 @@ pub(crate) fn format(
     let identity = MetaProperties::new(cluster_id.to_owned(), node.id, node.directory);
     let snapshot = FirstSnapshot {
         time: Timestamp::ORIGIN,
-        control: &Vec::from_iter(control.iter().map(to_wire)),
+        control_records: &Vec::from_iter(control.iter().map(to_wire)),
         records: bootstrap,
     };
     kraftd_shell::storage::format::write(root, &identity, Some(snapshot)).expect("a working disk");

@@ -99,11 +99,11 @@ fn series_has_the_counts_of_each_state() {
         }
         let image = replayer.image().without_open_transaction();
         counts.update(image, MinIsrDefaults::new(image, None));
-        let mut expected = Condition::ALL.map(|it| counts.partitions_in(it));
+        let mut expected = Condition::ALL.map(|it| counts.partition_count_in(it));
         // A broker that has never served is not down.
         expected[BROKERS_DOWN_INDEX] = 0;
         assert_eq!(
-            recorder.series.columns(period(at + 1, at + 1), 1)[0].levels(),
+            recorder.series.peaks_by_column(period(at + 1, at + 1), 1)[0].levels(),
             expected,
             "{at}"
         );
@@ -119,9 +119,9 @@ fn full_series_keeps_its_peaks_and_a_clock_that_steps_back_restarts_it() {
         recorder.add_batch(&batch(at, at * 1_000, record));
     }
     let (series, whole) = (&recorder.series, recorder.series.period.unwrap());
-    assert!(series.merged.is_some() && series.forgotten_until.is_some());
+    assert!(series.merged_until_and_span_ms.is_some() && series.forgotten_until.is_some());
     assert_eq!(series.outages(whole)[&NodeId(1)].len(), 4_097);
-    let columns = series.columns(whole, 100);
+    let columns = series.peaks_by_column(whole, 100);
     assert_eq!(
         (columns[0].0[0], columns[1].levels()),
         ((1, Offset(1)), [0, 0, 0, 1])
@@ -138,7 +138,7 @@ fn only_a_long_pause_before_an_election_is_a_silence() {
         batch.push(None, Some(&broker(false).at(0).encode().unwrap()));
         recorder.add_batch(&batch.build());
     }
-    assert_eq!(recorder.series.silences, [period(23_000, 60_000)]);
+    assert_eq!(recorder.series.silent_periods, [period(23_000, 60_000)]);
 }
 
 #[test]

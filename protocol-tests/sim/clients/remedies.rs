@@ -81,7 +81,7 @@ fn drain(image: &Image, id: i32) -> Vec<(i16, Request)> {
     };
     let moves = Plan::new(image, request)
         .expect("the broker has replicas")
-        .moves
+        .reassignments
         .into_iter();
     moves
         .map(|it| {

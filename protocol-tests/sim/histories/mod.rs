@@ -23,7 +23,7 @@ use crate::laws::histories_apart;
 /// Adds the story to `trace`, and returns what it has excused.
 pub(crate) fn run(config: &Config, seed: u64, trace: &mut impl Hasher) -> Vec<&'static str> {
     let mut config = config.clone();
-    config.snapshots.bytes_between = u64::MAX;
+    config.snapshots.bytes_between_snapshots = u64::MAX;
     config.unknown_name = false;
     let mut voters = Voters::new(config, seed);
     play(&mut voters);

@@ -39,7 +39,10 @@ struct Run {
 /// Plays the story, and adds it to `trace`.
 pub(crate) fn run(config: &Config, seed: u64, trace: &mut impl Hasher) {
     let mut config = config.clone();
-    (config.snapshots.bytes_between, config.snapshots.interval_ms) = (u64::MAX, None);
+    (
+        config.snapshots.bytes_between_snapshots,
+        config.snapshots.interval_ms,
+    ) = (u64::MAX, None);
     config.unknown_name = false;
     let mut voters = Voters::new(config, seed);
     play(&mut voters);
@@ -141,15 +144,15 @@ impl Voters {
             host.key = run.quorum.voters[at].key;
         }
         let content = NewLogDirectory {
-            id: run.id,
+            snapshot_id: run.id,
             time: run.time,
             quorum: &run.quorum,
             origin: Some(origin_file::LogOrigin {
-                start: run.id,
-                source,
-                is_behind: false,
+                initial_snapshot_id: run.id,
+                source_position: source,
+                is_source_behind: false,
             }),
-            records: &|sink| run.gap.emit(image, sink),
+            emit_records: &|sink| run.gap.emit(image, sink),
         };
         let identity = MetaProperties::new(CLUSTER.to_owned(), host.key.id, host.key.directory);
         let memory = Memory::new();

@@ -56,14 +56,14 @@ impl Voters {
             &mut self.rng,
             &[(0, false), (1, false), (1, true), (4, false), (4, true)],
         );
-        self.config.snapshots.bytes_between = pick(&mut self.rng, &[100, u64::MAX]);
+        self.config.snapshots.bytes_between_snapshots = pick(&mut self.rng, &[100, u64::MAX]);
         (0..lives).for_each(|_| self.make_history(&[0]));
         if has_topic {
             self.create_topic(1, 1);
             self.brokers.clear();
         }
         self.kill(0);
-        self.config.snapshots.bytes_between = u64::MAX;
+        self.config.snapshots.bytes_between_snapshots = u64::MAX;
         self.make_history(&Vec::from_iter(1..count));
         let lists_others = self.rng.below(2) == 0;
         self.hosts[0].set_lists_others(lists_others);

@@ -50,7 +50,7 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
         image,
         offset: Offset::ZERO,
         facts: &ClusterFacts::default(),
-        doubt: None,
+        unreliable_reason: None,
     });
     let answer = answer.expect("the brokers are registered");
     let is_yes = answer.reply == Reply::Yes;

@@ -103,7 +103,9 @@ impl World {
         self.laws
             .images
             .holds("a snapshot", id.offset, &loaded.image);
-        self.laws.images.has_voters(id.offset, &loaded.control);
+        self.laws
+            .images
+            .has_voters(id.offset, &loaded.control_records);
         Ok(loaded)
     }
 }

@@ -46,7 +46,10 @@ impl Mishap {
             (config.cluster.slice, config.fetch_bytes) = (1, 1);
             (config.cluster.administration, config.cluster.random_request) = (0, 0);
         } else {
-            (config.segment_bytes, config.snapshots.bytes_between) = (1 << 20, u64::MAX);
+            (
+                config.segment_bytes,
+                config.snapshots.bytes_between_snapshots,
+            ) = (1 << 20, u64::MAX);
             config.fetch_bytes = 1 << 20;
         }
     }

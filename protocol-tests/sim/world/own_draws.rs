@@ -139,7 +139,7 @@ const FIRST_REPLAYABLE_SEED: u64 = 3_000;
 /// A third of the random runs has the default retention.
 pub(super) fn keep_last_period(seed: u64, config: &mut Config) {
     if config.kind == Kind::Random && seed >= FIRST_REPLAYABLE_SEED && seed.is_multiple_of(3) {
-        config.snapshots.retention.replayable_ms = Some(REPLAYABLE_MS);
+        config.snapshots.retention.replayable_period_ms = Some(REPLAYABLE_MS);
     }
 }
 

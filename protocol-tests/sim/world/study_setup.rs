@@ -18,11 +18,11 @@ impl Study {
         (config.listed, config.unknown_name) = (config.nodes(), false);
         (config.network.delay, config.disk) = (Span(1, 1), Span(1, 1));
         (config.fetch_bytes, config.retry_backoff_ms) = (1, 100);
-        config.snapshots.bytes_between = u64::MAX;
+        config.snapshots.bytes_between_snapshots = u64::MAX;
         config.kraft_version = 1;
         (config.cluster.level, config.cluster.has_elr) = (NEWEST_LEVEL, true);
         if self == Self::Download {
-            (config.snapshots.bytes_between, config.piece_bytes) = (2_000, 500);
+            (config.snapshots.bytes_between_snapshots, config.piece_bytes) = (2_000, 500);
             config.snapshots.retention.bytes_max = Some(0);
         }
         if let Self::Brokers(level, slice) = self {
@@ -31,7 +31,7 @@ impl Study {
             (cluster.session_ms, cluster.election_ms) =
                 (800, [300, 3_000][usize::from(level > 25)]);
             config.kraft_version = 0;
-            config.snapshots.bytes_between = 20_000;
+            config.snapshots.bytes_between_snapshots = 20_000;
         }
     }
 }

@@ -119,7 +119,7 @@ impl<'a> Collector<'a> {
         if let Some(failure) = &source.broker_failure {
             report::note(&failure.text);
         }
-        Err(source.obstacle.clone().unwrap_or_else(|| {
+        Err(source.log_read_failure.clone().unwrap_or_else(|| {
             let texts = findings_of_quorum(&seen.cluster).into_iter();
             let texts = String::from_iter(texts.map(|found| found.text + " "));
             FailureKind::Unreachable.with(
@@ -212,7 +212,7 @@ impl<'a> Collector<'a> {
 
     fn of_log(&mut self, mut facts: ClusterFacts, past: Past) -> Result<Observation, Failure> {
         facts.source.lacks_records = past.lacks_records;
-        facts.source.unknown_level = past.unknown_level;
+        facts.source.unknown_feature_level = past.unknown_level;
         facts.source.offset = Some(past.provenance.offset);
         if let Some(path) = self.path {
             facts.source.kind = SourceKind::Files {
@@ -259,7 +259,7 @@ impl<'a> Collector<'a> {
         let (Ok(Some(mut facts)), Some(session)) = (read.clone(), &self.session) else {
             direct.source = Source {
                 kind: SourceKind::Nothing,
-                obstacle,
+                log_read_failure: obstacle,
                 broker_failure: read.err(),
                 ..Source::default()
             };
@@ -275,8 +275,8 @@ impl<'a> Collector<'a> {
             has_leader,
         });
         facts.source = Source {
-            obstacle,
-            ..Source::of_brokers(view.limits.clone())
+            log_read_failure: obstacle,
+            ..Source::from_broker_view(view.limits.clone())
         };
         Ok(Observation {
             cluster_id: Some(view.cluster_id.clone()),
@@ -308,7 +308,7 @@ impl<'a> Collector<'a> {
             reports.before(|| forwarded(session))?;
         }
         session.renew()?;
-        let Some(report) = session.view.limits.leader() else {
+        let Some(report) = session.view.limits.leader_answer() else {
             return Ok(Some(direct.clone()));
         };
         reports

@@ -9,10 +9,10 @@ use kraftd_common::reason::Reason;
 use kraftd_core::controller::safeguards::{SafeguardPolicy, SickBrokerAction};
 use kraftd_core::image::Image;
 use kraftd_core::types::{BrokerEpoch, Diagnosis};
-use kraftd_diagnosis::facts::broker::{BrokerFacts, Brokers, WATCH_MS};
-use kraftd_diagnosis::facts::meter::job::{Pace, Plan};
-use kraftd_diagnosis::facts::meter::{Meter, Wait};
-use kraftd_diagnosis::{ClusterFacts, Fact, Suspects};
+use kraftd_diagnosis::facts::broker::{BrokerFacts, Brokers, MEASURING_MS_MIN};
+use kraftd_diagnosis::facts::meter::job::{MeterOptions, Pace};
+use kraftd_diagnosis::facts::meter::{MeasuringWait, Meter};
+use kraftd_diagnosis::{ClusterFacts, Fact, SuspectedBrokers};
 use kraftd_shell::server::brokers::{Pool, Rounds};
 use tokio::time::Instant;
 
@@ -33,14 +33,14 @@ const SECOND_LOOK: Duration = Duration::from_secs(3);
 /// After a watch that takes longer than this, the command's copy of the metadata is too old.
 const QUICK: Duration = Duration::from_secs(2);
 /// The longest watch: a broker session, and the time to notice a silent broker.
-const LIMIT: Duration = Duration::from_millis(WATCH_MS);
+const LIMIT: Duration = Duration::from_millis(MEASURING_MS_MIN);
 
 #[derive(Default)]
 pub(super) struct Watched {
     diagnoses: Vec<(BrokerEpoch, Diagnosis)>,
     measured: Brokers,
     entrances: Brokers,
-    sampling: Fact<Suspects>,
+    sampling: Fact<SuspectedBrokers>,
     /// The watch took so long that the caller must look at the cluster again.
     pub(super) took_long: bool,
 }
@@ -54,11 +54,11 @@ impl Watched {
         });
         facts
             .quorum
-            .notes
+            .broker_notes
             .extend(current.map(|(_, diagnosis)| diagnosis.note()));
-        facts.merge(self.measured);
-        facts.merge(self.entrances);
-        facts.sampling = self.sampling;
+        facts.merge_broker_measurements(self.measured);
+        facts.merge_broker_measurements(self.entrances);
+        facts.suspected_brokers = self.sampling;
     }
 }
 
@@ -86,15 +86,15 @@ impl Extent<'_> {
         is_on && is_own_task && image.brokers().len() > 1
     }
 
-    fn plan(&self) -> Plan {
-        Plan {
+    fn plan(&self) -> MeterOptions {
+        MeterOptions {
             pace: Pace::Quick,
             reads_disks: self.disks,
             reads_log_ends: self.log_ends,
-            reads_settings: self.settings,
-            times_responses: self.entrances,
+            compares_effective_configs: self.settings,
+            measures_response_times: self.entrances,
             topic: self.topic.map(str::to_owned),
-            ..Plan::default()
+            ..MeterOptions::default()
         }
     }
 }
@@ -177,17 +177,18 @@ impl Clock {
     async fn measure(&self, mut running: Measurement, seen: &Observation) -> Brokers {
         let image = seen.image();
         let facts = &seen.cluster;
-        let is_measured = facts.all_active(image, BrokerFacts::is_replication_measured);
+        let is_measured =
+            facts.all_active_brokers_satisfy(image, BrokerFacts::is_replication_measured);
         let offset = facts.source.offset;
         let level = facts.quorum.disk_warn_percent(image);
 
         loop {
             running.tick(|| (image.clone(), offset), level).await;
             let present = running.present(image, offset, level);
-            let limit = match running.meter.wait(present, is_measured) {
-                Wait::Long => LIMIT,
-                Wait::Briefly => SECOND_LOOK,
-                Wait::No => FIRST_LOOK,
+            let limit = match running.meter.remaining_wait(present, is_measured) {
+                MeasuringWait::Long => LIMIT,
+                MeasuringWait::Briefly => SECOND_LOOK,
+                MeasuringWait::No => FIRST_LOOK,
             };
             if self.start.elapsed() > limit {
                 return running.meter.facts(present);
@@ -200,7 +201,7 @@ impl Clock {
         &self,
         mut rounds: Rounds,
         image: &Image,
-    ) -> (Vec<(BrokerEpoch, Diagnosis)>, Fact<Suspects>) {
+    ) -> (Vec<(BrokerEpoch, Diagnosis)>, Fact<SuspectedBrokers>) {
         let found = loop {
             let found = rounds.next(|| image.clone()).await;
             let is_clear =
@@ -210,9 +211,9 @@ impl Clock {
             }
             self.announce(QUICK, "sick");
         };
-        let suspects = Suspects {
+        let suspects = SuspectedBrokers {
             brokers: rounds.stalled(),
-            has_ended: true,
+            has_sampling_ended: true,
         };
         let sampling = Fact::new(suspects, rounds.take_obstacle());
         let with_epoch = |known: Diagnosis| Some((image.broker(known.broker)?.epoch, known));

@@ -98,7 +98,7 @@ pub(super) fn dump(
     for path in &args.paths {
         match open(path) {
             Ok(source) => {
-                let unusable = source.unusable.iter();
+                let unusable = source.non_file_faults.iter();
                 complaints.extend(unusable.map(|fault| fault.to_string()));
                 complaints.extend(source.wrong_topic_error().map(|fault| fault.to_string()));
                 if source.files().next().is_none() {

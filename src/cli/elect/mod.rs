@@ -135,7 +135,7 @@ pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
         elect::restore(&mut cluster, &now, earlier, &mut restored).map_err(unfinished)?;
         past = load(&remote, true)?;
     } else {
-        restored.pending = earlier;
+        restored.pending_reorders = earlier;
     }
 
     let mut cases = compare(args, &remote, &past, &cluster_id, &facts)?;
@@ -144,12 +144,12 @@ pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
     }
 
     let found = Report {
-        cases,
-        restored,
+        elections: cases,
+        restore_result: restored,
         is_executed: args.execute,
         topic: args.topic.clone(),
         partition: args.partition,
-        file,
+        restore_file: file,
     };
     let text = if args.json {
         found.json().into_line()

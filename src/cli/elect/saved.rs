@@ -78,9 +78,9 @@ impl Saved {
                 "topic": *list.partition.topic,
                 "topicId": base64url(list.topic_id),
                 "partition": list.partition.index,
-                "original": list.original,
-                "temporary": list.temporary,
-                "removing": list.removing,
+                "original": list.original_order,
+                "temporary": list.temporary_order,
+                "removing": list.removing_replicas,
             })
         });
         let all = json!({
@@ -104,12 +104,12 @@ fn parse(entry: &Value) -> Option<Reorder> {
             index: number(&entry["partition"])?,
         },
         topic_id: parse_base64url(entry["topicId"].as_str()?)?,
-        original: ids("original")?,
-        temporary: ids("temporary")?,
-        removing: ids("removing")?,
+        original_order: ids("original")?,
+        temporary_order: ids("temporary")?,
+        removing_replicas: ids("removing")?,
     };
     // A damaged entry must not move replicas.
-    let mut both = [list.original.clone(), list.temporary.clone()];
+    let mut both = [list.original_order.clone(), list.temporary_order.clone()];
     both.iter_mut().for_each(|it| it.sort_unstable());
     (both[0] == both[1]).then_some(list)
 }
@@ -132,7 +132,7 @@ mod tests {
         };
         let lists = read(&text).unwrap();
         assert_eq!(
-            [&lists[0].original[..], &lists[0].temporary],
+            [&lists[0].original_order[..], &lists[0].temporary_order],
             [[2, 3, 4], [4, 2, 3]]
         );
         for (old, new, why) in [

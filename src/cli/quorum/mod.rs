@@ -15,7 +15,7 @@ use kraftd_diagnosis::Finding;
 use kraftd_diagnosis::checks::quorum::compare_controllers;
 use kraftd_diagnosis::facts::members::Quorum;
 use kraftd_diagnosis::facts::voter::AnswerRoute;
-use kraftd_diagnosis::facts::voter::{Answer, Target};
+use kraftd_diagnosis::facts::voter::{Answer, ControllerTarget};
 use kraftd_diagnosis::remedies::Bootstrap;
 
 use super::addresses::{FetchArgs, RemoteArgs};
@@ -104,7 +104,7 @@ impl Route {
         let lacks_report = match &direct {
             Ok((answers, _)) => Quorum::new(answers)
                 .leader()
-                .is_none_or(|view| view.replication.is_none()),
+                .is_none_or(|view| view.leader_response.is_none()),
             Err(failure) => failure.kind == FailureKind::Hidden,
         };
         if lacks_report
@@ -115,7 +115,7 @@ impl Route {
                 view: Err(Reason::Other(
                     "the broker returned no DescribeQuorum result".to_owned(),
                 )),
-                route: AnswerRoute::Given,
+                route: AnswerRoute::UserGiven,
                 ..first.clone()
             };
             let route = Self::Forwarded {
@@ -132,7 +132,7 @@ impl Route {
 
     /// Waits for [`WATCH_PAUSE`] and returns the next answers. The runtime renews the credentials
     /// meanwhile.
-    fn next(&mut self, known: &[Target]) -> Vec<Answer> {
+    fn next(&mut self, known: &[ControllerTarget]) -> Vec<Answer> {
         let pause = async { tokio::time::sleep(WATCH_PAUSE).await };
         match self {
             Self::Direct { client, network } => {

@@ -124,7 +124,10 @@ fn observer(quorum: &Quorum<'_>, progress: &MetadataReplica) -> Value {
 }
 
 fn denied(quorum: &Quorum<'_>) -> Vec<&'static str> {
-    let all = quorum.views.iter().flat_map(|(_, it)| &it.denied);
+    let all = quorum
+        .views
+        .iter()
+        .flat_map(|(_, it)| &it.denied_operations);
     Vec::from_iter(BTreeSet::from_iter(all.copied()))
 }
 

@@ -21,7 +21,7 @@ use kraftd_shell::storage::fs::lock;
 use kraftd_shell::storage::listing::PARTITION_DIR;
 use rustix::process::geteuid;
 
-use super::folder::{Folder, is_unused};
+use super::folder::{Folder, is_log_untouched};
 use super::ports;
 use super::risks::{self, Risk};
 use crate::cli::progress::phase;
@@ -50,13 +50,13 @@ pub(in crate::cli) struct ApplyArgs {
 struct TargetNode<'a> {
     id: NodeId,
     /// The folder's `server.properties`, or else the node's current one.
-    file: &'a NodeFile,
+    config: &'a NodeFile,
     /// The node's metadata log directory.
     dir: PathBuf,
     /// The `meta.properties` in that directory, or `None` if the directory is not formatted.
-    identity: Option<MetaProperties>,
+    meta_properties: Option<MetaProperties>,
     /// The metadata in the node's current log, or `None` if that log is missing or unreadable.
-    past: Option<Past>,
+    current_metadata: Option<Past>,
 }
 
 pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
@@ -67,7 +67,7 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
 
     node.check_config(&folder)?;
     node.check_identity(&folder)?;
-    let owner = node.owner()?;
+    let owner = node.required_file_owner()?;
 
     let is_in_use = node.dir.exists() && lock::is_held(&node.dir)?;
     let has_new_log = node.has_log_from(&folder);
@@ -85,7 +85,7 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
             old.bytes() == new.bytes()
         }
     };
-    let new_config = folder.file.as_ref().filter(|new| {
+    let new_config = folder.config.as_ref().filter(|new| {
         !current_config
             .as_ref()
             .is_some_and(|old| is_up_to_date(new, old))
@@ -125,7 +125,9 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
             list(keys)
         ));
     }
-    if node.identity.is_none() && owner.is_some_and(|owner| owner.user == 0) && geteuid().is_root()
+    if node.meta_properties.is_none()
+        && owner.is_some_and(|owner| owner.user == 0)
+        && geteuid().is_root()
     {
         lines.push(
             "The new files belong to root: chown them to the user that runs the node.".into(),
@@ -150,7 +152,7 @@ impl<'a> TargetNode<'a> {
         path: &Path,
     ) -> anyhow::Result<Self> {
         let config_name = path.display();
-        let file = folder.file.as_ref().or(current_config).with_context(|| {
+        let file = folder.config.as_ref().or(current_config).with_context(|| {
             format!("{config_name} does not exist: pass the node's server.properties")
         })?;
         let id = file.id()?;
@@ -214,20 +216,20 @@ impl<'a> TargetNode<'a> {
         });
         Ok(Self {
             id,
-            file,
+            config: file,
             dir,
-            identity,
-            past,
+            meta_properties: identity,
+            current_metadata: past,
         })
     }
 
     /// Checks that `server.properties` gives the node the role and the voters of the new quorum.
     fn check_config(&self, folder: &Folder<'_>) -> anyhow::Result<()> {
         let id = self.id;
-        let config_name = self.file.path.display();
+        let config_name = self.config.path.display();
         let voter_ids = Vec::from_iter(folder.quorum.voters.iter().map(|voter| voter.key.id));
-        let is_voter = folder.voter(id).is_some();
-        if is_voter != self.file.is_controller() {
+        let is_voter = folder.voter_key(id).is_some();
+        if is_voter != self.config.is_controller() {
             let action = if is_voter { "add" } else { "remove" };
             bail!(
                 "the new voters are {}, and {config_name} is the config of node {id}: pass another \
@@ -235,7 +237,7 @@ impl<'a> TargetNode<'a> {
                 list(voter_ids)
             );
         }
-        if is_voter && folder.identity.node_id != Some(id) {
+        if is_voter && folder.meta_properties.node_id != Some(id) {
             let folder_name = folder.path.display();
             bail!(
                 "{folder_name} is not the folder of voter {id}: pass the directory that `kraftd \
@@ -243,11 +245,11 @@ impl<'a> TargetNode<'a> {
             );
         }
 
-        let static_voter_ids = Vec::from_iter(self.file.static_voters().into_keys());
+        let static_voter_ids = Vec::from_iter(self.config.static_voters().into_keys());
         // A value with a config provider's `${...}` variable is not resolved here, so it cannot be
         // compared with the new voters.
         let has_variable = self
-            .file
+            .config
             .get(VOTERS)
             .is_some_and(|text| text.contains("${"));
         if folder.quorum.is_static() && static_voter_ids != voter_ids && !has_variable {
@@ -258,7 +260,8 @@ impl<'a> TargetNode<'a> {
         }
 
         if is_voter
-            && let Some(warning) = check_authorizer(&folder.past.image, self.file.get(AUTHORIZER))?
+            && let Some(warning) =
+                check_authorizer(&folder.metadata.image, self.config.get(AUTHORIZER))?
         {
             report::note(&format!("warning: {warning}"));
         }
@@ -269,11 +272,12 @@ impl<'a> TargetNode<'a> {
     fn check_identity(&self, folder: &Folder<'_>) -> anyhow::Result<()> {
         let id = self.id;
         let dir = self.dir.display();
-        let Some(identity) = &self.identity else {
+        let Some(identity) = &self.meta_properties else {
             // The directory is not formatted, which is fine only for a controller. If the folder's
             // `server.properties` also makes the node a broker, its existing directory is needed,
             // because a broker must keep its partitions.
-            if self.file.is_controller() && (folder.file.is_none() || !self.file.is_broker()) {
+            if self.config.is_controller() && (folder.config.is_none() || !self.config.is_broker())
+            {
                 return Ok(());
             }
             bail!(
@@ -281,7 +285,8 @@ impl<'a> TargetNode<'a> {
                  {id}, with its disks"
             );
         };
-        if identity.node_id != Some(id) || identity.cluster_id != folder.identity.cluster_id {
+        if identity.node_id != Some(id) || identity.cluster_id != folder.meta_properties.cluster_id
+        {
             bail!(
                 "{dir} belongs to another node or cluster: its {META_PROPERTIES_FILE} must have \
                  node.id={id} and the same cluster.id as the meta.properties in the FOLDER \
@@ -292,9 +297,9 @@ impl<'a> TargetNode<'a> {
         // A broker keeps its directory id, so a dynamic voter set must list it with that id.
         let is_directory_id_listed = folder.quorum.is_static()
             || folder
-                .voter(id)
+                .voter_key(id)
                 .is_none_or(|key| identity.directory_id == Some(key.directory));
-        if self.file.is_broker() && !is_directory_id_listed {
+        if self.config.is_broker() && !is_directory_id_listed {
             bail!(
                 "broker {id} must keep the directory id of {dir}, but the new voter set has a \
                  different directory id for this broker. Run `kraftd move` again, and include the \
@@ -307,7 +312,7 @@ impl<'a> TargetNode<'a> {
 
     /// Returns the user who must own the new files, so that the node can read them. Only root can
     /// write files for another user.
-    fn owner(&self) -> anyhow::Result<Option<Owner>> {
+    fn required_file_owner(&self) -> anyhow::Result<Option<Owner>> {
         let log_dir = self.dir.join(PARTITION_DIR);
         let owner = Owner::of(&log_dir);
         let current_user = geteuid();
@@ -329,17 +334,17 @@ impl<'a> TargetNode<'a> {
     fn has_log_from(&self, folder: &Folder<'_>) -> bool {
         let may_have_forked = |past: &Past| {
             let was_controller = past.image.controllers().contains_key(&self.id);
-            was_controller && folder.quorum.is_static() && !self.file.is_controller()
+            was_controller && folder.quorum.is_static() && !self.config.is_controller()
         };
         LogOrigin::read(&self.dir.join(PARTITION_DIR))
-            .is_ok_and(|origin| origin == Some(folder.run))
-            && !self.past.as_ref().is_some_and(may_have_forked)
+            .is_ok_and(|origin| origin == Some(folder.log_origin))
+            && !self.current_metadata.as_ref().is_some_and(may_have_forked)
     }
 
     /// All ways in which replacing the node's log can lose data.
     fn risks(&self, folder: &Folder<'_>) -> Vec<Risk> {
         let mut risks = Vec::new();
-        if let Some(past) = &self.past
+        if let Some(past) = &self.current_metadata
             && let Some(lost_metadata) = folder.describe_missing(&self.dir, past)
         {
             risks.push(Risk::NewerLog {
@@ -349,31 +354,32 @@ impl<'a> TargetNode<'a> {
             });
         }
         // `recover --compare` has noted in the folder that a newer copy exists.
-        if folder.run.is_behind {
+        if folder.log_origin.is_source_behind {
             risks.push(Risk::NewerCopy);
         }
-        if self.file.is_controller() {
-            risks.extend(self.running_brokers(folder));
+        if self.config.is_controller() {
+            risks.extend(self.running_broker_risks(folder));
         }
         risks
     }
 
     /// Probes the ports of the other brokers, and returns the risks if they are or may be running.
     /// A running broker deletes the topics that the new log lacks.
-    fn running_brokers(&self, folder: &Folder<'_>) -> Vec<Risk> {
-        let is_other_node = |(id, _): &ports::Port| *id != self.id;
+    fn running_broker_risks(&self, folder: &Folder<'_>) -> Vec<Risk> {
+        let is_other_node = |(id, _): &ports::NodeAddress| *id != self.id;
 
         // Also take the addresses in the node's current log. The folder may come from a backup, and
         // so lack brokers that have joined or moved since.
-        let mut broker_ports = Vec::from_iter(ports::of_brokers(&folder.past.image));
-        if let Some(past) = &self.past {
+        let mut broker_ports = Vec::from_iter(ports::of_brokers(&folder.metadata.image));
+        if let Some(past) = &self.current_metadata {
             let mut newer_ports = Vec::from_iter(ports::of_brokers(&past.image));
             newer_ports.retain(|port| !broker_ports.contains(port));
             broker_ports.append(&mut newer_ports);
         }
         broker_ports.retain(is_other_node);
 
-        let voter_ports = ports::of_voters(&folder.quorum.voters).chain(self.file.static_voters());
+        let voter_ports =
+            ports::of_voters(&folder.quorum.voters).chain(self.config.static_voters());
         risks::of_running_brokers(broker_ports, voter_ports.filter(is_other_node).collect())
     }
 
@@ -395,24 +401,24 @@ impl<'a> TargetNode<'a> {
         let has_new_log = self.has_log_from(folder);
         let has_run_on_new_log = has_new_log
             && !self
-                .past
+                .current_metadata
                 .as_ref()
-                .is_some_and(|past| is_unused(past, folder.run));
+                .is_some_and(|past| is_log_untouched(past, folder.log_origin));
         // Partitions refer to a broker's directory by its id, so a broker keeps its
         // `meta.properties`.
         let keeps_identity =
-            self.identity.is_some() && (self.file.is_broker() || has_run_on_new_log);
+            self.meta_properties.is_some() && (self.config.is_broker() || has_run_on_new_log);
         let replacement = Replacement {
             root: &self.dir,
-            config: &config_path,
+            config_path: &config_path,
             owner,
-            log: (!has_new_log).then_some(&new_log_dir),
+            new_log_dir: (!has_new_log).then_some(&new_log_dir),
             // A Kafka 3.9 broker that was started with its old `server.properties` has held
             // elections, and would then ignore every leader of an earlier epoch. So delete its
             // stored vote, which is safe because it is not a voter.
-            forgets_vote: has_new_log && !self.file.is_controller(),
-            identity: (!keeps_identity).then_some(&folder.identity),
-            file,
+            deletes_quorum_state: has_new_log && !self.config.is_controller(),
+            new_meta_properties: (!keeps_identity).then_some(&folder.meta_properties),
+            new_config: file,
         };
         let saved_paths = replacement.write()?;
 
@@ -431,13 +437,17 @@ impl<'a> TargetNode<'a> {
                 "The old log and the leftovers of an interrupted run are in {saved_logs}."
             )),
         });
-        lines.extend(replacement.file.map(|_| match saved_paths.file {
-            Some(old) => format!(
-                "{config_name} has the new config. The old one is saved as {}.",
-                old.display()
-            ),
-            None => format!("{config_name} has the new config."),
-        }));
+        lines.extend(
+            replacement
+                .new_config
+                .map(|_| match saved_paths.config_copy {
+                    Some(old) => format!(
+                        "{config_name} has the new config. The old one is saved as {}.",
+                        old.display()
+                    ),
+                    None => format!("{config_name} has the new config."),
+                }),
+        );
         Ok(lines)
     }
 }

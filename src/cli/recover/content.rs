@@ -17,10 +17,10 @@ use crate::observer::source::past::Past;
 pub(crate) struct NewQuorumPlan {
     pub(crate) cluster_id: String,
     /// The metadata that the new quorum starts with.
-    pub(crate) kept: Past,
+    pub(crate) kept_metadata: Past,
     /// The path and the metadata of the newest copy in `--compare`. With `--from`, the source
     /// counts as such a copy.
-    pub(crate) newest_compared: Option<(PathBuf, Past)>,
+    pub(crate) newest_compared_copy: Option<(PathBuf, Past)>,
     /// The node whose log directory is the source. `None` if the metadata comes from a backup or a
     /// checkpoint.
     pub(crate) source_node: Option<NodeId>,
@@ -28,14 +28,14 @@ pub(crate) struct NewQuorumPlan {
     pub(crate) new_quorum: Quorum,
     /// How far the new log skips ahead in partition epochs and producer ids, so that it reuses none
     /// that lost records may have used.
-    pub(crate) gap: EpochBump,
+    pub(crate) epoch_bump: EpochBump,
     /// The offset and the epoch at which the new log starts.
     pub(crate) log_start: OffsetAndEpoch,
     pub(crate) now: Timestamp,
     /// The directory of `--to`.
-    pub(crate) target: PathBuf,
+    pub(crate) target_dir: PathBuf,
     /// Whether even a single voter gets a folder `node-ID` below the target directory.
-    pub(crate) has_folders: bool,
+    pub(crate) always_uses_node_folders: bool,
 }
 
 /// The key by which copies of the log are ranked, as in Raft: by their last epoch, then by their
@@ -45,7 +45,7 @@ pub(crate) fn recency(copy: &Past) -> impl Ord + use<> {
 }
 
 /// The offset and the epoch of the last record in a copy of the metadata.
-pub(crate) const fn position(copy: &Past) -> OffsetAndEpoch {
+pub(crate) const fn last_record_position(copy: &Past) -> OffsetAndEpoch {
     OffsetAndEpoch {
         offset: copy.provenance.offset,
         epoch: copy.provenance.epoch,
@@ -62,20 +62,20 @@ impl NewQuorumPlan {
     /// Writes and verifies the directories of all voters.
     pub(crate) fn write(&self, phase: Phase) -> anyhow::Result<()> {
         let content = NewLogDirectory {
-            id: self.log_start,
+            snapshot_id: self.log_start,
             time: self.now,
             quorum: &self.new_quorum,
             origin: Some(LogOrigin {
-                start: self.log_start,
-                source: position(&self.kept),
-                is_behind: self
-                    .loss()
+                initial_snapshot_id: self.log_start,
+                source_position: last_record_position(&self.kept_metadata),
+                is_source_behind: self
+                    .lost_changes()
                     .is_some_and(|(_, changes)| changes.any(counts_as_loss)),
             }),
-            records: &|sink| {
-                self.gap.emit(
-                    &self.kept.image,
-                    &mut verified::with_progress(&self.kept, sink, phase),
+            emit_records: &|sink| {
+                self.epoch_bump.emit(
+                    &self.kept_metadata.image,
+                    &mut verified::with_progress(&self.kept_metadata, sink, phase),
                 )
             },
         };
@@ -92,10 +92,10 @@ impl NewQuorumPlan {
 
     /// The directory that is written for this node.
     pub(crate) fn directory(&self, id: NodeId) -> PathBuf {
-        if self.has_folders || self.new_quorum.voters.len() > 1 {
-            self.target.join(format!("node-{id}"))
+        if self.always_uses_node_folders || self.new_quorum.voters.len() > 1 {
+            self.target_dir.join(format!("node-{id}"))
         } else {
-            self.target.clone()
+            self.target_dir.clone()
         }
     }
 
@@ -105,26 +105,26 @@ impl NewQuorumPlan {
     pub(crate) fn combined_node(&self) -> Option<NodeId> {
         self.source_node.filter(|id| {
             matches!(&self.old_quorum.voters[..], [only] if only.key.id == *id)
-                && self.kept.image.broker(*id).is_some()
+                && self.kept_metadata.image.broker(*id).is_some()
                 && self
                     .new_quorum
                     .voters
                     .iter()
                     .all(|voter| voter.key.id != *id)
-                && !self.kept.lacks_records
-                && self.loss().is_none()
+                && !self.kept_metadata.lacks_records
+                && self.lost_changes().is_none()
         })
     }
 
     /// The path of the compared copy and the changes that only it has, if that copy is newer than
     /// the source.
-    pub(crate) fn loss(&self) -> Option<(&Path, Changes<'_>)> {
-        let (path, compared_copy) = self.newest_compared.as_ref()?;
+    pub(crate) fn lost_changes(&self) -> Option<(&Path, Changes<'_>)> {
+        let (path, compared_copy) = self.newest_compared_copy.as_ref()?;
         let changes = Changes {
-            before: (&self.kept.image, self.kept.provenance),
+            before: (&self.kept_metadata.image, self.kept_metadata.provenance),
             after: (&compared_copy.image, compared_copy.provenance),
             show_secrets: false,
         };
-        (recency(compared_copy) > recency(&self.kept)).then_some((path, changes))
+        (recency(compared_copy) > recency(&self.kept_metadata)).then_some((path, changes))
     }
 }

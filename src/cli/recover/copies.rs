@@ -25,7 +25,7 @@ pub(super) struct LogCopy<'a> {
     /// The node id and the directory id in the copy's `meta.properties`.
     pub(super) owner: ReplicaKey,
     /// The last offset that the copy's files show as committed.
-    committed: Option<Offset>,
+    last_committed_offset: Option<Offset>,
 }
 
 /// Reads the log directories in `paths`. Returns all of them, and the path of the directory with
@@ -44,7 +44,7 @@ pub(super) fn read(
         copies.push(LogCopy {
             path,
             owner,
-            committed,
+            last_committed_offset: committed,
         });
         newest_copy = newest_copy.max(Some((recency(&metadata), path)));
     }
@@ -88,8 +88,11 @@ pub(super) fn check_complete(
     copies: &[LogCopy<'_>],
 ) -> anyhow::Result<()> {
     let source = source.display();
-    if plan.kept.lacks_records {
-        bail!("{source} lacks records: {}", plan.kept.notes.join("; "));
+    if plan.kept_metadata.lacks_records {
+        bail!(
+            "{source} lacks records: {}",
+            plan.kept_metadata.notes.join("; ")
+        );
     }
     let voters = &plan.old_quorum.voters;
     if voters.is_empty() {
@@ -100,13 +103,13 @@ pub(super) fn check_complete(
     // broker or a voter that the source knows.
     for copy in copies {
         let name = copy.path.display();
-        if copy.committed > Some(plan.kept.provenance.offset) {
+        if copy.last_committed_offset > Some(plan.kept_metadata.provenance.offset) {
             bail!(
                 "{source} lacks committed records of {name}, so the two metadata logs conflict: \
                  compare them with `kraftd diff`"
             );
         }
-        let is_broker = plan.kept.image.broker(copy.owner.id).is_some();
+        let is_broker = plan.kept_metadata.image.broker(copy.owner.id).is_some();
         if !is_broker && !voters.iter().any(|voter| voter.key.names(copy.owner)) {
             bail!(
                 "{name} does not belong to a voter in the quorum of {source}, which has the newest \
@@ -134,10 +137,11 @@ pub(super) fn check_complete(
 /// Fails if a broker or controller still accepts connections. A running voter would commit more
 /// records, and a running broker would delete the topics that the copied log lacks.
 pub(super) fn check_stopped(plan: &NewQuorumPlan) -> anyhow::Result<()> {
-    let image = &plan.kept.image;
+    let image = &plan.kept_metadata.image;
     let voters = &plan.old_quorum.voters;
     let controllers = image.controllers().values();
-    let controller_ports = controllers.flat_map(|node| ports::registered(node.id, &node.endpoints));
+    let controller_ports =
+        controllers.flat_map(|node| ports::of_registration(node.id, &node.endpoints));
     let registered_ports = ports::of_brokers(image).chain(controller_ports);
 
     // A node counts as stopped once one of its ports refuses the connection.
@@ -172,7 +176,7 @@ pub(super) fn check_stopped(plan: &NewQuorumPlan) -> anyhow::Result<()> {
         report::note(&format!(
             "warning: the newest copy ends at {}, and records no shutdown of {} {}. If you copied \
              the directories before the nodes stopped, copy them again, and repeat this command",
-            iso_time(plan.kept.provenance.time),
+            iso_time(plan.kept_metadata.provenance.time),
             form(active_broker_ids.len(), "broker", "brokers"),
             list(&active_broker_ids)
         ));

@@ -13,7 +13,7 @@ use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
 use kraftd_shell::storage::formats::origin_file::LogOrigin;
 use kraftd_shell::storage::listing::PARTITION_DIR;
 
-use super::content::{counts_as_loss, position};
+use super::content::{counts_as_loss, last_record_position};
 use crate::cli::progress::phase;
 use crate::cli::verified;
 use crate::observer::history::change::Change;
@@ -23,20 +23,20 @@ use crate::observer::source::past::{At, Past, Target};
 use crate::observer::tree::iso_time;
 
 /// The name of the node's new config file in its folder.
-pub(super) const NODE_FILE: &str = "server.properties";
+pub(super) const CONFIG_FILE_NAME: &str = "server.properties";
 
 /// The directory that `move` or `recover` has written for one node. It is verified to be complete,
 /// and no node has run on it.
 pub(super) struct Folder<'a> {
     pub(super) path: &'a Path,
-    pub(super) identity: MetaProperties,
+    pub(super) meta_properties: MetaProperties,
     /// Identifies the run of `move` or `recover` that has written the folder.
-    pub(super) run: LogOrigin,
+    pub(super) log_origin: LogOrigin,
     /// The metadata in the folder's log.
-    pub(super) past: Past,
+    pub(super) metadata: Past,
     pub(super) quorum: Quorum,
     /// The node's new `server.properties`, which only `move --config` writes.
-    pub(super) file: Option<NodeFile>,
+    pub(super) config: Option<NodeFile>,
 }
 
 impl<'a> Folder<'a> {
@@ -56,30 +56,30 @@ impl<'a> Folder<'a> {
 
         let origin = Origin::Files(path.into());
         let past = origin.load(None, &mut phase("Reading"))?;
-        if !is_unused(&past, run) {
+        if !is_log_untouched(&past, run) {
             bail!(
                 "a node has run on {name} and changed it: pass an unmodified copy of the \
                  directory that `kraftd move` or `kraftd recover` wrote"
             );
         }
 
-        let config_path = path.join(NODE_FILE);
+        let config_path = path.join(CONFIG_FILE_NAME);
         let file = config_path
             .exists()
             .then(|| NodeFile::read(&config_path))
             .transpose()?;
         Ok(Self {
             quorum: verified::quorum(&origin, &past)?,
-            file: file.map(NodeFile::resolved),
+            config: file.map(NodeFile::resolved),
             path,
-            identity,
-            run,
-            past,
+            meta_properties: identity,
+            log_origin: run,
+            metadata: past,
         })
     }
 
     /// The replica key of node `id` in the new voter set, or `None` if it is not a voter.
-    pub(super) fn voter(&self, id: NodeId) -> Option<ReplicaKey> {
+    pub(super) fn voter_key(&self, id: NodeId) -> Option<ReplicaKey> {
         let mut keys = self.quorum.voters.iter().map(|voter| voter.key);
         keys.find(|key| key.id == id)
     }
@@ -89,7 +89,7 @@ impl<'a> Folder<'a> {
     /// offsets and epochs do not show which of two conflicting logs is newer.
     pub(super) fn describe_missing(&self, dir: &Path, current_metadata: &Past) -> Option<String> {
         let mut missing_topics = Vec::from_iter(current_metadata.image.topics());
-        missing_topics.retain(|topic| self.past.image.topic_by_id(topic.id()).is_none());
+        missing_topics.retain(|topic| self.metadata.image.topic_by_id(topic.id()).is_none());
         let example_names = Vec::from_iter(missing_topics.iter().take(5).map(|topic| topic.name()));
 
         let mut losses = Vec::new();
@@ -112,15 +112,15 @@ impl<'a> Folder<'a> {
     /// no-ops, do not count.
     fn is_behind(&self, dir: &Path, current_metadata: &Past) -> bool {
         let rank = |end: OffsetAndEpoch| (end.epoch, end.offset);
-        let source_end = self.run.source;
+        let source_end = self.log_origin.source_position;
 
         // A recovery makes offset and epoch jump ahead. So if the node's log comes from an earlier
         // recovery and nothing has happened since, compare the position of that recovery's source
         // instead.
         let earlier_run = LogOrigin::read(&dir.join(PARTITION_DIR)).ok().flatten();
         let current_end = match earlier_run {
-            Some(run) if is_idle(dir, current_metadata, run) => run.source,
-            _ => position(current_metadata),
+            Some(run) if is_idle(dir, current_metadata, run) => run.source_position,
+            _ => last_record_position(current_metadata),
         };
 
         rank(current_end) > rank(source_end)
@@ -130,8 +130,8 @@ impl<'a> Folder<'a> {
 
 /// Whether the log still ends where the run of `move` or `recover` has left it, which means that no
 /// node has appended to it.
-pub(super) fn is_unused(metadata: &Past, run: LogOrigin) -> bool {
-    metadata.provenance.offset.next() == run.start.offset
+pub(super) fn is_log_untouched(metadata: &Past, run: LogOrigin) -> bool {
+    metadata.provenance.offset.next() == run.initial_snapshot_id.offset
 }
 
 /// Whether the quorum that `run` created has been idle: no broker has registered with it, and no
@@ -140,13 +140,13 @@ pub(super) fn is_unused(metadata: &Past, run: LogOrigin) -> bool {
 fn is_idle(dir: &Path, current_metadata: &Past, run: LogOrigin) -> bool {
     let mut brokers = current_metadata.image.brokers().values();
     let initial_position = OffsetAndEpoch {
-        offset: run.start.offset.prev(),
-        epoch: run.start.epoch,
+        offset: run.initial_snapshot_id.offset.prev(),
+        epoch: run.initial_snapshot_id.epoch,
     };
     let is_relevant = |change: &Change| {
         counts_as_loss(change) && !matches!(change, Change::Broker(..) | Change::Partition(_))
     };
-    brokers.all(|broker| broker.epoch.0 < run.start.offset.0)
+    brokers.all(|broker| broker.epoch.0 < run.initial_snapshot_id.offset.0)
         && !has_changed(dir, initial_position, current_metadata, is_relevant)
 }
 
@@ -161,7 +161,9 @@ fn has_changed(
     let load_target = Some(At(Target::Offset(baseline.offset)));
     let baseline_metadata = match Origin::Files(dir.into()).load(load_target, &mut phase("Reading"))
     {
-        Ok(baseline_metadata) if position(&baseline_metadata) == baseline => baseline_metadata,
+        Ok(baseline_metadata) if last_record_position(&baseline_metadata) == baseline => {
+            baseline_metadata
+        }
         _ => return true,
     };
 

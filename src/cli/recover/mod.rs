@@ -19,7 +19,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use self::plan::{RecoveryRequest, check_target, prepare};
+use self::plan::{RecoveryRequest, check_target, plan_new_quorum};
 use super::progress::phase;
 use super::{path, report};
 use crate::observer::source::origin::Origin;
@@ -62,12 +62,12 @@ pub(super) struct RecoverArgs {
 pub(super) fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
     let plan = Origin::Files(args.source.clone()).read(|source| {
         check_target(&args.to)?;
-        let plan = prepare(&RecoveryRequest {
+        let plan = plan_new_quorum(&RecoveryRequest {
             source,
-            to: &args.to,
+            target_dir: &args.to,
             voters: &args.voters,
-            from: args.from.as_deref(),
-            compare: &args.compare,
+            checkpoint: args.from.as_deref(),
+            compared_paths: &args.compare,
             cluster_id: args.cluster_id.as_deref(),
             is_dry_run: args.dry_run,
         })?;

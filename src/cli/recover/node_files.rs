@@ -19,7 +19,7 @@ use kraftd_shell::storage::listing::PARTITION_DIR;
 
 use super::content::NewQuorumPlan;
 use super::copies::LogCopy;
-use super::folder::NODE_FILE;
+use super::folder::CONFIG_FILE_NAME;
 use super::ports;
 use crate::cli::report;
 use crate::runtime;
@@ -51,7 +51,7 @@ pub(super) fn read(paths: &[PathBuf]) -> anyhow::Result<Files> {
 }
 
 /// The current quorum, as far as the `server.properties` files show it.
-pub(super) fn quorum(files: &Files) -> Quorum {
+pub(super) fn current_quorum(files: &Files) -> Quorum {
     let mut voters = BTreeMap::new();
     let mut is_static = false;
     for (id, file) in files.iter().filter(|(_, file)| file.is_controller()) {
@@ -87,7 +87,7 @@ pub(super) fn quorum(files: &Files) -> Quorum {
 /// The new `server.properties` of all nodes that have a role after the move, with the results of
 /// their checks.
 pub(super) struct NewConfigFiles<'a> {
-    old: &'a Files,
+    old_files: &'a Files,
     nodes: Vec<Derived<'a>>,
     /// The warnings about each node's file, and the errors that may exist only on this machine,
     /// such as a missing keystore.
@@ -101,7 +101,7 @@ impl<'a> NewConfigFiles<'a> {
         plan: &NewQuorumPlan,
         overrides: &[Override],
     ) -> anyhow::Result<Self> {
-        let image = &plan.kept.image;
+        let image = &plan.kept_metadata.image;
         let is_voter = |id: NodeId| {
             plan.new_quorum
                 .voters
@@ -162,7 +162,7 @@ impl<'a> NewConfigFiles<'a> {
         new_quorum: &Quorum,
         overrides: &[Override],
     ) -> anyhow::Result<Self> {
-        let current_voters = quorum(old_files).voters;
+        let current_voters = current_quorum(old_files).voters;
         // Use each voter's address in the new quorum. If it has none there, it keeps its address
         // from the current files.
         let mut voters = BTreeMap::new();
@@ -184,19 +184,20 @@ impl<'a> NewConfigFiles<'a> {
 
         let mut findings = BTreeMap::new();
         for node in &nodes {
-            let node_findings = match moved::check(node).map_err(|errors| refusal(node, &errors))? {
-                Checked::Controller(config, mut warnings) => {
-                    let errors = runtime::secure(&config).err().unwrap_or_default();
-                    warnings.extend(errors.into_iter().filter(Finding::refuses));
-                    warnings
-                }
-                Checked::Other(findings) => findings,
-            };
+            let node_findings =
+                match moved::check(node).map_err(|errors| invalid_config_error(node, &errors))? {
+                    Checked::Controller(config, mut warnings) => {
+                        let errors = runtime::secure(&config).err().unwrap_or_default();
+                        warnings.extend(errors.into_iter().filter(Finding::refuses));
+                        warnings
+                    }
+                    Checked::Other(findings) => findings,
+                };
             findings.insert(node.id, node_findings);
         }
         moved::check_apart(&nodes)?;
         Ok(Self {
-            old: old_files,
+            old_files,
             nodes,
             findings,
         })
@@ -213,7 +214,7 @@ impl<'a> NewConfigFiles<'a> {
         for node in &self.nodes {
             let dir = plan.directory(node.id);
             create_private_dirs(&dir, None)?;
-            write_private(&dir.join(NODE_FILE), &node.file.bytes(), || Ok(()))?;
+            write_private(&dir.join(CONFIG_FILE_NAME), &node.file.bytes(), || Ok(()))?;
         }
         Ok(())
     }
@@ -301,7 +302,7 @@ impl<'a> NewConfigFiles<'a> {
             )?;
         }
 
-        let differences = moved::differences(self.old);
+        let differences = moved::differences(self.old_files);
         if !differences.is_empty() {
             writeln!(
                 out,
@@ -317,9 +318,13 @@ impl<'a> NewConfigFiles<'a> {
     /// The closing message for the operator, which says whether the nodes can start with the new
     /// files.
     pub(super) fn verdict(&self) -> String {
-        let mut voters_without_file =
-            Vec::from_iter(quorum(self.old).voters.iter().map(|voter| voter.key.id));
-        voters_without_file.retain(|id| !self.old.contains_key(id));
+        let mut voters_without_file = Vec::from_iter(
+            current_quorum(self.old_files)
+                .voters
+                .iter()
+                .map(|voter| voter.key.id),
+        );
+        voters_without_file.retain(|id| !self.old_files.contains_key(id));
 
         let failing_nodes = self
             .findings
@@ -349,7 +354,7 @@ impl<'a> NewConfigFiles<'a> {
 }
 
 /// The error for a node whose new file has errors that would prevent its start.
-fn refusal(node: &Derived<'_>, errors: &[Finding]) -> anyhow::Error {
+fn invalid_config_error(node: &Derived<'_>, errors: &[Finding]) -> anyhow::Error {
     let lines = String::from_iter(errors.iter().map(|finding| format!("\n  {finding}")));
     anyhow!(
         "node {} could not start with the config derived from {}. Edit the server.properties that \

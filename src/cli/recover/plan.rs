@@ -27,11 +27,11 @@ use crate::observer::tree::iso_time;
 pub(super) struct RecoveryRequest<'a> {
     /// The copy of the metadata: a log directory, an unpacked backup or a checkpoint.
     pub(super) source: NamedPath<'a>,
-    pub(super) to: &'a Path,
+    pub(super) target_dir: &'a Path,
     pub(super) voters: &'a VoterArgs,
     /// A checkpoint that supplies the metadata in place of the source.
-    pub(super) from: Option<&'a Path>,
-    pub(super) compare: &'a [PathBuf],
+    pub(super) checkpoint: Option<&'a Path>,
+    pub(super) compared_paths: &'a [PathBuf],
     pub(super) cluster_id: Option<&'a str>,
     pub(super) is_dry_run: bool,
 }
@@ -65,7 +65,7 @@ pub(super) fn check_target(dir: &Path) -> anyhow::Result<()> {
 }
 
 /// Reads the source and the copies to compare, and plans the new log. Writes nothing.
-pub(super) fn prepare(request: &RecoveryRequest<'_>) -> anyhow::Result<NewQuorumPlan> {
+pub(super) fn plan_new_quorum(request: &RecoveryRequest<'_>) -> anyhow::Result<NewQuorumPlan> {
     let source_name = request.source.name;
     let log_dir = Location::of(request.source.path).root;
     let is_locked = |log_dir: &PathBuf| lock::is_held(log_dir).unwrap_or(false);
@@ -80,7 +80,7 @@ pub(super) fn prepare(request: &RecoveryRequest<'_>) -> anyhow::Result<NewQuorum
         dir: request.source.path.to_owned(),
         name: source_name.to_owned(),
     };
-    let checkpoint = request.from.map(|path| Origin::Files(path.into()));
+    let checkpoint = request.checkpoint.map(|path| Origin::Files(path.into()));
     let origin = checkpoint.as_ref().unwrap_or(&source);
     let mut kept_metadata = load(origin)?;
     let old_quorum = verified::quorum(origin, &kept_metadata)?;
@@ -92,19 +92,19 @@ pub(super) fn prepare(request: &RecoveryRequest<'_>) -> anyhow::Result<NewQuorum
         identity.map_or((None, None), |meta| (meta.cluster_id, meta.node_id));
     let cluster_id = verified::cluster_id(source_cluster_id.as_deref(), request.cluster_id)?;
     check_cluster(
-        request.from.unwrap_or(source_name),
+        request.checkpoint.unwrap_or(source_name),
         &kept_metadata,
         &cluster_id,
     )?;
     let voters = request.voters.new_voters(&old_quorum)?;
 
-    let mut compared_paths = request.compare.to_vec();
+    let mut compared_paths = request.compared_paths.to_vec();
     compared_paths.retain(|copy| copy != source_name);
     // `--from` drops the later records of the source, so the source is one more copy to compare.
-    if request.from.is_some() && load(&source).is_ok_and(|past| is_complete(&past)) {
+    if request.checkpoint.is_some() && load(&source).is_ok_and(|past| is_complete(&past)) {
         compared_paths.push(source_name.to_owned());
     }
-    let newest_copy = newest_of(&compared_paths, &cluster_id)?;
+    let newest_copy = read_newest_copy(&compared_paths, &cluster_id)?;
 
     // The new log must start beyond the offsets and epochs of all known copies.
     let mut last_record = kept_metadata.provenance;
@@ -130,7 +130,7 @@ pub(super) fn prepare(request: &RecoveryRequest<'_>) -> anyhow::Result<NewQuorum
         ));
     }
 
-    let is_from_log_dir = request.from.is_none() && source_name.is_dir();
+    let is_from_log_dir = request.checkpoint.is_none() && source_name.is_dir();
     let gap = EpochBump::between(last_record.time, capped_now);
     Ok(NewQuorumPlan {
         log_start: EpochBump::between(newest_record_time, capped_now).snapshot_id_after(
@@ -148,13 +148,13 @@ pub(super) fn prepare(request: &RecoveryRequest<'_>) -> anyhow::Result<NewQuorum
         } else {
             None
         },
-        target: request.to.to_owned(),
-        has_folders: false,
+        target_dir: request.target_dir.to_owned(),
+        always_uses_node_folders: false,
         cluster_id,
-        kept: kept_metadata,
-        newest_compared: newest_copy,
+        kept_metadata,
+        newest_compared_copy: newest_copy,
         old_quorum,
-        gap,
+        epoch_bump: gap,
         now,
     })
 }
@@ -169,7 +169,10 @@ fn is_complete(copy: &Past) -> bool {
 
 /// Reads the copies of the metadata in `paths`, and returns the copy with the newest log. Fails if
 /// a copy is incomplete or belongs to another cluster.
-fn newest_of(paths: &[PathBuf], cluster_id: &str) -> anyhow::Result<Option<(PathBuf, Past)>> {
+fn read_newest_copy(
+    paths: &[PathBuf],
+    cluster_id: &str,
+) -> anyhow::Result<Option<(PathBuf, Past)>> {
     let mut newest = None;
     for path in paths {
         let metadata = load(&Origin::Files(path.clone()))?;

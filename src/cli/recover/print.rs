@@ -38,8 +38,12 @@ impl NewQuorumPlan {
     /// directories. This part is common to the reports of `recover` and `move`.
     pub(super) fn print_facts(&self, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "Cluster:    {}", OneLine(&self.cluster_id))?;
-        writeln!(out, "Kept:       up to {}", verified::summary(&self.kept))?;
-        for note in &self.kept.notes {
+        writeln!(
+            out,
+            "Kept:       up to {}",
+            verified::summary(&self.kept_metadata)
+        )?;
+        for note in &self.kept_metadata.notes {
             writeln!(out, "Note:       {}", OneLine(note))?;
         }
         writeln!(
@@ -72,7 +76,7 @@ impl NewQuorumPlan {
     pub(super) fn print(&self, out: &mut dyn Write) -> io::Result<()> {
         self.print_facts(out)?;
 
-        let last_record = self.kept.provenance;
+        let last_record = self.kept_metadata.provenance;
         if let Some(id) = self.combined_node() {
             return writeln!(
                 out,
@@ -94,7 +98,7 @@ impl NewQuorumPlan {
             iso_time(last_record.time)
         )?;
 
-        match self.loss() {
+        match self.lost_changes() {
             Some((path, changes)) => {
                 let path = path.display();
                 writeln!(
@@ -103,7 +107,7 @@ impl NewQuorumPlan {
                 )?;
                 changes.write_text(out)
             }
-            None if self.newest_compared.is_some() => writeln!(
+            None if self.newest_compared_copy.is_some() => writeln!(
                 out,
                 "No directory or backup in --compare has later changes."
             ),
@@ -123,7 +127,7 @@ impl NewQuorumPlan {
             entry
         });
 
-        let loss = self.loss();
+        let loss = self.lost_changes();
         let mut lost_changes = Vec::new();
         if let Some((_, changes)) = loss {
             changes.each(&mut |change| {
@@ -135,26 +139,26 @@ impl NewQuorumPlan {
         let document = json!({
             "clusterId": self.cluster_id,
             "dryRun": is_dry_run,
-            "metadata": verified::summary_json(&self.kept),
-            "notes": self.kept.notes,
+            "metadata": verified::summary_json(&self.kept_metadata),
+            "notes": self.kept_metadata.notes,
             "oldVoters": Vec::from_iter(self.old_quorum.voters.iter().map(voter_json)),
             "newVoters": Vec::from_iter(new_voters),
             "newLog": {"startOffset": self.log_start.offset.0, "epoch": self.log_start.epoch.0},
             "newerCopy": loss.map(|(path, _)| path.to_string_lossy()),
-            "lost": self.newest_compared.is_some().then_some(lost_changes),
+            "lost": self.newest_compared_copy.is_some().then_some(lost_changes),
         });
         writeln!(out, "{document}")
     }
 
     pub(super) fn print_next_steps(&self, out: &mut dyn Write) -> io::Result<()> {
-        if let Some((path, _)) = self.loss() {
+        if let Some((path, _)) = self.lost_changes() {
             writeln!(
                 out,
                 "\nWARNING: the result lacks the changes of {} above.",
                 path.display()
             )?;
         }
-        if self.kept.lacks_records {
+        if self.kept_metadata.lacks_records {
             writeln!(
                 out,
                 "\nWARNING: the source lacks records, see the notes above. A broker's metadata log \
@@ -164,17 +168,17 @@ impl NewQuorumPlan {
 
         writeln!(out, "\nWritten and verified. Next:")?;
         let stop = "Stop all brokers and old controllers.".to_owned();
-        print_steps([stop].into_iter().chain(self.steps_by_hand()), out)
+        print_steps([stop].into_iter().chain(self.manual_steps()), out)
     }
 
     /// The steps for the operator if the folders have no `server.properties`, so that each node's
     /// file must be edited by hand.
-    pub(super) fn steps_by_hand(&self) -> Vec<String> {
+    pub(super) fn manual_steps(&self) -> Vec<String> {
         let voter_ids =
             |quorum: &Quorum| BTreeSet::from_iter(quorum.voters.iter().map(|voter| voter.key.id));
         let old_voter_ids = voter_ids(&self.old_quorum);
         let new_voter_ids = voter_ids(&self.new_quorum);
-        let broker_ids = BTreeSet::from_iter(self.kept.image.brokers().keys().copied());
+        let broker_ids = BTreeSet::from_iter(self.kept_metadata.image.brokers().keys().copied());
 
         // A step is left out if it applies to no node.
         let step_for_nodes = |ids: BTreeSet<NodeId>, action: &str| {
@@ -194,7 +198,7 @@ impl NewQuorumPlan {
                 &format!(
                     "write a server.properties with process.roles=controller. Carry over these \
                      configs from an old voter, or they fall back to their defaults: \
-                     {CARRIED_OVER}."
+                     {CONFIGS_TO_CARRY_OVER}."
                 ),
             ),
             step_for_nodes(
@@ -218,20 +222,20 @@ impl NewQuorumPlan {
                 demoted_to_brokers,
                 "run `kraftd apply` too, with any of the new folders.",
             ),
-            Some(START_STEP.to_owned()),
+            Some(START_NODES_INSTRUCTION.to_owned()),
         ];
         steps.into_iter().flatten().collect()
     }
 }
 
 /// The configs that are most often forgotten in the `server.properties` of a new controller.
-const CARRIED_OVER: &str = "authorizer.class.name, super.users, allow.everyone.if.no.acl.found, \
-    the security configs of the controller listener, delegation.token.secret.key, num.partitions, \
-    default.replication.factor, min.insync.replicas, delete.topic.enable, \
-    unclean.leader.election.enable, and the other configs in docs/configs.md";
+const CONFIGS_TO_CARRY_OVER: &str = "authorizer.class.name, super.users, \
+    allow.everyone.if.no.acl.found, the security configs of the controller listener, \
+    delegation.token.secret.key, num.partitions, default.replication.factor, min.insync.replicas, \
+    delete.topic.enable, unclean.leader.election.enable, and the other configs in docs/configs.md";
 
 /// The last of the instructions that the operator gets after every recovery or move.
-pub(super) const START_STEP: &str = "Start the voters, then the other brokers.";
+pub(super) const START_NODES_INSTRUCTION: &str = "Start the voters, then the other brokers.";
 
 pub(super) fn print_steps(
     steps: impl IntoIterator<Item = String>,

@@ -13,8 +13,8 @@ use kraftd_shell::config::moved::{Files, Override};
 use super::content::NewQuorumPlan;
 use super::copies::{self, LogCopy};
 use super::node_files::{self, NewConfigFiles};
-use super::plan::{RecoveryRequest, check_target, prepare};
-use super::print::{START_STEP, print_steps};
+use super::plan::{RecoveryRequest, check_target, plan_new_quorum};
+use super::print::{START_NODES_INSTRUCTION, print_steps};
 use super::voters::VoterArgs;
 use crate::cli::progress::phase;
 use crate::cli::{path, report};
@@ -65,7 +65,7 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
 
     // Without directories, this is a dry run that checks only the configs.
     if args.sources.is_empty() {
-        let mut quorum = node_files::quorum(&old_files);
+        let mut quorum = node_files::current_quorum(&old_files);
         quorum.voters = voter_args.new_voters(&quorum)?;
         let new_files = NewConfigFiles::derive(&old_files, &quorum, &overrides)?;
         return Ok(report::print_lines(|out| {
@@ -79,12 +79,12 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
     }
 
     let (copies, source) = copies::read(&args.sources, args.dry_run)?;
-    let mut plan = prepare(&RecoveryRequest {
+    let mut plan = plan_new_quorum(&RecoveryRequest {
         source: source.into(),
-        to: args.to.as_deref().unwrap_or_else(|| Path::new("NEW_DIR")),
+        target_dir: args.to.as_deref().unwrap_or_else(|| Path::new("NEW_DIR")),
         voters: &voter_args,
-        from: None,
-        compare: &args.sources,
+        checkpoint: None,
+        compared_paths: &args.sources,
         cluster_id: None,
         is_dry_run: args.dry_run,
     })?;
@@ -92,11 +92,11 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
 
     // Drop the notes, which warn that the source has uncommitted records. In a move, those records
     // are no problem: the new quorum commits them, as any new leader would.
-    plan.kept.notes.clear();
-    plan.has_folders = !old_files.is_empty();
+    plan.kept_metadata.notes.clear();
+    plan.always_uses_node_folders = !old_files.is_empty();
     keep_directory_ids(&mut plan, &copies, &old_files)?;
     let new_files = plan
-        .has_folders
+        .always_uses_node_folders
         .then(|| NewConfigFiles::of_plan(&old_files, &plan, &overrides));
     let new_files = new_files.transpose()?;
 
@@ -124,7 +124,7 @@ fn keep_directory_ids(
     copies: &[LogCopy<'_>],
     files: &Files,
 ) -> anyhow::Result<()> {
-    let image = &plan.kept.image;
+    let image = &plan.kept_metadata.image;
     let mut brokers_without_directory_id = Vec::new();
     for key in plan
         .new_quorum
@@ -180,7 +180,7 @@ fn print(
         writeln!(out, "\n{}", new_files.verdict())?;
     }
 
-    let time = iso_time(plan.kept.provenance.time);
+    let time = iso_time(plan.kept_metadata.provenance.time);
     if is_dry_run {
         writeln!(
             out,
@@ -197,7 +197,7 @@ fn print(
     }
 
     let Some(new_files) = new_files else {
-        print_steps(plan.steps_by_hand(), out)?;
+        print_steps(plan.manual_steps(), out)?;
         return writeln!(
             out,
             "With --config, this command also writes the new server.properties of all nodes."
@@ -209,5 +209,5 @@ fn print(
          path of the node's server.properties.",
         list(folders.map(|folder| folder.display().to_string()))
     );
-    print_steps([apply_step, START_STEP.to_owned()], out)
+    print_steps([apply_step, START_NODES_INSTRUCTION.to_owned()], out)
 }

@@ -12,7 +12,7 @@ use kraftd_core::types::format::{form, list};
 use kraftd_core::types::{NodeId, OneLine, PortState};
 use kraftd_shell::config::HostPort;
 
-use super::ports::{self, Port};
+use super::ports::{self, NodeAddress};
 use crate::cli::report;
 
 /// A way in which the use of a folder can lose metadata or messages.
@@ -36,7 +36,7 @@ pub(super) enum Risk {
     UnreachableBrokers(Vec<NodeId>),
     /// These brokers accept connections, but so does another voter. That voter may belong to the
     /// old or the new quorum, so it is unknown which metadata the brokers have.
-    BrokersBesideVoter(Vec<NodeId>, NodeId),
+    RunningBrokersAndVoter(Vec<NodeId>, NodeId),
 }
 
 impl Risk {
@@ -46,12 +46,12 @@ impl Risk {
     const fn needs_consent(&self) -> bool {
         !matches!(
             self,
-            Self::UnreachableBrokers(_) | Self::BrokersBesideVoter(..)
+            Self::UnreachableBrokers(_) | Self::RunningBrokersAndVoter(..)
         )
     }
 
     /// Advice on how to avoid the loss, which the operator can follow until the folder is applied.
-    fn alternative(&self) -> Option<String> {
+    fn advice(&self) -> Option<String> {
         match self {
             Self::NewerLog { dir, .. } => Some(format!(
                 "If this node has already joined the new quorum, do nothing. Otherwise stop all \
@@ -104,7 +104,7 @@ impl fmt::Display for Risk {
                 "cannot reach {} to check for a running process. {DELETION_WARNING}.",
                 broker_list(ids)
             ),
-            Self::BrokersBesideVoter(ids, voter) => write!(
+            Self::RunningBrokersAndVoter(ids, voter) => write!(
                 f,
                 "{} and voter {voter} are running. {DELETION_WARNING}, unless voter {voter} \
                  already belongs to the new quorum.",
@@ -123,7 +123,7 @@ impl fmt::Display for LossRefused {
         writeln!(f, "nothing was changed, because the new log can lose data:")?;
         for risk in &self.0 {
             write!(f, "- {}", OneLine(&risk.to_string()))?;
-            if let Some(alternative) = risk.alternative() {
+            if let Some(alternative) = risk.advice() {
                 write!(f, " {}", OneLine(&alternative))?;
             }
             writeln!(f)?;
@@ -147,14 +147,20 @@ pub(super) fn refuse_or_warn(risks: Vec<Risk>, accepts_loss: bool) -> anyhow::Re
 
 /// Returns the risks from brokers that are or may be running. Probes the ports of the brokers, and
 /// also the ports of the other voters if a broker accepts connections.
-pub(super) fn of_running_brokers(broker_ports: Vec<Port>, voter_ports: Vec<Port>) -> Vec<Risk> {
+pub(super) fn of_running_brokers(
+    broker_ports: Vec<NodeAddress>,
+    voter_ports: Vec<NodeAddress>,
+) -> Vec<Risk> {
     // A failed probe is reported as a risk and not as an error, so that `--accept-loss` can
     // override it too.
     probe_brokers(broker_ports, voter_ports)
         .unwrap_or_else(|why| vec![Risk::ProbeFailed(format!("{why:#}"))])
 }
 
-fn probe_brokers(broker_ports: Vec<Port>, voter_ports: Vec<Port>) -> anyhow::Result<Vec<Risk>> {
+fn probe_brokers(
+    broker_ports: Vec<NodeAddress>,
+    voter_ports: Vec<NodeAddress>,
+) -> anyhow::Result<Vec<Risk>> {
     let states = ports::probe(broker_ports.into_iter())?;
     let running_brokers = open_ports(&states);
 
@@ -163,7 +169,7 @@ fn probe_brokers(broker_ports: Vec<Port>, voter_ports: Vec<Port>) -> anyhow::Res
         let running_voters = open_ports(&ports::probe(voter_ports.into_iter())?);
         if let Some((voter, _)) = running_voters.first() {
             let ids = running_brokers.iter().map(|(id, _)| *id).collect();
-            risks.push(Risk::BrokersBesideVoter(ids, *voter));
+            risks.push(Risk::RunningBrokersAndVoter(ids, *voter));
         } else {
             for (id, address) in running_brokers {
                 risks.push(Risk::RunningBroker(id, address));
@@ -179,7 +185,7 @@ fn probe_brokers(broker_ports: Vec<Port>, voter_ports: Vec<Port>) -> anyhow::Res
 }
 
 /// One port of each node that listens, sorted by node id.
-fn open_ports(states: &[(NodeId, HostPort, PortState)]) -> Vec<Port> {
+fn open_ports(states: &[(NodeId, HostPort, PortState)]) -> Vec<NodeAddress> {
     let accepting_states = states
         .iter()
         .filter(|(.., state)| *state == PortState::Accepts);

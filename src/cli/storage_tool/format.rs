@@ -369,7 +369,7 @@ fn format_one(dir: &Path, args: &FormatArgs, config: &Config, plan: &Plan) -> an
     };
     let snapshot = (metadata && config.roles.contains(&Role::Controller)).then(|| FirstSnapshot {
         time: now(),
-        control: &control,
+        control_records: &control,
         records: &plan.records,
     });
     let identity = MetaProperties::new(args.cluster_id.clone(), config.node_id, id);

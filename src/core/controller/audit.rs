@@ -7,7 +7,7 @@ use core::net::IpAddr;
 use std::fmt::{self, Display, Write as _};
 
 use super::security::authorize::{
-    operation_name, pattern_name, permission_name, resource_type_name,
+    operation_name, pattern_type_name, permission_name, resource_type_name,
 };
 use super::topics::leftovers;
 use super::view::Context;
@@ -23,10 +23,10 @@ use crate::types::features::{METADATA_VERSION, MetadataVersion};
 use crate::types::time::iso_time;
 use crate::types::{Offset, OneLine, PartitionId, Timestamp, counted};
 
-const TARGET: &str = "kraftd::audit";
+const AUDIT_LOG_TARGET: &str = "kraftd::audit";
 
 /// Once a line has this many bytes, further changes are counted instead of described.
-const LINE_BYTES: usize = 2_000;
+const SUMMARY_BYTES_LIMIT: usize = 2_000;
 /// The length at which a name or value is truncated. Every valid topic name is shorter.
 const TEXT_CHARS_MAX: usize = 256;
 /// The length at which a principal is truncated. It is enough for a certificate's subject name.
@@ -38,7 +38,7 @@ const REDACTED: &str = "[redacted]";
 /// Whether the audit logger is enabled.
 #[must_use]
 pub fn is_enabled() -> bool {
-    tracing::enabled!(target: TARGET, tracing::Level::INFO)
+    tracing::enabled!(target: AUDIT_LOG_TARGET, tracing::Level::INFO)
 }
 
 /// The sender of an administrative request, and the name of its API.
@@ -46,7 +46,7 @@ pub fn is_enabled() -> bool {
 pub struct RequestOrigin {
     principal: String,
     address: Option<IpAddr>,
-    request: &'static str,
+    api_name: &'static str,
 }
 
 impl RequestOrigin {
@@ -61,7 +61,7 @@ impl RequestOrigin {
         Self {
             principal,
             address: context.client_address.map(|ip| ip.to_canonical()),
-            request,
+            api_name: request,
         }
     }
 
@@ -75,7 +75,7 @@ impl RequestOrigin {
         let audit = Audit {
             principal: self.principal.clone(),
             address: self.address(),
-            request: self.request.to_owned(),
+            request: self.api_name.to_owned(),
             records: u32::try_from(record_count).unwrap_or(u32::MAX),
         };
         audit.record().at(0)
@@ -84,10 +84,10 @@ impl RequestOrigin {
     /// Writes the audit line for `changes`. `offset` is the offset of their first record.
     pub fn log(&self, changes: &dyn Display, offset: Option<Offset>) {
         tracing::info!(
-            target: TARGET,
+            target: AUDIT_LOG_TARGET,
             principal = OneLine(&self.principal).to_string(),
             address = %self.address(),
-            request = %self.request,
+            request = %self.api_name,
             offset = offset.map(|offset| offset.0),
             "{changes}"
         );
@@ -148,7 +148,7 @@ impl ChangeSummary {
     /// Adds the description of one change. The caller must wrap each text from a client in
     /// [`EscapedText`].
     pub fn add(&mut self, change: impl Display) {
-        if self.text.len() >= LINE_BYTES {
+        if self.text.len() >= SUMMARY_BYTES_LIMIT {
             self.omitted_count += 1;
             return;
         }
@@ -433,7 +433,7 @@ fn describe_acl(f: &mut fmt::Formatter<'_>, verb: &str, acl: &Acl) -> fmt::Resul
         operation_name(acl.operation),
         resource_type_name(acl.resource_type),
         EscapedText(&acl.resource_name),
-        pattern_name(acl.pattern_type),
+        pattern_type_name(acl.pattern_type),
         EscapedText(&acl.host)
     )
 }

@@ -39,7 +39,7 @@ pub fn decide(
         Request::AlterUserScramCredentials(body) => scram::decide(view, &body),
         Request::AlterConfigs(body) => {
             let decision = configs::legacy::decide(view, soft, context, &body)?;
-            elect_before_claims_are_erased(view, soft, decision)
+            prepend_deferred_elections(view, soft, decision)
         }
         Request::CreateDelegationToken(body) => tokens::create(view, soft, version, context, &body),
         Request::CreateAcls(body) => acls::create(view, soft, &body),
@@ -53,7 +53,7 @@ pub fn decide(
         Request::ExpireDelegationToken(body) => Ok(tokens::expire(view, soft, context, &body)),
         Request::IncrementalAlterConfigs(body) => {
             let decision = configs::incremental::decide(view, soft, context, &body)?;
-            elect_before_claims_are_erased(view, soft, decision)
+            prepend_deferred_elections(view, soft, decision)
         }
         Request::UnregisterBroker(body) => unregister::broker(view, soft, &body),
         Request::UnregisterController(body) => unregister::controller(view, &body),
@@ -61,7 +61,7 @@ pub fn decide(
         Request::RenewDelegationToken(body) => Ok(tokens::renew(view, soft, context, &body)),
         Request::UpdateFeatures(body) => {
             let decision = features::decide(view, version, &body)?;
-            elect_before_claims_are_erased(view, soft, decision)
+            prepend_deferred_elections(view, soft, decision)
         }
     }
 }
@@ -69,7 +69,7 @@ pub fn decide(
 /// Prepends to the decision the deferred elections that its change of configs or features would
 /// make impossible. These elections still wait for a log comparison, whereas the Java controller
 /// would have made them before the request.
-fn elect_before_claims_are_erased(
+fn prepend_deferred_elections(
     view: &View<'_>,
     soft: &mut SoftState,
     mut decision: Decision,

@@ -216,7 +216,7 @@ fn record_for_update(
     if level < 0 {
         return Err(invalid_update(InvalidUpdate::NegativeLevel));
     }
-    check_support(view, name, level).map_err(invalid_update)?;
+    check_all_nodes_support(view, name, level).map_err(invalid_update)?;
 
     let is_upgrade = update.upgrade_type == UPGRADE;
     if level < current_level && is_upgrade {
@@ -227,7 +227,9 @@ fn record_for_update(
     }
 
     match name {
-        METADATA_VERSION => check_metadata_version(current_level, level, update.upgrade_type)?,
+        METADATA_VERSION => {
+            check_metadata_version_downgrade(current_level, level, update.upgrade_type)?
+        }
         KRAFT_VERSION if level < current_level => {
             return Err(invalid_update(InvalidUpdate::KraftDowngrade));
         }
@@ -248,7 +250,7 @@ fn record_for_update(
 
 /// Checks that every node supports the feature level: this controller, all registered brokers and,
 /// if the metadata.version lets controllers register, all controllers and voters.
-fn check_support(view: &View<'_>, name: &str, level: i16) -> Result<(), InvalidUpdate> {
+fn check_all_nodes_support(view: &View<'_>, name: &str, level: i16) -> Result<(), InvalidUpdate> {
     let local_id = view.settings.node_id;
     let local_range = view.settings.supported_features.get(name).copied();
     check_range(
@@ -297,7 +299,11 @@ fn check_range(
 }
 
 /// Rejects a downgrade of `metadata.version` across a level that changed the metadata format.
-fn check_metadata_version(current: i16, level: i16, upgrade_type: i8) -> Result<(), UpdateError> {
+fn check_metadata_version_downgrade(
+    current: i16,
+    level: i16,
+    upgrade_type: i8,
+) -> Result<(), UpdateError> {
     let has_format_changed =
         MetadataVersion(current).metadata_changed_between(MetadataVersion(level));
     if level >= current || !has_format_changed {

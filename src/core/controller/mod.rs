@@ -111,9 +111,9 @@
 //!
 //! # Timers and periodic tasks
 //!
-//! `run_periodic` in `core/node/leader/mod.rs` takes turns between the unfinished requests (first
-//! row) and [`periodic::run`], which runs the first due task in the order of the other rows. Their
-//! records take the path above from item 3 on. Kafka schedules its tasks in
+//! `run_periodic_task` in `core/node/leader/mod.rs` takes turns between the unfinished requests
+//! (first row) and [`periodic::run`], which runs the first due task in the order of the other rows.
+//! Their records take the path above from item 3 on. Kafka schedules its tasks in
 //! `PeriodicTaskControlManager`.
 //!
 //! | task | file | function | in Kafka |
@@ -318,16 +318,16 @@ const _: () = assert!(2 * settings::CHANGES_PER_STEP <= RECORDS_PER_OPERATION_MA
 /// The maximum number of items (such as topics or partitions) in a request that need not write a
 /// record for each item. It bounds the processing time: this many items take some tens of
 /// milliseconds.
-pub const ITEMS_MAX: usize = 10 * RECORDS_PER_OPERATION_MAX;
+pub const REQUEST_ITEMS_MAX: usize = 10 * RECORDS_PER_OPERATION_MAX;
 
 /// Rejects a request with more than [`RECORDS_PER_OPERATION_MAX`] items.
 fn check_batch_item_limit(count: usize) -> Result<(), ApiError> {
     check_limit(count, RECORDS_PER_OPERATION_MAX)
 }
 
-/// Rejects a request with more items than [`ITEMS_MAX`].
+/// Rejects a request with more items than [`REQUEST_ITEMS_MAX`].
 fn check_item_limit(count: usize) -> Result<(), ApiError> {
-    check_limit(count, ITEMS_MAX)
+    check_limit(count, REQUEST_ITEMS_MAX)
 }
 
 /// Rejects an operation with more records than one atomic batch may have.

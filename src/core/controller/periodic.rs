@@ -22,7 +22,7 @@ pub fn next_due(soft: &SoftState) -> Instant {
         .due()
         .min(soft.unclean_elections.due());
     let other_tasks_due = elections_due
-        .min(soft.tokens.next_check)
+        .min(soft.tokens.next_expiry_check_at)
         .min(soft.safeguards.due());
     soft.noop_due.min(soft.fencing_due).min(other_tasks_due)
 }
@@ -55,7 +55,7 @@ fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'
         return;
     }
 
-    if soft.tokens.next_check <= now {
+    if soft.tokens.next_expiry_check_at <= now {
         return records.extend(tokens::remove_expired(view, soft));
     }
     if soft.noop_due <= now {

@@ -10,7 +10,7 @@ use crate::types::ApiError;
 
 /// The approximate size limit of one response. It is enough for all configs of some 3,000 topics,
 /// or for some 200,000 ACLs.
-pub(super) const BYTES_MAX: usize = 64 << 20;
+pub(super) const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// The size of a response so far, in bytes.
 #[derive(Debug, Default)]
@@ -20,10 +20,10 @@ impl ResponseSize {
     /// Adds the size of the next item.
     ///
     /// # Errors
-    /// `POLICY_VIOLATION` if the response exceeds [`BYTES_MAX`].
+    /// `POLICY_VIOLATION` if the response exceeds [`RESPONSE_BYTES_MAX`].
     pub(super) fn add(&mut self, bytes: usize) -> Result<(), ApiError> {
         self.0 = self.0.saturating_add(bytes);
-        if self.0 > BYTES_MAX {
+        if self.0 > RESPONSE_BYTES_MAX {
             return Err(too_large_error());
         }
         Ok(())

@@ -49,12 +49,12 @@ pub struct Settings {
     pub wait_for_sync: Option<(u64, u64)>,
     /// The most leader changes in one round of periodic preferred elections
     /// (`leader.imbalance.election.max.per.run`).
-    pub elections_per_run: Option<usize>,
+    pub elections_per_run_max: Option<usize>,
     /// The interval of periodic unclean elections (`unclean.leader.election.interval.ms`), at least
     /// 1.
     pub unclean_election_interval_ms: u64,
     /// The number of windows of the mutation quota (`controller.quota.window.num`), at least 1.
-    pub quota_windows: u32,
+    pub quota_window_count: u32,
     /// The length of a mutation quota window (`controller.quota.window.size.seconds`), at least 1.
     pub quota_window_seconds: u32,
     /// Whether the controller mutation quota applies. It is off if `client.quota.callback.class`
@@ -85,7 +85,7 @@ const LINGER_CONFIG: &str = "controller.quorum.append.linger.ms";
 const ELECTIONS_PER_RUN_CONFIG: &str = "leader.imbalance.election.max.per.run";
 
 /// The default of [`Settings::log_comparison_ms`].
-pub(super) const DEFAULT_COMPARE_MS: u64 = 5_000;
+pub(super) const DEFAULT_LOG_COMPARISON_MS: u64 = 5_000;
 
 /// The default of [`Settings::changes_per_step`]. A step with this many changes takes a few
 /// milliseconds.
@@ -132,11 +132,11 @@ impl Settings {
                     properties.number(&key("max.wait.ms")),
                 )
             }),
-            elections_per_run: properties
+            elections_per_run_max: properties
                 .value(ELECTIONS_PER_RUN_CONFIG)
                 .map(|_| properties.number(ELECTIONS_PER_RUN_CONFIG)),
             unclean_election_interval_ms: properties.number("unclean.leader.election.interval.ms"),
-            quota_windows: properties.number("controller.quota.window.num"),
+            quota_window_count: properties.number("controller.quota.window.num"),
             quota_window_seconds: properties.number("controller.quota.window.size.seconds"),
             has_mutation_quota: properties.value(keys::STRIMZI_QUOTAS.0).is_none(),
             tokens: TokenSettings {
@@ -151,7 +151,9 @@ impl Settings {
             propagation_wait_ms: properties.number("kraftd.broker.propagation.wait.ms"),
             log_comparison_ms: properties
                 .value(keys::COMPARE_MS)
-                .map_or(DEFAULT_COMPARE_MS, |_| properties.number(keys::COMPARE_MS)),
+                .map_or(DEFAULT_LOG_COMPARISON_MS, |_| {
+                    properties.number(keys::COMPARE_MS)
+                }),
             changes_per_step: CHANGES_PER_STEP,
             static_configs,
         }

@@ -63,14 +63,14 @@ impl From<PendingUnregistration> for UnfinishedRequest {
 pub struct WorkQueue {
     pub(super) queue: VecDeque<(Ticket, UnfinishedRequest)>,
     /// The ElectLeaders requests that wait for a log comparison, and need no step meanwhile.
-    pub(super) parked: Vec<(Ticket, UnfinishedRequest)>,
+    pub(super) parked_elections: Vec<(Ticket, UnfinishedRequest)>,
     /// Whether an unfinished request ran last, and not a periodic task. The two take turns.
     request_had_last_turn: bool,
 }
 
 impl WorkQueue {
     /// The maximum number of unfinished requests, not counting AlterPartition.
-    pub const COUNT_MAX: usize = 64;
+    pub const REQUESTS_MAX: usize = 64;
     /// The maximum number of unfinished AlterPartition requests; each broker has one in flight.
     /// They have their own limit, so that they cannot fill the queue and block a broker's
     /// registration.
@@ -96,7 +96,7 @@ impl WorkQueue {
             })
     }
 
-    pub(super) fn has_isr_changes_of(&self, broker: NodeId) -> bool {
+    pub(super) fn has_alter_partition_from(&self, broker: NodeId) -> bool {
         let mut requests = self.isr_requests();
         requests.any(|(_, pending)| pending.sender == broker)
     }
@@ -111,7 +111,7 @@ impl WorkQueue {
     fn election_results(&self) -> impl Iterator<Item = &ElectionResults> {
         self.queue
             .iter()
-            .chain(&self.parked)
+            .chain(&self.parked_elections)
             .filter_map(|(_, work)| match &work.0 {
                 RemainingWork::Elect(pending) => Some(&pending.results),
                 RemainingWork::AwaitLogComparison(results) => Some(results),
@@ -122,13 +122,13 @@ impl WorkQueue {
     /// Whether an ElectLeaders request has an election that waits for a log comparison.
     pub(super) fn has_waiting_elections(&self) -> bool {
         self.election_results()
-            .any(|results| !results.waiting.is_empty())
+            .any(|results| !results.waiting_partitions.is_empty())
     }
 
     /// Moves the ElectLeaders requests that wait for a log comparison back into the queue, so that
     /// they check again whether the comparison has ended.
     pub(super) fn requeue_parked(&mut self) {
-        self.queue.extend(self.parked.drain(..));
+        self.queue.extend(self.parked_elections.drain(..));
     }
 
     /// Whether the queue has room for `request`, in case it needs several steps. The caller must
@@ -136,7 +136,7 @@ impl WorkQueue {
     #[must_use]
     pub fn has_room_for(&self, request: &Request) -> bool {
         let isr_request_count = self.isr_requests().count();
-        let has_slot = self.queue.len() - isr_request_count < Self::COUNT_MAX;
+        let has_slot = self.queue.len() - isr_request_count < Self::REQUESTS_MAX;
 
         match request {
             Request::AlterPartition(_) => isr_request_count < Self::ISR_REQUESTS_MAX,
@@ -211,7 +211,7 @@ pub(in crate::controller) struct PendingElectLeaders {
     pub(super) position: ScanPosition,
     pub(super) results: ElectionResults,
     /// The id of the last topic in `results`.
-    pub(super) last_topic: Option<Uuid>,
+    pub(super) last_topic_id: Option<Uuid>,
 }
 
 /// The partial response to an unfinished ElectLeaders request.
@@ -221,7 +221,7 @@ pub(in crate::controller) struct ElectionResults {
     /// partitions lists every topic, in no particular order.
     pub(super) topics: Vec<ReplicaElectionResult>,
     /// The partitions whose election waits for a log comparison.
-    pub(super) waiting: Vec<PartitionKey>,
+    pub(super) waiting_partitions: Vec<PartitionKey>,
     /// The time at which the request stops waiting for log comparisons.
     pub(super) deadline: Instant,
 }

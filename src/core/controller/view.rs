@@ -25,7 +25,7 @@ pub struct Context {
     /// the part of the validation that Kafka runs only on brokers.
     pub forwarded: bool,
     /// The name of the request's API; empty for a request of this process itself.
-    pub request: &'static str,
+    pub api_name: &'static str,
 }
 
 /// The read-only input of a request handler or periodic task.

@@ -74,7 +74,9 @@ pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
                 if stays_at_front {
                     soft.unfinished_requests.queue.push_front((ticket, pending));
                 } else if may_park && decision.records.is_empty() {
-                    soft.unfinished_requests.parked.push((ticket, pending));
+                    soft.unfinished_requests
+                        .parked_elections
+                        .push((ticket, pending));
                 } else {
                     soft.unfinished_requests.queue.push_back((ticket, pending));
                 }
@@ -85,7 +87,7 @@ pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
         Err(error) => {
             // Earlier steps may have made partitions leaderless by removing a broker from their
             // ISRs. That broker stays registered, so it can lead them again.
-            soft.handovers.elect_later();
+            soft.handovers.queue_leaderless_elections();
             (Vec::new(), Some(Err(error)))
         }
     };

@@ -5,19 +5,19 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use super::merge::merge_unshared;
+use super::merge::diff_unshared_chunks;
 use super::store::ordered::OrderedMap;
 use crate::records::AccessControlEntryRecord;
 
 /// The name of a literal pattern that matches every resource of its type.
-const WILDCARD: &str = "*";
+const WILDCARD_RESOURCE_NAME: &str = "*";
 /// The pattern type that matches a whole resource name.
-const LITERAL: i8 = 3;
+const PATTERN_TYPE_LITERAL: i8 = 3;
 /// The pattern type that matches all resource names with a prefix.
-const PREFIXED: i8 = 4;
+const PATTERN_TYPE_PREFIXED: i8 = 4;
 /// After reading this many ACLs of other principals, a lookup skips to the next wanted principal
 /// with a binary search. That search costs about as much as reading this many ACLs.
-const OTHER_PRINCIPALS_MAX: usize = 4;
+const UNWANTED_ACLS_BEFORE_SKIP: usize = 4;
 
 /// An access control entry, with the numeric codes of Kafka's protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -68,13 +68,14 @@ impl Acl {
 
     #[must_use]
     pub const fn is_prefixed(&self) -> bool {
-        self.pattern_type == PREFIXED
+        self.pattern_type == PATTERN_TYPE_PREFIXED
     }
 
     /// Whether this ACL's resource pattern matches every name that the pattern of `other` matches.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
-        let is_wildcard = |acl: &Self| !acl.is_prefixed() && acl.resource_name == WILDCARD;
+        let is_wildcard =
+            |acl: &Self| !acl.is_prefixed() && acl.resource_name == WILDCARD_RESOURCE_NAME;
         let is_other_single_name = !other.is_prefixed() && !is_wildcard(other);
         let is_wide_enough = is_other_single_name || self.is_prefixed() && other.is_prefixed();
         is_wildcard(self) || is_wide_enough && self.matches_name(&other.resource_name)
@@ -85,8 +86,8 @@ impl Acl {
     pub fn matches_name(&self, name: &str) -> bool {
         let pattern = self.resource_name.as_str();
         match self.pattern_type {
-            LITERAL => pattern == name || pattern == WILDCARD,
-            PREFIXED => name.starts_with(pattern),
+            PATTERN_TYPE_LITERAL => pattern == name || pattern == WILDCARD_RESOURCE_NAME,
+            PATTERN_TYPE_PREFIXED => name.starts_with(pattern),
             _ => false,
         }
     }
@@ -152,7 +153,7 @@ impl Acls {
     /// The ACLs that are in `self` or in `later`, but not in both. Map chunks that the two share
     /// are skipped, because they are equal.
     pub fn changed<'a>(&'a self, later: &'a Self) -> impl Iterator<Item = &'a Acl> {
-        let changes = merge_unshared(&self.by_id, &later.by_id, |old, new| old == new);
+        let changes = diff_unshared_chunks(&self.by_id, &later.by_id, |old, new| old == new);
         let entries = changes.flat_map(|change| [change.before, change.after]);
         entries.flatten().map(|acl| &**acl)
     }
@@ -192,7 +193,7 @@ impl Acls {
         principals: Option<[&str; 2]>,
     ) -> impl Iterator<Item = &'a Acl> {
         let acls_with_name =
-            move |name| self.with_resource_name_for(resource_type, name, principals);
+            move |name| self.with_resource_name_for_principals(resource_type, name, principals);
         let prefixes = PrefixNames {
             acls: self,
             resource_type,
@@ -204,18 +205,22 @@ impl Acls {
         let specific_acls = prefixes
             .flat_map(acls_with_name)
             .filter(move |acl| acl.matches_name(name))
-            .filter(|acl| acl.pattern_type != LITERAL || acl.resource_name != WILDCARD);
+            .filter(|acl| {
+                acl.pattern_type != PATTERN_TYPE_LITERAL
+                    || acl.resource_name != WILDCARD_RESOURCE_NAME
+            });
 
-        let wildcard_applies = name == WILDCARD || !name.starts_with(WILDCARD);
-        let wildcard_acls = wildcard_applies.then(|| acls_with_name(WILDCARD));
+        let wildcard_applies =
+            name == WILDCARD_RESOURCE_NAME || !name.starts_with(WILDCARD_RESOURCE_NAME);
+        let wildcard_acls = wildcard_applies.then(|| acls_with_name(WILDCARD_RESOURCE_NAME));
         let wildcard_acls = wildcard_acls.into_iter().flatten();
-        specific_acls.chain(wildcard_acls.filter(|acl| acl.pattern_type == LITERAL))
+        specific_acls.chain(wildcard_acls.filter(|acl| acl.pattern_type == PATTERN_TYPE_LITERAL))
     }
 
     /// The ACLs with exactly this resource type and name. After returning a few ACLs whose
     /// principal is not in `principals`, the iterator skips ahead to the next ACL that can have a
     /// wanted principal.
-    fn with_resource_name_for<'a>(
+    fn with_resource_name_for_principals<'a>(
         &'a self,
         resource_type: i8,
         name: &'a str,
@@ -241,7 +246,7 @@ impl Acls {
             // Principals are sorted only within a group of equal pattern type and operation. So the
             // search ends at the next wanted principal of this group, or else at the next group.
             other_principal_count += 1;
-            if other_principal_count % OTHER_PRINCIPALS_MAX == 0 {
+            if other_principal_count % UNWANTED_ACLS_BEFORE_SKIP == 0 {
                 let later_principals = principals
                     .into_iter()
                     .filter(|principal| **principal > *acl.principal);
@@ -335,14 +340,14 @@ impl<'a> Iterator for PrefixNames<'a> {
             }
 
             // No remaining prefix is longer than the common prefix of the name and `candidate`.
-            let common_length = common_prefix(self.name, candidate);
+            let common_length = common_prefix_length(self.name, candidate);
             self.upper_bound = Some((&self.name[..common_length], true));
         }
     }
 }
 
 /// The length in bytes of the common prefix of two strings, without a partial character.
-fn common_prefix(a: &str, b: &str) -> usize {
+fn common_prefix_length(a: &str, b: &str) -> usize {
     let pairs = a.bytes().zip(b.bytes());
     let mut length = pairs.take_while(|(a, b)| a == b).count();
     while !a.is_char_boundary(length) {
@@ -395,8 +400,11 @@ mod tests {
                 let mut found: Vec<_> = acls.matching(2, &name).map(key).collect();
                 let all = acls.by_id().values();
                 let is_skipped = |acl: &Acl| {
-                    let whole = name == WILDCARD || !name.starts_with(WILDCARD);
-                    acl.pattern_type == LITERAL && acl.resource_name == WILDCARD && !whole
+                    let whole = name == WILDCARD_RESOURCE_NAME
+                        || !name.starts_with(WILDCARD_RESOURCE_NAME);
+                    acl.pattern_type == PATTERN_TYPE_LITERAL
+                        && acl.resource_name == WILDCARD_RESOURCE_NAME
+                        && !whole
                 };
                 let wanted = all.filter(|acl| {
                     acl.resource_type == 2 && acl.matches_name(&name) && !is_skipped(acl)
@@ -452,7 +460,7 @@ mod tests {
             let is_own = |it: &&Acl| principals.contains(&&*it.principal);
             let found = Vec::from_iter(acls.matching_for_principals(2, "t", Some(principals)));
             assert!(
-                found.len() <= 6 * (2 + 2 * OTHER_PRINCIPALS_MAX),
+                found.len() <= 6 * (2 + 2 * UNWANTED_ACLS_BEFORE_SKIP),
                 "{}",
                 found.len()
             );
@@ -464,8 +472,8 @@ mod tests {
         assert_eq!(
             names,
             [
-                ["t"; 3 * OTHER_PRINCIPALS_MAX],
-                ["*"; 3 * OTHER_PRINCIPALS_MAX]
+                ["t"; 3 * UNWANTED_ACLS_BEFORE_SKIP],
+                ["*"; 3 * UNWANTED_ACLS_BEFORE_SKIP]
             ]
             .concat()
         );

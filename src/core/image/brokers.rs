@@ -67,7 +67,7 @@ pub struct Broker {
     /// releases, which register no directories.
     pub directories: Vec<Uuid>,
     /// The cordoned log directories (KIP-1066); `None` if the broker never reported any.
-    pub cordoned: Option<Vec<Uuid>>,
+    pub cordoned_directories: Option<Vec<Uuid>>,
 }
 
 /// The state of a broker in the metadata.
@@ -121,7 +121,7 @@ impl Broker {
     /// Whether the broker can get new replicas: not all of its directories are cordoned (KIP-1066).
     #[must_use]
     pub fn has_uncordoned_dir(&self) -> bool {
-        let Some(cordoned) = &self.cordoned else {
+        let Some(cordoned) = &self.cordoned_directories else {
             return true;
         };
         let mut directories = self.directories.iter();

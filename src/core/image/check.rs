@@ -57,7 +57,7 @@ impl Image {
         let mut recounted_tallies = Tallies::default();
         let mut id_sum = 0_i64;
         for (slot, topic) in self.topics_in_slots() {
-            recounted_tallies.count(slot, topic.partitions().map(|(_, state)| state), 1);
+            recounted_tallies.count_partitions(slot, topic.partitions().map(|(_, state)| state), 1);
             id_sum = id_sum.wrapping_add(topics::topic_id_summand(topic.id()));
         }
 
@@ -93,15 +93,16 @@ impl Image {
     fn check_filters(&self) -> Result<(), String> {
         let topics = &self.topics;
         for (slot, topic) in
-            (topics.slot_range()).filter_map(|slot| Some((slot, topics.slot(slot)?)))
+            (topics.slot_range()).filter_map(|slot| Some((slot, topics.topic_in_slot(slot)?)))
         {
             let broker_filter = topics.broker_filters.get(slot);
             let leader_filter = topics.leader_filters.get(slot);
-            for (index, partition) in self.view(topic).partitions() {
+            for (index, partition) in self.topic_ref(topic).partitions() {
                 let mut broker_ids = partition.replicas().iter().chain(partition.elr());
                 if !leader_filter.may_contain(partition.leader())
                     || !broker_ids.all(|id| {
-                        broker_filter.may_contain(*id) && partition.row.brokers.may_contain(*id)
+                        broker_filter.may_contain(*id)
+                            && partition.row.broker_filter.may_contain(*id)
                     })
                 {
                     return Err(format!("a filter lacks a broker of {}-{index}", topic.name));

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
-use super::merge::{Change, merge_sorted, merge_unshared};
+use super::merge::{Change, diff_sorted_entries, diff_unshared_chunks};
 use super::store::index::hash_of;
 use super::store::intern::Pool;
 use super::store::ordered::OrderedMap;
@@ -141,24 +141,24 @@ impl RecentMaps {
 }
 
 /// The configs of all resources of one type, by resource name.
-type Resources = OrderedMap<Arc<str>, ConfigMap>;
+type ConfigsByResource = OrderedMap<Arc<str>, ConfigMap>;
 
 /// All dynamic configs of an image.
 #[derive(Clone, Debug)]
 pub(super) struct Configs {
     /// The resources by type. A type without resources has no entry.
-    resources: Arc<BTreeMap<i8, Resources>>,
+    resources: Arc<BTreeMap<i8, ConfigsByResource>>,
     /// The interned names of known configs, which all resources share.
-    keys: Pool<Arc<str>>,
-    recent: RecentMaps,
+    interned_names: Pool<Arc<str>>,
+    recent_maps: RecentMaps,
 }
 
 impl Default for Configs {
     fn default() -> Self {
         Self {
             resources: Default::default(),
-            keys: Pool::starting_with::<str>(Arc::from("")),
-            recent: RecentMaps::default(),
+            interned_names: Pool::starting_with::<str>(Arc::from("")),
+            recent_maps: RecentMaps::default(),
         }
     }
 }
@@ -203,7 +203,7 @@ impl Configs {
             .resources
             .get(&kind)
             .into_iter()
-            .flat_map(Resources::iter);
+            .flat_map(ConfigsByResource::iter);
         named_configs.map(|(name, map)| (&**name, map))
     }
 
@@ -222,8 +222,8 @@ impl Configs {
                 // The pool of interned config names never shrinks, so only names from the fixed
                 // list of known configs are interned.
                 let key = if kind != BROKER && keys::find_in(kind, key).is_some() {
-                    let id = self.keys.intern(key);
-                    Arc::clone(self.keys.value(id))
+                    let id = self.interned_names.intern(key);
+                    Arc::clone(self.interned_names.value(id))
                 } else {
                     Arc::from(key)
                 };
@@ -240,7 +240,7 @@ impl Configs {
 
         let new_configs = match kind {
             BROKER => new_configs,
-            _ => self.recent.deduplicate(new_configs),
+            _ => self.recent_maps.deduplicate(new_configs),
         };
         let resources = Arc::make_mut(&mut self.resources).entry(kind);
         resources.or_default().insert(name, new_configs.clone());
@@ -250,13 +250,14 @@ impl Configs {
     /// The configs that differ from `other`, sorted by resource type, resource name and config
     /// name.
     pub(super) fn diff<'a>(&'a self, other: &'a Self) -> Vec<Change<ConfigKey<'a>, &'a str>> {
-        static NO_RESOURCES: LazyLock<Resources> = LazyLock::new(Resources::default);
+        static NO_RESOURCES: LazyLock<ConfigsByResource> =
+            LazyLock::new(ConfigsByResource::default);
         let resource_types =
             BTreeSet::from_iter(self.resources.keys().chain(other.resources.keys()));
         let changed_resources = resource_types.into_iter().flat_map(|kind| {
             let [ours, theirs] =
                 [self, other].map(|configs| configs.resources.get(kind).unwrap_or(&NO_RESOURCES));
-            let changes = merge_unshared(ours, theirs, |a, b| a == b);
+            let changes = diff_unshared_chunks(ours, theirs, |a, b| a == b);
             changes.map(move |change| (*kind, change))
         });
 
@@ -264,7 +265,7 @@ impl Configs {
         let changed_configs = changed_resources.flat_map(|(kind, change)| {
             let name: &str = change.key;
             let changed_configs =
-                merge_sorted(pairs(change.before), pairs(change.after), |a, b| a == b);
+                diff_sorted_entries(pairs(change.before), pairs(change.after), |a, b| a == b);
             changed_configs.map(move |change| change.map_key(|key| ConfigKey { kind, name, key }))
         });
         changed_configs.collect()

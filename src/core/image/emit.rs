@@ -31,12 +31,12 @@ struct Emitter<'a> {
     version: MetadataVersion,
     /// Whether eligible leader replicas are written.
     writes_elr: bool,
-    losses: OmittedParts,
+    omitted_parts: OmittedParts,
 }
 
 /// Passes the `PartitionRecord`s of up to `count` partitions, starting at `from`, to `sink`.
 /// Returns the position of the next partition, or `None` at the end.
-pub(super) fn partition_records(
+pub(super) fn emit_partition_records(
     image: &Image,
     from: ScanPosition,
     count: usize,
@@ -47,7 +47,7 @@ pub(super) fn partition_records(
     let emit_partition = |partition: FoundPartition<'_>| {
         let record =
             emitter.partition_record(partition.topic.id(), partition.index, partition.state);
-        emitter.put(record, version);
+        emitter.emit_record(record, version);
         true
     };
     image.walk(from, count, |_| true, emit_partition)
@@ -70,7 +70,7 @@ impl Image {
         emitter.emit_acls(image);
         emitter.emit_scram(image);
         emitter.emit_tokens(image);
-        emitter.losses
+        emitter.omitted_parts
     }
 }
 
@@ -82,11 +82,11 @@ impl<'a> Emitter<'a> {
             sink,
             version,
             writes_elr: version.is_elr_supported() && image.features.level(ELR_VERSION) >= 1,
-            losses: OmittedParts::new(),
+            omitted_parts: OmittedParts::new(),
         }
     }
 
-    fn put(&mut self, record: impl Into<Record>, version: i16) {
+    fn emit_record(&mut self, record: impl Into<Record>, version: i16) {
         (self.sink)(record.into().at(version));
     }
 
@@ -99,7 +99,7 @@ impl<'a> Emitter<'a> {
         description: &'static str,
     ) -> bool {
         if is_set && !is_supported {
-            self.losses.insert(description);
+            self.omitted_parts.insert(description);
         }
         is_set && is_supported
     }
@@ -111,14 +111,14 @@ impl<'a> Emitter<'a> {
                 feature_level: level,
                 ..FeatureLevelRecord::default()
             };
-            self.put(record, 0);
+            self.emit_record(record, 0);
         }
     }
 
     fn emit_registrations(&mut self, image: &Image) {
         for broker in image.brokers.values() {
             let record = self.broker_record(broker);
-            self.put(record, self.version.register_broker_record_version());
+            self.emit_record(record, self.version.register_broker_record_version());
         }
 
         let has_controllers = !image.controllers.is_empty();
@@ -128,7 +128,7 @@ impl<'a> Emitter<'a> {
             "the registrations of controllers",
         ) {
             for controller in image.controllers.values() {
-                self.put(controller_record(controller), 0);
+                self.emit_record(controller_record(controller), 0);
             }
         }
     }
@@ -162,13 +162,15 @@ impl<'a> Emitter<'a> {
             record.log_dirs.clone_from(&broker.directories);
         }
 
-        let has_cordoned_directories = broker.cordoned.is_some();
+        let has_cordoned_directories = broker.cordoned_directories.is_some();
         if self.check_support(
             self.version.cordoned_log_dirs(),
             has_cordoned_directories,
             "the cordoned log directories of brokers",
         ) {
-            record.cordoned_log_dirs.clone_from(&broker.cordoned);
+            record
+                .cordoned_log_dirs
+                .clone_from(&broker.cordoned_directories);
         }
         record
     }
@@ -181,10 +183,10 @@ impl<'a> Emitter<'a> {
                 topic_id: topic.id(),
                 ..TopicRecord::default()
             };
-            self.put(record, 0);
+            self.emit_record(record, 0);
             for (id, partition) in topic.partitions() {
                 let record = self.partition_record(topic.id(), id, partition);
-                self.put(record, version);
+                self.emit_record(record, version);
             }
         }
     }
@@ -215,13 +217,13 @@ impl<'a> Emitter<'a> {
         if self.version.directory_assignment() {
             record.directories = directories.to_vec();
         } else if directories.iter().any(|id| *id != ids::DIR_MIGRATING) {
-            self.losses.insert("the directories of replicas");
+            self.omitted_parts.insert("the directories of replicas");
         }
         if self.writes_elr {
-            record.eligible_leader_replicas = unless_empty(partition.elr());
-            record.last_known_elr = unless_empty(partition.last_known_elr());
+            record.eligible_leader_replicas = to_vec_unless_empty(partition.elr());
+            record.last_known_elr = to_vec_unless_empty(partition.last_known_elr());
         } else if !partition.elr().is_empty() || !partition.last_known_elr().is_empty() {
-            self.losses
+            self.omitted_parts
                 .insert("the eligible leader replicas of partitions");
         }
         record
@@ -237,7 +239,7 @@ impl<'a> Emitter<'a> {
                     value: Some(value.to_owned()),
                     ..ConfigRecord::default()
                 };
-                self.put(record, 0);
+                self.emit_record(record, 0);
             }
         }
     }
@@ -245,7 +247,7 @@ impl<'a> Emitter<'a> {
     fn emit_quotas(&mut self, image: &Image) {
         for (entity, values) in image.quotas.iter() {
             for (key, value) in values {
-                self.put(quota_record(entity, key, Some(*value)), 0);
+                self.emit_record(quota_record(entity, key, Some(*value)), 0);
             }
         }
     }
@@ -258,13 +260,13 @@ impl<'a> Emitter<'a> {
                 next_producer_id,
                 ..ProducerIdsRecord::default()
             };
-            self.put(record, 0);
+            self.emit_record(record, 0);
         }
     }
 
     fn emit_acls(&mut self, image: &Image) {
         for (id, acl) in image.acls.by_id().iter() {
-            self.put(acl.record(*id), 0);
+            self.emit_record(acl.record(*id), 0);
         }
     }
 
@@ -287,7 +289,7 @@ impl<'a> Emitter<'a> {
                 iterations: credential.iterations,
                 ..UserScramCredentialRecord::default()
             };
-            self.put(record, 0);
+            self.emit_record(record, 0);
         }
     }
 
@@ -301,7 +303,7 @@ impl<'a> Emitter<'a> {
         }
 
         for (id, token) in image.tokens.iter() {
-            self.put(token.record(id), 0);
+            self.emit_record(token.record(id), 0);
         }
     }
 }
@@ -327,6 +329,6 @@ fn supported_features(ranges: &BTreeMap<String, FeatureRange>) -> Vec<SupportedF
     features.collect()
 }
 
-fn unless_empty(list: &[i32]) -> Option<Vec<i32>> {
+fn to_vec_unless_empty(list: &[i32]) -> Option<Vec<i32>> {
     (!list.is_empty()).then(|| list.to_vec())
 }

@@ -10,7 +10,7 @@ use crate::types::features::{METADATA_VERSION, MetadataVersion};
 pub struct Features {
     pub(super) metadata_version: Option<MetadataVersion>,
     /// The levels of all features except `metadata.version`, by name. Level 0 is not stored.
-    pub(super) others: BTreeMap<String, i16>,
+    pub(super) other_levels: BTreeMap<String, i16>,
 }
 
 impl Features {
@@ -26,7 +26,7 @@ impl Features {
         if name == METADATA_VERSION {
             return self.metadata_version.map_or(0, MetadataVersion::level);
         }
-        self.others.get(name).copied().unwrap_or(0)
+        self.other_levels.get(name).copied().unwrap_or(0)
     }
 
     /// Every finalized feature, `metadata.version` first and the others in order of their names.
@@ -35,6 +35,10 @@ impl Features {
         metadata_version
             .map(|level| (METADATA_VERSION, level))
             .into_iter()
-            .chain(self.others.iter().map(|(name, level)| (&**name, *level)))
+            .chain(
+                self.other_levels
+                    .iter()
+                    .map(|(name, level)| (&**name, *level)),
+            )
     }
 }

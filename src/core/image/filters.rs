@@ -74,9 +74,9 @@ impl TopicFilters {
 
     /// Returns the first of `slots` whose filter may contain the broker `id`, and advances `slots`
     /// past it.
-    pub(super) fn next(&self, slots: &mut Range<usize>, id: i32) -> Option<usize> {
+    pub(super) fn next_slot_with_broker(&self, slots: &mut Range<usize>, id: i32) -> Option<usize> {
         while slots.start < slots.end {
-            let filters = self.0.run_from(slots.start)?;
+            let filters = self.0.chunk_tail_from(slots.start)?;
             let position = filters.iter().position(|filter| filter.may_contain(id));
             slots.start += position.unwrap_or(filters.len());
             if position.is_some() {

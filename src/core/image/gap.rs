@@ -15,17 +15,17 @@
 //! of every image shows whether the epoch bump is finished, even if the image is from a snapshot
 //! that the Java controller wrote.
 
-use super::emit::partition_records;
+use super::emit::emit_partition_records;
 use super::{Image, ScanPosition};
 use crate::records::{ProducerIdsRecord, Record, VersionedRecord};
 use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 
 const ORIGIN: Timestamp = Timestamp::ORIGIN;
 /// The safety margin that is added to the age of the surviving metadata.
-const MARGIN_MS: i64 = 10_000;
+const AGE_MARGIN_MS: i64 = 10_000;
 /// An epoch counts seconds, so it can be compared with the clock. If it is more than this far ahead
 /// of the clock, it is raised by at least [`Epoch::JUMP`], as in [`Epoch::jump`].
-const AHEAD_MS_MAX: i64 = Epoch::JUMP.0 as i64 * 1_000 / 2;
+const EPOCH_AHEAD_OF_CLOCK_MS_MAX: i64 = Epoch::JUMP.0 as i64 * 1_000 / 2;
 /// How many producer ids are reserved for each quorum epoch. An epoch jump sets the epoch from the
 /// clock, in seconds. So the cluster can use a thousand blocks of ids for each second between two
 /// jumps.
@@ -58,7 +58,7 @@ impl EpochBump {
         let age_ms = now.limited_by(written_at).0.saturating_sub(written_at.0);
         Self {
             clock_ms: now.0.saturating_sub(ORIGIN.0).max(0),
-            age_ms: age_ms.max(0) + MARGIN_MS,
+            age_ms: age_ms.max(0) + AGE_MARGIN_MS,
         }
     }
 
@@ -78,7 +78,7 @@ impl EpochBump {
     /// like an offset, and converted back.
     fn raise_epoch(self, old_epoch: i32) -> i32 {
         let old_ms = i64::from(old_epoch) * 1_000;
-        let is_ahead_of_clock = old_ms > self.clock_ms.saturating_add(AHEAD_MS_MAX);
+        let is_ahead_of_clock = old_ms > self.clock_ms.saturating_add(EPOCH_AHEAD_OF_CLOCK_MS_MAX);
         let min_epoch = old_epoch.saturating_add(if is_ahead_of_clock { Epoch::JUMP.0 } else { 0 });
         i32::try_from(self.raise_offset(old_ms) / 1_000)
             .map_or(i32::MAX, |raised_epoch| raised_epoch.max(min_epoch))
@@ -120,7 +120,7 @@ impl EpochBump {
     ) -> (Vec<VersionedRecord>, Option<ScanPosition>) {
         let mut records = Vec::new();
         let mut sink = |record| records.push(self.raise_partition_epochs(record));
-        let next_position = partition_records(image, from, count, &mut sink);
+        let next_position = emit_partition_records(image, from, count, &mut sink);
         (records, next_position)
     }
 
@@ -143,7 +143,7 @@ pub fn is_unfinished(image: &Image) -> bool {
 
 /// The first record of an epoch bump, which makes [`is_unfinished`] true. `None` if the next
 /// producer id already has the value that it would set.
-pub fn begin(image: &Image, epoch: Epoch) -> Option<VersionedRecord> {
+pub fn begin_record(image: &Image, epoch: Epoch) -> Option<VersionedRecord> {
     let next_id = image.next_producer_id();
     // A next producer id that is one below a multiple of `PRODUCER_IDS_PER_EPOCH` marks the epoch
     // bump as unfinished.
@@ -170,7 +170,7 @@ pub fn first_producer_id(epoch: Epoch) -> i64 {
 
 /// The record that raises the next producer id to [`first_producer_id`], or that finishes an
 /// unfinished epoch bump. `None` if neither is needed.
-pub fn skip_producer_ids(image: &Image, epoch: Epoch) -> Option<VersionedRecord> {
+pub fn producer_id_skip_record(image: &Image, epoch: Epoch) -> Option<VersionedRecord> {
     let next_id = image.next_producer_id();
     let min_next_id =
         first_producer_id(epoch).max(next_id.saturating_add(is_unfinished(image).into()));
@@ -242,10 +242,10 @@ mod tests {
                 (before > 0).then(|| producer_ids_record(before)),
             );
             assert_eq!(is_unfinished(&image), before == first - 1);
-            let record = begin(&image, Epoch(50_000));
+            let record = begin_record(&image, Epoch(50_000));
             replay(&mut image, record);
             assert!(is_unfinished(&image), "{before}");
-            let record = skip_producer_ids(&image, Epoch(50_000));
+            let record = producer_id_skip_record(&image, Epoch(50_000));
             replay(&mut image, record);
             assert!(!is_unfinished(&image), "{before}");
             assert_eq!(image.next_producer_id(), after);

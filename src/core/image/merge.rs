@@ -7,21 +7,21 @@ use super::store::ordered::OrderedMap;
 
 /// The differences between two maps, in key order: the keys that only one map has, and the keys
 /// whose two values fail `is_same`.
-pub(super) fn merge<'a, K: Ord, V>(
+pub(super) fn diff_maps<'a, K: Ord, V>(
     before: &'a BTreeMap<K, V>,
     after: &'a BTreeMap<K, V>,
     is_same: impl Fn(&V, &V) -> bool,
 ) -> impl Iterator<Item = Change<&'a K, &'a V>> {
-    merge_sorted(before.iter(), after.iter(), move |a, b| is_same(a, b))
+    diff_sorted_entries(before.iter(), after.iter(), move |a, b| is_same(a, b))
 }
 
-/// Like [`merge`], but does not compare the chunks that both maps share.
-pub(super) fn merge_unshared<'a, K: Ord, V>(
+/// Like [`diff_maps`], but does not compare the chunks that both maps share.
+pub(super) fn diff_unshared_chunks<'a, K: Ord, V>(
     before: &'a OrderedMap<K, V>,
     after: &'a OrderedMap<K, V>,
     is_same: impl Fn(&V, &V) -> bool,
 ) -> impl Iterator<Item = Change<&'a K, &'a V>> {
-    merge_sorted(
+    diff_sorted_entries(
         before.unshared(after),
         after.unshared(before),
         move |a, b| is_same(a, b),
@@ -30,7 +30,7 @@ pub(super) fn merge_unshared<'a, K: Ord, V>(
 
 /// The differences between two iterators that are sorted by key: the keys that only one iterator
 /// has, and the keys whose two values fail `is_same`.
-pub(super) fn merge_sorted<K: Ord, V>(
+pub(super) fn diff_sorted_entries<K: Ord, V>(
     before: impl Iterator<Item = (K, V)>,
     after: impl Iterator<Item = (K, V)>,
     is_same: impl Fn(&V, &V) -> bool,

@@ -127,9 +127,9 @@ struct BlankReplica {
 #[derive(Clone, Debug)]
 struct Transaction {
     name: Option<String>,
-    begin: Offset,
+    begin_offset: Offset,
     /// The image before the transaction, which an abort restores.
-    before: Image,
+    image_before: Image,
 }
 
 /// Identifies the set of topics in an image, without keeping their partitions in memory.
@@ -228,7 +228,7 @@ impl Image {
     /// How many partitions have no leader.
     #[must_use]
     pub fn leaderless_count(&self) -> usize {
-        self.topics.tallies.leaderless
+        self.topics.tallies.leaderless_count
     }
 
     /// How many partitions are not led by their first replica.
@@ -240,7 +240,7 @@ impl Image {
     /// How many replicas a broker will have once all reassignments have ended.
     #[must_use]
     pub fn kept_replica_count(&self, broker: i32) -> usize {
-        self.topics.tallies.kept_replicas(broker)
+        self.topics.tallies.kept_replica_count(broker)
     }
 
     /// A digest of the set of topics: the sum of their ids, which are random and so need no hash.
@@ -255,13 +255,15 @@ impl Image {
     /// keeps its slot in all images that are derived from this one.
     #[must_use]
     pub fn topic_in_slot(&self, slot: usize) -> Option<TopicRef<'_>> {
-        self.topics.slot(slot).map(|topic| self.view(topic))
+        self.topics
+            .topic_in_slot(slot)
+            .map(|topic| self.topic_ref(topic))
     }
 
     /// The slot (position in the topic table) of the topic with this name.
     #[must_use]
     pub fn slot_of(&self, name: &str) -> Option<usize> {
-        self.topics.find_name(name)
+        self.topics.slot_by_name(name)
     }
 
     /// All topics with their slots, in the order of the slots.
@@ -279,7 +281,7 @@ impl Image {
     /// The topic with this id.
     #[must_use]
     pub fn topic_by_id(&self, id: Uuid) -> Option<TopicRef<'_>> {
-        self.topic_in_slot(self.topics.find_id(id)?)
+        self.topic_in_slot(self.topics.slot_by_id(id)?)
     }
 
     /// All topics in the order of their names. This sorts them, which takes O(n log n).
@@ -291,14 +293,16 @@ impl Image {
 
     /// All topics in an arbitrary order, which may differ between equal images.
     pub fn topics_unordered(&self) -> impl Iterator<Item = TopicRef<'_>> {
-        self.topics.in_slot_order().map(|topic| self.view(topic))
+        self.topics
+            .in_slot_order()
+            .map(|topic| self.topic_ref(topic))
     }
 
     /// The sorted names of other topics that differ from `name` only in `.` and `_`. Kafka does not
     /// allow such topics together.
     #[must_use]
     pub fn colliding_topics(&self, name: &str) -> Vec<&str> {
-        let topics = self.topics.colliding(name);
+        let topics = self.topics.colliding_topics(name);
         let mut names: Vec<&str> = topics.into_iter().map(|topic| &*topic.name).collect();
         names.sort_unstable();
         names
@@ -346,7 +350,7 @@ impl Image {
 
     /// The first unused producer id; `None` if no record has set it.
     #[must_use]
-    pub fn recorded_producer_id(&self) -> Option<i64> {
+    pub fn recorded_next_producer_id(&self) -> Option<i64> {
         self.next_producer_id
     }
 
@@ -385,7 +389,7 @@ impl Image {
     pub fn open_transaction(&self) -> Option<Offset> {
         self.transaction
             .as_ref()
-            .map(|transaction| transaction.begin)
+            .map(|transaction| transaction.begin_offset)
     }
 
     /// The name of the open metadata transaction.
@@ -399,14 +403,14 @@ impl Image {
     #[must_use]
     pub fn without_open_transaction(&self) -> &Self {
         match &self.transaction {
-            Some(transaction) => &transaction.before,
+            Some(transaction) => &transaction.image_before,
             None => self,
         }
     }
 
     /// Makes a stored topic readable, by pairing it with the pools of interned lists that its
     /// partitions refer to.
-    fn view<'a>(&'a self, topic: &'a rows::Topic) -> TopicRef<'a> {
+    fn topic_ref<'a>(&'a self, topic: &'a rows::Topic) -> TopicRef<'a> {
         TopicRef {
             topic,
             pools: &self.topics.pools,
@@ -439,6 +443,8 @@ impl PartialEq for Image {
 
 impl PartialEq for Transaction {
     fn eq(&self, other: &Self) -> bool {
-        self.name == other.name && self.begin == other.begin && self.before == other.before
+        self.name == other.name
+            && self.begin_offset == other.begin_offset
+            && self.image_before == other.image_before
     }
 }

@@ -188,7 +188,7 @@ impl Image {
             }
             Record::AbortTransaction(_) => {
                 let transaction = self.transaction.take().ok_or(ReplayFault::NoTransaction)?;
-                *self = transaction.before.clone();
+                *self = transaction.image_before.clone();
             }
             Record::RemoveDelegationToken(record) => {
                 self.tokens.remove(&record.token_id);
@@ -225,7 +225,7 @@ impl Image {
             in_controlled_shutdown: record.in_controlled_shutdown,
             is_migrating: record.is_migrating_zk_broker,
             directories,
-            cordoned: record.cordoned_log_dirs.clone(),
+            cordoned_directories: record.cordoned_log_dirs.clone(),
         };
 
         Arc::make_mut(&mut self.brokers).insert(id, Arc::new(broker));
@@ -299,7 +299,9 @@ impl Image {
                 sort_directories(&mut broker.directories);
             }
             if record.cordoned_log_dirs.is_some() {
-                broker.cordoned.clone_from(&record.cordoned_log_dirs);
+                broker
+                    .cordoned_directories
+                    .clone_from(&record.cordoned_log_dirs);
             }
         })
     }
@@ -334,13 +336,13 @@ impl Image {
         let resource_type = record.resource_type;
         let name = record.resource_name.as_str();
         let topic_slot = match resource_type {
-            configs::TOPIC => self.topics.find_name(name),
+            configs::TOPIC => self.topics.slot_by_name(name),
             _ => None,
         };
 
         // Get the resource's name and current configs. For an existing topic, take both from the
         // topic: that avoids allocating the name again and searching the config map.
-        let topic = topic_slot.and_then(|slot| self.topics.slot(slot));
+        let topic = topic_slot.and_then(|slot| self.topics.topic_in_slot(slot));
         let name_and_configs = match topic {
             Some(topic) => (Arc::clone(&topic.name), topic.config.clone()),
             None => (
@@ -382,9 +384,9 @@ impl Image {
         if name == KRAFT_VERSION {
             // Kafka ignores this record too: kraft.version is stored in control records.
         } else if level == 0 {
-            Arc::make_mut(&mut self.features).others.remove(name);
+            Arc::make_mut(&mut self.features).other_levels.remove(name);
         } else {
-            let other_levels = &mut Arc::make_mut(&mut self.features).others;
+            let other_levels = &mut Arc::make_mut(&mut self.features).other_levels;
             other_levels.insert(name.clone(), level);
         }
         Ok(())
@@ -477,7 +479,7 @@ impl Image {
             requester: record.requester.clone(),
             renewers: record.renewers.clone(),
             issued_at: Timestamp(record.issue_timestamp),
-            max_at: Timestamp(record.max_timestamp),
+            max_expires_at: Timestamp(record.max_timestamp),
             expires_at: Timestamp(record.expiration_timestamp),
         };
         self.tokens.insert(record.token_id.clone(), Arc::new(token));
@@ -509,8 +511,8 @@ impl Image {
         }
         self.transaction = Some(Arc::new(Transaction {
             name: record.name.clone(),
-            begin: offset,
-            before: self.clone(),
+            begin_offset: offset,
+            image_before: self.clone(),
         }));
         Ok(())
     }

@@ -30,10 +30,10 @@ impl Image {
     }
 
     pub(super) fn add_topic(&mut self, record: &TopicRecord) -> Result<(), ReplayFault> {
-        if self.topics.find_name(&record.name).is_some() {
+        if self.topics.slot_by_name(&record.name).is_some() {
             return Err(ReplayFault::TopicNameTaken(record.name.clone()));
         }
-        if self.topics.find_id(record.topic_id).is_some() {
+        if self.topics.slot_by_id(record.topic_id).is_some() {
             return Err(ReplayFault::TopicIdTaken(record.topic_id));
         }
 
@@ -44,7 +44,7 @@ impl Image {
     }
 
     pub(super) fn remove_topic(&mut self, id: Uuid) -> Result<(), ReplayFault> {
-        let slot = self.topics.find_id(id);
+        let slot = self.topics.slot_by_id(id);
         let topic = slot.and_then(|slot| self.topics.remove(slot));
         let topic = topic.ok_or(ReplayFault::UnknownTopic(id))?;
         self.configs.remove_topic(&topic.name);
@@ -53,7 +53,7 @@ impl Image {
     }
 
     pub(super) fn set_partition(&mut self, record: &PartitionRecord) -> Result<(), ReplayFault> {
-        let slot = self.topics.find_id(record.topic_id);
+        let slot = self.topics.slot_by_id(record.topic_id);
         let slot = slot.ok_or(ReplayFault::UnknownTopic(record.topic_id))?;
         let row = new_row(record, &mut self.topics.pools)?;
         self.topics.set_row(
@@ -69,7 +69,7 @@ impl Image {
     /// Replays the leading `records` that append consecutive partitions to one topic, and returns
     /// how many it replayed. It stops at any other record, including one that is invalid or has
     /// unknown tagged fields, and leaves that record to [`Self::replay`]. See
-    /// [`super::replayer::Replayer::replay_in_runs`].
+    /// [`super::replayer::Replayer::replay_in_bulk`].
     pub(super) fn append_partitions<'a>(
         &mut self,
         records: impl Iterator<Item = &'a Record>,
@@ -110,9 +110,9 @@ impl Image {
         &mut self,
         record: &PartitionChangeRecord,
     ) -> Result<(), ReplayFault> {
-        let slot = self.topics.find_id(record.topic_id);
+        let slot = self.topics.slot_by_id(record.topic_id);
         let slot = slot.ok_or(ReplayFault::UnknownTopic(record.topic_id))?;
-        let topic = self.topics.slot(slot);
+        let topic = self.topics.topic_in_slot(slot);
         let row = topic.and_then(|topic| topic.row(record.partition_id));
         let unknown_partition_error =
             ReplayFault::UnknownPartition(record.topic_id, record.partition_id);
@@ -145,7 +145,7 @@ impl Image {
         let slots = if name.is_empty() {
             self.topics.tallies.with_elr.slots().collect()
         } else {
-            let slot = self.topics.find_name(name);
+            let slot = self.topics.slot_by_name(name);
             let slot = slot.ok_or_else(|| ReplayFault::UnknownTopicName(name.to_owned()))?;
             vec![slot]
         };
@@ -218,7 +218,7 @@ fn new_row(record: &PartitionRecord, pools: &mut Pools) -> Result<PartitionRow, 
     let [adding_id, removing_id, elr_id, last_known_elr_id] =
         lists_to_intern.map(|list| match list {
             [] => 0,
-            _ => pools.lists.intern(list),
+            _ => pools.broker_lists.intern(list),
         });
     let rare_fields = RareFields {
         directories: pools.intern_directories(&record.replicas, &directories),
@@ -233,7 +233,7 @@ fn new_row(record: &PartitionRecord, pools: &mut Pools) -> Result<PartitionRow, 
         replicas: pools.replicas.intern(&*record.replicas),
         isr: pools.intern_isr(&record.replicas, &record.isr),
         rare_fields: pools.rare_fields.intern(&rare_fields),
-        brokers: BrokerFilter::EMPTY,
+        broker_filter: BrokerFilter::EMPTY,
         leader: record.leader,
         leader_epoch: record.leader_epoch,
         partition_epoch: record.partition_epoch,
@@ -279,7 +279,7 @@ fn changed_row(
 
     let mut update_list = |list_id: &mut u32, list: &Option<Vec<i32>>| {
         if let Some(list) = list {
-            *list_id = pools.lists.intern(&**list);
+            *list_id = pools.broker_lists.intern(&**list);
         }
     };
     update_list(&mut rare_fields.adding, &record.adding_replicas);
@@ -326,7 +326,10 @@ fn directories_for<'a>(
 /// The stored partitions of the topic in `slot` that have an ELR or a last known ELR, each with its
 /// partition index.
 fn rows_with_elr(topics: &Topics, slot: usize) -> Vec<(u32, PartitionRow)> {
-    let rows = topics.slot(slot).into_iter().flat_map(|topic| topic.rows());
+    let rows = topics
+        .topic_in_slot(slot)
+        .into_iter()
+        .flat_map(|topic| topic.rows());
     rows.filter(|(_, row)| topics.pools.rare_fields.value(row.rare_fields).has_elr())
         .map(|(id, row)| (id.0.cast_unsigned(), *row))
         .collect()

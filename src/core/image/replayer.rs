@@ -12,7 +12,7 @@ use crate::types::features::{METADATA_VERSION, MetadataVersion};
 use crate::types::{Offset, Timestamp};
 
 /// For how many skipped records the reason is kept and logged.
-const REASONS_MAX: usize = 5;
+const SKIP_REASONS_MAX: usize = 5;
 
 /// What the replay does at a [`BadRecord`]. Such a record never changes the image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub enum OnFault {
     Stop,
     /// The replay skips a record that sets a feature level unknown to this release, and stops at
     /// any other bad record.
-    SkipLevels,
+    SkipUnknownFeatureLevels,
     /// The replay counts the bad record in [`SkippedRecords`] and continues, so it never returns an
     /// error.
     Skip,
@@ -32,7 +32,7 @@ pub enum OnFault {
 pub struct BadRecord {
     pub offset: Offset,
     /// The name of the record's type, if the record could be decoded.
-    pub record: Option<&'static str>,
+    pub record_name: Option<&'static str>,
     pub cause: BadRecordCause,
 }
 
@@ -50,7 +50,7 @@ pub enum BadRecordCause {
 impl BadRecord {
     /// Whether the record sets a feature level that only a later release knows. Such a record
     /// changes no broker and no partition, so a diagnosis can continue without it.
-    pub fn is_unknown_level(&self) -> bool {
+    pub fn is_unknown_feature_level(&self) -> bool {
         match &self.cause {
             BadRecordCause::Invalid(ReplayFault::FeatureLevelUnknown { name, level }) => {
                 name != METADATA_VERSION || *level > MetadataVersion::LATEST_TESTING.level()
@@ -60,8 +60,8 @@ impl BadRecord {
     }
 
     /// The error message without the offset, for output that shows the offset separately.
-    pub fn without_offset(&self) -> String {
-        match self.record {
+    pub fn message_without_offset(&self) -> String {
+        match self.record_name {
             Some(name) => format!("{name}: {}", self.cause),
             None => self.cause.to_string(),
         }
@@ -70,7 +70,7 @@ impl BadRecord {
 
 impl fmt::Display for BadRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = self.record.unwrap_or("record");
+        let name = self.record_name.unwrap_or("record");
         write!(f, "{name} at offset {}: {}", self.offset, self.cause)
     }
 }
@@ -93,7 +93,7 @@ pub struct SkippedRecords {
     /// The offset of the first skipped record.
     pub first_offset: Offset,
     /// How many records were skipped.
-    pub skipped: u64,
+    pub skipped_count: u64,
     /// How many of the skipped records set an unknown feature level.
     pub skipped_feature_levels: u64,
     /// Why the first records were skipped.
@@ -104,7 +104,7 @@ impl SkippedRecords {
     /// Whether a record other than an unknown feature level was skipped, so that brokers,
     /// partitions or other metadata may be outdated.
     pub const fn lacks_content(&self) -> bool {
-        self.skipped > self.skipped_feature_levels
+        self.skipped_count > self.skipped_feature_levels
     }
 }
 
@@ -150,7 +150,7 @@ pub struct Replayer {
     end: Offset,
     time: Timestamp,
     on_fault: OnFault,
-    incomplete: Option<SkippedRecords>,
+    skipped_records: Option<SkippedRecords>,
 }
 
 impl Replayer {
@@ -166,7 +166,7 @@ impl Replayer {
             end,
             time: Timestamp(0),
             on_fault,
-            incomplete: None,
+            skipped_records: None,
         }
     }
 
@@ -180,7 +180,7 @@ impl Replayer {
     ) -> Self {
         Self {
             time,
-            incomplete: skipped_records,
+            skipped_records,
             ..self
         }
     }
@@ -204,8 +204,8 @@ impl Replayer {
         self.time
     }
 
-    pub const fn incomplete(&self) -> Option<&SkippedRecords> {
-        self.incomplete.as_ref()
+    pub const fn skipped_records(&self) -> Option<&SkippedRecords> {
+        self.skipped_records.as_ref()
     }
 
     /// Replays a batch of the log. A control batch only advances the end offset and the timestamp.
@@ -227,7 +227,7 @@ impl Replayer {
 
     /// Replays `items` in order. Consecutive new partitions of one topic, which are most records of
     /// a snapshot, are replayed in bulk for speed. Every other item is passed to `replay_one`.
-    pub fn replay_in_runs<T, E>(
+    pub fn replay_in_bulk<T, E>(
         &mut self,
         mut items: &[T],
         record_of: impl Fn(&T) -> Option<(&Record, Offset)>,
@@ -275,18 +275,20 @@ impl Replayer {
 
         let bad_record = BadRecord {
             offset,
-            record: decode_result.ok().map(Record::name),
+            record_name: decode_result.ok().map(Record::name),
             cause,
         };
         if self.on_fault == OnFault::Stop
-            || (self.on_fault == OnFault::SkipLevels && !bad_record.is_unknown_level())
+            || (self.on_fault == OnFault::SkipUnknownFeatureLevels
+                && !bad_record.is_unknown_feature_level())
         {
             return Err(bad_record);
         }
 
         self.count_skipped(offset, visitor.skip(&bad_record));
-        if let Some(skipped_records) = &mut self.incomplete {
-            skipped_records.skipped_feature_levels += u64::from(bad_record.is_unknown_level());
+        if let Some(skipped_records) = &mut self.skipped_records {
+            skipped_records.skipped_feature_levels +=
+                u64::from(bad_record.is_unknown_feature_level());
         }
         Ok(())
     }
@@ -342,14 +344,14 @@ impl Replayer {
     }
 
     fn count_skipped(&mut self, offset: Offset, reason: String) {
-        let skipped_records = self.incomplete.get_or_insert_with(|| SkippedRecords {
+        let skipped_records = self.skipped_records.get_or_insert_with(|| SkippedRecords {
             first_offset: offset,
-            skipped: 0,
+            skipped_count: 0,
             skipped_feature_levels: 0,
             reasons: Vec::new(),
         });
-        skipped_records.skipped += 1;
-        if skipped_records.reasons.len() < REASONS_MAX {
+        skipped_records.skipped_count += 1;
+        if skipped_records.reasons.len() < SKIP_REASONS_MAX {
             skipped_records.reasons.push(reason);
         }
     }

@@ -19,12 +19,12 @@ use crate::types::{NodeId, PartitionId};
 pub(super) struct PartitionRow {
     /// The id of the list of replicas in [`Pools::replicas`].
     pub(super) replicas: u32,
-    /// The id of the ISR in [`Pools::lists`], or [`ISR_EQUALS_REPLICAS`].
+    /// The id of the ISR in [`Pools::broker_lists`], or [`ISR_EQUALS_REPLICAS`].
     pub(super) isr: u32,
     /// The id of the remaining fields in [`Pools::rare_fields`].
     pub(super) rare_fields: u32,
     /// A Bloom filter that contains the partition's leader, replicas, and ISR and ELR members.
-    pub(super) brokers: BrokerFilter<1>,
+    pub(super) broker_filter: BrokerFilter<1>,
     pub(super) leader: i32,
     pub(super) leader_epoch: i32,
     pub(super) partition_epoch: i32,
@@ -36,7 +36,8 @@ const _: () = assert!(size_of::<PartitionRow>() == 28);
 pub(super) const ISR_EQUALS_REPLICAS: u32 = u32::MAX;
 
 /// The fields of a partition that have few different values across the cluster, and are therefore
-/// interned together. `adding`, `removing`, `elr` and `last_known_elr` are ids in [`Pools::lists`].
+/// interned together. `adding`, `removing`, `elr` and `last_known_elr` are ids in
+/// [`Pools::broker_lists`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct RareFields {
     /// The id of the replicas' directories in [`Pools::directories`].
@@ -50,7 +51,7 @@ pub(super) struct RareFields {
 
 impl RareFields {
     /// The ids of all four lists of brokers.
-    pub(super) const fn lists(self) -> [u32; 4] {
+    pub(super) const fn broker_list_ids(self) -> [u32; 4] {
         [self.adding, self.removing, self.elr, self.last_known_elr]
     }
 
@@ -77,7 +78,7 @@ pub(super) struct Pools {
     /// pool.
     pub(super) replicas: Pool<BrokerList>,
     /// The other lists of brokers: ISRs, ELRs, and the replicas that reassignments add or remove.
-    pub(super) lists: Pool<BrokerList>,
+    pub(super) broker_lists: Pool<BrokerList>,
     pub(super) directories: Pool<DirectoryRefs>,
     pub(super) known_directories: KnownDirectories,
     pub(super) rare_fields: Pool<RareFields>,
@@ -88,7 +89,7 @@ impl Default for Pools {
         let empty_list_pool = Pool::starting_with::<[i32]>(BrokerList::new());
         Self {
             replicas: empty_list_pool.clone(),
-            lists: empty_list_pool,
+            broker_lists: empty_list_pool,
             directories: Pool::starting_with::<[DirectoryRef]>(DirectoryRefs::new()),
             known_directories: KnownDirectories::default(),
             rare_fields: Pool::starting_with::<RareFields>(RareFields::default()),
@@ -100,7 +101,7 @@ impl Pools {
     /// Whether every id in these pools stands for the same value in `other`.
     pub(super) fn is_prefix_of(&self, other: &Self) -> bool {
         self.replicas.is_prefix_of(&other.replicas)
-            && self.lists.is_prefix_of(&other.lists)
+            && self.broker_lists.is_prefix_of(&other.broker_lists)
             && self.directories.is_prefix_of(&other.directories)
             && self.rare_fields.is_prefix_of(&other.rare_fields)
             && self.known_directories == other.known_directories
@@ -120,19 +121,23 @@ impl Pools {
         if isr.iter().eq(replicas) {
             ISR_EQUALS_REPLICAS
         } else {
-            self.lists.intern(isr)
+            self.broker_lists.intern(isr)
         }
     }
 
     /// The interned broker list with this id. Id 0 is the empty list; it is the usual case for
     /// [`RareFields`], so it is returned without a lookup.
     #[inline]
-    pub(super) fn list(&self, id: u32) -> &[i32] {
-        if id == 0 { &[] } else { self.lists.value(id) }
+    pub(super) fn broker_list(&self, id: u32) -> &[i32] {
+        if id == 0 {
+            &[]
+        } else {
+            self.broker_lists.value(id)
+        }
     }
 
     /// Whether the first replica is not the leader.
-    pub(super) fn is_unpreferred(&self, row: &PartitionRow) -> bool {
+    pub(super) fn lacks_preferred_leader(&self, row: &PartitionRow) -> bool {
         let preferred_leader = self.replicas.value(row.replicas).first().copied();
         preferred_leader.unwrap_or(NodeId::NONE.0) != row.leader
     }
@@ -146,10 +151,10 @@ pub(super) struct Topic {
     /// A copy of the topic's entry in the image's configs, which saves a search by name.
     pub(super) config: Option<ConfigMap>,
     /// The partitions with consecutive indexes from 0 on. Normally these are all partitions.
-    pub(super) dense: Table<PartitionRow>,
+    pub(super) dense_rows: Table<PartitionRow>,
     /// The partitions after the first missing index. Records may come in any order, and a huge
     /// index in a record must not allocate a huge table.
-    pub(super) sparse: Option<Arc<BTreeMap<i32, PartitionRow>>>,
+    pub(super) sparse_rows: Option<Arc<BTreeMap<i32, PartitionRow>>>,
 }
 
 impl Topic {
@@ -158,29 +163,29 @@ impl Topic {
             id,
             config,
             name: Arc::from(name),
-            dense: Table::default(),
-            sparse: None,
+            dense_rows: Table::default(),
+            sparse_rows: None,
         }
     }
 
     pub(super) fn len(&self) -> usize {
-        self.dense.len() + self.sparse.as_ref().map_or(0, |sparse| sparse.len())
+        self.dense_rows.len() + self.sparse_rows.as_ref().map_or(0, |sparse| sparse.len())
     }
 
     pub(super) fn row(&self, index: i32) -> Option<&PartitionRow> {
-        self.dense
+        self.dense_rows
             .get(usize::try_from(index).ok()?)
-            .or_else(|| self.sparse.as_ref()?.get(&index))
+            .or_else(|| self.sparse_rows.as_ref()?.get(&index))
     }
 
     /// The stored partitions with their indexes, in ascending order.
     #[inline]
     pub(super) fn rows(&self) -> impl Iterator<Item = (PartitionId, &PartitionRow)> + Clone {
         let mut next_index = 0;
-        let mut chunk_rows = self.first_rows();
+        let mut chunk_rows = self.first_chunk_rows();
         std::iter::from_fn(move || {
             if chunk_rows.is_empty() {
-                (next_index, chunk_rows) = self.run_from(next_index)?;
+                (next_index, chunk_rows) = self.contiguous_rows_from(next_index)?;
             }
             let row = chunk_rows.split_off_first()?;
             next_index += 1;
@@ -191,26 +196,32 @@ impl Topic {
     /// The stored partitions in the first memory chunk. For a small topic, these are all
     /// partitions.
     #[inline]
-    pub(super) fn first_rows(&self) -> &[PartitionRow] {
-        self.dense.run_from(0).unwrap_or_default()
+    pub(super) fn first_chunk_rows(&self) -> &[PartitionRow] {
+        self.dense_rows.chunk_tail_from(0).unwrap_or_default()
     }
 
     /// The next stored partitions at or after `index` that are contiguous in memory, and the
     /// partition index at which they begin.
     #[inline]
-    pub(super) fn run_from(&self, index: usize) -> Option<(usize, &[PartitionRow])> {
-        if let Some(chunk_rows) = self.dense.run_from(index) {
+    pub(super) fn contiguous_rows_from(&self, index: usize) -> Option<(usize, &[PartitionRow])> {
+        if let Some(chunk_rows) = self.dense_rows.chunk_tail_from(index) {
             return Some((index, chunk_rows));
         }
-        let mut later_rows = self.sparse.as_ref()?.range(i32::try_from(index).ok()?..);
+        let mut later_rows = self
+            .sparse_rows
+            .as_ref()?
+            .range(i32::try_from(index).ok()?..);
         let (index, row) = later_rows.next()?;
         Some((*index as usize, std::slice::from_ref(row)))
     }
 
     /// The indexes of the partitions that may differ between `self` and `other`, because the two do
     /// not share their memory. The indexes are in any order, and can occur twice.
-    pub(super) fn differing<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = i32> + 'a {
-        let is_sparse_shared = match (&self.sparse, &other.sparse) {
+    pub(super) fn unshared_indexes<'a>(
+        &'a self,
+        other: &'a Self,
+    ) -> impl Iterator<Item = i32> + 'a {
+        let is_sparse_shared = match (&self.sparse_rows, &other.sparse_rows) {
             (None, None) => true,
             (Some(ours), Some(theirs)) => Arc::ptr_eq(ours, theirs),
             (Some(_), None) | (None, Some(_)) => false,
@@ -218,14 +229,14 @@ impl Topic {
         let unshared_sparse_maps = if is_sparse_shared {
             [None, None]
         } else {
-            [self.sparse.as_ref(), other.sparse.as_ref()]
+            [self.sparse_rows.as_ref(), other.sparse_rows.as_ref()]
         };
         let sparse_indexes = unshared_sparse_maps
             .into_iter()
             .flatten()
             .flat_map(|rows| rows.keys().copied());
 
-        let dense_indexes = self.dense.differing(&other.dense);
+        let dense_indexes = self.dense_rows.unshared_positions(&other.dense_rows);
         dense_indexes
             .map(|index| index as i32)
             .chain(sparse_indexes)
@@ -233,36 +244,36 @@ impl Topic {
 
     /// Stores the partition with this index, and returns its previous state, if any.
     pub(super) fn set_row(&mut self, index: u32, row: PartitionRow) -> Option<PartitionRow> {
-        if let Some(old_row) = self.dense.get_mut(index as usize) {
+        if let Some(old_row) = self.dense_rows.get_mut(index as usize) {
             return Some(std::mem::replace(old_row, row));
         }
 
-        if index as usize > self.dense.len() {
-            let sparse = self.sparse.get_or_insert_default();
+        if index as usize > self.dense_rows.len() {
+            let sparse = self.sparse_rows.get_or_insert_default();
             return Arc::make_mut(sparse).insert(index.cast_signed(), row);
         }
 
-        self.dense.push(row);
-        self.close_gap();
+        self.dense_rows.push(row);
+        self.move_consecutive_rows_to_dense();
         None
     }
 
     /// Moves partitions from the sparse map to the end of the dense table, as long as their indexes
     /// are consecutive.
-    fn close_gap(&mut self) {
-        let Some(sparse) = &mut self.sparse else {
+    fn move_consecutive_rows_to_dense(&mut self) {
+        let Some(sparse) = &mut self.sparse_rows else {
             return;
         };
 
-        while let Ok(next_index) = i32::try_from(self.dense.len()) {
+        while let Ok(next_index) = i32::try_from(self.dense_rows.len()) {
             let Some(row) = sparse.get(&next_index).copied() else {
                 break;
             };
             Arc::make_mut(sparse).remove(&next_index);
-            self.dense.push(row);
+            self.dense_rows.push(row);
         }
         if sparse.is_empty() {
-            self.sparse = None;
+            self.sparse_rows = None;
         }
     }
 }

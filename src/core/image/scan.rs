@@ -81,7 +81,7 @@ impl RowFilter {
     fn admits(self, row: &PartitionRow) -> bool {
         match self {
             Self::All => true,
-            Self::Involving(id) => row.brokers.may_contain(id.0),
+            Self::Involving(id) => row.broker_filter.may_contain(id.0),
             Self::LedBy(id) => row.leader == id.0,
         }
     }
@@ -97,7 +97,7 @@ struct Scan<'a> {
     /// The topic slots that [`Self::load_group`] has not reached yet.
     slots: Range<usize>,
     /// The loaded topics with their slots, in reverse order: the current topic is the last.
-    group: Vec<(usize, &'a Topic)>,
+    loaded_topics: Vec<(usize, &'a Topic)>,
     /// The slot to which `next_index` applies. The scan of any other topic begins at index 0.
     current_slot: usize,
     /// The index of the next partition to look at in `current_slot`.
@@ -114,31 +114,35 @@ impl Scan<'_> {
         let row_filter = self.row_filter;
         let slots = std::iter::from_fn(|| match row_filter {
             RowFilter::All => self.slots.next(),
-            RowFilter::Involving(id) => topics.broker_filters.next(&mut self.slots, id.0),
-            RowFilter::LedBy(id) => topics.leader_filters.next(&mut self.slots, id.0),
+            RowFilter::Involving(id) => topics
+                .broker_filters
+                .next_slot_with_broker(&mut self.slots, id.0),
+            RowFilter::LedBy(id) => topics
+                .leader_filters
+                .next_slot_with_broker(&mut self.slots, id.0),
         });
         let slots: SmallVec<[usize; TOPICS_PER_GROUP]> = slots.take(TOPICS_PER_GROUP).collect();
         let topics_with_slots = slots
             .iter()
-            .filter_map(|slot| Some((*slot, topics.slot(*slot)?)));
-        self.group.extend(topics_with_slots.rev());
+            .filter_map(|slot| Some((*slot, topics.topic_in_slot(*slot)?)));
+        self.loaded_topics.extend(topics_with_slots.rev());
         if matches!(row_filter, RowFilter::All) {
             return;
         }
 
         // Two rows fit into a cache line, so reading every second row loads them all.
-        for (_, topic) in &self.group {
-            for pair in topic.first_rows().chunks(2) {
+        for (_, topic) in &self.loaded_topics {
+            for pair in topic.first_chunk_rows().chunks(2) {
                 black_box(pair[0].leader);
             }
         }
 
         let first_replica_list_id = |(_, topic): &(usize, &Topic)| {
-            let mut rows = topic.first_rows().iter();
+            let mut rows = topic.first_chunk_rows().iter();
             Some(rows.find(|row| row_filter.admits(row))?.replicas)
         };
         let list_ids: SmallVec<[u32; TOPICS_PER_GROUP]> = self
-            .group
+            .loaded_topics
             .iter()
             .filter_map(first_replica_list_id)
             .collect();
@@ -154,18 +158,18 @@ impl<'a> Iterator for Scan<'a> {
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            while self.group.is_empty() && !self.slots.is_empty() {
+            while self.loaded_topics.is_empty() && !self.slots.is_empty() {
                 self.load_group();
             }
 
-            let (slot, topic) = *self.group.last()?;
+            let (slot, topic) = *self.loaded_topics.last()?;
             let start_index = if self.current_slot == slot {
                 self.next_index
             } else {
                 0
             };
-            let Some((first_index, chunk_rows)) = topic.run_from(start_index) else {
-                self.group.pop();
+            let Some((first_index, chunk_rows)) = topic.contiguous_rows_from(start_index) else {
+                self.loaded_topics.pop();
                 continue;
             };
 
@@ -204,7 +208,7 @@ impl Image {
         let pools = &self.topics.pools;
         let mut checked_count = 0;
         for slot in from.slot..self.topics.slot_range().end {
-            let Some(topic) = self.topics.slot(slot) else {
+            let Some(topic) = self.topics.topic_in_slot(slot) else {
                 continue;
             };
 
@@ -291,7 +295,7 @@ impl Image {
 
     /// The partitions with `broker` in their ISR or ELR. The scan begins at the first partition of
     /// the topic at `from`, and wraps around.
-    pub fn partitions_with_member_around(
+    pub fn partitions_with_isr_or_elr_member_around(
         &self,
         broker: NodeId,
         from: ScanPosition,
@@ -301,7 +305,7 @@ impl Image {
     }
 
     /// The partitions with `broker` in their ISR or ELR, from a position to the end.
-    pub fn partitions_with_member_from(
+    pub fn partitions_with_isr_or_elr_member_from(
         &self,
         broker: NodeId,
         from: ScanPosition,
@@ -338,7 +342,9 @@ impl Image {
             _ => RowFilter::All,
         };
         self.scan(row_filter, |state| {
-            brokers.iter().any(|id| state.row.brokers.may_contain(*id))
+            brokers
+                .iter()
+                .any(|id| state.row.broker_filter.may_contain(*id))
         })
     }
 
@@ -448,8 +454,8 @@ impl Image {
         let row_filter = RowFilter::Involving(broker);
         let start_slot = from.slot.min(end_slot);
         let candidates = self
-            .rows(row_filter, start_slot..end_slot, 0)
-            .chain(self.rows(row_filter, 0..start_slot, 0));
+            .scan_slots(row_filter, start_slot..end_slot, 0)
+            .chain(self.scan_slots(row_filter, 0..start_slot, 0));
         candidates.filter(move |(_, partition)| is_wanted(partition.state))
     }
 
@@ -460,7 +466,7 @@ impl Image {
         is_wanted: impl Fn(Partition<'a>) -> bool,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'a>)> {
         let slots = from.slot..self.topics.slot_range().end;
-        let candidates = self.rows(row_filter, slots, from.index as usize);
+        let candidates = self.scan_slots(row_filter, slots, from.index as usize);
         candidates.filter(move |(_, partition)| is_wanted(partition.state))
     }
 
@@ -474,14 +480,19 @@ impl Image {
     }
 
     /// A scan of the topics in `slots`, which begins at the partition `index` of the first slot.
-    const fn rows(&self, row_filter: RowFilter, slots: Range<usize>, index: usize) -> Scan<'_> {
+    const fn scan_slots(
+        &self,
+        row_filter: RowFilter,
+        slots: Range<usize>,
+        index: usize,
+    ) -> Scan<'_> {
         Scan {
             topics: &self.topics,
             row_filter,
             current_slot: slots.start,
             next_index: index,
             slots,
-            group: Vec::new(),
+            loaded_topics: Vec::new(),
         }
     }
 }

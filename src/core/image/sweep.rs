@@ -18,9 +18,9 @@ use super::topics::{Sweep, Topics};
 
 /// The number of partitions whose values are marked as used per replayed record. A topic is always
 /// marked completely, so the number can be exceeded.
-const ROWS_PER_STEP: usize = 64;
+const ROWS_MARKED_PER_RECORD: usize = 64;
 /// How many values of each pool are checked, and dropped if unused, per replayed record.
-const VALUES_PER_STEP: usize = 32;
+const VALUES_CHECKED_PER_RECORD: usize = 32;
 
 impl Topics {
     /// Starts or continues a sweep, the incremental garbage collection of the pools. Called after
@@ -29,7 +29,7 @@ impl Topics {
         match self.sweep {
             Sweep::Idle if self.is_overgrown() => {
                 self.pools.replicas.begin_sweep();
-                self.pools.lists.begin_sweep();
+                self.pools.broker_lists.begin_sweep();
                 self.pools.directories.begin_sweep();
                 self.pools.rare_fields.begin_sweep();
                 self.sweep = Sweep::Marking { slot: 0 };
@@ -41,12 +41,18 @@ impl Topics {
                 // pools are joined with `&`, which does not short-circuit, so all three advance in
                 // each call.
                 let pools = &mut self.pools;
-                let is_done = pools.rare_fields.drop_some::<RareFields>(VALUES_PER_STEP)
-                    && pools.lists.drop_some::<[i32]>(VALUES_PER_STEP)
-                        & pools.replicas.drop_some::<[i32]>(VALUES_PER_STEP)
+                let is_done = pools
+                    .rare_fields
+                    .drop_next_unmarked::<RareFields>(VALUES_CHECKED_PER_RECORD)
+                    && pools
+                        .broker_lists
+                        .drop_next_unmarked::<[i32]>(VALUES_CHECKED_PER_RECORD)
+                        & pools
+                            .replicas
+                            .drop_next_unmarked::<[i32]>(VALUES_CHECKED_PER_RECORD)
                         & pools
                             .directories
-                            .drop_some::<[DirectoryRef]>(VALUES_PER_STEP);
+                            .drop_next_unmarked::<[DirectoryRef]>(VALUES_CHECKED_PER_RECORD);
                 if is_done {
                     self.sweep = Sweep::Idle;
                 }
@@ -65,7 +71,7 @@ impl Topics {
     fn is_overgrown(&self) -> bool {
         let partition_count = self.partition_count();
         let pools = &self.pools;
-        pools.lists.is_sweep_due(partition_count)
+        pools.broker_lists.is_sweep_due(partition_count)
             || pools.replicas.is_sweep_due(partition_count)
             || pools.directories.is_sweep_due(partition_count)
             || pools.rare_fields.is_sweep_due(partition_count)
@@ -75,12 +81,12 @@ impl Topics {
     /// the last topic, the sweep moves on to dropping the unmarked values.
     fn mark_next_rows(&mut self, mut slot: usize) {
         let mut marked_row_count = 0;
-        while marked_row_count < ROWS_PER_STEP && slot < self.slot_range().end {
-            let (topic, pools) = self.slot_and_pools(slot);
+        while marked_row_count < ROWS_MARKED_PER_RECORD && slot < self.slot_range().end {
+            let (topic, pools) = self.topic_and_pools(slot);
             for (_, row) in topic.into_iter().flat_map(Topic::rows) {
                 marked_row_count += 1;
                 pools.replicas.mark_live(row.replicas);
-                pools.lists.mark_live(isr_list_id(row));
+                pools.broker_lists.mark_live(isr_list_id(row));
                 pools.rare_fields.mark_live(row.rare_fields);
             }
             slot += 1;
@@ -94,7 +100,7 @@ impl Topics {
         // directories, which must be marked too.
         let Pools {
             replicas,
-            lists,
+            broker_lists: lists,
             directories,
             rare_fields,
             ..
@@ -102,7 +108,7 @@ impl Topics {
         for (id, fields) in rare_fields.values().enumerate() {
             if rare_fields.is_live(id) {
                 directories.mark_live(fields.directories);
-                for list_id in fields.lists() {
+                for list_id in fields.broker_list_ids() {
                     lists.mark_live(list_id);
                 }
             }
@@ -119,10 +125,10 @@ impl Topics {
     fn used_ids(&self) -> UsedIds {
         let pools = &self.pools;
         let mut used_ids = UsedIds {
-            replicas: pools.replicas.unmarked(),
-            lists: pools.lists.unmarked(),
-            directories: pools.directories.unmarked(),
-            rare_fields: pools.rare_fields.unmarked(),
+            replicas: pools.replicas.empty_marks(),
+            lists: pools.broker_lists.empty_marks(),
+            directories: pools.directories.empty_marks(),
+            rare_fields: pools.rare_fields.empty_marks(),
         };
 
         for (_, row) in self.in_slot_order().flat_map(Topic::rows) {
@@ -134,7 +140,7 @@ impl Topics {
         let fields_with_marks = pools.rare_fields.values().zip(&used_ids.rare_fields);
         for (fields, _) in fields_with_marks.filter(|(_, is_used)| **is_used) {
             used_ids.directories[fields.directories as usize] = true;
-            for id in fields.lists() {
+            for id in fields.broker_list_ids() {
                 used_ids.lists[id as usize] = true;
             }
         }
@@ -148,7 +154,7 @@ impl Topics {
         let is_sweep_overdue = self.sweep == Sweep::Idle && self.is_overgrown();
         let checks = [
             ("replicas", pools.replicas.has_all(&used_ids.replicas)),
-            ("lists", pools.lists.has_all(&used_ids.lists)),
+            ("lists", pools.broker_lists.has_all(&used_ids.lists)),
             (
                 "directories",
                 pools.directories.has_all(&used_ids.directories),
@@ -170,8 +176,8 @@ impl Topics {
     }
 }
 
-/// The id of the row's ISR in [`Pools::lists`]. An ISR that equals the replicas is not stored
-/// there, and gets the id of the empty list.
+/// The id of the row's ISR in [`Pools::broker_lists`]. An ISR that equals the replicas is not
+/// stored there, and gets the id of the empty list.
 const fn isr_list_id(row: &PartitionRow) -> u32 {
     if row.isr == ISR_EQUALS_REPLICAS {
         0

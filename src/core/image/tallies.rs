@@ -110,8 +110,8 @@ impl BrokerCounts {
 /// The counts over all partitions of an image.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Tallies {
-    pub(super) partitions: usize,
-    pub(super) leaderless: usize,
+    pub(super) partition_count: usize,
+    pub(super) leaderless_count: usize,
     /// The number of partitions that are not led by their first replica.
     pub(super) not_led_by_preferred: usize,
     /// For each topic, the number of partitions for which [`Partition::is_fully_in_sync`] is false.
@@ -120,33 +120,33 @@ pub(super) struct Tallies {
     /// For each topic, the number of partitions with an ELR or a last known ELR.
     pub(super) with_elr: CountsBySlot,
     /// For each broker, the number of its replicas, not counting those that a reassignment removes.
-    kept: BrokerCounts,
+    kept_replica_counts: BrokerCounts,
     /// For each broker, the number of ISRs that contain it, minus the number of its kept replicas.
     /// A fully in-sync partition adds 0 to this difference, so it causes no update here.
     in_sync_minus_kept: BrokerCounts,
     /// For each broker, the number of ELRs that contain it.
-    eligible: BrokerCounts,
+    elr_membership_counts: BrokerCounts,
 }
 
 impl Tallies {
-    pub(super) fn kept_replicas(&self, broker: i32) -> usize {
-        self.kept.get(broker).unsigned_abs()
+    pub(super) fn kept_replica_count(&self, broker: i32) -> usize {
+        self.kept_replica_counts.get(broker).unsigned_abs()
     }
 
     /// The number of partitions with the broker in their ISR. An ISR that lists the broker twice
     /// may count twice.
     pub(super) fn isr_memberships(&self, broker: i32) -> usize {
-        (self.kept.get(broker) + self.in_sync_minus_kept.get(broker)).unsigned_abs()
+        (self.kept_replica_counts.get(broker) + self.in_sync_minus_kept.get(broker)).unsigned_abs()
     }
 
     /// The number of partitions with the broker in their ELR.
     pub(super) fn elr_memberships(&self, broker: i32) -> usize {
-        self.eligible.get(broker).unsigned_abs()
+        self.elr_membership_counts.get(broker).unsigned_abs()
     }
 
     /// Adds partitions of the topic in `slot` to the counts (`sign` 1), or removes them (`sign`
     /// -1).
-    pub(super) fn count<'a>(
+    pub(super) fn count_partitions<'a>(
         &mut self,
         slot: usize,
         partitions: impl Iterator<Item = Partition<'a>>,
@@ -154,7 +154,8 @@ impl Tallies {
     ) {
         let mut deltas = CountDeltas::default();
         for partition in partitions {
-            self.kept.add(partition.kept_replicas(), sign);
+            self.kept_replica_counts
+                .add(partition.kept_replicas(), sign);
             self.count_members(partition, sign);
             deltas.add(partition, sign);
         }
@@ -167,8 +168,8 @@ impl Tallies {
         if old.row.replicas != new.row.replicas
             || old.rare_fields().removing != new.rare_fields().removing
         {
-            self.kept.add(new.kept_replicas(), 1);
-            self.kept.add(old.kept_replicas(), -1);
+            self.kept_replica_counts.add(new.kept_replicas(), 1);
+            self.kept_replica_counts.add(old.kept_replicas(), -1);
         }
         self.count_members(new, 1);
         self.count_members(old, -1);
@@ -183,7 +184,8 @@ impl Tallies {
     /// them (`sign` -1).
     #[inline]
     fn count_members(&mut self, partition: Partition<'_>, sign: i8) {
-        self.eligible.add(partition.elr().iter().copied(), sign);
+        self.elr_membership_counts
+            .add(partition.elr().iter().copied(), sign);
         if partition.is_fully_in_sync() {
             return;
         }
@@ -199,8 +201,8 @@ impl Tallies {
 
     fn apply(&mut self, slot: usize, deltas: &CountDeltas) {
         for (count, delta) in [
-            (&mut self.partitions, deltas.partitions),
-            (&mut self.leaderless, deltas.leaderless),
+            (&mut self.partition_count, deltas.partitions),
+            (&mut self.leaderless_count, deltas.leaderless),
             (&mut self.not_led_by_preferred, deltas.not_led_by_preferred),
         ] {
             *count = count.saturating_add_signed(delta as isize);

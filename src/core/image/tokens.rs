@@ -15,7 +15,7 @@ pub struct DelegationToken {
     /// When the token was created.
     pub issued_at: Timestamp,
     /// The latest time to which a renewal can extend the token.
-    pub max_at: Timestamp,
+    pub max_expires_at: Timestamp,
     /// When the token expires, unless it is renewed.
     pub expires_at: Timestamp,
 }
@@ -29,7 +29,7 @@ impl DelegationToken {
             requester: self.requester.clone(),
             renewers: self.renewers.clone(),
             issue_timestamp: self.issued_at.0,
-            max_timestamp: self.max_at.0,
+            max_timestamp: self.max_expires_at.0,
             expiration_timestamp: self.expires_at.0,
             token_id: id.to_owned(),
             ..DelegationTokenRecord::default()

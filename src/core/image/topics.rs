@@ -21,9 +21,9 @@ pub(super) struct NewRows {
     first_index: usize,
     rows: SmallVec<[PartitionRow; 16]>,
     /// The topic's Bloom filter of brokers, with the brokers of the new partitions added.
-    brokers: TopicBrokerFilter,
+    broker_filter: TopicBrokerFilter,
     /// The topic's Bloom filter of leaders, with the leaders of the new partitions added.
-    leaders: TopicBrokerFilter,
+    leader_filter: TopicBrokerFilter,
 }
 
 impl NewRows {
@@ -39,11 +39,11 @@ impl NewRows {
     pub(super) fn push(&mut self, mut row: PartitionRow, broker_lists: &[&[i32]]) {
         for ids in broker_lists {
             for id in *ids {
-                row.brokers.add(*id);
-                self.brokers.add(*id);
+                row.broker_filter.add(*id);
+                self.broker_filter.add(*id);
             }
         }
-        self.leaders.add(row.leader);
+        self.leader_filter.add(row.leader);
         self.rows.push(row);
     }
 }
@@ -64,7 +64,7 @@ pub(super) struct Topics {
     /// indexed, because other names cannot collide.
     by_folded_name: Index,
     /// The slot of the topic that changed last. The next record usually has the same topic.
-    last_slot: usize,
+    last_changed_slot: usize,
     pub(super) tallies: Tallies,
     /// The sum of all topic ids; see [`super::Image::topic_id_sum`].
     pub(super) id_sum: i64,
@@ -97,15 +97,15 @@ impl Topics {
     }
 
     pub(super) const fn partition_count(&self) -> usize {
-        self.tallies.partitions
+        self.tallies.partition_count
     }
 
     /// The topic in a slot, together with the mutable pools.
-    pub(super) fn slot_and_pools(&mut self, slot: usize) -> (Option<&Topic>, &mut Pools) {
+    pub(super) fn topic_and_pools(&mut self, slot: usize) -> (Option<&Topic>, &mut Pools) {
         (self.slots.get(slot), &mut self.pools)
     }
 
-    pub(super) fn slot(&self, slot: usize) -> Option<&Topic> {
+    pub(super) fn topic_in_slot(&self, slot: usize) -> Option<&Topic> {
         self.slots.get(slot)
     }
 
@@ -120,17 +120,18 @@ impl Topics {
     }
 
     /// The slot of the topic with this name.
-    pub(super) fn find_name(&self, name: &str) -> Option<usize> {
+    pub(super) fn slot_by_name(&self, name: &str) -> Option<usize> {
         self.by_name.find(hash_of(name), |slot| {
-            self.slot(slot).is_some_and(|topic| &*topic.name == name)
+            self.topic_in_slot(slot)
+                .is_some_and(|topic| &*topic.name == name)
         })
     }
 
     /// The slot of the topic with this id.
-    pub(super) fn find_id(&self, id: Uuid) -> Option<usize> {
-        let has_id = |slot| self.slot(slot).is_some_and(|topic| topic.id == id);
-        if has_id(self.last_slot) {
-            return Some(self.last_slot);
+    pub(super) fn slot_by_id(&self, id: Uuid) -> Option<usize> {
+        let has_id = |slot| self.topic_in_slot(slot).is_some_and(|topic| topic.id == id);
+        if has_id(self.last_changed_slot) {
+            return Some(self.last_changed_slot);
         }
         self.by_id.find(hash_of(&id), has_id)
     }
@@ -142,14 +143,14 @@ impl Topics {
     }
 
     /// The other topics whose names differ from `name` only in `.` and `_`.
-    pub(super) fn colliding(&self, name: &str) -> Vec<&Topic> {
+    pub(super) fn colliding_topics(&self, name: &str) -> Vec<&Topic> {
         if !can_collide(name) {
             return Vec::new();
         }
         let folded_name = folded_topic_name(name);
         self.by_folded_name
             .candidates(hash_of(folded_name.as_str()))
-            .filter_map(|slot| self.slot(slot))
+            .filter_map(|slot| self.topic_in_slot(slot))
             .filter(|topic| &*topic.name != name && folded_topic_name(&topic.name) == folded_name)
             .collect()
     }
@@ -157,7 +158,7 @@ impl Topics {
     /// Adds a topic with a new name and id.
     pub(super) fn add(&mut self, name: &str, id: Uuid, config: Option<ConfigMap>) {
         let slot = self.slots.add(Topic::new(name, id, config));
-        self.last_slot = slot;
+        self.last_changed_slot = slot;
         self.id_sum = self.id_sum.wrapping_add(topic_id_summand(id));
         self.broker_filters.set(slot, TopicBrokerFilter::EMPTY);
         self.leader_filters.set(slot, TopicBrokerFilter::EMPTY);
@@ -182,7 +183,7 @@ impl Topics {
 
         let pools = &self.pools;
         let partitions = topic.rows().map(|(_, row)| Partition { row, pools });
-        self.tallies.count(slot, partitions, -1);
+        self.tallies.count_partitions(slot, partitions, -1);
         self.id_sum = self.id_sum.wrapping_sub(topic_id_summand(topic.id));
 
         self.by_name.remove(hash_of(&*topic.name), slot);
@@ -197,9 +198,9 @@ impl Topics {
     /// Returns an empty collection for partitions to append to a topic. `None` if the topic is
     /// unknown, or if its partition indexes are not consecutive.
     pub(super) fn new_rows(&self, topic_id: Uuid) -> Option<NewRows> {
-        let slot = self.find_id(topic_id)?;
-        let topic = self.slot(slot)?;
-        if topic.sparse.is_some() {
+        let slot = self.slot_by_id(topic_id)?;
+        let topic = self.topic_in_slot(slot)?;
+        if topic.sparse_rows.is_some() {
             return None;
         }
 
@@ -208,8 +209,8 @@ impl Topics {
             topic_id,
             first_index: topic.len(),
             rows: SmallVec::new(),
-            brokers: self.broker_filters.get(slot),
-            leaders: self.leader_filters.get(slot),
+            broker_filter: self.broker_filters.get(slot),
+            leader_filter: self.leader_filters.get(slot),
         })
     }
 
@@ -222,14 +223,16 @@ impl Topics {
             return 0;
         }
 
-        topic.dense.extend(&new_rows.rows);
-        self.broker_filters.set(new_rows.slot, new_rows.brokers);
-        self.leader_filters.set(new_rows.slot, new_rows.leaders);
-        self.last_slot = new_rows.slot;
+        topic.dense_rows.extend(&new_rows.rows);
+        self.broker_filters
+            .set(new_rows.slot, new_rows.broker_filter);
+        self.leader_filters
+            .set(new_rows.slot, new_rows.leader_filter);
+        self.last_changed_slot = new_rows.slot;
 
         let pools = &self.pools;
         let partitions = new_rows.rows.iter().map(|row| Partition { row, pools });
-        self.tallies.count(new_rows.slot, partitions, 1);
+        self.tallies.count_partitions(new_rows.slot, partitions, 1);
         new_rows.rows.len()
     }
 
@@ -255,7 +258,7 @@ impl Topics {
         let mut new_brokers = SmallVec::<[i32; 8]>::new();
         for ids in broker_lists {
             for id in *ids {
-                row.brokers.add(*id);
+                row.broker_filter.add(*id);
                 if !old_replicas.contains(id) {
                     new_brokers.push(*id);
                 }
@@ -265,16 +268,16 @@ impl Topics {
             self.broker_filters.add(slot, &new_brokers);
         }
 
-        self.last_slot = slot;
+        self.last_changed_slot = slot;
         let old_row = topic.set_row(index, row);
         match old_row {
             Some(old_row) if old_row.leader == row.leader => {}
             // The old leader cannot be removed from a Bloom filter. But for a small topic, it is
             // cheap to rebuild the filter from all partitions.
-            Some(_) if topic.first_rows().len() == topic.len() => {
+            Some(_) if topic.first_chunk_rows().len() == topic.len() => {
                 let mut leader_filter = TopicBrokerFilter::EMPTY;
                 topic
-                    .first_rows()
+                    .first_chunk_rows()
                     .iter()
                     .for_each(|row| leader_filter.add(row.leader));
                 self.leader_filters.set(slot, leader_filter);
@@ -285,7 +288,9 @@ impl Topics {
         let pools = &self.pools;
         let new_partition = Partition { row: &row, pools };
         match &old_row {
-            None => self.tallies.count(slot, std::iter::once(new_partition), 1),
+            None => self
+                .tallies
+                .count_partitions(slot, std::iter::once(new_partition), 1),
             Some(row) => self
                 .tallies
                 .change(slot, Partition { row, pools }, new_partition),
@@ -293,16 +298,16 @@ impl Topics {
     }
 
     pub(super) fn by_name(&self, name: &str) -> Option<&Topic> {
-        self.slot(self.find_name(name)?)
+        self.topic_in_slot(self.slot_by_name(name)?)
     }
 
     /// The topics that may differ between `self` and `other`: for each slot whose memory the two do
     /// not share, the topic in `self` and the topic in `other`.
-    pub(super) fn differing<'a>(
+    pub(super) fn unshared_topic_pairs<'a>(
         &'a self,
         other: &'a Self,
     ) -> impl Iterator<Item = (Option<&'a Topic>, Option<&'a Topic>)> {
-        self.slots.differing(&other.slots)
+        self.slots.unshared_value_pairs(&other.slots)
     }
 
     /// Whether `self` and `other` share the memory of all their topics.

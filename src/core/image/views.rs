@@ -123,7 +123,7 @@ impl<'a> Partition<'a> {
     #[inline]
     #[must_use]
     pub fn has_replica(self, broker: i32) -> bool {
-        self.row.brokers.may_contain(broker) && self.replicas().contains(&broker)
+        self.row.broker_filter.may_contain(broker) && self.replicas().contains(&broker)
     }
 
     /// A cheap key for the state of the partition: two partitions of one image with the same key
@@ -152,7 +152,7 @@ impl<'a> Partition<'a> {
     pub fn isr(self) -> &'a [i32] {
         match self.row.isr {
             ISR_EQUALS_REPLICAS => self.replicas(),
-            id => self.pools.lists.value(id),
+            id => self.pools.broker_lists.value(id),
         }
     }
 
@@ -173,14 +173,14 @@ impl<'a> Partition<'a> {
     #[must_use]
     #[inline]
     pub fn adding(self) -> &'a [i32] {
-        self.pools.list(self.rare_fields().adding)
+        self.pools.broker_list(self.rare_fields().adding)
     }
 
     /// Replicas that a reassignment removes; [`Self::replicas`] still contains them.
     #[must_use]
     #[inline]
     pub fn removing(self) -> &'a [i32] {
-        self.pools.list(self.rare_fields().removing)
+        self.pools.broker_list(self.rare_fields().removing)
     }
 
     /// The replicas that stay after a reassignment.
@@ -195,14 +195,14 @@ impl<'a> Partition<'a> {
     #[must_use]
     #[inline]
     pub fn elr(self) -> &'a [i32] {
-        self.pools.list(self.rare_fields().elr)
+        self.pools.broker_list(self.rare_fields().elr)
     }
 
     /// The last known members of the ELR, for an election without other candidates (KIP-966).
     #[must_use]
     #[inline]
     pub fn last_known_elr(self) -> &'a [i32] {
-        self.pools.list(self.rare_fields().last_known_elr)
+        self.pools.broker_list(self.rare_fields().last_known_elr)
     }
 
     /// The broker id of the leader, or -1 if there is none.
@@ -251,7 +251,7 @@ impl<'a> Partition<'a> {
     /// Whether the first replica is the leader.
     #[must_use]
     pub fn led_by_preferred(self) -> bool {
-        !self.pools.is_unpreferred(self.row)
+        !self.pools.lacks_preferred_leader(self.row)
     }
 
     /// The directory of the replica on `broker`.
@@ -277,7 +277,7 @@ impl<'a> Partition<'a> {
     /// Whether the partition has no reassignment and no (last known) eligible leader replicas.
     #[must_use]
     pub fn has_no_reassignment_or_elr(self) -> bool {
-        self.rare_fields().lists() == [0; 4]
+        self.rare_fields().broker_list_ids() == [0; 4]
     }
 
     #[inline]

@@ -13,7 +13,7 @@ use super::leader::leading::LeaderStage;
 use super::leader::propagation::Propagation;
 use super::leader::writer::Writer;
 use super::leadership::leadership_inputs;
-use super::load::incomplete::log_skipped;
+use super::load::incomplete::log_skipped_records;
 use super::load::replayer::{NodeImage, ReplayPolicy};
 use super::load::start_check::StartCheck;
 use super::metadata::Metadata;
@@ -53,7 +53,7 @@ pub struct Node {
     /// How many periodic tasks this node has skipped because their records were invalid. `Some`
     /// only if this node resigned from its last leadership over such a task. With `None`, an
     /// invalid task makes the node resign.
-    pub(super) skipped_periodic_tasks: Option<u64>,
+    pub(super) skipped_periodic_task_count: Option<u64>,
     /// Whether the replay of committed batches from memory continues at the next [`Event::WakeUp`].
     pub(super) is_replay_paused: bool,
     pub(super) counters: Counters,
@@ -82,7 +82,7 @@ impl Node {
     /// apply. `skipped_records` describes the records that were skipped when the initial image was
     /// loaded.
     pub fn observer(parts: NodeParts, skipped_records: Option<SkippedRecords>) -> Self {
-        log_skipped(skipped_records.as_ref(), None);
+        log_skipped_records(skipped_records.as_ref(), None);
         Self::with_policy(parts, ReplayPolicy::Skip, skipped_records)
     }
 
@@ -122,11 +122,11 @@ impl Node {
             disk: DiskQueue::new(),
             snapshots: Snapshots::new(parts.snapshot_rules, parts.image_end, parts.stored_files),
             registrar: Registrar::new(parts.registration),
-            activation: Activation::new(parts.bootstrap, parts.seed),
+            activation: Activation::new(parts.bootstrap_records, parts.seed),
             leader_stage: LeaderStage::NotLeader,
             standby_prober: PortProber::default(),
             audit: AuditLog::default(),
-            skipped_periodic_tasks: None,
+            skipped_periodic_task_count: None,
             is_replay_paused: false,
             counters: Counters::default(),
             vitals: Vitals::default(),
@@ -167,10 +167,10 @@ impl Node {
             Event::WakeUp => {
                 self.drive_raft(now, Input::WakeUp, effects);
                 if self.is_replay_paused {
-                    self.replay_more(now, effects);
+                    self.continue_replay(now, effects);
                 }
                 self.continue_epoch_bump(now, effects);
-                self.run_periodic(now, effects);
+                self.run_periodic_task(now, effects);
                 self.check_retention(now, effects);
                 self.register_self(now, effects);
             }
@@ -218,7 +218,7 @@ impl Node {
             let queries = queries.chain(soft.safeguards.take_monitor_queries());
             effects.extend(queries.map(|query| Effect::Query(Box::new(query))));
             soft.safeguards
-                .drain_comparison_counts_into(&mut self.counters.comparisons);
+                .drain_comparison_counts_into(&mut self.counters.log_comparison_counts);
         }
 
         if !self.disk.is_writing() || self.raft.has_stream_of_writes(now.instant) {
@@ -243,8 +243,8 @@ impl Node {
             } => {
                 let meta = RequestMeta {
                     ticket,
-                    arrived,
-                    version,
+                    arrived_at: arrived,
+                    api_version: version,
                     context,
                 };
                 return self.handle_controller_request(now, meta, request, effects);
@@ -259,7 +259,7 @@ impl Node {
                     let answer = Answer::Raft(response);
                     return effects.push(Effect::Reply { ticket, answer });
                 }
-                let origin = RequestOrigin::new(&context, context.request);
+                let origin = RequestOrigin::new(&context, context.api_name);
                 self.audit.on_voter_request(ticket, origin, &request);
                 (listener, request)
             }
@@ -317,7 +317,8 @@ impl Node {
         let outcome = outcome.and_then(validate);
         let serving_leader_epoch = match &outcome {
             Ok(PeerResponse::Fetch { response, .. }) => {
-                self.metadata.note_response(response, self.raft.epoch());
+                self.metadata
+                    .note_reported_high_watermark(response, self.raft.epoch());
                 (response.error == RaftError::None).then_some(response.hint.epoch)
             }
             Ok(PeerResponse::Response(Response::FetchSnapshot(response))) => {
@@ -356,15 +357,15 @@ impl Node {
                 self.periodic_due_at(soft)
             }
             LeaderStage::Activating { .. } if self.can_run_periodic() => Instant(0),
-            _ if self.is_current_standby() => self.standby_prober.due(),
+            _ if self.is_caught_up_standby() => self.standby_prober.due(),
             _ => Instant::NEVER,
         };
 
         let writer = self.leader_stage.writer();
         self.raft
             .next_wakeup()
-            .min(self.snapshots.next_check())
-            .min(self.registrar.deadline())
+            .min(self.snapshots.next_retention_check_at())
+            .min(self.registrar.next_attempt_at())
             .min(writer.map_or(Instant::NEVER, Writer::deadline))
             .min(self.propagation.deadline())
             .min(work_due_at)
@@ -393,7 +394,7 @@ impl Node {
             heartbeat_ages_ms: self
                 .leader_stage
                 .heartbeat_ages(metadata.working().image(), now),
-            notes: self.broker_notes(now),
+            broker_notes: self.broker_notes(now),
             conflict_topic_count: self.conflict_topic_count(),
             counters: self.counters.clone(),
             ..Status::of_quorum(raft, &self.settings, now)
@@ -402,7 +403,7 @@ impl Node {
         metadata.fill_status(&mut status);
         self.snapshots.fill_status(now, &mut status);
         self.vitals
-            .sample(raft, metadata, &self.snapshots, now, &mut status);
+            .update_and_fill_status(raft, metadata, &self.snapshots, now, &mut status);
         status
     }
 
@@ -437,7 +438,9 @@ impl Node {
         {
             self.raft.handle(now, leadership_input, &mut outputs);
         }
-        if let Some(metadata_input) = histories::awaited_input(&self.raft, self.newest_image()) {
+        if let Some(metadata_input) =
+            histories::awaited_metadata_input(&self.raft, self.newest_image())
+        {
             self.raft.handle(now, metadata_input, &mut outputs);
         }
 
@@ -505,7 +508,7 @@ impl Node {
                 Output::Committed(end) => self.handle_commit(now, end, effects),
                 Output::BecameLeader { epoch } => {
                     self.leader_stage = LeaderStage::Elected(epoch);
-                    self.replay_more(now, effects);
+                    self.continue_replay(now, effects);
                 }
                 Output::LostLeadership { .. } => self.lose_leadership(effects),
                 Output::TwoLeaders { epoch, leaders } => {
@@ -579,7 +582,7 @@ impl Node {
             self.audit.on_control_records(*first, voters, records);
         }
 
-        let command = self.disk.write(token, write, waiting_outputs);
+        let command = self.disk.begin_write(token, write, waiting_outputs);
         if let Command::Append {
             first,
             end,
@@ -634,11 +637,11 @@ impl Node {
             Completion::SnapshotRead { token, chunk } => {
                 match self.disk.complete_snapshot_read(token, chunk) {
                     Some(reply) => effects.push(reply),
-                    None => self.halt_for_completion(token, effects),
+                    None => self.halt_for_unexpected_completion(token, effects),
                 }
             }
             Completion::SnapshotWritten { stored, free_bytes } => {
-                self.snapshots.stored.free_bytes = free_bytes;
+                self.snapshots.stored_files.free_bytes = free_bytes;
                 self.handle_written_snapshot(now, stored, effects);
             }
             Completion::SnapshotNotWritten { id, reason } => {
@@ -652,14 +655,14 @@ impl Node {
     /// Tells raft that a write is durable, and executes the outputs that waited for it.
     fn handle_durable_write(&mut self, now: Now, token: Token, effects: &mut Vec<Effect>) {
         let Some((raft_token, waiting_outputs)) = self.disk.complete_write(token) else {
-            return self.halt_for_completion(token, effects);
+            return self.halt_for_unexpected_completion(token, effects);
         };
         self.drive_raft(now, Input::Written(raft_token), effects);
         self.execute_raft_outputs(now, waiting_outputs, effects);
     }
 
     /// Halts because the disk has completed a command that this node is not waiting for.
-    fn halt_for_completion(&mut self, token: Token, effects: &mut Vec<Effect>) {
+    fn halt_for_unexpected_completion(&mut self, token: Token, effects: &mut Vec<Effect>) {
         let reason = format!("The disk reported an unexpected completion (bug): {token:?}");
         self.halt(reason, None, effects);
     }
@@ -686,7 +689,9 @@ impl Node {
             }
             Some(ReadPurpose::StartCheck) => self.continue_start_check(now, batches, effects),
             Some(ReadPurpose::Cancelled) => {}
-            Some(ReadPurpose::Snapshot { .. }) | None => self.halt_for_completion(token, effects),
+            Some(ReadPurpose::Snapshot { .. }) | None => {
+                self.halt_for_unexpected_completion(token, effects)
+            }
         }
     }
 

@@ -21,7 +21,7 @@ pub(super) const OPEN_READS_MAX: usize = 1_000;
 
 /// With this many pending writes, the disk counts as having a backlog. That is long before its
 /// queue is full.
-pub(super) const BACKLOG_WRITES: usize = 16;
+pub(super) const BACKLOG_WRITE_COUNT: usize = 16;
 
 /// The size limit of the in-memory cache of the newest batches. It holds about ten times the
 /// partition changes that the controller writes at once (`Settings::changes_per_step`). A replica
@@ -99,7 +99,7 @@ impl DiskQueue {
     }
 
     pub(super) fn has_backlog(&self) -> bool {
-        self.open_writes.len() >= BACKLOG_WRITES
+        self.open_writes.len() >= BACKLOG_WRITE_COUNT
     }
 
     pub(super) fn is_reading_for_replay(&self) -> bool {
@@ -114,7 +114,7 @@ impl DiskQueue {
 
     /// Turns a write that raft has requested into a disk command, and tracks it until it is
     /// durable. [`Self::complete_write`] then returns `waiting_outputs`.
-    pub(super) fn write(
+    pub(super) fn begin_write(
         &mut self,
         raft_token: Token,
         write: Write,

@@ -18,7 +18,7 @@ pub(super) struct ReplayedElection {
 
 enum ElectionKind {
     /// The leader comes from the eligible leader replicas (KIP-966).
-    Eligible,
+    FromElr,
     /// An unclean election, with the partition and its new leader as text for the log.
     Unclean(String),
     /// A marker record, which announces that the next record elects a different replica than Kafka
@@ -57,7 +57,7 @@ impl ReplayedElection {
                 topic.name()
             ))
         } else if old_partition.elr().contains(&leader) {
-            ElectionKind::Eligible
+            ElectionKind::FromElr
         } else {
             return None;
         };
@@ -100,7 +100,7 @@ impl PendingElections {
         {
             match (&mut counters, kind) {
                 (None, _) => {}
-                (Some(counters), ElectionKind::Eligible) => counters.elr_elections += 1,
+                (Some(counters), ElectionKind::FromElr) => counters.elr_elections += 1,
                 (Some(counters), ElectionKind::Rescue { .. }) => counters.rescues += 1,
                 (Some(counters), ElectionKind::Unclean(description)) => {
                     counters.unclean_elections += 1;

@@ -11,7 +11,7 @@ use crate::types::{NodeId, Uuid};
 
 /// The input that raft is waiting for, if any: either the brokers that host replicas, or the fact
 /// that topics exist. `image` is the newest image of the local log.
-pub(super) fn awaited_input(raft: &Raft, image: &Image) -> Option<Input> {
+pub(super) fn awaited_metadata_input(raft: &Raft, image: &Image) -> Option<Input> {
     if raft.needs_brokers_with_replicas() {
         let replicas = image
             .partitions()

@@ -102,7 +102,7 @@ pub enum PeerAnswer {
     /// An ApiVersions response, with the lowest and highest supported kraft.version.
     Versions(Option<(u16, u16)>),
     /// An ApiVersions response without the APIs of a voter, as a broker sends it.
-    NoController,
+    NotAController,
     /// A ControllerRegistration response, with its error code and message.
     Registered(ErrorCode, Option<String>),
 }
@@ -179,9 +179,9 @@ impl Effect {
 /// The metadata of a request to the controller: everything except its body.
 pub(super) struct RequestMeta {
     pub(super) ticket: Ticket,
-    pub(super) arrived: Instant,
+    pub(super) arrived_at: Instant,
     /// The API version of the request.
-    pub(super) version: i16,
+    pub(super) api_version: i16,
     pub(super) context: Box<controller::Context>,
 }
 
@@ -200,7 +200,7 @@ pub struct PublishedState {
     pub has_open_transaction: bool,
     /// The end offset of the last snapshot from the leader that replaced the local log. Old records
     /// below this offset may still be on disk, and may never have been committed.
-    pub replaced_end: Offset,
+    pub replaced_log_end: Offset,
     /// The log start offset. Records below it may be deleted.
     pub log_start: Offset,
     /// The end offset, exclusive, of the records that last changed the finalized features. Brokers
@@ -237,7 +237,7 @@ impl PublishedState {
             last_epoch: Epoch(0),
             last_timestamp: Timestamp(0),
             has_open_transaction: false,
-            replaced_end: Offset::ZERO,
+            replaced_log_end: Offset::ZERO,
             log_start: Offset::ZERO,
             features_end: Offset::ZERO,
             role: RoleName::Unattached,
@@ -266,9 +266,9 @@ pub struct ReplayedSnapshot {
     pub stored: StoredSnapshot,
     pub image: Image,
     /// The snapshot's control records with kraft.version and the voters. Empty at kraft.version 0.
-    pub control: Vec<ControlRecord>,
+    pub control_records: Vec<ControlRecord>,
     /// The records that an observer skipped.
-    pub incomplete: Option<SkippedRecords>,
+    pub skipped_records: Option<SkippedRecords>,
 }
 
 /// A snapshot of the leader that could not be replayed.
@@ -294,7 +294,7 @@ pub struct NodeParts {
     pub stored_files: StoredFiles,
     pub settings: Settings,
     /// Records that the first active controller of an empty log writes.
-    pub bootstrap: Vec<VersionedRecord>,
+    pub bootstrap_records: Vec<VersionedRecord>,
     pub registration: Registration,
     /// Seed for the random decisions of the controller.
     pub seed: u64,

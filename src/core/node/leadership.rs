@@ -41,8 +41,8 @@ pub(super) fn leadership_inputs(
         if let Some(ignored) = overridden_static_mode {
             tracing::warn!(
                 "The dynamic config kraftd.leadership={configured_mode} overrides \"{ignored}\" in \
-     this node's server.properties. To use the static config, delete the dynamic one: \
-     see \"Prefer leading\" in docs/operations.md"
+                 this node's server.properties. To use the static config, delete the dynamic one: \
+                 see \"Prefer leading\" in docs/operations.md"
             );
         }
     }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::elections::{PendingElections, ReplayedElection};
 use super::interface::{Effect, PublishedState};
-use super::load::incomplete::log_skipped;
+use super::load::incomplete::log_skipped_records;
 use super::load::replayer::NodeImage;
 use super::status::Status;
 use super::status::counters::Counters;
@@ -94,7 +94,7 @@ impl Metadata {
     }
 
     /// Whether the working image has all committed records.
-    pub(super) fn is_replayed(&self) -> bool {
+    pub(super) fn has_replayed_all_committed(&self) -> bool {
         self.working.end() >= self.high_watermark
     }
 
@@ -128,7 +128,7 @@ impl Metadata {
 
     /// Keeps the high watermark of a fetch response, unless the response has an error or is from
     /// before `epoch`.
-    pub(super) fn note_response(&mut self, response: &FetchResponse, epoch: Epoch) {
+    pub(super) fn note_reported_high_watermark(&mut self, response: &FetchResponse, epoch: Epoch) {
         if response.error == RaftError::None
             && response.hint.epoch >= epoch
             && response.high_watermark >= 0
@@ -197,7 +197,7 @@ impl Metadata {
 
     /// Replaces the working image with `image`, which has only committed records, if `image` ends
     /// at a later offset. Returns whether the working image was replaced.
-    pub(super) fn skip_to(&mut self, image: NodeImage) -> bool {
+    pub(super) fn adopt_image_if_ahead(&mut self, image: NodeImage) -> bool {
         let is_ahead = image.end() > self.working.end();
         if is_ahead {
             self.working = image;
@@ -215,7 +215,7 @@ impl Metadata {
             self.working.keep_features_end(self.published.features_end);
         }
         if replaces_log {
-            self.published.replaced_end = self.working.end();
+            self.published.replaced_log_end = self.working.end();
         }
 
         // The high watermark that the leader reported last predates the snapshot, so the node must
@@ -242,7 +242,11 @@ impl Metadata {
         counters: &mut Counters,
     ) -> Effect {
         let end = committed.end();
-        tracing::debug!(target: super::LOAD, end = end.0, "Publishing the committed metadata");
+        tracing::debug!(
+            target: super::LOAD_LOG_TARGET,
+            end = end.0,
+            "Publishing the committed metadata"
+        );
 
         // Elections that a node replays while it catches up are not reported. Otherwise every
         // restart would raise the alarm for old elections again.
@@ -261,8 +265,8 @@ impl Metadata {
             last_epoch,
             last_timestamp: committed.timestamp(),
             has_open_transaction: committed.image().open_transaction().is_some(),
-            replaced_end: self.published.replaced_end,
-            log_start: self.published.replaced_end.max(raft.log_start()),
+            replaced_log_end: self.published.replaced_log_end,
+            log_start: self.published.replaced_log_end.max(raft.log_start()),
             image,
             end,
             role: raft.role_name(),
@@ -276,7 +280,10 @@ impl Metadata {
             local_log_image,
         };
 
-        log_skipped(committed.incomplete(), self.committed.incomplete());
+        log_skipped_records(
+            committed.skipped_records(),
+            self.committed.skipped_records(),
+        );
         self.committed = committed;
         Effect::Publish(Box::new(self.published.clone()))
     }
@@ -292,8 +299,8 @@ impl Metadata {
         } else {
             self.reported_high_watermark
         };
-        let has_records =
-            image.features().metadata_version().is_some() || self.working.incomplete().is_some();
+        let has_records = image.features().metadata_version().is_some()
+            || self.working.skipped_records().is_some();
         has_records && high_watermark.is_some_and(|high_watermark| high_watermark <= end)
     }
 
@@ -302,11 +309,11 @@ impl Metadata {
         status.is_active = self.published.is_active;
         status.is_current = self.published.is_current;
         status.high_watermark = status.high_watermark.max(self.reported_high_watermark);
-        status.incomplete = self.committed.incomplete().cloned();
+        status.skipped_records = self.committed.skipped_records().cloned();
         status.counters.metadata_errors += status
-            .incomplete
+            .skipped_records
             .as_ref()
-            .map_or(0, |incomplete| incomplete.skipped);
+            .map_or(0, |incomplete| incomplete.skipped_count);
     }
 
     #[cfg(test)]

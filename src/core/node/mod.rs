@@ -49,11 +49,13 @@ pub use interface::{
     ReplayedSnapshot, Request,
 };
 pub use responses::validate;
-pub use snapshots::retention::{REPLAYABLE_MS, RetentionRules, StoredFiles};
+pub use snapshots::retention::{REPLAYABLE_PERIOD_MS, RetentionRules, StoredFiles};
 pub use snapshots::snapshot_state::SnapshotRules;
 pub use status::counters::Counters;
-pub use status::{BrokersState, Connection, Election, Reachability, Replica, SourceState, Status};
+pub use status::{
+    BrokerAccessState, Connection, Election, FollowedFilesState, Reachability, Replica, Status,
+};
 
 /// The tracing target of the logger `kraftd.node.load`, which logs how committed records and
 /// snapshots become the published image.
-const LOAD: &str = "kraftd::node::load";
+const LOAD_LOG_TARGET: &str = "kraftd::node::load";

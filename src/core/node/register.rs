@@ -12,29 +12,29 @@ use crate::types::{ApiError, Epoch, ErrorCode, Instant, NodeId, Now};
 
 /// How long to wait for a registration to appear in the image before sending it again. This is
 /// longer than the timeout of the request itself.
-const TIMEOUT_MS: u64 = 10_000;
+const ATTEMPT_TIMEOUT_MS: u64 = 10_000;
 
 /// The backoff after the first failure. It doubles with each failure, as in Kafka.
-const RETRY_MS: u64 = 100;
+const INITIAL_BACKOFF_MS: u64 = 100;
 
 /// The longest backoff, which is the same as Kafka's.
-const RETRY_MS_MAX: u64 = 120_000;
+const BACKOFF_MS_MAX: u64 = 120_000;
 
 /// The state of the retries of the registration.
 #[derive(Clone, Copy, Debug, Default)]
 struct Attempts {
     /// The epoch of the last attempt. In a new epoch, the next attempt starts at once.
     epoch: Option<Epoch>,
-    failures: u32,
+    failure_count: u32,
     /// The earliest time for the next attempt.
     retry_at: Option<Instant>,
 }
 
 impl Attempts {
     fn back_off(&mut self, now: Instant) {
-        let backoff_ms = RETRY_MS << self.failures.min(20);
-        self.failures += 1;
-        self.retry_at = Some(now.plus_ms(backoff_ms.min(RETRY_MS_MAX)));
+        let backoff_ms = INITIAL_BACKOFF_MS << self.failure_count.min(20);
+        self.failure_count += 1;
+        self.retry_at = Some(now.plus_ms(backoff_ms.min(BACKOFF_MS_MAX)));
     }
 }
 
@@ -65,14 +65,14 @@ impl Registrar {
     }
 
     /// When the next attempt is due.
-    pub(super) fn deadline(&self) -> Instant {
+    pub(super) fn next_attempt_at(&self) -> Instant {
         self.attempts.retry_at.unwrap_or(Instant::NEVER)
     }
 
     /// Whether this process still has to register as controller `id`. That is the case if the
     /// metadata.version of `image` supports controller registrations, and `image` has no
     /// registration with this process's incarnation id.
-    pub(super) fn is_missing_in(&self, image: &Image, id: NodeId) -> bool {
+    pub(super) fn needs_registration(&self, image: &Image, id: NodeId) -> bool {
         let metadata_version = image.features().metadata_version();
         let stored_registration = image.controllers().get(&id);
         metadata_version.is_some_and(MetadataVersion::controller_registration)
@@ -115,7 +115,7 @@ impl Registrar {
 
         tracing::debug!(epoch = epoch.0, "Registering this controller");
         self.attempts.epoch = Some(epoch);
-        self.attempts.retry_at = Some(now.plus_ms(TIMEOUT_MS));
+        self.attempts.retry_at = Some(now.plus_ms(ATTEMPT_TIMEOUT_MS));
         Some(route)
     }
 
@@ -132,12 +132,12 @@ impl Registrar {
         let attempts = &mut self.attempts;
         if outcome == Ok(ErrorCode::None) {
             tracing::info!("Registered this controller with the active controller");
-            attempts.failures = 0;
+            attempts.failure_count = 0;
         } else {
             // These errors are usual during a change of the leader, so the first few get no
             // warning.
             let is_transient = matches!(outcome, Ok(ErrorCode::NotController) | Err(_));
-            if is_transient && attempts.failures < 3 {
+            if is_transient && attempts.failure_count < 3 {
                 tracing::debug!(?outcome, "Not registered yet");
             } else {
                 let reason: &dyn std::fmt::Display = match &outcome {

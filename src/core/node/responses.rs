@@ -33,7 +33,7 @@ pub fn validate(answer: PeerAnswer) -> Result<PeerResponse, CallFault> {
         }
         PeerAnswer::Raft(response) => PeerResponse::Response(response),
         PeerAnswer::Versions(kraft_versions) => PeerResponse::Versions { kraft_versions },
-        PeerAnswer::NoController => PeerResponse::NoController,
+        PeerAnswer::NotAController => PeerResponse::NoController,
         // Raft sends no registration requests, so it cannot get this response.
         PeerAnswer::Registered(..) => return Err(CallFault::Garbage),
     })

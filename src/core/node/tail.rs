@@ -12,7 +12,7 @@ use crate::records::batch::Batch;
 use crate::types::Offset;
 
 struct CachedBatch {
-    first: Offset,
+    base_offset: Offset,
     /// The end offset of the batch, exclusive.
     end: Offset,
     batch: Bytes,
@@ -21,7 +21,7 @@ struct CachedBatch {
 /// The most recent batches of the log, with contiguous offsets.
 pub(crate) struct LogTail {
     entries: VecDeque<CachedBatch>,
-    bytes: usize,
+    total_bytes: usize,
     bytes_max: usize,
 }
 
@@ -30,7 +30,7 @@ impl LogTail {
     pub(crate) const fn new(bytes_max: usize) -> Self {
         Self {
             entries: VecDeque::new(),
-            bytes: 0,
+            total_bytes: 0,
             bytes_max,
         }
     }
@@ -51,15 +51,19 @@ impl LogTail {
         if self.entries.back().is_some_and(|last| last.end != first) {
             self.clear();
         }
-        self.bytes += batch.len();
-        self.entries.push_back(CachedBatch { first, end, batch });
+        self.total_bytes += batch.len();
+        self.entries.push_back(CachedBatch {
+            base_offset: first,
+            end,
+            batch,
+        });
     }
 
     /// Removes the batches that end after `end`.
     pub(crate) fn truncate(&mut self, end: Offset) {
         while self.entries.back().is_some_and(|last| last.end > end) {
             if let Some(entry) = self.entries.pop_back() {
-                self.bytes -= entry.batch.len();
+                self.total_bytes -= entry.batch.len();
             }
         }
     }
@@ -67,10 +71,10 @@ impl LogTail {
     /// Evicts the oldest batches while the size limit is exceeded, but only batches that end at or
     /// before `durable_end`.
     pub(crate) fn trim(&mut self, durable_end: Offset) {
-        while self.bytes > self.bytes_max {
+        while self.total_bytes > self.bytes_max {
             match self.entries.front() {
                 Some(entry) if entry.end <= durable_end => {
-                    self.bytes -= entry.batch.len();
+                    self.total_bytes -= entry.batch.len();
                     self.entries.pop_front();
                 }
                 _ => return,
@@ -82,7 +86,8 @@ impl LogTail {
     /// below `until` and fit into `bytes_max`, but the first batch may be larger. `None` if the
     /// offset `from` is not in memory.
     pub(crate) fn read(&self, from: Offset, until: Offset, bytes_max: usize) -> Option<Bytes> {
-        let is_in_memory = self.entries.front()?.first <= from && from < self.entries.back()?.end;
+        let is_in_memory =
+            self.entries.front()?.base_offset <= from && from < self.entries.back()?.end;
         if !is_in_memory {
             return None;
         }
@@ -92,7 +97,7 @@ impl LogTail {
         let mut batch_count = 0;
         for entry in self.entries.range(start_index..) {
             let exceeds_limit = batch_count > 0 && total_bytes + entry.batch.len() > bytes_max;
-            if entry.first >= until || exceeds_limit {
+            if entry.base_offset >= until || exceeds_limit {
                 break;
             }
             total_bytes += entry.batch.len();
@@ -112,14 +117,16 @@ impl LogTail {
 
     /// The batch whose base offset is `first`, if it is in memory.
     pub(crate) fn batch(&self, first: Offset) -> Option<Bytes> {
-        let index = self.entries.partition_point(|entry| entry.first < first);
+        let index = self
+            .entries
+            .partition_point(|entry| entry.base_offset < first);
         let entry = self.entries.get(index)?;
-        (entry.first == first).then(|| entry.batch.clone())
+        (entry.base_offset == first).then(|| entry.batch.clone())
     }
 
     pub(crate) fn clear(&mut self) {
         self.entries.clear();
-        self.bytes = 0;
+        self.total_bytes = 0;
     }
 }
 
@@ -190,8 +197,8 @@ mod tests {
     fn truncated_batches_do_not_count_towards_the_limit() {
         let mut tail = tail_of(&[(0, 1, 6), (1, 2, 5), (2, 3, 9)]);
         tail.truncate(Offset(2));
-        assert_eq!(tail.bytes, 11);
+        assert_eq!(tail.total_bytes, 11);
         tail.trim(Offset(2));
-        assert_eq!((tail.bytes, tail.batch(Offset(0))), (5, None));
+        assert_eq!((tail.total_bytes, tail.batch(Offset(0))), (5, None));
     }
 }

@@ -17,8 +17,8 @@ pub(super) enum DecidingNodes {
 }
 
 impl DecidingNodes {
-    /// The nodes that authorize the usual requests for this operation. [`explain`] names the
-    /// exceptions.
+    /// The nodes that authorize the usual requests for this operation. [`explanation_for`] names
+    /// the exceptions.
     pub(super) const fn of(operation: Operation, resource: Resource<'_>) -> Self {
         use Operation::{Alter, AlterConfigs, ClusterAction, Create, CreateTokens, Delete};
 
@@ -44,7 +44,7 @@ impl fmt::Display for DecidingNodes {
 
 /// Returns text for the user that says which nodes authorize the operation. `None` if only the
 /// brokers do, which is what a user expects anyway.
-pub(super) fn explain(operation: Operation, resource: Resource<'_>) -> Option<String> {
+pub(super) fn explanation_for(operation: Operation, resource: Resource<'_>) -> Option<String> {
     const CONFIGS: &str = "super.users and allow.everyone.if.no.acl.found";
 
     let exception_text = match (operation, resource) {

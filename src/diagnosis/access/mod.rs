@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::security::authorize::{
     ALLOW, AuthorizerRules, Host, Reason, WILDCARD, decide, matches_operation, matches_principal,
-    operation_name, pattern_name, permission_name, resource_type_name,
+    operation_name, pattern_type_name, permission_name, resource_type_name,
 };
 pub use kraftd_core::controller::security::authorize::{Operation, Resource};
 use kraftd_core::image::{Acl, Acls};
@@ -26,9 +26,9 @@ pub use self::intent::ClientIntent;
 use crate::checks::agreement::NodeIdsByRole;
 
 /// The pattern type of an ACL that matches all names with a prefix.
-const PREFIXED: i8 = 4;
-const EVERYONE: &str = "User:*";
-const DEPENDS_ON_ADDRESS: &str = "Unknown: it depends on the client's address (--host).";
+const PREFIXED_PATTERN_TYPE: i8 = 4;
+const WILDCARD_PRINCIPAL: &str = "User:*";
+const DEPENDS_ON_ADDRESS_TEXT: &str = "Unknown: it depends on the client's address (--host).";
 
 /// The arguments of `kraftd access`, including the authorizer config that the user has stated.
 #[derive(Clone, Debug)]
@@ -57,7 +57,7 @@ pub struct Evidence<'a> {
     pub now: Timestamp,
     /// Set if the ACLs may be outdated or incomplete, with the reason. Every answer is then
     /// "unknown".
-    pub doubt: Option<&'a str>,
+    pub unreliable_reason: Option<&'a str>,
 }
 
 /// The decision for one principal, or the list of the principals that have a permission.
@@ -130,7 +130,7 @@ impl Grant {
 impl Answer {
     /// Changes a denial to "unknown" if one of `unsecured_nodes` may handle the request. Those
     /// nodes have no authorizer, so they allow everything.
-    pub fn doubt_denial_without_authorizer(
+    pub fn mark_denial_unknown_if_unsecured(
         &mut self,
         question: &Question<'_>,
         unsecured_nodes: &NodeIdsByRole,
@@ -159,7 +159,7 @@ impl Answer {
 
     /// Maps a decision to a number that is higher for a more permissive decision: denied is 0,
     /// unknown 1, and allowed 2.
-    const fn rank(allowed: Option<bool>) -> u8 {
+    const fn permissiveness(allowed: Option<bool>) -> u8 {
         match allowed {
             Some(false) => 0,
             None => 1,
@@ -171,7 +171,7 @@ impl Answer {
     /// decides.
     fn and(self, other: Self) -> Self {
         let (mut deciding_answer, other_answer) =
-            if Self::rank(other.allowed) < Self::rank(self.allowed) {
+            if Self::permissiveness(other.allowed) < Self::permissiveness(self.allowed) {
                 (other, self)
             } else {
                 (self, other)
@@ -263,7 +263,7 @@ pub fn describe_acl(acl: &Acl) -> String {
     let name = &acl.resource_name;
     let resource = match (&*kind, acl.pattern_type, &**name) {
         ("cluster", ..) => "the cluster".to_owned(),
-        (_, PREFIXED, _) => format!("{kind}s with the prefix \"{name}\""),
+        (_, PREFIXED_PATTERN_TYPE, _) => format!("{kind}s with the prefix \"{name}\""),
         (_, _, WILDCARD) => format!("all {kind}s"),
         _ => format!("{kind} {name}"),
     };
@@ -314,11 +314,11 @@ impl Question<'_> {
     pub fn answer(&self, evidence: Evidence<'_>) -> Answer {
         let mut answer = self.answer_for_request(evidence);
         for &(operation, resource) in &self.further_permissions {
-            answer = answer.and(self.answer_for_other(operation, resource, evidence));
+            answer = answer.and(self.answer_for_other_permission(operation, resource, evidence));
         }
 
-        self.mark_partial(&mut answer, evidence);
-        if let Some(line) = deciding_nodes::explain(self.operation, self.resource) {
+        self.mark_if_partial(&mut answer, evidence);
+        if let Some(line) = deciding_nodes::explanation_for(self.operation, self.resource) {
             answer.assumptions.insert(0, line);
         }
         answer
@@ -329,7 +329,7 @@ impl Question<'_> {
     }
 
     /// The authorizer's static config, with Kafka's defaults for what the user has not stated.
-    fn rules(&self) -> AuthorizerRules {
+    fn authorizer_rules(&self) -> AuthorizerRules {
         AuthorizerRules {
             super_users: self.super_users.clone().unwrap_or_default(),
             allow_everyone_if_no_acl_found: self.allows_without_acl.unwrap_or_default(),
@@ -338,7 +338,7 @@ impl Question<'_> {
 
     /// Answers the same question for another operation and resource, assuming that the same nodes
     /// authorize it.
-    fn answer_for_other(
+    fn answer_for_other_permission(
         &self,
         operation: Operation,
         resource: Resource<'_>,
@@ -364,11 +364,11 @@ impl Question<'_> {
             // DeleteTopics needs DESCRIBE on the topic as well.
             (Operation::Delete, Resource::Topic(_)) if self.principal.is_some() => {
                 let describe_answer =
-                    self.answer_for_other(Operation::Describe, self.resource, evidence);
-                self.or_on_cluster(answer.and(describe_answer), evidence)
+                    self.answer_for_other_permission(Operation::Describe, self.resource, evidence);
+                self.or_permission_on_cluster(answer.and(describe_answer), evidence)
             }
             (Operation::Create | Operation::Delete, Resource::Topic(_)) => {
-                self.or_on_cluster(answer, evidence)
+                self.or_permission_on_cluster(answer, evidence)
             }
             _ => answer,
         }
@@ -377,8 +377,9 @@ impl Question<'_> {
     /// Extends the answer for CREATE or DELETE on a topic with the same permission on the cluster.
     /// CreateTopics and DeleteTopics check the cluster first, and ignore the topic's ACLs if the
     /// operation is allowed there.
-    fn or_on_cluster(&self, mut topic_answer: Answer, evidence: Evidence<'_>) -> Answer {
-        let mut cluster_answer = self.answer_for_other(self.operation, Resource::Cluster, evidence);
+    fn or_permission_on_cluster(&self, mut topic_answer: Answer, evidence: Evidence<'_>) -> Answer {
+        let mut cluster_answer =
+            self.answer_for_other_permission(self.operation, Resource::Cluster, evidence);
         let is_same_answer = cluster_answer.reason == topic_answer.reason
             && cluster_answer.notes == topic_answer.notes;
         if cluster_answer.allowed == Some(false) || is_same_answer {
@@ -410,9 +411,9 @@ impl Question<'_> {
     /// Computes the authorizer's decision for only the question's operation and resource, and lists
     /// the config values that it has assumed.
     fn answer_for_resource(&self, nodes: DecidingNodes, evidence: Evidence<'_>) -> Answer {
-        let (resource_type, name) = self.resource.parts();
+        let (resource_type, name) = self.resource.type_and_name();
         let resource_acls: Vec<&Acl> = evidence.acls.matching(resource_type, name).collect();
-        let rules = self.rules();
+        let rules = self.authorizer_rules();
         let mut answer = match &self.principal {
             Some(principal) => {
                 self.answer_for_principal(nodes, &rules, principal, &resource_acls, evidence)
@@ -440,7 +441,7 @@ impl Question<'_> {
             "the cluster has no ACLs, so it may have no authorizer and allow everything";
         let may_lack_authorizer = assumes_default && evidence.acls.by_id().is_empty();
         if let Some(doubt) = evidence
-            .doubt
+            .unreliable_reason
             .or_else(|| may_lack_authorizer.then_some(no_acls_text))
         {
             let reason = format!("Unknown: {}.", doubt.trim_end_matches('.'));
@@ -504,19 +505,19 @@ impl Question<'_> {
         } else {
             best_case
         };
-        let mut cite = |acl: &Acl| cite(acl, evidence, &mut answer.acls);
+        let mut cite = |acl: &Acl| cite_acl(acl, evidence, &mut answer.acls);
 
         let mut record_grant = |grant: Grant| answer.grant.insert(grant).line("Allowed");
         answer.reason = match (answer.allowed, deciding_reason) {
-            (None, _) => DEPENDS_ON_ADDRESS.to_owned(),
+            (None, _) => DEPENDS_ON_ADDRESS_TEXT.to_owned(),
             (_, Reason::SuperUser) => record_grant(Grant::SuperUser {
                 principal: principal_name,
                 nodes,
             }),
-            (Some(true), Reason::Entry(acl)) => record_grant(Grant::Acl {
+            (Some(true), Reason::MatchingAcl(acl)) => record_grant(Grant::Acl {
                 citation: cite(acl),
             }),
-            (_, Reason::Entry(acl)) => format!("Denied by: {}.", cite(acl)),
+            (_, Reason::MatchingAcl(acl)) => format!("Denied by: {}.", cite(acl)),
             (_, Reason::Default(true)) => record_grant(Grant::NoAcl { nodes }),
             _ if resource_acls.is_empty() => "Denied: the resource has no ACL.".to_owned(),
             _ => format!("Denied: no ACL of the resource allows {operation} to {principal_name}."),
@@ -533,7 +534,7 @@ impl Question<'_> {
             let allows = acl.permission_type == ALLOW;
             let note_prefix = match (answer.allowed, deciding_reason) {
                 (None, _) if applies => "It matches",
-                (Some(false), Reason::Entry(_)) if applies && allows => "It overrides",
+                (Some(false), Reason::MatchingAcl(_)) if applies && allows => "It overrides",
                 (Some(false), Reason::Default(_)) if allows => "Not enough",
                 _ => continue,
             };
@@ -546,7 +547,7 @@ impl Question<'_> {
 
         // After a denial, point out the ACLs that seem meant to allow the operation, but never
         // match because of a mistake.
-        let (resource_type, name) = self.resource.parts();
+        let (resource_type, name) = self.resource.type_and_name();
         let acls = evidence.acls.by_id().values();
         let allow_acls =
             acls.filter(|acl| acl.resource_type == resource_type && acl.permission_type == ALLOW);
@@ -564,7 +565,8 @@ impl Question<'_> {
     /// stands for all users that no ACL names.
     fn list_principals(&self, rules: &AuthorizerRules, resource_acls: &[&Acl]) -> Answer {
         let mut listed_principals = self.decide_for_each_principal(rules, resource_acls);
-        listed_principals.sort_by_key(|principal| Reverse(Answer::rank(principal.allowed)));
+        listed_principals
+            .sort_by_key(|principal| Reverse(Answer::permissiveness(principal.allowed)));
 
         let count_with = |allowed| {
             listed_principals
@@ -574,15 +576,15 @@ impl Question<'_> {
         };
         let allowed_count = count_with(Some(true));
         let address_dependent_count = count_with(None);
-        let is_everyone_allowed = listed_principals
-            .iter()
-            .any(|principal| principal.name == EVERYONE && principal.allowed == Some(true));
+        let is_everyone_allowed = listed_principals.iter().any(|principal| {
+            principal.name == WILDCARD_PRINCIPAL && principal.allowed == Some(true)
+        });
 
         let operation = operation_name(self.operation.code());
         let reason = match (allowed_count, address_dependent_count) {
             _ if is_everyone_allowed => format!("Every user that no ACL denies may {operation}."),
             (0, 0) => format!("No principal may {operation}."),
-            (0, _) => DEPENDS_ON_ADDRESS.to_owned(),
+            (0, _) => DEPENDS_ON_ADDRESS_TEXT.to_owned(),
             (_, 0) => format!("{} may {operation}.", count(allowed_count, "principal")),
             _ => format!(
                 "{} may {operation}, and others from some addresses.",
@@ -621,12 +623,15 @@ impl Question<'_> {
                 .or_default()
                 .push(acl);
         }
-        let wildcard_acls = acls_by_principal.get(EVERYONE).cloned().unwrap_or_default();
+        let wildcard_acls = acls_by_principal
+            .get(WILDCARD_PRINCIPAL)
+            .cloned()
+            .unwrap_or_default();
 
         // Also list the super users, who need no ACL. If the resource has no ACL, list `User:*`
         // too, because `allow.everyone.if.no.acl.found` then decides for everyone.
         let super_users = rules.super_users.iter().map(String::as_str);
-        for name in super_users.chain(resource_acls.is_empty().then_some(EVERYONE)) {
+        for name in super_users.chain(resource_acls.is_empty().then_some(WILDCARD_PRINCIPAL)) {
             acls_by_principal.entry(name).or_default();
         }
 
@@ -646,7 +651,7 @@ impl Question<'_> {
             };
             let reason = match deciding_reason {
                 Reason::SuperUser => "a super user".to_owned(),
-                Reason::Entry(acl) => describe_acl(acl),
+                Reason::MatchingAcl(acl) => describe_acl(acl),
                 Reason::Default(_) if resource_acls.is_empty() => {
                     "the resource has no ACL".to_owned()
                 }
@@ -687,7 +692,7 @@ impl ListedPrincipal<'_> {
 
 /// Returns a description of `acl` for the user, with the time at which it was added if that is
 /// known. Also appends the ACL as JSON to `cited_acls`.
-fn cite(acl: &Acl, evidence: Evidence<'_>, cited_acls: &mut Vec<Value>) -> String {
+fn cite_acl(acl: &Acl, evidence: Evidence<'_>, cited_acls: &mut Vec<Value>) -> String {
     let mut same_name_acls = evidence
         .acls
         .with_resource_name(acl.resource_type, &acl.resource_name);
@@ -698,7 +703,7 @@ fn cite(acl: &Acl, evidence: Evidence<'_>, cited_acls: &mut Vec<Value>) -> Strin
     cited_acls.push(json!({
         "resourceType": resource_type_name(acl.resource_type),
         "resourceName": acl.resource_name,
-        "patternType": pattern_name(acl.pattern_type),
+        "patternType": pattern_type_name(acl.pattern_type),
         "principal": acl.principal,
         "host": acl.host,
         "operation": operation_name(acl.operation),

@@ -5,10 +5,11 @@ use kraftd_core::controller::security::authorize::{matches_operation, matches_pr
 use kraftd_core::image::Acl;
 
 use super::{
-    ALLOW, Answer, Evidence, Operation, PREFIXED, Question, Resource, allowed_for_all_addresses,
+    ALLOW, Answer, Evidence, Operation, PREFIXED_PATTERN_TYPE, Question, Resource,
+    allowed_for_all_addresses,
 };
 
-const ANY_TOPIC_RULE: &str = "WRITE on any topic is enough for an idempotent producer.";
+const ANY_TOPIC_RULE_TEXT: &str = "WRITE on any topic is enough for an idempotent producer.";
 
 impl Question<'_> {
     /// The ACLs that allow the operation to the principal on any resource of this type.
@@ -30,7 +31,7 @@ impl Question<'_> {
 
     /// Marks the answer as partial, with a note, if a real client also needs a permission that the
     /// user has not asked about.
-    pub(super) fn mark_partial(&self, answer: &mut Answer, evidence: Evidence<'_>) {
+    pub(super) fn mark_if_partial(&self, answer: &mut Answer, evidence: Evidence<'_>) {
         use Resource::{Group, Topic, TransactionalId};
         let (other_resource, requirement) = match (self.operation, self.resource) {
             (Operation::Read, Topic(_)) => (
@@ -55,15 +56,15 @@ impl Question<'_> {
 
         // Omit the note if access is denied anyway, if no principal was named, if the principal is
         // a super user, or if the user has also asked about the other resource.
-        let (resource_type, _) = other_resource.parts();
-        let rules = self.rules();
+        let (resource_type, _) = other_resource.type_and_name();
+        let rules = self.authorizer_rules();
         let principal = self.principal.as_ref().map(ToString::to_string);
         if answer.allowed == Some(false)
             || principal.is_none_or(|name| rules.super_users.contains(&name))
             || self
                 .further_permissions
                 .iter()
-                .any(|(_, resource)| resource.parts().0 == resource_type)
+                .any(|(_, resource)| resource.type_and_name().0 == resource_type)
         {
             return;
         }
@@ -92,7 +93,7 @@ impl Question<'_> {
             cluster_answer.is_partial = true;
             cluster_answer
                 .notes
-                .insert(0, format!("Partial: {ANY_TOPIC_RULE}"));
+                .insert(0, format!("Partial: {ANY_TOPIC_RULE_TEXT}"));
             return cluster_answer;
         };
 
@@ -100,8 +101,8 @@ impl Question<'_> {
             operation: Operation::Write,
             ..self.clone()
         };
-        let (resource_type, _) = Resource::Topic("").parts();
-        let rules = self.rules();
+        let (resource_type, _) = Resource::Topic("").type_and_name();
+        let rules = self.authorizer_rules();
 
         // Find the topic name with the most permissive decision. Try one name for each ALLOW ACL,
         // and one name that no ACL mentions. The made-up names end with a space, which no real
@@ -110,7 +111,7 @@ impl Question<'_> {
             write_question
                 .allowing_acls(resource_type, evidence)
                 .map(|acl| match acl.pattern_type {
-                    PREFIXED => format!("{} ", acl.resource_name),
+                    PREFIXED_PATTERN_TYPE => format!("{} ", acl.resource_name),
                     _ => acl.resource_name.clone(),
                 });
         let best_topic = [" ".to_owned()]
@@ -118,22 +119,27 @@ impl Question<'_> {
             .chain(topic_names)
             .max_by_key(|name| {
                 let matching_acls = Vec::from_iter(evidence.acls.matching(resource_type, name));
-                Answer::rank(allowed_for_all_addresses(
+                Answer::permissiveness(allowed_for_all_addresses(
                     write_question.decide_for_addresses(&rules, principal, &matching_acls),
                 ))
             });
         let best_topic = best_topic.unwrap_or_default();
 
-        let mut topic_answer =
-            self.answer_for_other(Operation::Write, Resource::Topic(&best_topic), evidence);
-        if Answer::rank(topic_answer.allowed) > Answer::rank(cluster_answer.allowed) {
-            topic_answer.notes.insert(0, ANY_TOPIC_RULE.to_owned());
+        let mut topic_answer = self.answer_for_other_permission(
+            Operation::Write,
+            Resource::Topic(&best_topic),
+            evidence,
+        );
+        if Answer::permissiveness(topic_answer.allowed)
+            > Answer::permissiveness(cluster_answer.allowed)
+        {
+            topic_answer.notes.insert(0, ANY_TOPIC_RULE_TEXT.to_owned());
             return topic_answer;
         }
         if cluster_answer.allowed == Some(false) {
             cluster_answer.notes.insert(
                 0,
-                format!("{ANY_TOPIC_RULE} This principal may write to no topic."),
+                format!("{ANY_TOPIC_RULE_TEXT} This principal may write to no topic."),
             );
         }
         cluster_answer

@@ -18,7 +18,7 @@ use crate::finding::{Finding, Severity};
 
 /// A replica counts as running if its last fetch is at most this old. A running replica fetches at
 /// least every 500 ms.
-const FETCH_AGE_MS_MAX: u64 = 1_500;
+const RUNNING_FETCH_AGE_MS_MAX: u64 = 1_500;
 
 /// Node ids, grouped by role.
 #[derive(Default)]
@@ -28,7 +28,7 @@ pub struct NodeIdsByRole {
 }
 
 /// The nodes that are known to have an authorizer or, if `has_authorizer` is false, to have none.
-pub fn with_authorizer(facts: &ClusterFacts, has_authorizer: bool) -> NodeIdsByRole {
+pub fn nodes_by_authorizer_presence(facts: &ClusterFacts, has_authorizer: bool) -> NodeIdsByRole {
     let brokers = facts
         .brokers
         .iter()
@@ -61,8 +61,8 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
 
 /// Reports nodes that disagree on whether the cluster has an authorizer.
 fn authorizer_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let nodes_without_authorizer = with_authorizer(subject.facts, false);
-    let nodes_with_authorizer = with_authorizer(subject.facts, true);
+    let nodes_without_authorizer = nodes_by_authorizer_presence(subject.facts, false);
+    let nodes_with_authorizer = nodes_by_authorizer_presence(subject.facts, true);
     let has_acls = !subject.image().acls().by_id().is_empty();
 
     // If only a minority of the brokers has an authorizer in a cluster without ACLs, that minority
@@ -190,12 +190,15 @@ fn missing_authorizer_finding(brokers: &[i32], controllers: &[i32]) -> Option<Fi
 }
 
 /// Reports that a voter is fetching, and so is another process with the same node id.
-pub fn shared_id_finding(
+pub fn duplicate_node_id_finding(
     voter: &MetadataReplica,
     observers: &[MetadataReplica],
 ) -> Option<Finding> {
-    let is_fetching =
-        |member: &MetadataReplica| member.fetch_age_ms.is_some_and(|ms| ms <= FETCH_AGE_MS_MAX);
+    let is_fetching = |member: &MetadataReplica| {
+        member
+            .fetch_age_ms
+            .is_some_and(|ms| ms <= RUNNING_FETCH_AGE_MS_MAX)
+    };
     if !is_fetching(voter) {
         return None;
     }

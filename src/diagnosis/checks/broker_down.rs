@@ -21,18 +21,18 @@ use crate::remedies::{Action, Remedy};
 /// If the controller of a combined node has run without its broker for this long, the advice
 /// suggests that the broker role was removed from `process.roles`. A shorter time can be an
 /// ordinary stop or start.
-const ROLE_CHANGE_MS: u64 = 5 * 60_000;
+const ASSUME_ROLE_CHANGE_AFTER_MS: u64 = 5 * 60_000;
 
-const GHOST_ADVICE: &str = "The broker has no replicas, but it can be assigned new ones and can \
-    block upgrades. If it was retired, unregister it:";
+const RETIRED_BROKER_ADVICE: &str = "The broker has no replicas, but it can be assigned new ones \
+    and can block upgrades. If it was retired, unregister it:";
 const DEAD_BROKER_GUIDE: &str = "docs/guide/emergencies.md#a-broker-is-dead-for-good";
 
 /// Builds the finding for a broker that is down. `lists` has the affected partitions, by condition
 /// (offline, under-replicated and so on).
 pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) -> Finding {
-    let since = match subject.timeline.broker_state(id) {
+    let since = match subject.timeline.last_state_event(id) {
         Some((time, _)) => Some(Since::exactly(time)),
-        None => subject.timeline.before_start(),
+        None => subject.timeline.since_history_start(),
     };
     let text = describe_state(subject, id, since);
 
@@ -41,7 +41,7 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) 
     let finding = if may_be_retired && !has_replicas {
         Finding {
             remedies: vec![Action::UnregisterBroker(id).into()],
-            ..Finding::advice(Check::GhostBroker, text, GHOST_ADVICE)
+            ..Finding::advice(Check::GhostBroker, text, RETIRED_BROKER_ADVICE)
         }
     } else {
         let mut finding = outage_finding(subject, id, text);
@@ -61,7 +61,7 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) 
 
 /// Describes for the user what has happened to the broker, and when.
 fn describe_state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> String {
-    if let Some((time, event)) = subject.timeline.broker_state(id) {
+    if let Some((time, event)) = subject.timeline.last_state_event(id) {
         let time = clock(time, subject.now);
         return match event {
             BrokerEvent::Registered if subject.is_start_overdue(id) => {
@@ -90,7 +90,10 @@ fn describe_state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> Strin
         BrokerPhase::ShutDown => "is shut down",
         BrokerPhase::Fenced => "is fenced",
     };
-    format!("Broker {id} {state}{}.", Since::clause(since, subject.now))
+    format!(
+        "Broker {id} {state}{}.",
+        Since::to_message_suffix(since, subject.now)
+    )
 }
 
 /// Builds the finding for a broker that is down, with the advice to bring it back.
@@ -105,7 +108,7 @@ fn outage_finding(subject: &Subject<'_>, id: i32, text: String) -> Finding {
         actions.push(Action::Inspect(id));
     }
 
-    advice += &next_step(subject, id);
+    advice += &advice_for_process_state(subject, id);
     if subject.is_starting(id) {
         actions.push(Action::WaitFor(id));
     }
@@ -127,7 +130,7 @@ fn outage_finding(subject: &Subject<'_>, id: i32, text: String) -> Finding {
 
 /// Returns the advice that fits what is known of the broker's process. The advice is to start the
 /// broker only if there is evidence that the process is not running.
-fn next_step(subject: &Subject<'_>, id: i32) -> String {
+fn advice_for_process_state(subject: &Subject<'_>, id: i32) -> String {
     let registration = subject.image().broker(NodeId(id));
     let name = match registration.and_then(|broker| broker.endpoints.first()) {
         Some(endpoint) => format!(
@@ -180,7 +183,7 @@ fn next_step(subject: &Subject<'_>, id: i32) -> String {
 fn obstacle_to_start(subject: &Subject<'_>, id: i32) -> Option<String> {
     let quorum = subject.quorum();
     let node = NodeId(id);
-    if quorum.refused.contains(&node) || quorum.has_note(node, NoteKind::Refused) {
+    if quorum.refused_nodes.contains(&node) || quorum.has_note(node, NoteKind::Refused) {
         return Some(
             "The controller has refused this broker's process; another finding says \
              why."
@@ -216,7 +219,7 @@ fn runs_only_as_controller(subject: &Subject<'_>, id: i32) -> bool {
         .unchanged_since(id)
         .map(|time| age_ms(time, subject.as_of));
     // A broker can take hours to recover its logs after a start.
-    is_fetching && down_ms >= Some(ROLE_CHANGE_MS) && !subject.is_starting(id)
+    is_fetching && down_ms >= Some(ASSUME_ROLE_CHANGE_AFTER_MS) && !subject.is_starting(id)
 }
 
 /// Finds another active broker that advertises one of the addresses of broker `node`.

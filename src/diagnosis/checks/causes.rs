@@ -12,11 +12,11 @@ use crate::finding::{Finding, Severity};
 /// Makes each observed cause as severe as the worst finding about its brokers, so that the cause is
 /// listed first. Then replaces each suggested action that contradicts an observation, such as
 /// starting a broker that is running, with an inspection of the broker.
-pub(crate) fn connect_findings(subject: &Subject<'_>, findings: &mut [Finding]) {
+pub(crate) fn link_causes_to_problems(subject: &Subject<'_>, findings: &mut [Finding]) {
     for index in 0..findings.len() {
         let finding = &findings[index];
-        if finding.check.has(CheckTrait::Cause) && finding.severity < Severity::Unknown {
-            connect_cause(subject, findings, index);
+        if finding.check.has_trait(CheckTrait::Cause) && finding.severity < Severity::Unknown {
+            link_cause_to_problems(subject, findings, index);
         }
     }
 
@@ -31,18 +31,18 @@ pub(crate) fn connect_findings(subject: &Subject<'_>, findings: &mut [Finding]) 
 /// Relates the cause at `cause_index` to the other problems of the same brokers. The cause gets the
 /// worst severity of those problems. If its check has the trait `Explains`, each problem that only
 /// guesses its cause gets the advice to fix this cause first.
-fn connect_cause(subject: &Subject<'_>, findings: &mut [Finding], cause_index: usize) {
+fn link_cause_to_problems(subject: &Subject<'_>, findings: &mut [Finding], cause_index: usize) {
     let mut cause = findings[cause_index].clone();
     for other in findings.iter_mut() {
         let is_consequence = other.is_problem()
-            && !other.check.has(CheckTrait::Cause)
+            && !other.check.has_trait(CheckTrait::Cause)
             && other.brokers.iter().any(|id| cause.brokers.contains(id));
         if !is_consequence {
             continue;
         }
 
         cause.severity = cause.severity.min(other.severity);
-        if cause.check.has(CheckTrait::Explains) && is_guess(subject, other) {
+        if cause.check.has_trait(CheckTrait::Explains) && only_guesses_cause(subject, other) {
             other.advice = format!("Fix the cause ({}) first, then check again.", cause.check);
             other.remedies.clone_from(&cause.remedies);
         }
@@ -52,7 +52,7 @@ fn connect_cause(subject: &Subject<'_>, findings: &mut [Finding], cause_index: u
 
 /// Whether the finding only infers its cause. That includes the finding for a sick broker, unless
 /// the broker was diagnosed as hung or unreachable.
-fn is_guess(subject: &Subject<'_>, finding: &Finding) -> bool {
+fn only_guesses_cause(subject: &Subject<'_>, finding: &Finding) -> bool {
     let has_vague_diagnosis = |id| {
         subject
             .quorum()
@@ -60,7 +60,7 @@ fn is_guess(subject: &Subject<'_>, finding: &Finding) -> bool {
             .get(id)
             .is_some_and(|diagnosis| !diagnosis.illness.is_grave())
     };
-    finding.check.has(CheckTrait::Guess)
+    finding.check.has_trait(CheckTrait::Guess)
         || (finding.check == Check::BrokerSick && finding.brokers.iter().all(has_vague_diagnosis))
 }
 
@@ -81,7 +81,7 @@ pub(super) fn describe_possible_causes(subject: &Subject<'_>, id: i32, is_down: 
     if !is_down {
         return sentences;
     }
-    let Some((fenced_at, _)) = subject.timeline.broker_state(id) else {
+    let Some((fenced_at, _)) = subject.timeline.last_state_event(id) else {
         return sentences;
     };
 

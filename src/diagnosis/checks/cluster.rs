@@ -22,33 +22,33 @@ use crate::remedies::Action;
 
 /// A broker's number of replicas or preferred leaders may differ from the mean of its rack by this
 /// percentage without a finding. A difference of one is always tolerated.
-const SKEW_PERCENT: usize = 10;
+const SKEW_TOLERANCE_PERCENT: usize = 10;
 /// A broker is flapping if it has left an ISR this often within [`FLAPPING_WINDOW_MS`].
-const FLAPPING_EXITS_MIN: usize = 3;
+const FLAPPING_ISR_EXITS_MIN: usize = 3;
 const FLAPPING_WINDOW_MS: u64 = 3_600_000;
 
 /// Defines a balance check: what to count on each broker, and what to report if the counts are
 /// uneven.
 struct SkewCheck {
     check: Check,
-    count: fn(&BrokerLoad) -> usize,
+    count_on_broker: fn(&BrokerLoad) -> usize,
     /// What is counted, as the start of the finding's text.
-    counted: &'static str,
+    count_label: &'static str,
     advice: &'static str,
 }
 
 const REPLICA_SKEW: SkewCheck = SkewCheck {
     check: Check::ReplicaSkew,
-    count: BrokerLoad::replicas,
-    counted: "Replicas",
+    count_on_broker: BrokerLoad::replica_count,
+    count_label: "Replicas",
     advice: "`kraftd plan --balance` plans the reassignments that even them out. It balances \
              replica counts, not bytes.",
 };
 
 const LEADER_SKEW: SkewCheck = SkewCheck {
     check: Check::LeaderSkew,
-    count: |load| load.preferred,
-    counted: "Preferred leaders",
+    count_on_broker: |load| load.preferred_leader_count,
+    count_label: "Preferred leaders",
     advice: "`kraftd plan --balance` plans a new replica order, and also reassigns replicas if \
              their counts are uneven.",
 };
@@ -176,7 +176,7 @@ fn shared_address_finding(subject: &Subject<'_>) -> Option<Finding> {
 
 /// The number of replicas or preferred leaders on one broker. Values sort by that number first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct BrokerCount {
+struct CountOnBroker {
     count: usize,
     id: i32,
 }
@@ -184,15 +184,15 @@ struct BrokerCount {
 /// Reports the brokers with the highest and the lowest count in the most uneven rack.
 fn skew_finding(subject: &Subject<'_>, skew_check: &SkewCheck) -> Option<Finding> {
     // Racks of different sizes cannot have equal counts, so brokers are compared within a rack.
-    let mut counts_by_rack: BTreeMap<Option<&str>, Vec<BrokerCount>> = BTreeMap::new();
+    let mut counts_by_rack: BTreeMap<Option<&str>, Vec<CountOnBroker>> = BTreeMap::new();
     let registered_brokers = subject.image().brokers().values();
     for broker in registered_brokers.filter(|broker| broker.has_uncordoned_dir()) {
         let id = broker.id.0;
         let load = subject.counts.brokers.get(&id);
         if load.is_some() || broker.is_active() {
-            let count = load.map_or(0, skew_check.count);
+            let count = load.map_or(0, skew_check.count_on_broker);
             let rack = counts_by_rack.entry(broker.rack.as_deref()).or_default();
-            rack.push(BrokerCount { count, id });
+            rack.push(CountOnBroker { count, id });
         }
     }
 
@@ -208,14 +208,14 @@ fn skew_finding(subject: &Subject<'_>, skew_check: &SkewCheck) -> Option<Finding
         let fullest_broker = *group.iter().max()?;
         let mean = group.iter().map(|broker| broker.count).sum::<usize>() / group.len();
         let deviation = (fullest_broker.count - mean).max(mean - emptiest_broker.count);
-        let tolerance = (mean * SKEW_PERCENT / 100).max(1);
+        let tolerance = (mean * SKEW_TOLERANCE_PERCENT / 100).max(1);
         (deviation > tolerance).then_some((deviation, emptiest_broker, fullest_broker))
     });
     let (_, emptiest_broker, fullest_broker) = uneven_groups.max()?;
 
     let text = format!(
         "{} are uneven: broker {} has {}, broker {} has {}.",
-        skew_check.counted,
+        skew_check.count_label,
         fullest_broker.id,
         number(fullest_broker.count),
         emptiest_broker.id,
@@ -231,18 +231,21 @@ fn skew_finding(subject: &Subject<'_>, skew_check: &SkewCheck) -> Option<Finding
 /// to lead.
 fn leaders_not_preferred_finding(subject: &Subject<'_>) -> Option<Finding> {
     let loads = subject.counts.brokers.iter();
-    let sick_brokers = subject.quorum().sick(subject.image());
+    let sick_brokers = subject.quorum().sick_broker_ids(subject.image());
 
     // A broker that still copies replicas should not lead yet.
     let is_ready_to_lead = |id: i32, load: &BrokerLoad| {
-        load.out_of_sync == 0
+        load.out_of_sync_count == 0
             && !subject.demoted_brokers().contains(id)
             && !sick_brokers.contains(&id)
     };
     let ready_brokers = Vec::from_iter(
-        loads.filter(|(id, load)| load.displaced > 0 && is_ready_to_lead(**id, load)),
+        loads.filter(|(id, load)| load.displaced_leader_count > 0 && is_ready_to_lead(**id, load)),
     );
-    let displaced_count: usize = ready_brokers.iter().map(|(_, load)| load.displaced).sum();
+    let displaced_count: usize = ready_brokers
+        .iter()
+        .map(|(_, load)| load.displaced_leader_count)
+        .sum();
     if displaced_count == 0 {
         return None;
     }
@@ -260,7 +263,7 @@ fn leaders_not_preferred_finding(subject: &Subject<'_>) -> Option<Finding> {
             .counts
             .brokers
             .get(id)
-            .is_some_and(|load| load.displaced > 0)
+            .is_some_and(|load| load.displaced_leader_count > 0)
     };
     let (last_sentence, remedies) = match sick_brokers.iter().copied().find(has_displaced_leaders) {
         Some(id) => (
@@ -410,7 +413,7 @@ fn restart_loop_findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding>
 /// A follower that has often fallen out of an ISR in the last hour.
 struct FlappingFollower {
     id: i32,
-    isr_exits: usize,
+    isr_exit_count: usize,
     since: Since,
 }
 
@@ -426,14 +429,14 @@ fn flapping_findings(subject: &Subject<'_>) -> Vec<Finding> {
         let recent_exits = Vec::from_iter(
             exits.filter(|(time, _)| age_ms(*time, subject.as_of) < FLAPPING_WINDOW_MS),
         );
-        if recent_exits.len() < FLAPPING_EXITS_MIN {
+        if recent_exits.len() < FLAPPING_ISR_EXITS_MIN {
             continue;
         }
 
         let (first_exit, _) = recent_exits[0];
         followers.push(FlappingFollower {
             id: id.0,
-            isr_exits: recent_exits.len(),
+            isr_exit_count: recent_exits.len(),
             since: Since::at_least(*first_exit),
         });
         leaders.extend(recent_exits.iter().filter_map(|(_, (topic, index))| {
@@ -457,10 +460,10 @@ fn flapping_findings(subject: &Subject<'_>) -> Vec<Finding> {
     let findings = followers.into_iter().map(|follower| {
         let FlappingFollower {
             id,
-            isr_exits,
+            isr_exit_count: isr_exits,
             since,
         } = follower;
-        let since_text = Since::clause(Some(since), subject.now);
+        let since_text = Since::to_message_suffix(Some(since), subject.now);
         let text = match common_leader {
             Some(leader) => {
                 format!("The followers of broker {leader} keep falling out of sync{since_text}.")

@@ -11,7 +11,7 @@ use super::elections::{
     LOSS_REPORT_WINDOW_MS, effect_on_applications, recent_elections, with_election_topics,
 };
 use super::table::Check;
-use crate::facts::layout::TRANSACTIONS;
+use crate::facts::layout::TRANSACTIONS_TOPIC;
 use crate::facts::listed::PartitionName;
 use crate::facts::since::Since;
 use crate::facts::subject::Subject;
@@ -86,17 +86,17 @@ fn ended_comparisons_finding(subject: &Subject<'_>, doubt: Option<Doubt>) -> Opt
     let newest_election = elections.first()?;
 
     let affected_partitions = elections.iter().flat_map(|latest| {
-        let times = latest.election.times.iter();
+        let times = latest.election.time_by_partition.iter();
         let times = times.filter(|(_, time)| age_ms(**time, subject.as_of) < LOSS_REPORT_WINDOW_MS);
         times.map(|(index, _)| (latest.topic, PartitionId(*index)))
     });
     let partition_count = affected_partitions.clone().count();
-    let listed_partitions = affected_partitions.take(subject.listed_max());
+    let listed_partitions = affected_partitions.take(subject.list_length_max());
     let partitions =
         Vec::from_iter(listed_partitions.map(|(topic, index)| PartitionName::of(topic, index)));
 
     let topic = newest_election.topic.name();
-    let comparison = &newest_election.election.last;
+    let comparison = &newest_election.election.last_comparison;
     let (check, what_happened) = match doubt {
         Some(_) => (
             Check::PossibleLoss,
@@ -150,7 +150,7 @@ fn ended_comparisons_finding(subject: &Subject<'_>, doubt: Option<Doubt>) -> Opt
 /// partition elects its leader separately, so a topic and its transaction coordinator can then
 /// disagree about a transaction.
 fn transactions_at_risk_finding(subject: &Subject<'_>) -> Option<Finding> {
-    subject.image().topic_by_name(TRANSACTIONS)?;
+    subject.image().topic_by_name(TRANSACTIONS_TOPIC)?;
 
     let timeline = subject.timeline;
     let compared_elections = timeline
@@ -167,7 +167,7 @@ fn transactions_at_risk_finding(subject: &Subject<'_>) -> Option<Finding> {
 
     // Brokers create `__transaction_state` for the first transactional producer, so an election
     // before that creation has affected no transaction.
-    let created_at = timeline.internal_topic_creation(TRANSACTIONS);
+    let created_at = timeline.internal_topic_creation(TRANSACTIONS_TOPIC);
     if created_at.is_some_and(|created_at| time < created_at) {
         return None;
     }

@@ -7,7 +7,7 @@ use kraftd_core::image::{Broker, Endpoint};
 use kraftd_core::types::{Illness, NodeId, SecurityProtocol, quote};
 
 use super::table::Check;
-use crate::facts::settings::{HEARTBEAT, SESSION, replication_listener};
+use crate::facts::settings::{HEARTBEAT_INTERVAL_KEY, SESSION_TIMEOUT_KEY, replication_listener};
 use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::{Finding, Severity};
 use crate::remedies::Action;
@@ -18,7 +18,7 @@ pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let findings = [heartbeat_interval_finding(subject), replication_finding]
         .into_iter()
         .flatten();
-    findings.filter(|finding| subject.concerns(&finding.brokers))
+    findings.filter(|finding| subject.scope_involves_any(&finding.brokers))
 }
 
 /// Creates a finding of severity Degraded about these brokers. Its remedy is to inspect the first
@@ -48,13 +48,14 @@ fn heartbeat_interval_finding(subject: &Subject<'_>) -> Option<Finding> {
         .facts
         .controller_settings
         .get(&subject.quorum().leader?.0)?;
-    let session_ms: usize = leader_configs.get(SESSION)?.parse().ok()?;
-    let too_long_intervals = numeric_config_by_broker(subject, HEARTBEAT)
+    let session_ms: usize = leader_configs.get(SESSION_TIMEOUT_KEY)?.parse().ok()?;
+    let too_long_intervals = numeric_config_by_broker(subject, HEARTBEAT_INTERVAL_KEY)
         .filter(|(_, interval)| *interval >= session_ms);
     let (brokers, intervals): (Vec<_>, Vec<_>) = too_long_intervals.unzip();
 
     let text = format!(
-        "{} {HEARTBEAT}={}, but the controller fences a broker after {SESSION}={session_ms}.",
+        "{} {HEARTBEAT_INTERVAL_KEY}={}, but the controller fences a broker after \
+         {SESSION_TIMEOUT_KEY}={session_ms}.",
         brokers_have(&brokers),
         intervals.first()?
     );

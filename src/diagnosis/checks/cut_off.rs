@@ -9,7 +9,7 @@ use kraftd_core::types::{NodeId, NoteKind};
 use super::table::Check;
 use super::voter_lists::missing_voters;
 use crate::facts::cluster::ClusterFacts;
-use crate::facts::settings::VOTERS;
+use crate::facts::settings::QUORUM_VOTERS_KEY;
 use crate::facts::since::Since;
 use crate::facts::subject::Subject;
 use crate::finding::{Finding, Severity};
@@ -24,17 +24,20 @@ impl ClusterFacts {
         if !is_fenced || self.quorum.has_note(NodeId(id), NoteKind::Sick) {
             return None;
         }
-        self.brokers.get(&id)?.cut_off.as_deref()
+        self.brokers
+            .get(&id)?
+            .controllers_property_if_cut_off
+            .as_deref()
     }
 }
 
 /// Returns the advice for the most likely reason why the broker cannot reach the controller.
 /// `property` is the line of the broker's `server.properties` that lists the controllers, or is
 /// empty.
-fn advice(subject: &Subject<'_>, id: i32, property: &str) -> String {
+fn advice_for_cut_off_broker(subject: &Subject<'_>, id: i32, property: &str) -> String {
     let quorum = subject.quorum();
     let node = NodeId(id);
-    if quorum.refused.contains(&node) {
+    if quorum.refused_nodes.contains(&node) {
         return "The controller has refused this broker's process; another finding says why."
             .to_owned();
     }
@@ -43,10 +46,10 @@ fn advice(subject: &Subject<'_>, id: i32, property: &str) -> String {
     // cannot start again. So the list must be corrected before a restart.
     if let Some(leader) = unlisted_leader(subject, id) {
         return format!(
-            "Its {VOTERS} lacks the active controller, voter {leader}. Copy that config from a \
-             controller's server.properties, and only then restart the broker: with its present \
-             list, it cannot start. Its controlled shutdown waits for that controller, so the stop \
-             may need SIGKILL."
+            "Its {QUORUM_VOTERS_KEY} lacks the active controller, voter {leader}. Copy that config \
+             from a controller's server.properties, and only then restart the broker: with its \
+             present list, it cannot start. Its controlled shutdown waits for that controller, so \
+             the stop may need SIGKILL."
         );
     }
 
@@ -54,7 +57,7 @@ fn advice(subject: &Subject<'_>, id: i32, property: &str) -> String {
     // dynamic quorum, the list is only for bootstrapping, and a recent fetch shows that it works.
     let last_fetch = quorum.last_fetch(node);
     let is_fetching = last_fetch.is_some_and(|(_, age_ms)| age_ms <= STOP_EVIDENCE_MS);
-    let uses_list_for_heartbeats = quorum.is_static() && property.starts_with(VOTERS);
+    let uses_list_for_heartbeats = quorum.is_static() && property.starts_with(QUORUM_VOTERS_KEY);
     if let Some(address) = leader_address(subject)
         && (uses_list_for_heartbeats || !is_fetching)
         && !property.is_empty()
@@ -103,14 +106,14 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32) -> Option<Finding> {
         return None;
     }
 
-    let advice = advice(subject, id, property);
+    let advice = advice_for_cut_off_broker(subject, id, property);
     let since = subject
         .timeline
-        .broker_state(id)
+        .last_state_event(id)
         .map(|(time, _)| Since::exactly(time));
     let text = format!(
         "Broker {id} is running, but cannot reach the active controller, and is fenced{}.",
-        Since::clause(since, subject.now)
+        Since::to_message_suffix(since, subject.now)
     );
     Some(Finding {
         since,

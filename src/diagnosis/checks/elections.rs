@@ -58,7 +58,7 @@ pub(super) fn with_election_topics<T>(
     elections: &[LatestElection<'_, T>],
     finding: Finding,
 ) -> Finding {
-    let topics = elections.iter().take(subject.listed_max());
+    let topics = elections.iter().take(subject.list_length_max());
     Finding {
         since: elections.first().map(|latest| Since::exactly(latest.time)),
         topics: topics.map(|latest| latest.topic.shared_name()).collect(),
@@ -110,7 +110,7 @@ pub(super) fn unclean_elections_finding(subject: &Subject<'_>) -> Option<Finding
 
 /// Returns the strongest evidence that a broker of the partition lost a log directory when the
 /// replica's directory id changed, or `None` if there is no such evidence.
-fn directory_loss(
+fn directory_loss_evidence(
     subject: &Subject<'_>,
     latest: &LatestElection<'_, DirectoryChange>,
 ) -> Option<DirectoryLoss> {
@@ -126,11 +126,11 @@ fn directory_loss(
 /// hours.
 pub(super) fn emptied_partitions_finding(subject: &Subject<'_>) -> Option<Finding> {
     let mut elections = recent_elections(subject, &subject.timeline.directory_changes);
-    elections.retain(|latest| directory_loss(subject, latest).is_some());
+    elections.retain(|latest| directory_loss_evidence(subject, latest).is_some());
 
     let latest = elections.first()?;
     let topic = latest.topic.name();
-    let started_verb = match directory_loss(subject, latest)? {
+    let started_verb = match directory_loss_evidence(subject, latest)? {
         DirectoryLoss::Observed => "started",
         DirectoryLoss::Possible => "may have started",
     };

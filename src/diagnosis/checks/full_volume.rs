@@ -15,13 +15,13 @@ use crate::finding::{Finding, Severity};
 /// value is the default size of a log segment.
 const FREE_BYTES_MIN: i64 = 1 << 30;
 
-const ADVICE: &str = "A controller stops if it cannot write, and a broker takes the directory \
-    offline or stops. Enlarge the volume, or move other files away, and then restart the node. Do \
-    not delete segments or snapshots. See docs/guide/emergencies.md#full-disk.";
+const FULL_VOLUME_ADVICE: &str = "A controller stops if it cannot write, and a broker takes the \
+    directory offline or stops. Enlarge the volume, or move other files away, and then restart the \
+    node. Do not delete segments or snapshots. See docs/guide/emergencies.md#full-disk.";
 
 /// Reports a full volume under the log directory from which the metadata was read. Returns `None`
 /// if the metadata has another source.
-pub(super) fn finding_for_source(subject: &Subject<'_>) -> Option<Finding> {
+pub(super) fn source_directory_finding(subject: &Subject<'_>) -> Option<Finding> {
     let SourceKind::Files { volume, .. } = subject.facts.source.kind else {
         return None;
     };
@@ -45,6 +45,11 @@ pub fn finding(Volume { total, free }: Volume) -> Option<Finding> {
         bytes(free),
         bytes(total)
     );
-    let finding = Finding::new(Check::DiskFilling, Severity::Degraded, text, ADVICE);
+    let finding = Finding::new(
+        Check::DiskFilling,
+        Severity::Degraded,
+        text,
+        FULL_VOLUME_ADVICE,
+    );
     Some(finding)
 }

@@ -13,7 +13,7 @@ use crate::remedies::Action;
 pub struct ConflictSide {
     pub log_end: Offset,
     /// The number of topics in that log, if the voter reports it.
-    pub topics: Option<usize>,
+    pub topic_count: Option<usize>,
 }
 
 /// Reports voter `id`, which has halted because of conflicting metadata logs while the other voters
@@ -75,7 +75,10 @@ pub fn halted_quorum_finding(
     side_of: impl Fn(NodeId) -> Option<ConflictSide>,
 ) -> Finding {
     let [first_side_text, second_side_text] = conflict.sides.map(|id| match side_of(id) {
-        Some(ConflictSide { log_end, topics }) => {
+        Some(ConflictSide {
+            log_end,
+            topic_count: topics,
+        }) => {
             let topics = topics.map(|topics| format!("{} and ", count(topics, "topic")));
             let topics = topics.unwrap_or_default();
             let end = number(log_end);

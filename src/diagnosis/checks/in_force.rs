@@ -55,7 +55,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         let (broker_differences, topic_differences): (Vec<_>, Vec<_>) =
             current_differences.partition(|difference| difference.topic.is_empty());
 
-        if !broker_differences.is_empty() && subject.concerns(&[id]) {
+        if !broker_differences.is_empty() && subject.scope_involves_any(&[id]) {
             findings.push(broker_finding(subject, id, broker_differences));
         }
         for difference in topic_differences {
@@ -80,17 +80,17 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
 impl ConfigDifference {
     /// Returns the value that the broker applies now, and the value that it will apply once it
     /// agrees with the metadata. An unset value is replaced by the default, if that is known.
-    fn before_and_after(&self) -> [Option<&str>; 2] {
+    fn values_before_and_after_fix(&self) -> [Option<&str>; 2] {
         [&self.effective_value, &self.metadata_value].map(|value| match value.as_str() {
-            "" => self.default.as_deref(),
+            "" => self.fallback_value.as_deref(),
             value => Some(value),
         })
     }
 
     /// Whether applying the value in the metadata could delete messages, so that only the operator
     /// can decide on it.
-    fn needs_decision(&self) -> bool {
-        let [value_before, value_after] = self.before_and_after();
+    fn fix_may_delete_messages(&self) -> bool {
+        let [value_before, value_after] = self.values_before_and_after_fix();
         retention::is_cleanup_policy(&self.key)
             || retention::may_erase(&self.key, value_before, value_after)
     }
@@ -108,7 +108,7 @@ fn deletion_warning(risky_differences: &[&ConfigDifference]) -> String {
         .take(EXAMPLES_MAX)
         .map(|difference| {
             let key = quote(&difference.key);
-            match difference.before_and_after() {
+            match difference.values_before_and_after_fix() {
                 [_, Some(after)] => format!("{key} would become {}", quote(after)),
                 [_, None] => format!("the default of {key} is unknown"),
             }
@@ -177,8 +177,9 @@ fn topic_finding(image: &Image, topic: &str, differences: &[(i32, &ConfigDiffere
     let mut risky_differences = Vec::new();
     for (key, difference_by_broker) in &inherited_by_key {
         let mut broker_differences = difference_by_broker.values().copied();
-        let risky_difference = broker_differences
-            .find(|difference| difference.default.is_none() || difference.needs_decision());
+        let risky_difference = broker_differences.find(|difference| {
+            difference.fallback_value.is_none() || difference.fix_may_delete_messages()
+        });
         if let Some(difference) = risky_difference {
             risky_differences.push(difference);
         } else if let Some(value) = interim_value(key, difference_by_broker, &replica_brokers) {
@@ -242,7 +243,7 @@ fn interim_value(
 
     let mut defaults = inherited
         .values()
-        .filter_map(|difference| difference.default.clone());
+        .filter_map(|difference| difference.fallback_value.clone());
     let has_all_defaults = replicas.iter().all(|id| inherited.contains_key(id));
     match retention::unlimited_value(key) {
         None => defaults.next(),
@@ -265,7 +266,11 @@ fn next_thread_count(difference: &ConfigDifference) -> Option<u32> {
 
 /// If the broker still applies a dynamic config that the metadata has removed, returns the resource
 /// from which it was removed.
-fn removed_from(image: &Image, id: i32, difference: &ConfigDifference) -> Option<ConfigResource> {
+fn resource_of_missed_deletion(
+    image: &Image,
+    id: i32,
+    difference: &ConfigDifference,
+) -> Option<ConfigResource> {
     let resource = match difference.source? {
         Place::Broker => ConfigResource::broker(NodeId(id)),
         Place::Cluster => ConfigResource::all_brokers(),
@@ -295,7 +300,7 @@ fn broker_finding(
     // difference is not a missed deletion, give the advice for rejected configs.
     let has_rejected_configs = differences
         .iter()
-        .any(|difference| removed_from(image, id, difference).is_none());
+        .any(|difference| resource_of_missed_deletion(image, id, difference).is_none());
     let (advice, remedies) = if has_rejected_configs {
         advice_for_rejected_configs(id, &differences)
     } else {
@@ -322,7 +327,7 @@ fn advice_for_rejected_configs(
         differences
             .iter()
             .copied()
-            .filter(|difference| difference.needs_decision()),
+            .filter(|difference| difference.fix_may_delete_messages()),
     );
     advice += &deletion_warning(&risky_differences);
 
@@ -371,7 +376,7 @@ fn advice_for_removed_configs(
     let image = subject.image();
     let (risky_differences, harmless_differences): (Vec<_>, Vec<_>) = differences
         .iter()
-        .partition(|difference| difference.needs_decision());
+        .partition(|difference| difference.fix_may_delete_messages());
     let mut advice = "When a broker restarts, it can reload a deleted dynamic config from its \
                       metadata snapshot. Delete the configs named above again with \
                       kafka-configs.sh --delete-config."
@@ -380,7 +385,7 @@ fn advice_for_removed_configs(
 
     let mut keys_by_resource = BTreeMap::<ConfigResource, Vec<String>>::new();
     for difference in harmless_differences {
-        if let Some(resource) = removed_from(image, id, difference) {
+        if let Some(resource) = resource_of_missed_deletion(image, id, difference) {
             keys_by_resource
                 .entry(resource)
                 .or_default()
@@ -393,10 +398,10 @@ fn advice_for_removed_configs(
     // removal could delete messages.
     for (&broker, facts) in &subject.facts.brokers {
         let differences = facts.config_differences.value().into_iter().flatten();
-        for difference in differences
-            .filter(|difference| difference.topic.is_empty() && difference.needs_decision())
-        {
-            if let Some(resource) = removed_from(image, broker, difference) {
+        for difference in differences.filter(|difference| {
+            difference.topic.is_empty() && difference.fix_may_delete_messages()
+        }) {
+            if let Some(resource) = resource_of_missed_deletion(image, broker, difference) {
                 keys_by_resource.remove(&resource);
             }
         }

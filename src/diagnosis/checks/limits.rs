@@ -10,40 +10,47 @@ use kraftd_core::types::quote;
 
 use super::conflicts::numeric_config_by_broker;
 use super::table::Check;
-use crate::facts::layout::{TRANSACTIONS, is_refused, is_too_small};
+use crate::facts::layout::{TRANSACTIONS_TOPIC, is_obsolete_config_value, is_too_small};
 use crate::facts::meter::OFFSETS_TOPIC;
 use crate::facts::settings::{
-    OFFSETS_REPLICAS, SHARES_REPLICAS, SIZE_LIMITS, TRANSACTIONS_REPLICAS,
+    BROKER_SIZE_LIMIT_KEYS, OFFSETS_REPLICATION_FACTOR_KEY, SHARE_STATE_REPLICATION_FACTOR_KEY,
+    TRANSACTIONS_REPLICATION_FACTOR_KEY,
 };
 use crate::facts::subject::{Subject, brokers_have};
 use crate::facts::survey::Scope;
 use crate::finding::{Finding, Severity};
-use crate::remedies::{Action, FEWER_REPLICAS_COST};
+use crate::remedies::{Action, FEWER_REPLICAS_WARNING};
 
-const SHARES_TOPIC: &str = "__share_group_state";
+const SHARE_GROUP_STATE_TOPIC: &str = "__share_group_state";
 const SHARE_VERSION: &str = "share.version";
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    let consumer_group_finding = impossible_topic_finding(
+    let consumer_group_finding = uncreatable_topic_finding(
         subject,
         Check::GroupsImpossible,
         "consumer group",
         OFFSETS_TOPIC,
-        OFFSETS_REPLICAS,
+        OFFSETS_REPLICATION_FACTOR_KEY,
     );
 
     // Nearly every cluster has consumer groups, but many have no transactions or share groups. So
     // the findings for those two internal topics are only advice.
     let check = Check::InternalTopicImpossible;
-    let transaction_finding = impossible_topic_finding(
+    let transaction_finding = uncreatable_topic_finding(
         subject,
         check,
         "transaction",
-        TRANSACTIONS,
-        TRANSACTIONS_REPLICAS,
+        TRANSACTIONS_TOPIC,
+        TRANSACTIONS_REPLICATION_FACTOR_KEY,
     );
     let share_group_finding = if subject.image().features().level(SHARE_VERSION) > 0 {
-        impossible_topic_finding(subject, check, "share group", SHARES_TOPIC, SHARES_REPLICAS)
+        uncreatable_topic_finding(
+            subject,
+            check,
+            "share group",
+            SHARE_GROUP_STATE_TOPIC,
+            SHARE_STATE_REPLICATION_FACTOR_KEY,
+        )
     } else {
         None
     };
@@ -62,7 +69,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
 /// Reports an internal `topic` that the brokers cannot create, because its replication factor in
 /// the config `key` exceeds the number of brokers. Brokers create it for the first client that
 /// needs it.
-fn impossible_topic_finding(
+fn uncreatable_topic_finding(
     subject: &Subject<'_>,
     check: Check,
     feature: &str,
@@ -85,7 +92,7 @@ fn impossible_topic_finding(
     );
     let advice = format!(
         "The brokers cannot create {topic}. Add brokers, or lower that replication factor in \
-         server.properties and restart the brokers. {FEWER_REPLICAS_COST} The topic keeps its \
+         server.properties and restart the brokers. {FEWER_REPLICAS_WARNING} The topic keeps its \
          replication factor when you add brokers later."
     );
 
@@ -97,24 +104,24 @@ fn impossible_topic_finding(
 /// A broker config with a harmful value, from `server.properties` or from the metadata.
 struct HarmfulConfig {
     /// Who has the config, as the start of a sentence, such as `Broker 1 has`.
-    owner: String,
+    text_start: String,
     key: String,
     value: String,
     /// The brokers that have the config. Empty for a cluster-wide default.
     brokers: Vec<i32>,
     /// The resource of a dynamic config. `None` for a static one.
-    stored_at: Option<ConfigResource>,
+    dynamic_resource: Option<ConfigResource>,
 }
 
 /// Finds the first broker config for which `is_wrong` holds, searching dynamic configs before
 /// static ones. Returns `None` if that config belongs to brokers that the user did not ask about.
-fn first_wrong_config(
+fn first_harmful_config(
     subject: &Subject<'_>,
     is_wrong: fn(&str, &str) -> bool,
 ) -> Option<HarmfulConfig> {
     let config = first_dynamic_config(subject.image(), is_wrong)
         .or_else(|| first_static_config(subject, is_wrong))?;
-    let is_in_scope = config.brokers.is_empty() || subject.concerns(&config.brokers);
+    let is_in_scope = config.brokers.is_empty() || subject.scope_involves_any(&config.brokers);
     is_in_scope.then_some(config)
 }
 
@@ -138,11 +145,11 @@ fn first_dynamic_config(image: &Image, is_wrong: fn(&str, &str) -> bool) -> Opti
             brokers_have(&brokers)
         };
         Some(HarmfulConfig {
-            owner,
+            text_start: owner,
             key: key.to_owned(),
             value: quote(value),
             brokers,
-            stored_at: Some(ConfigResource {
+            dynamic_resource: Some(ConfigResource {
                 kind: BROKER,
                 name: name.to_owned(),
             }),
@@ -170,25 +177,28 @@ fn first_static_config(
     let ((key, value), ids) = brokers_by_property.pop_first()?;
     let brokers = Vec::from_iter(ids);
     Some(HarmfulConfig {
-        owner: brokers_have(&brokers),
+        text_start: brokers_have(&brokers),
         key: key.clone(),
         value: quote(value),
         brokers,
-        stored_at: None,
+        dynamic_resource: None,
     })
 }
 
 /// Reports a limit on the size of messages or segments that rejects almost every write.
 fn size_limit_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let config = first_wrong_config(subject, |key, value| {
-        SIZE_LIMITS.contains(&key) && is_too_small(value)
+    let config = first_harmful_config(subject, |key, value| {
+        BROKER_SIZE_LIMIT_KEYS.contains(&key) && is_too_small(value)
     })?;
 
     let HarmfulConfig {
-        owner, key, value, ..
+        text_start: owner,
+        key,
+        value,
+        ..
     } = &config;
     let text = format!("{owner} {key}={value}, which rejects almost every write.");
-    let fix = match config.stored_at {
+    let fix = match config.dynamic_resource {
         Some(_) => "Set a larger value, or remove this one:",
         None => "Correct server.properties, and restart the broker.",
     };
@@ -198,7 +208,7 @@ fn size_limit_finding(subject: &Subject<'_>) -> Option<Finding> {
     );
 
     let removal = config
-        .stored_at
+        .dynamic_resource
         .map(|resource| Action::DeleteConfigs(resource, vec![config.key]));
     Some(Finding {
         brokers: config.brokers,
@@ -209,13 +219,18 @@ fn size_limit_finding(subject: &Subject<'_>) -> Option<Finding> {
 
 /// Reports a segment size that Kafka 3.9 accepts, but Kafka 4.4 refuses.
 fn refused_segment_size_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let config = first_wrong_config(subject, |key, value| is_refused(BROKER, key, value))?;
+    let config = first_harmful_config(subject, |key, value| {
+        is_obsolete_config_value(BROKER, key, value)
+    })?;
 
     let HarmfulConfig {
-        owner, key, value, ..
+        text_start: owner,
+        key,
+        value,
+        ..
     } = &config;
     let text = format!("{owner} {key}={value}, which Kafka 4.4 refuses.");
-    let advice = match config.stored_at {
+    let advice = match config.dynamic_resource {
         Some(_) => "An upgraded broker ignores the value. Set at least 1048576 before the upgrade.",
         None => "An upgraded broker does not start. Set at least 1048576 in server.properties.",
     };

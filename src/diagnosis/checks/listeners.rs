@@ -59,7 +59,7 @@ pub(crate) fn add_findings(
 
     for (step, failures) in failures_by_step {
         let finding = unreachable_finding(subject, step, failures, reaches_any_broker);
-        if subject.concerns(&finding.brokers) {
+        if subject.scope_involves_any(&finding.brokers) {
             findings.push(finding);
         }
     }
@@ -79,7 +79,7 @@ fn unreachable_finding(
             .counts
             .brokers
             .get(id)
-            .is_some_and(|load| load.leaders > 0)
+            .is_some_and(|load| load.leader_count > 0)
     };
     let is_address_failure = matches!(
         step,
@@ -91,9 +91,9 @@ fn unreachable_finding(
     let (severity, advice) = if is_address_failure && !reaches_any_broker {
         (Severity::Unknown, TUNNEL_ADVICE)
     } else if brokers.iter().any(leads_partitions) {
-        (Severity::Critical, advice_for_step(step))
+        (Severity::Critical, advice_for_failed_step(step))
     } else {
-        (Severity::Degraded, advice_for_step(step))
+        (Severity::Degraded, advice_for_failed_step(step))
     };
 
     let text = describe_failure(&brokers, reasons[0]);
@@ -132,7 +132,7 @@ fn describe_failure(brokers: &[i32], reason: &Reason) -> String {
     }
 }
 
-const fn advice_for_step(step: Option<CallStep>) -> &'static str {
+const fn advice_for_failed_step(step: Option<CallStep>) -> &'static str {
     match step {
         None => "Give all brokers the same names in listeners and advertised.listeners.",
         Some(CallStep::Name) => {

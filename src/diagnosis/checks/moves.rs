@@ -10,7 +10,7 @@ use kraftd_core::types::format::{EXAMPLES_MAX, count, form, number};
 
 use super::table::Check;
 use crate::facts::condition::Condition;
-use crate::facts::layout::{THROTTLE_RATES, THROTTLED_REPLICAS_KEYS};
+use crate::facts::layout::{THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
 use crate::facts::listed::PartitionList;
 use crate::facts::progress;
 use crate::facts::since::Since;
@@ -21,12 +21,13 @@ use crate::remedies::Action;
 use crate::remedies::explain::earliest_onset;
 
 /// The configs that throttle the replication between brokers: the leader's and the follower's rate.
-pub(super) const INTER_BROKER_RATES: [&str; 2] = [THROTTLE_RATES[0], THROTTLE_RATES[1]];
+pub(super) const INTER_BROKER_THROTTLE_KEYS: [&str; 2] =
+    [THROTTLE_RATE_KEYS[0], THROTTLE_RATE_KEYS[1]];
 
 /// Reports stuck and running reassignments, and throttles that no reassignment needs.
 pub(crate) fn findings(subject: &Subject<'_>, survey: &PartitionSurvey) -> Vec<Finding> {
-    let reassigning_partitions = &survey.affected[Condition::Reassigning as usize];
-    let running_finding = if reassigning_partitions.count > survey.stuck.count {
+    let reassigning_partitions = &survey.partitions_by_condition[Condition::Reassigning as usize];
+    let running_finding = if reassigning_partitions.count > survey.stuck_reassignments.count {
         running_reassignments_finding(subject, reassigning_partitions)
     } else {
         None
@@ -36,13 +37,13 @@ pub(crate) fn findings(subject: &Subject<'_>, survey: &PartitionSurvey) -> Vec<F
     // could fill its target disk at once.
     let is_moving_between_disks = subject.facts.disks().any(|disk| !disk.copies.is_empty());
     let removable_rates = if is_moving_between_disks {
-        &INTER_BROKER_RATES[..]
+        &INTER_BROKER_THROTTLE_KEYS[..]
     } else {
-        &THROTTLE_RATES
+        &THROTTLE_RATE_KEYS
     };
 
     let findings = [
-        stuck_reassignments_finding(subject, &survey.stuck),
+        stuck_reassignments_finding(subject, &survey.stuck_reassignments),
         running_finding,
         leftover_throttle_finding(subject, removable_rates),
     ];
@@ -67,7 +68,7 @@ fn reassignment_finding(
         "{} {} being reassigned{}{detail}: {}.",
         count(partition_list.count, "partition"),
         form(partition_list.count, "is", "are"),
-        Since::clause(since, subject.now),
+        Since::to_message_suffix(since, subject.now),
         partition_list.examples()
     );
 
@@ -134,8 +135,8 @@ fn lowest_throttle(subject: &Subject<'_>, reassigning: &PartitionList) -> Option
         .image()
         .configs_of(configs::BROKER)
         .filter(|(name, _)| is_applicable_resource(name));
-    let rates =
-        broker_configs.flat_map(|(_, config)| INTER_BROKER_RATES.map(|key| config.get(key)));
+    let rates = broker_configs
+        .flat_map(|(_, config)| INTER_BROKER_THROTTLE_KEYS.map(|key| config.get(key)));
     rates
         .filter_map(|rate| rate?.trim().parse::<u64>().ok())
         .min()
@@ -225,7 +226,7 @@ pub(super) fn leftover_throttle_finding(
     subject: &Subject<'_>,
     rate_keys: &[&str],
 ) -> Option<Finding> {
-    if subject.counts.partitions_in(Condition::Reassigning) > 0 {
+    if subject.counts.partition_count_in(Condition::Reassigning) > 0 {
         return None;
     }
 
@@ -246,7 +247,9 @@ pub(super) fn leftover_throttle_finding(
 
         let id = name.parse::<i32>().ok();
         brokers.extend(id);
-        has_disk_rate |= keys.iter().any(|key| !INTER_BROKER_RATES.contains(key));
+        has_disk_rate |= keys
+            .iter()
+            .any(|key| !INTER_BROKER_THROTTLE_KEYS.contains(key));
         has_cluster_default |= id.is_none();
 
         // kafka-configs.sh would wait for a broker that is not running.

@@ -15,7 +15,7 @@ use crate::finding::{Finding, Severity};
 use crate::health::{self, LastApplied};
 
 /// Summarizes what is online, such as `2 of 3 brokers, 30 partitions online`.
-pub fn describe_online(image: &Image) -> String {
+pub fn describe_online_counts(image: &Image) -> String {
     let unfenced_count = image
         .brokers()
         .values()
@@ -36,11 +36,11 @@ pub fn describe_online(image: &Image) -> String {
 
 /// Returns the first line of a node's status. It names the leader and the online brokers and
 /// partitions, or says since when the node has had no leader.
-pub fn overview(status: &Status, image: &Image, now: Timestamp) -> String {
-    if status.source.is_some() {
+pub fn status_headline(status: &Status, image: &Image, now: Timestamp) -> String {
+    if status.followed_files.is_some() {
         return format!(
             "{}. A log directory does not show whether the voters are running.",
-            describe_online(image)
+            describe_online_counts(image)
         );
     }
     let Some(leader) = status.leader else {
@@ -60,8 +60,8 @@ pub fn overview(status: &Status, image: &Image, now: Timestamp) -> String {
         time: status.leader_since,
         is_exact: status.last_election.is_some() || leader == status.node_id,
     };
-    let since = Since::clause(Some(since), now);
-    let online_text = describe_online(image);
+    let since = Since::to_message_suffix(Some(since), now);
+    let online_text = describe_online_counts(image);
     format!("Controller {leader} leads{since}. {voters_text}, {online_text}.")
 }
 
@@ -86,7 +86,7 @@ pub fn findings(node: &LocalNode, now: Timestamp) -> Vec<Finding> {
     let mut findings = if node.status.conflict.is_some() {
         Vec::new()
     } else {
-        metadata_view_findings(&node.status, node.applied, now)
+        local_metadata_findings(&node.status, node.last_applied, now)
     };
 
     findings.extend(certificate_findings(
@@ -124,7 +124,7 @@ pub fn findings_to_report(
     applied: LastApplied,
     now: Timestamp,
 ) -> Vec<OwnFinding> {
-    let mut findings = metadata_view_findings(status, applied, now);
+    let mut findings = local_metadata_findings(status, applied, now);
 
     // Keep these findings only on the leader: a command can assess the followers from outside. A
     // newly elected leader is briefly not ready, so report `NotReady` only once this node is the
@@ -188,7 +188,7 @@ pub fn finding_from_note(note: &BrokerNote) -> Option<Finding> {
 
 /// Reports that this node's copy of the metadata is stale or incomplete, that commits have stalled,
 /// or that committed metadata was lost.
-fn metadata_view_findings(status: &Status, applied: LastApplied, now: Timestamp) -> Vec<Finding> {
+fn local_metadata_findings(status: &Status, applied: LastApplied, now: Timestamp) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut add_finding = |check, severity, text: String, advice: &str| {
         findings.push(Finding::new(check, severity, text, advice));
@@ -196,7 +196,7 @@ fn metadata_view_findings(status: &Status, applied: LastApplied, now: Timestamp)
 
     // At most one of these branches explains why the metadata is not current. If `source` is set,
     // this process only reads the log directory of another node.
-    if status.source.is_some() {
+    if status.followed_files.is_some() {
         let advice = "The node that writes this log directory may be down or disconnected, or the \
                       quorum has no leader: `kraftd quorum` tells which.";
         if let Some(text) = health::why_not_ready(status, applied, now) {
@@ -250,13 +250,13 @@ fn metadata_view_findings(status: &Status, applied: LastApplied, now: Timestamp)
         );
     }
 
-    if let Some(incomplete) = &status.incomplete
+    if let Some(incomplete) = &status.skipped_records
         && status.lacks_content()
     {
         let text = format!(
             "This view is incomplete from offset {}, {} skipped: {}.",
             number(incomplete.first_offset),
-            count(incomplete.skipped, "record"),
+            count(incomplete.skipped_count, "record"),
             list(&incomplete.reasons)
         );
         let advice = "Upgrade kraftd to a release that knows these records.";

@@ -82,7 +82,7 @@ fn finding(
         list(controllers)
     );
     let client = describe_client(&refusal.attempt);
-    let (noun, advice) = noun_and_advice(&refusal.attempt);
+    let (noun, advice) = attempt_noun_and_advice(&refusal.attempt);
     let reason = reason.trim_end_matches('.');
 
     // Only a node that keeps trying to join the cluster is a problem. All else is advice.
@@ -141,7 +141,7 @@ fn is_authenticated(attempt: &Attempt) -> bool {
 
 /// Returns the noun for what the controller has refused, and the advice. The advice contains no
 /// text that the client has sent.
-fn noun_and_advice(attempt: &Attempt) -> (&'static str, &'static str) {
+fn attempt_noun_and_advice(attempt: &Attempt) -> (&'static str, &'static str) {
     match attempt.stage {
         Stage::Connection => (
             "connection",

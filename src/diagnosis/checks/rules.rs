@@ -31,7 +31,7 @@ impl<'a> Subject<'a> {
 
     /// The rules by which the active controller elects partition leaders.
     pub(crate) fn election_rules(&self) -> ElectionRules<'a> {
-        self.quorum().rules(self.image())
+        self.quorum().election_rules(self.image())
     }
 
     /// Returns the dynamic value of a safeguard config, or else the active controller's static
@@ -49,7 +49,7 @@ impl<'a> Subject<'a> {
         kind: NoteKind,
     ) -> impl Iterator<Item = &'a BrokerNote> + Clone + use<'a> {
         self.quorum()
-            .notes
+            .broker_notes
             .iter()
             .filter(move |note| note.kind() == kind)
     }
@@ -216,7 +216,7 @@ fn demoted_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
     let loads = brokers
         .iter()
         .filter_map(|id| subject.counts.brokers.get(id));
-    let text = match loads.map(|load| load.leaders).sum::<usize>() {
+    let text = match loads.map(|load| load.leader_count).sum::<usize>() {
         0 => format!("{text_start} been demoted."),
         remaining_leaders => format!(
             "{text_start} been demoted, but {} of the partition leaders are still there.",
@@ -244,7 +244,7 @@ fn unused_patterns_finding(subject: &Subject<'_>) -> Option<Finding> {
     let configured_patterns = subject.safeguard_config(PROTECTED_TOPICS)?;
     let patterns = subject
         .counts
-        .matches
+        .topic_pattern_cache
         .unmatched_patterns(subject.image(), configured_patterns);
 
     let quoted_patterns = Vec::from_iter(patterns.iter().map(|pattern| quote(pattern)));
@@ -284,7 +284,7 @@ fn partition_limit_finding(subject: &Subject<'_>) -> Option<Finding> {
 /// Reports the broker with the most replicas if it is near the per-broker partition limit.
 fn replica_limit_finding(subject: &Subject<'_>) -> Option<Finding> {
     let loads = subject.counts.brokers.iter();
-    let (count, id) = loads.map(|(id, load)| (load.replicas(), *id)).max()?;
+    let (count, id) = loads.map(|(id, load)| (load.replica_count(), *id)).max()?;
 
     let finding = near_limit_finding(
         subject,

@@ -71,7 +71,7 @@ rules! {
     Listeners ByRule |input, out| {
         super::listeners::add_findings(input.subject, input.acceptance, out);
     };
-    Causes ByRule |input, out| super::causes::connect_findings(input.subject, out);
+    Causes ByRule |input, out| super::causes::link_causes_to_problems(input.subject, out);
     SecondProcess ByRule |input, out| super::second_process::add_findings(input.subject, out);
 }
 

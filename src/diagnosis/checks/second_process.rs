@@ -67,7 +67,7 @@ pub(crate) fn add_findings(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
             .filter(|broker_finding| broker_finding.brokers.contains(&id))
         {
             new_finding.severity = new_finding.severity.min(broker_finding.severity);
-            if broker_finding.check.has(CheckTrait::Restarts) {
+            if broker_finding.check.has_trait(CheckTrait::Restarts) {
                 broker_finding.remedies.clear();
                 broker_finding.advice =
                     format!("First stop the second process with node.id {id}, then check again.");

@@ -15,7 +15,7 @@ use super::table::Check;
 use crate::facts::condition::Condition;
 use crate::facts::needs::Need;
 use crate::facts::settings::{
-    CONTROLLER_CONFIGS, ControllerSettings, DEFAULT_REPLICAS, NEW_TOPIC_CONFIGS,
+    CONTROLLER_CONFIGS, ControllerSettings, DEFAULT_REPLICATION_FACTOR_KEY, NEW_TOPIC_CONFIGS,
 };
 use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::Finding;
@@ -57,7 +57,7 @@ impl Property {
     }
 
     /// Formats the property as `key=value` for the text of a finding.
-    fn quoted(&self) -> String {
+    fn to_quoted_text(&self) -> String {
         format!("{}={}", quote(&self.key), quote(&self.value))
     }
 }
@@ -67,8 +67,8 @@ impl Property {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Override {
     source: OverrideSource,
-    written: Property,
-    effective: Property,
+    static_property: Property,
+    effective_property: Property,
 }
 
 /// The origin of the value that overrides a broker's static config.
@@ -91,11 +91,11 @@ fn overrides(settings: &Settings, active_controller: Option<&ControllerSettings>
         } else {
             OverrideSource::Broker
         },
-        written: Property {
+        static_property: Property {
             key: config.key,
             value: config.value,
         },
-        effective: Property {
+        effective_property: Property {
             key: config.winning_key,
             value: config.winning_value,
         },
@@ -112,11 +112,11 @@ fn overrides(settings: &Settings, active_controller: Option<&ControllerSettings>
             .unwrap_or_default();
         Some(Override {
             source: OverrideSource::Controller,
-            written: Property {
+            static_property: Property {
                 key: config.key.clone(),
                 value: config.value.clone(),
             },
-            effective: Property {
+            effective_property: Property {
                 key: config.key.clone(),
                 value: controller_value,
             },
@@ -136,8 +136,8 @@ fn overridden_config_findings(subject: &Subject<'_>) -> Vec<Finding> {
     let mut brokers_by_override = BTreeMap::<_, BTreeSet<i32>>::new();
     for (id, settings) in facts.broker_settings(subject.image()) {
         for config_override in overrides(settings, active_controller) {
-            if config_override.written.normalized_value()
-                != config_override.effective.normalized_value()
+            if config_override.static_property.normalized_value()
+                != config_override.effective_property.normalized_value()
             {
                 brokers_by_override
                     .entry(config_override)
@@ -152,7 +152,7 @@ fn overridden_config_findings(subject: &Subject<'_>) -> Vec<Finding> {
     let all_in_sync = !subject.lacks(Need::Log)
         && Condition::ALL
             .into_iter()
-            .all(|condition| subject.counts.partitions_in(condition) == 0);
+            .all(|condition| subject.counts.partition_count_in(condition) == 0);
 
     brokers_by_override
         .into_iter()
@@ -168,15 +168,15 @@ fn override_finding(config_override: &Override, brokers: Vec<i32>, all_in_sync: 
         OverrideSource::Cluster => (Check::SettingOverridden, "a cluster-wide dynamic default"),
         OverrideSource::Controller => (Check::SettingMisplaced, "the active controller's value"),
     };
-    let effective_text = if config_override.effective.value.is_empty() {
+    let effective_text = if config_override.effective_property.value.is_empty() {
         "none".to_owned()
     } else {
-        config_override.effective.quoted()
+        config_override.effective_property.to_quoted_text()
     };
     let text = format!(
         "{} {} in server.properties, but {source} overrides it: {effective_text}.",
         brokers_have(&brokers),
-        config_override.written.quoted()
+        config_override.static_property.to_quoted_text()
     );
 
     let (advice, action) = advice_for_override(config_override, all_in_sync);
@@ -188,7 +188,7 @@ fn override_finding(config_override: &Override, brokers: Vec<i32>, all_in_sync: 
 }
 
 /// Whether this broker config decides which messages are deleted.
-fn decides_deletion(key: &str) -> bool {
+fn affects_message_deletion(key: &str) -> bool {
     let key_fragments = ["retention", "cleanup.policy", "compaction.lag"];
     key_fragments.iter().any(|fragment| key.contains(fragment))
 }
@@ -200,9 +200,9 @@ fn advice_for_override(
     config_override: &Override,
     all_in_sync: bool,
 ) -> (&'static str, Option<Action>) {
-    let Property { key, value } = &config_override.written;
+    let Property { key, value } = &config_override.static_property;
     let is_written_value_lower =
-        value.parse::<u32>().ok() < config_override.effective.value.parse().ok();
+        value.parse::<u32>().ok() < config_override.effective_property.value.parse().ok();
 
     let advice = match config_override.source {
         _ if key == MIN_ISR && is_written_value_lower => {
@@ -224,7 +224,7 @@ fn advice_for_override(
             "If server.properties is right, change the dynamic default with kafka-configs.sh, but \
              only while the replicas of all topics are in sync."
         }
-        OverrideSource::Broker | OverrideSource::Cluster if decides_deletion(key) => {
+        OverrideSource::Broker | OverrideSource::Cluster if affects_message_deletion(key) => {
             "Correct server.properties. If you remove the dynamic config instead, brokers can \
              delete messages that they now retain."
         }
@@ -242,7 +242,9 @@ fn advice_for_override(
             "Correct server.properties or, if it is right, remove the dynamic config with \
              kafka-configs.sh --delete-config."
         }
-        OverrideSource::Controller if key == DEFAULT_REPLICAS && is_written_value_lower => {
+        OverrideSource::Controller
+            if key == DEFAULT_REPLICATION_FACTOR_KEY && is_written_value_lower =>
+        {
             "A broker uses this config only for topics that it creates automatically. Raise it in \
              the brokers' server.properties: with fewer replicas, fewer broker failures take a \
              partition offline or lose its messages."
@@ -339,7 +341,8 @@ fn read_only_config_finding(image: &Image) -> Option<Finding> {
 /// changing other defaults.
 fn configs_tool_blocked_finding(image: &Image) -> Option<Finding> {
     let defaults = image.config(&ConfigResource::all_brokers())?.iter();
-    let hidden_configs = Vec::from_iter(defaults.filter(|(key, _)| key.starts_with(own::PREFIX)));
+    let hidden_configs =
+        Vec::from_iter(defaults.filter(|(key, _)| key.starts_with(own::KRAFTD_CONFIG_PREFIX)));
     if hidden_configs.is_empty() || !has_kafka_3(image) {
         return None;
     }
@@ -437,8 +440,8 @@ mod tests {
             });
             let overridden = Override {
                 source,
-                written,
-                effective,
+                static_property: written,
+                effective_property: effective,
             };
             let (advice, action) = advice_for_override(&overridden, true);
             assert!(advice.contains(part), "{advice}");

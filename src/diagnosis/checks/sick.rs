@@ -28,7 +28,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         .values()
         .map(|diagnosis| diagnosis_finding(subject, diagnosis));
 
-    let listed_sick_ids = subject.quorum().listed_as_sick(subject.image());
+    let listed_sick_ids = subject.quorum().brokers_listed_as_sick(subject.image());
     let probation_findings = listed_sick_ids
         .filter(|id| !diagnoses.contains_key(id))
         .map(|id| probation_finding(subject, id));
@@ -56,12 +56,12 @@ fn undiagnosed_stall_finding(
 ) -> Option<Finding> {
     let ended_sampling = subject
         .facts
-        .sampling
+        .suspected_brokers
         .value()
-        .filter(|sampling| sampling.has_ended)?;
+        .filter(|sampling| sampling.has_sampling_ended)?;
     let ids = ended_sampling.brokers.iter().copied();
-    let brokers = Vec::from_iter(ids.filter(|id| is_active(subject, NodeId(*id))));
-    if !diagnoses.is_empty() || brokers.is_empty() || !subject.concerns(&brokers) {
+    let brokers = Vec::from_iter(ids.filter(|id| is_broker_active(subject, NodeId(*id))));
+    if !diagnoses.is_empty() || brokers.is_empty() || !subject.scope_involves_any(&brokers) {
         return None;
     }
 
@@ -101,13 +101,14 @@ pub(super) fn explains_cause(
         .map(|partition| partition.state);
 
     match cause {
-        Cause::Down(id) => {
+        Cause::BrokerDown(id) => {
             illness_of(id) == Some(Illness::Hung) && lists[Condition::Offline as usize].count == 0
         }
         Cause::Lagging(id) => {
             // A sick broker on probation leads one partition as a test. If that broker is still
             // sick, a healthy follower can drop out of that partition's ISR.
-            let listed_sick_ids = Vec::from_iter(subject.quorum().listed_as_sick(subject.image()));
+            let listed_sick_ids =
+                Vec::from_iter(subject.quorum().brokers_listed_as_sick(subject.image()));
             let is_probation_partition = |state: Partition<'_>| {
                 listed_sick_ids.contains(&state.leader())
                     && lists[Condition::UnderMinIsr as usize].count == 0
@@ -115,7 +116,7 @@ pub(super) fn explains_cause(
             is_stalled_follower(id)
                 || partitions.all(|state| has_sick_leader(state) || is_probation_partition(state))
         }
-        Cause::Unfollowed(leader) => partitions.all(|state| {
+        Cause::NoFollowerInSync(leader) => partitions.all(|state| {
             has_sick_leader(state)
                 || state
                     .replicas()
@@ -126,14 +127,14 @@ pub(super) fn explains_cause(
     }
 }
 
-fn is_active(subject: &Subject<'_>, id: NodeId) -> bool {
+fn is_broker_active(subject: &Subject<'_>, id: NodeId) -> bool {
     subject.image().broker(id).is_some_and(Broker::is_active)
 }
 
 /// Builds the finding for a broker with a diagnosis.
 fn diagnosis_finding(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Finding {
-    let effects = effects(subject, diagnosis);
-    let is_active = is_active(subject, diagnosis.broker);
+    let effects = effects_on_partitions(subject, diagnosis);
+    let is_active = is_broker_active(subject, diagnosis.broker);
 
     // A hung or unreachable broker affects all of its partitions. With any other diagnosis, the
     // listed partitions may still work, so they raise the severity only if a partition's ISR
@@ -156,7 +157,7 @@ fn diagnosis_finding(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Finding {
 
     let (mut advice, remedies) = advice_and_remedies(subject, diagnosis, severity);
     if diagnosis.illness.is_grave() && is_active {
-        advice += &failover_sentence(subject, diagnosis.broker.0);
+        advice += &describe_failover_state(subject, diagnosis.broker.0);
     }
 
     let topics = BTreeSet::from_iter(effects.iter().flat_map(|effect| effect.partitions.topics()));
@@ -222,7 +223,7 @@ fn describe_illness(diagnosis: &Diagnosis, is_active: bool) -> String {
 
 /// Lists the partitions that take no writes or are under-replicated because of a sick broker. Most
 /// blocked partitions still have a full ISR, because a hung leader never shrinks an ISR.
-fn effects(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Vec<Effect> {
+fn effects_on_partitions(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Vec<Effect> {
     let id = diagnosis.broker.0;
     let is_relevant = |state: Partition<'_>| {
         state.has_replica(id)
@@ -248,11 +249,11 @@ fn effects(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Vec<Effect> {
                 state,
             };
             if blocks_writes(diagnosis, state, min_isr) {
-                blocked_partitions.add(subject.listed_max(), partition);
+                blocked_partitions.add(subject.list_length_max(), partition);
             } else if explains_shrunk_isr(state)
                 && Condition::UnderReplicated.applies(state, min_isr)
             {
-                under_replicated_partitions.add(subject.listed_max(), partition);
+                under_replicated_partitions.add(subject.list_length_max(), partition);
             }
         }
     }
@@ -318,7 +319,7 @@ fn advice_and_remedies(
     let with_inspection = |advice| (advice, vec![Action::Inspect(id).into()]);
 
     let repair_advice = match diagnosis.illness {
-        Illness::Hung if !is_active(subject, diagnosis.broker) => {
+        Illness::Hung if !is_broker_active(subject, diagnosis.broker) => {
             return with_inspection(format!(
                 "Repair the disk of broker {id}. Once the disk works, a fenced broker returns by \
                  itself. A restart may need SIGKILL."
@@ -400,8 +401,8 @@ fn advice_and_remedies(
 
 /// Returns text to append to the advice: whether the controller's automatic failover is off, has
 /// acted on this sick broker, or has not acted yet.
-fn failover_sentence(subject: &Subject<'_>, id: i32) -> String {
-    let mut listed_sick_ids = subject.quorum().listed_as_sick(subject.image());
+fn describe_failover_state(subject: &Subject<'_>, id: i32) -> String {
+    let mut listed_sick_ids = subject.quorum().brokers_listed_as_sick(subject.image());
     if subject.quorum().is_led_by_java() || !subject.has_sick_broker_failover() {
         format!(
             " With {SICK_ACTION}=failover, a kraftd controller moves leadership off such a \
@@ -425,7 +426,7 @@ fn probation_finding(subject: &Subject<'_>, id: i32) -> Finding {
         .counts
         .brokers
         .get(&id)
-        .map_or(0, |load| load.leaders)
+        .map_or(0, |load| load.leader_count)
     {
         0 => String::new(),
         leader_count => format!(

@@ -11,7 +11,11 @@ use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::finding::{Finding, Severity};
 
-fn unknown_finding(check: Check, text: impl Into<String>, advice: impl Into<String>) -> Finding {
+fn unknown_severity_finding(
+    check: Check,
+    text: impl Into<String>,
+    advice: impl Into<String>,
+) -> Finding {
     Finding::new(check, Severity::Unknown, text, advice)
 }
 
@@ -21,10 +25,10 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     if source.lacks_records {
         let text = "Metadata records are missing, so the state may be outdated.";
         let advice = "`kraftd fsck` shows the damage. Use the directory of another node.";
-        findings.push(unknown_finding(Check::Incomplete, text, advice));
+        findings.push(unknown_severity_finding(Check::Incomplete, text, advice));
     }
 
-    findings.extend(source.unknown_level.iter().map(|level| {
+    findings.extend(source.unknown_feature_level.iter().map(|level| {
         let text = format!("The cluster is newer than this release of kraftd: {level}.");
         let advice = "Upgrade kraftd. Until then, the diagnostic commands assume the rules of the \
                       known releases, and a kraftd controller cannot join.";
@@ -33,15 +37,18 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
 
     match &source.kind {
         SourceKind::Log => {}
-        SourceKind::Nothing => {
-            findings.extend(source.obstacle.as_ref().and_then(finding_for_read_failure))
-        }
+        SourceKind::Nothing => findings.extend(
+            source
+                .log_read_failure
+                .as_ref()
+                .and_then(finding_for_read_failure),
+        ),
         SourceKind::Brokers(view) => findings.extend(broker_view_findings(subject, view)),
         SourceKind::Files { end, strays, .. } => {
             let end = describe_log_end(*end, subject.now);
             let text = format!("{end}.");
             let advice = "For the quorum and later changes, use --bootstrap-controller.";
-            findings.push(unknown_finding(Check::Stale, text, advice));
+            findings.push(unknown_severity_finding(Check::Stale, text, advice));
             let image = (!source.lacks_records).then(|| subject.image());
             findings.extend(strays::findings(strays, image, subject.examples_max()));
         }
@@ -50,7 +57,7 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     findings.extend(source.broker_failure.iter().map(|failure| {
         let advice = "The brokers' static configs are unknown, and a sick broker may go unnoticed. \
                       --bootstrap-server accepts several brokers, separated by commas.";
-        unknown_finding(Check::PartialView, format!("{failure}."), advice)
+        unknown_severity_finding(Check::PartialView, format!("{failure}."), advice)
     }));
     findings
 }
@@ -75,17 +82,17 @@ fn broker_view_findings(subject: &Subject<'_>, view: &BrokerView) -> Vec<Finding
                 .or_else(|| view.why_topics_hidden_on(id)),
         };
         findings.extend(limitation.map(|limitation| {
-            unknown_finding(Check::PartialView, limitation.text, limitation.advice)
+            unknown_severity_finding(Check::PartialView, limitation.text, limitation.advice)
         }));
     }
 
     // An unknown feature level already has a `newer-kafka` finding.
     let source = &subject.facts.source;
     let is_log_too_new = source
-        .obstacle
+        .log_read_failure
         .as_ref()
         .is_some_and(|failure| failure.kind == FailureKind::TooNew);
-    if is_log_too_new && source.unknown_level.is_none() {
+    if is_log_too_new && source.unknown_feature_level.is_none() {
         findings.push(Finding::advice(
             Check::NewerKafka,
             "The metadata log has records that this release cannot read.".to_owned(),
@@ -120,7 +127,7 @@ pub fn finding_for_read_failure(failure: &Failure) -> Option<Finding> {
     };
 
     let text = format!("{cause}, so brokers and partitions are unknown.");
-    Some(unknown_finding(
+    Some(unknown_severity_finding(
         check,
         text,
         format!("{}.{advice}", failure.text.trim_end_matches('.')),
@@ -132,8 +139,13 @@ pub fn finding_for_read_failure(failure: &Failure) -> Option<Finding> {
 /// also failed.
 fn no_first_commit_finding(subject: &Subject<'_>) -> Option<Finding> {
     let has_log_fetch_failed =
-        subject.facts.source.obstacle.as_ref()?.kind == FailureKind::Unreachable;
-    let report = subject.facts.controllers().leader()?.replication.as_ref()?;
+        subject.facts.source.log_read_failure.as_ref()?.kind == FailureKind::Unreachable;
+    let report = subject
+        .facts
+        .controllers()
+        .leader()?
+        .leader_response
+        .as_ref()?;
 
     let text = "The leader has committed nothing since its election.";
     let advice = "A majority of the voters must fetch its log. Start any missing voter, and \
@@ -162,7 +174,7 @@ fn no_broker_finding(view: &BrokerView) -> Option<Finding> {
         return None;
     }
 
-    let error = view.error.as_ref()?;
+    let error = view.refresh_error.as_ref()?;
     let text = format!("No broker responds, so this is only the last known state. {error}.");
     let advice = "Unless that error names the cause, check that the brokers are running, and that \
                   this machine can reach them.";

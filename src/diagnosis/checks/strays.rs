@@ -17,13 +17,13 @@ const STRAY_ADVICE: &str = "The broker does not serve the messages in a stray fo
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum StrayKind {
     /// The metadata has a replica of this partition on this broker.
-    Assigned,
+    AssignedHere,
     /// The metadata lacks the topic id or the partition.
     UnknownTopic,
     /// The metadata, the folder's topic id or the broker's id is unknown.
     Unchecked,
     /// The metadata has this partition only on other brokers.
-    Moved,
+    AssignedElsewhere,
 }
 
 impl StrayKind {
@@ -35,15 +35,15 @@ impl StrayKind {
             return Self::UnknownTopic;
         };
         match topic.partition(stray.index) {
-            Some(partition) if partition.replicas().contains(&broker.0) => Self::Assigned,
-            Some(_) => Self::Moved,
+            Some(partition) if partition.replicas().contains(&broker.0) => Self::AssignedHere,
+            Some(_) => Self::AssignedElsewhere,
             None => Self::UnknownTopic,
         }
     }
 
     const fn explanation(self) -> &'static str {
         match self {
-            Self::Assigned => {
+            Self::AssignedHere => {
                 "The metadata in this directory knows the topic id, and has that replica on this \
                  broker. So the partition may lack these messages, unless the folder was copied \
                  back or the replica was reassigned here again."
@@ -54,7 +54,7 @@ impl StrayKind {
                  older backup, or the broker has started with the wrong metadata."
             }
             Self::Unchecked => "The topic id could not be compared with the metadata.",
-            Self::Moved => {
+            Self::AssignedElsewhere => {
                 "This directory's metadata knows the topic id, and has that partition on other \
                  brokers, as after a reassignment while the broker was down."
             }

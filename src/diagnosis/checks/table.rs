@@ -66,7 +66,7 @@ pub(crate) enum Rule {
 }
 
 /// Everything that the table of checks declares about one check.
-struct Row {
+struct CheckDefinition {
     name: &'static str,
     /// The description of the check in the manual.
     description: &'static str,
@@ -92,7 +92,7 @@ macro_rules! checks {
             pub const ALL: &[Self] = &[$($(Self::$variant,)*)*];
         }
 
-        const ROWS: &[Row] = &[$($(Row {
+        const CHECK_DEFINITIONS: &[CheckDefinition] = &[$($(CheckDefinition {
             name: $name,
             description: concat!($($description),+),
             is_advice: $is_advice,
@@ -399,43 +399,47 @@ checks! {
 impl Check {
     /// The stable name in text, JSON, labels and `--ignore`.
     pub const fn name(self) -> &'static str {
-        ROWS[self as usize].name
+        CHECK_DEFINITIONS[self as usize].name
     }
 
     /// The description of this check in `docs/checks.md`.
     pub const fn description(self) -> &'static str {
-        ROWS[self as usize].description.trim_ascii_start()
+        CHECK_DEFINITIONS[self as usize]
+            .description
+            .trim_ascii_start()
     }
 
     /// Looks up a check by its stable name, which a user or another node has written.
     pub fn from_name(name: &str) -> Option<Self> {
-        Some(Self::ALL[ROWS.iter().position(|row| row.name == name)?])
+        Some(Self::ALL[CHECK_DEFINITIONS.iter().position(|row| row.name == name)?])
     }
 
     /// Whether the findings of this check are only advice, and so do not affect the cluster's
     /// health verdict.
     pub const fn is_advice(self) -> bool {
-        ROWS[self as usize].is_advice
+        CHECK_DEFINITIONS[self as usize].is_advice
     }
 
     /// The rules that can report this check.
     pub(crate) const fn rules(self) -> &'static [Rule] {
-        ROWS[self as usize].rules
+        CHECK_DEFINITIONS[self as usize].rules
     }
 
     /// The facts that this check needs. If one of them could not be collected, the check is
     /// reported as skipped.
     pub const fn needs(self) -> &'static [Need] {
-        ROWS[self as usize].needs
+        CHECK_DEFINITIONS[self as usize].needs
     }
 
-    pub fn has(self, check_trait: CheckTrait) -> bool {
-        ROWS[self as usize].traits.contains(&check_trait)
+    pub fn has_trait(self, check_trait: CheckTrait) -> bool {
+        CHECK_DEFINITIONS[self as usize]
+            .traits
+            .contains(&check_trait)
     }
 
     /// The alert in `docs/monitoring/alerts.yml` that fires for the findings of this check.
     pub fn alert(self) -> Option<&'static str> {
-        let dedicated_alert = ROWS[self as usize].alert;
+        let dedicated_alert = CHECK_DEFINITIONS[self as usize].alert;
         if dedicated_alert.is_empty() {
             (!self.is_advice()).then_some(GENERAL_ALERT)
         } else {
@@ -444,12 +448,12 @@ impl Check {
     }
 
     pub fn reports_message_loss(self) -> bool {
-        self.has(CheckTrait::Loss)
+        self.has_trait(CheckTrait::Loss)
     }
 
     /// Whether this check is about upgrading: the nodes support a newer `metadata.version`, or the
     /// cluster uses a feature level or records that this release of kraftd does not know.
-    pub const fn is_upgrade(self) -> bool {
+    pub const fn is_about_upgrade(self) -> bool {
         matches!(
             self,
             Self::NewerKafka | Self::UpgradeAvailable | Self::UpgradeBlocked | Self::UpgradeUnknown

@@ -14,14 +14,14 @@ use super::table::Check;
 use crate::acceptance::Acceptance;
 use crate::facts::condition::Condition;
 use crate::facts::layout::{
-    CLEANUP, INTERNAL_TOPICS, SEGMENT_BYTES, THROTTLED_REPLICAS_KEYS, TOPIC_SIZE_LIMITS, Weakness,
-    is_too_small,
+    CLEANUP_POLICY_KEY, INTERNAL_TOPICS, SEGMENT_BYTES, THROTTLED_REPLICAS_KEYS,
+    TOPIC_SIZE_LIMIT_KEYS, Weakness, is_too_small,
 };
 use crate::facts::needs::Need;
 use crate::facts::subject::Subject;
 use crate::facts::survey::{PartitionSurvey, Scope};
 use crate::finding::Finding;
-use crate::remedies::{Action, FEWER_REPLICAS_COST, LOWER_MIN_ISR_COST};
+use crate::remedies::{Action, FEWER_REPLICAS_WARNING, LOWER_MIN_ISR_WARNING};
 
 /// The advice if kraftd has to guess the brokers' `min.insync.replicas`.
 pub(crate) const ASSUMED_MIN_ISR_ADVICE: &str = "Set a cluster-wide default, or tell kraftd the \
@@ -30,8 +30,8 @@ pub(crate) const ASSUMED_MIN_ISR_ADVICE: &str = "Set a cluster-wide default, or 
 
 const SEGMENT_BYTES_MIN: &str = "1048576";
 
-const ADD_REPLICAS: &str = "Add replicas, at most one for each broker: `kraftd plan --topic NAME \
-    --replication-factor N` plans the reassignment.";
+const ADD_REPLICAS_ADVICE: &str = "Add replicas, at most one for each broker: `kraftd plan --topic \
+    NAME --replication-factor N` plans the reassignment.";
 
 /// Returns the check for a weakness, the text that follows "N topics have", and the advice.
 const fn check_and_wording(weakness: Weakness) -> (Check, &'static str, &'static str) {
@@ -39,9 +39,9 @@ const fn check_and_wording(weakness: Weakness) -> (Check, &'static str, &'static
         Weakness::SingleReplica => (
             Check::SingleReplica,
             "partitions with one replica, which a restart takes offline",
-            ADD_REPLICAS,
+            ADD_REPLICAS_ADVICE,
         ),
-        Weakness::NoRestart => (
+        Weakness::RestartBlocksWrites => (
             Check::NoRestart,
             "as many replicas as min.insync.replicas, so any restart stops acks=all writes",
             "Add replicas (`kraftd plan --topic NAME --replication-factor N`). With 3 or more \
@@ -51,7 +51,7 @@ const fn check_and_wording(weakness: Weakness) -> (Check, &'static str, &'static
             Check::MinIsrAboveReplicas,
             "fewer replicas than min.insync.replicas, so acks=all writes succeed with fewer \
              replicas than that",
-            ADD_REPLICAS,
+            ADD_REPLICAS_ADVICE,
         ),
         Weakness::WeakMinIsr => (
             Check::WeakMinIsr,
@@ -68,12 +68,12 @@ const fn check_and_wording(weakness: Weakness) -> (Check, &'static str, &'static
             "partitions with different numbers of replicas",
             "`kraftd plan --topic NAME --replication-factor N` plans the same number for all.",
         ),
-        Weakness::RackSpread => (
+        Weakness::TooFewRacks => (
             Check::RackSpread,
             "partitions in fewer racks than possible",
             "Move replicas to the other racks with kafka-reassign-partitions.sh.",
         ),
-        Weakness::RackLoss => (
+        Weakness::RackLossBlocksWrites => (
             Check::RackLoss,
             "partitions whose writes stop if one rack fails",
             "Place the replicas so that min.insync.replicas of them are outside any one rack.",
@@ -84,13 +84,13 @@ const fn check_and_wording(weakness: Weakness) -> (Check, &'static str, &'static
             "Set cleanup.policy=compact. Compaction deletes all but the last value of each key, so \
              set it for _schemas only if a schema registry owns the topic.",
         ),
-        Weakness::SmallLimit => (
+        Weakness::TinySizeLimit => (
             Check::SizeLimit,
             "a max.message.bytes or segment.bytes that rejects almost every write",
             "The unit is bytes. Unless the topic is meant to be read-only, raise or remove the \
              limit.",
         ),
-        Weakness::RefusedValue => (
+        Weakness::ObsoleteConfigValue => (
             Check::UpgradeRefused,
             "a segment.bytes below 1 MiB, which makes a Kafka 4.4 broker exit",
             "Raise the value before you upgrade a broker. If an upgraded broker has exited, raise \
@@ -111,7 +111,9 @@ fn config_fix(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<
     Some(match weakness {
         // If the topic has an unhealthy or reassigning partition, raising `min.insync.replicas`
         // could stop writes, or clear the eligible leader replicas of an offline partition.
-        Weakness::WeakMinIsr if subject.counts.of_topic_named(topic).is_some() => return None,
+        Weakness::WeakMinIsr if subject.counts.topic_counts_by_name(topic).is_some() => {
+            return None;
+        }
         // If kraftd cannot read the topic's configs, the topic may already have a higher
         // `min.insync.replicas`, which the command would lower.
         Weakness::WeakMinIsr if subject.lacks(Need::TopicSettings) => return None,
@@ -122,13 +124,15 @@ fn config_fix(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<
         // Compact only Kafka's internal topics: `_schemas` may belong to an application other than
         // a schema registry.
         Weakness::NotCompacted if !INTERNAL_TOPICS.contains(&topic) => return None,
-        Weakness::NotCompacted => Action::SetConfig(resource, CLEANUP.into(), "compact".into()),
-        Weakness::RefusedValue => {
+        Weakness::NotCompacted => {
+            Action::SetConfig(resource, CLEANUP_POLICY_KEY.into(), "compact".into())
+        }
+        Weakness::ObsoleteConfigValue => {
             Action::SetConfig(resource, SEGMENT_BYTES.into(), SEGMENT_BYTES_MIN.into())
         }
-        Weakness::SmallLimit => {
+        Weakness::TinySizeLimit => {
             let config = subject.image().topic_config(topic)?;
-            let keys = TOPIC_SIZE_LIMITS.into_iter();
+            let keys = TOPIC_SIZE_LIMIT_KEYS.into_iter();
             let keys = keys.filter(|key| config.get(key).is_some_and(is_too_small));
             Action::DeleteConfigs(resource, keys.map(str::to_owned).collect())
         }
@@ -145,7 +149,7 @@ fn config_fix(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<
 
 /// Whether the active controller is known to fence a crashed broker before its session expires,
 /// even if the broker has topics that allow unclean elections.
-fn fences_early(subject: &Subject<'_>) -> bool {
+fn fences_crashes_despite_unclean_elections(subject: &Subject<'_>) -> bool {
     let quorum = subject.quorum();
     quorum.leader.is_some()
         && !quorum.is_led_by_java()
@@ -160,10 +164,10 @@ pub(crate) fn findings(
     acceptance: &Acceptance,
 ) -> Vec<Finding> {
     let mut findings = Vec::from_iter(assumed_min_isr_finding(subject, survey));
-    for (&weakness, topics) in &subject.counts.weaknesses {
+    for (&weakness, topics) in &subject.counts.topics_by_weakness {
         // A topic that is being reassigned still needs its throttle.
         let is_reassigning = |name: &Arc<str>| {
-            let counts = subject.counts.of_topic_named(name);
+            let counts = subject.counts.topic_counts_by_name(name);
             counts.is_some_and(|by_condition| by_condition[Condition::Reassigning as usize] > 0)
         };
         let mut topics = Cow::Borrowed(topics);
@@ -213,21 +217,21 @@ fn finding_for_weakness(
                 .filter(|name| !INTERNAL_TOPICS.contains(&&***name));
             let listed_topics = internal_topics
                 .chain(other_topics)
-                .take(subject.listed_max());
+                .take(subject.list_length_max());
             (listed_topics.cloned().collect(), weak_topics.len())
         }
     };
 
     let (check, description, advice) = check_and_wording(weakness);
     let advice = match weakness {
-        Weakness::UncleanElection if fences_early(subject) => format!(
+        Weakness::UncleanElection if fences_crashes_despite_unclean_elections(subject) => format!(
             "{advice} If all replicas crash within seconds, such an election can also lose the \
              writes that were accepted between the crashes, because kraftd fences a crashed broker \
              early. Without {CRASH_DETECTION}=true, the brokers of such a topic are not fenced \
              early after a crash; writes then wait for the session timeout."
         ),
-        Weakness::NoRestart => format!("{advice} {LOWER_MIN_ISR_COST}"),
-        Weakness::UnevenReplicas => format!("{advice} {FEWER_REPLICAS_COST}"),
+        Weakness::RestartBlocksWrites => format!("{advice} {LOWER_MIN_ISR_WARNING}"),
+        Weakness::UnevenReplicas => format!("{advice} {FEWER_REPLICAS_WARNING}"),
         _ => advice.to_owned(),
     };
     let text = format!(
@@ -254,7 +258,7 @@ fn assumed_min_isr_finding(subject: &Subject<'_>, survey: &PartitionSurvey) -> O
         return None;
     }
 
-    let assumed_min_isr = defaults.assumed()?;
+    let assumed_min_isr = defaults.assumed_static_value()?;
     let text = format!(
         "The metadata has no default for {MIN_ISR}, so kraftd assumes {assumed_min_isr} for topics \
          without their own value. If the brokers' server.properties has a higher value, more \

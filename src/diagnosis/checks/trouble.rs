@@ -24,7 +24,7 @@ use crate::facts::subject::Subject;
 use crate::facts::survey::{Cause, ListsByCondition, PartitionSurvey, Scope};
 use crate::finding::{Effect, Finding, Severity};
 use crate::remedies::candidates::is_being_compared;
-use crate::remedies::explain::{earliest_onset, isr_shortage, would_lead_with_empty_replica};
+use crate::remedies::explain::{earliest_onset, isr_shortage_text, would_lead_with_empty_replica};
 use crate::remedies::premise::Premise;
 use crate::remedies::{Action, Remedy};
 
@@ -37,22 +37,25 @@ pub(crate) fn findings(subject: &Subject<'_>, survey: &PartitionSurvey) -> Vec<F
     let no_partitions = ListsByCondition::default();
     let mut has_elect_command = false;
     for cause in causes_in_scope(subject, survey) {
-        let lists = survey.causes.get(&cause).unwrap_or(&no_partitions);
+        let lists = survey
+            .partitions_by_cause
+            .get(&cause)
+            .unwrap_or(&no_partitions);
         if sick::explains_cause(subject, &diagnoses, cause, lists) {
             continue;
         }
 
         // A fenced broker that is still running must not get the advice to start it.
         let cut_off_finding = match cause {
-            Cause::Down(id) => cut_off::finding(subject, id),
+            Cause::BrokerDown(id) => cut_off::finding(subject, id),
             _ => None,
         };
         let mut finding =
             cut_off_finding.unwrap_or_else(|| finding_with_evidence(subject, cause, lists));
 
-        add_effects(subject, &mut finding, lists);
+        add_affected_partitions(subject, &mut finding, lists);
         let offline_partitions = &lists[Condition::Offline as usize];
-        mention_election(
+        add_election_advice(
             subject,
             &mut finding,
             offline_partitions,
@@ -69,7 +72,7 @@ pub(crate) fn findings(subject: &Subject<'_>, survey: &PartitionSurvey) -> Vec<F
 /// Returns the causes of the unhealthy partitions in `survey`. Adds each fenced broker and each
 /// broker with an offline log directory, even if no partition is attributed to that broker.
 fn causes_in_scope(subject: &Subject<'_>, survey: &PartitionSurvey) -> BTreeSet<Cause> {
-    let mut causes: BTreeSet<Cause> = survey.causes.keys().copied().collect();
+    let mut causes: BTreeSet<Cause> = survey.partitions_by_cause.keys().copied().collect();
     for broker in subject.image().brokers().values() {
         let id = broker.id.0;
         if ![Scope::Cluster, Scope::Broker(id)].contains(&subject.scope) {
@@ -78,9 +81,9 @@ fn causes_in_scope(subject: &Subject<'_>, survey: &PartitionSurvey) -> BTreeSet<
 
         let load = subject.counts.brokers.get(&id);
         if broker.fenced {
-            causes.insert(Cause::Down(id));
-        } else if load.is_some_and(|load| load.offline_directories(broker) > 0) {
-            causes.insert(Cause::Directory(id));
+            causes.insert(Cause::BrokerDown(id));
+        } else if load.is_some_and(|load| load.offline_directory_count(broker) > 0) {
+            causes.insert(Cause::DirectoryOffline(id));
         }
     }
     causes
@@ -89,10 +92,10 @@ fn causes_in_scope(subject: &Subject<'_>, survey: &PartitionSurvey) -> BTreeSet<
 /// Builds the finding for a cause, and adds to its advice what kraftd has measured and observed.
 fn finding_with_evidence(subject: &Subject<'_>, cause: Cause, lists: &ListsByCondition) -> Finding {
     let mut finding = finding_for_cause(subject, cause, lists);
-    add_progress(subject, &mut finding, cause, lists);
+    add_follower_progress(subject, &mut finding, cause, lists);
 
-    if let Cause::Down(id) | Cause::Directory(id) = cause {
-        let possible_causes = describe_possible_causes(subject, id, cause == Cause::Down(id));
+    if let Cause::BrokerDown(id) | Cause::DirectoryOffline(id) = cause {
+        let possible_causes = describe_possible_causes(subject, id, cause == Cause::BrokerDown(id));
         finding.advice.insert_str(0, &possible_causes);
     }
 
@@ -102,7 +105,7 @@ fn finding_with_evidence(subject: &Subject<'_>, cause: Cause, lists: &ListsByCon
 
 /// Adds to the advice how the `offline` partitions can get a leader: through the comparison of the
 /// replicas' logs that the controller is running, or with `kraftd elect`.
-fn mention_election(
+fn add_election_advice(
     subject: &Subject<'_>,
     finding: &mut Finding,
     offline_partitions: &PartitionList,
@@ -159,14 +162,16 @@ fn finding_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByConditi
         offline_partitions.all(|partition| is_being_compared(subject, partition));
 
     let (check, broker, statement, advice) = match cause {
-        Cause::Down(id) => return broker_down::finding(subject, id, lists),
-        Cause::Directory(id) if subject.quorum().has_note(NodeId(id), NoteKind::NewDisk) => (
-            Check::DirectoryOffline,
-            Some(id),
-            format!("Broker {id} has replicas on a disk that was replaced"),
-            REPLACED_DISK_ADVICE.to_owned(),
-        ),
-        Cause::Directory(id) => (
+        Cause::BrokerDown(id) => return broker_down::finding(subject, id, lists),
+        Cause::DirectoryOffline(id) if subject.quorum().has_note(NodeId(id), NoteKind::NewDisk) => {
+            (
+                Check::DirectoryOffline,
+                Some(id),
+                format!("Broker {id} has replicas on a disk that was replaced"),
+                REPLACED_DISK_ADVICE.to_owned(),
+            )
+        }
+        Cause::DirectoryOffline(id) => (
             Check::DirectoryOffline,
             Some(id),
             format!("Broker {id} has replicas in an offline log directory"),
@@ -180,12 +185,12 @@ fn finding_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByConditi
                 "If the broker has just restarted, wait. Otherwise check the log and the disk of \
                  broker {id}. The cause can also be a leader that it cannot reach (broker ids: \
                  {}).",
-                list(other_brokers(subject, lists, id, |state| vec![
+                list(example_brokers_except(subject, lists, id, |state| vec![
                     state.leader()
                 ]))
             ),
         ),
-        Cause::Unfollowed(id) => (
+        Cause::NoFollowerInSync(id) => (
             Check::FollowersLagging,
             Some(id),
             format!(
@@ -221,7 +226,10 @@ fn finding_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByConditi
     };
 
     let since = earliest_onset(subject, lists);
-    let text = format!("{statement}{}.", Since::clause(since, subject.now));
+    let text = format!(
+        "{statement}{}.",
+        Since::to_message_suffix(since, subject.now)
+    );
     Finding {
         since,
         ends_with_since: true,
@@ -256,7 +264,7 @@ fn offline_directory_advice(subject: &Subject<'_>, id: i32) -> String {
 
 /// Adds the measured progress of the out-of-sync followers to the advice. If all measured followers
 /// are stuck, replaces the advice to wait with the advice to check their fetchers.
-fn add_progress(
+fn add_follower_progress(
     subject: &Subject<'_>,
     finding: &mut Finding,
     cause: Cause,
@@ -264,11 +272,13 @@ fn add_progress(
 ) {
     let followers = match cause {
         Cause::Lagging(id) => vec![id],
-        Cause::Unfollowed(id) => {
-            other_brokers(subject, lists, id, |state| state.replicas().to_vec())
+        Cause::NoFollowerInSync(id) => {
+            example_brokers_except(subject, lists, id, |state| state.replicas().to_vec())
         }
-        Cause::Reassignment => other_brokers(subject, lists, -1, |state| state.adding().to_vec()),
-        Cause::Down(_) | Cause::Directory(_) | Cause::NoCandidate => return,
+        Cause::Reassignment => {
+            example_brokers_except(subject, lists, -1, |state| state.adding().to_vec())
+        }
+        Cause::BrokerDown(_) | Cause::DirectoryOffline(_) | Cause::NoCandidate => return,
     };
     let is_reassignment = cause == Cause::Reassignment;
     let measurements = Vec::from_iter(followers.iter().filter_map(|id| {
@@ -278,7 +288,7 @@ fn add_progress(
     }));
 
     if !measurements.is_empty() && measurements.iter().all(|progress| progress.is_stuck) {
-        let leaders = list(other_brokers(subject, lists, -1, |state| {
+        let leaders = list(example_brokers_except(subject, lists, -1, |state| {
             vec![state.leader()]
         }));
         finding.advice = format!(
@@ -302,7 +312,7 @@ fn add_progress(
     finding.advice.insert_str(0, &progress_text);
 
     if !is_reassignment {
-        add_throttle_removal(subject, finding, lists);
+        suggest_throttle_removal(subject, finding, lists);
     }
 }
 
@@ -311,20 +321,21 @@ fn add_progress(
 /// fails.
 fn actions_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByCondition) -> Vec<Action> {
     let (id, peers) = match cause {
-        Cause::Directory(id) => return vec![Action::RepairDirectory(id)],
+        Cause::DirectoryOffline(id) => return vec![Action::RepairDirectory(id)],
         Cause::Lagging(id) => (
             id,
-            other_brokers(subject, lists, id, |state| vec![state.leader()]),
+            example_brokers_except(subject, lists, id, |state| vec![state.leader()]),
         ),
-        Cause::Unfollowed(id) => (
+        Cause::NoFollowerInSync(id) => (
             id,
-            other_brokers(subject, lists, id, |state| state.replicas().to_vec()),
+            example_brokers_except(subject, lists, id, |state| state.replicas().to_vec()),
         ),
         Cause::Reassignment => {
-            let adding_brokers = other_brokers(subject, lists, -1, |state| state.adding().to_vec());
+            let adding_brokers =
+                example_brokers_except(subject, lists, -1, |state| state.adding().to_vec());
             return adding_brokers.into_iter().map(Action::WaitFor).collect();
         }
-        Cause::Down(_) | Cause::NoCandidate => return Vec::new(),
+        Cause::BrokerDown(_) | Cause::NoCandidate => return Vec::new(),
     };
 
     let inspections = [id].into_iter().chain(peers).map(Action::Inspect);
@@ -336,7 +347,7 @@ fn actions_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByConditi
 
 /// Returns the first few broker ids that `select` yields for the listed partitions, except
 /// `excluded_id`. Pass -1 to exclude only the "no leader" id of an offline partition.
-fn other_brokers(
+fn example_brokers_except(
     subject: &Subject<'_>,
     lists: &ListsByCondition,
     excluded_id: i32,
@@ -352,7 +363,11 @@ fn other_brokers(
 
 /// Advises to remove a replication throttle that a finished reassignment has left behind. Such a
 /// throttle can keep a replica out of sync for ever.
-fn add_throttle_removal(subject: &Subject<'_>, finding: &mut Finding, lists: &ListsByCondition) {
+fn suggest_throttle_removal(
+    subject: &Subject<'_>,
+    finding: &mut Finding,
+    lists: &ListsByCondition,
+) {
     let topics = lists.iter().flat_map(PartitionList::topics);
     let mut configs = topics.filter_map(|name| subject.image().topic_config(name));
     let has_throttled_replicas = configs.any(|config| {
@@ -363,7 +378,7 @@ fn add_throttle_removal(subject: &Subject<'_>, finding: &mut Finding, lists: &Li
 
     if has_throttled_replicas
         && let Some(throttle_finding) =
-            moves::leftover_throttle_finding(subject, &moves::INTER_BROKER_RATES)
+            moves::leftover_throttle_finding(subject, &moves::INTER_BROKER_THROTTLE_KEYS)
         && !throttle_finding.remedies.is_empty()
     {
         finding.advice += " First remove the replication throttle, which no reassignment needs:";
@@ -409,10 +424,10 @@ fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Pa
 
 /// Returns a text such as ` (1 in sync, 2 needed)` if all partitions in the list have the same ISR
 /// size and minimum ISR, and the list is not truncated. Otherwise returns an empty string.
-fn common_shortage(subject: &Subject<'_>, partition_list: &PartitionList) -> String {
+fn describe_common_isr_shortage(subject: &Subject<'_>, partition_list: &PartitionList) -> String {
     let partitions = subject.partitions(partition_list);
     let shortages =
-        BTreeSet::from_iter(partitions.map(|partition| isr_shortage(subject, partition)));
+        BTreeSet::from_iter(partitions.map(|partition| isr_shortage_text(subject, partition)));
     match shortages.first() {
         Some(shortage) if shortages.len() == 1 && !partition_list.is_cut() => {
             format!(" ({shortage})")
@@ -423,7 +438,7 @@ fn common_shortage(subject: &Subject<'_>, partition_list: &PartitionList) -> Str
 
 /// Adds the affected partitions and their topics to the finding. Raises the finding's severity to
 /// match the worst condition among those partitions, such as offline.
-fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &ListsByCondition) {
+fn add_affected_partitions(subject: &Subject<'_>, finding: &mut Finding, lists: &ListsByCondition) {
     for (condition, partition_list) in Condition::ALL.into_iter().zip(lists) {
         let partition_count = partition_list.count;
         if partition_count == 0 {
@@ -432,7 +447,7 @@ fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &ListsByCond
 
         let mut detail = String::new();
         let count_text = if condition == Condition::UnderMinIsr {
-            detail = common_shortage(subject, partition_list);
+            detail = describe_common_isr_shortage(subject, partition_list);
             let verb = form(partition_count, "rejects", "reject");
             format!("{} {verb} acks=all", count(partition_count, "partition"))
         } else {
@@ -462,7 +477,7 @@ fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &ListsByCond
     // Following the advice for an offline partition can lead to an unclean election. For the topic
     // of a group or transaction coordinator, say what such an election can lose.
     for (topic, _) in lists[Condition::Offline as usize].coordinator_topics() {
-        finding.advice += &format!(" {}", topic.election_risk());
+        finding.advice += &format!(" {}", topic.election_warning());
     }
 
     let topic_names = lists.iter().flat_map(PartitionList::topics);
@@ -495,7 +510,7 @@ fn silent_broker_findings(subject: &Subject<'_>) -> Vec<Finding> {
     let findings = silent_brokers.map(|(id, age_ms)| {
         let time = Timestamp(subject.now.0.saturating_sub_unsigned(*age_ms));
         let since = Some(Since::exactly(time));
-        let since_text = Since::clause(since, subject.now);
+        let since_text = Since::to_message_suffix(since, subject.now);
         let text = format!("Broker {id} is not fenced, but has fetched no metadata{since_text}.");
         let advice = "Check that it is running. Its partitions may be in a worse state than shown.";
         Finding {

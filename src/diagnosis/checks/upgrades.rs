@@ -15,7 +15,7 @@ use crate::facts::subject::Subject;
 use crate::finding::Finding;
 use crate::remedies::Action;
 
-fn level_name(level: i16) -> String {
+fn metadata_version_name(level: i16) -> String {
     let known_version = MetadataVersion::from_level(level);
     known_version.map_or_else(
         || format!("level {level}"),
@@ -25,7 +25,7 @@ fn level_name(level: i16) -> String {
 
 /// Puts a warning before `advice` if this release of kraftd does not support that level of
 /// `metadata.version`.
-fn with_kraftd_warning(advice: &str, level: i16) -> String {
+fn with_unsupported_level_warning(advice: &str, level: i16) -> String {
     if level > MetadataVersion::LATEST_PRODUCTION.level() {
         format!(
             "Upgrade kraftd first: this release cannot run a controller at that level, and may be \
@@ -48,9 +48,13 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
 fn static_min_isr_finding(subject: &Subject<'_>) -> Option<Finding> {
     let image = subject.image();
     let would_be_replaced = image.features().level(ELR_VERSION) == 0
-        && subject.counts.default_min_isr.assumed().is_some()
+        && subject
+            .counts
+            .default_min_isr
+            .assumed_static_value()
+            .is_some()
         && image.topic_count() > 0;
-    let value = subject.facts.min_isr(image)?;
+    let value = subject.facts.highest_broker_min_isr(image)?;
     if !would_be_replaced || value <= 1 {
         return None;
     }
@@ -87,14 +91,14 @@ fn static_min_isr_finding(subject: &Subject<'_>) -> Option<Finding> {
 }
 
 /// The highest `metadata.version` that a registered broker or controller supports.
-struct NodeSupport {
+struct NodeVersionSupport {
     /// Either `broker` or `controller`, as printed in a finding.
     role: &'static str,
     id: NodeId,
     max_level: i16,
 }
 
-impl NodeSupport {
+impl NodeVersionSupport {
     fn new(role: &'static str, id: NodeId, features: &BTreeMap<String, FeatureRange>) -> Self {
         let max_level = features.get(METADATA_VERSION).map_or(0, |(_, max)| *max);
         Self {
@@ -116,16 +120,18 @@ fn feature_level_findings(subject: &Subject<'_>) -> Vec<Finding> {
     let Some(current_version) = image.features().metadata_version() else {
         return Vec::new();
     };
-    if subject.facts.source.unknown_level.is_some() {
+    if subject.facts.source.unknown_feature_level.is_some() {
         return Vec::new();
     }
 
     // The controller checks an upgrade against every registered node, even one that is not running.
     let brokers = image.brokers().values();
-    let brokers = brokers.map(|broker| NodeSupport::new("broker", broker.id, &broker.features));
+    let brokers =
+        brokers.map(|broker| NodeVersionSupport::new("broker", broker.id, &broker.features));
     let controllers = image.controllers().values();
-    let controllers = controllers
-        .map(|controller| NodeSupport::new("controller", controller.id, &controller.features));
+    let controllers = controllers.map(|controller| {
+        NodeVersionSupport::new("controller", controller.id, &controller.features)
+    });
     let nodes = Vec::from_iter(brokers.chain(controllers));
 
     // Take the newest level from the brokers only. A kraftd controller supports all known levels,
@@ -174,7 +180,7 @@ fn feature_level_findings(subject: &Subject<'_>) -> Vec<Finding> {
 /// The finding for a `level` of `metadata.version` that all registered nodes support.
 fn available_upgrade_finding(
     subject: &Subject<'_>,
-    nodes: &[NodeSupport],
+    nodes: &[NodeVersionSupport],
     current_version: MetadataVersion,
     level: i16,
     all_voters_registered: bool,
@@ -198,37 +204,40 @@ fn available_upgrade_finding(
     let node_count = BTreeSet::from_iter(nodes.iter().map(|node| node.id)).len();
     let text = format!(
         "All {node_count} {node_noun} support {METADATA_VERSION} {}; the cluster uses {}.",
-        level_name(level),
+        metadata_version_name(level),
         current_version.name()
     );
 
     let mut brokers = subject.image().brokers().values();
     if !brokers.all(|broker| broker.is_active()) {
-        let advice = with_kraftd_warning("Wait until all brokers are running.", level);
+        let advice = with_unsupported_level_warning("Wait until all brokers are running.", level);
         return Finding::advice(check, text, &advice);
     }
     Finding {
         remedies: vec![Action::UpgradeFeature(METADATA_VERSION, level).into()],
-        ..Finding::advice(check, text, &with_kraftd_warning(advice, level))
+        ..Finding::advice(check, text, &with_unsupported_level_warning(advice, level))
     }
 }
 
 /// The finding for a `level` of `metadata.version` that a broker supports, but other nodes do not.
 fn blocked_upgrade_finding(
-    nodes: &[NodeSupport],
+    nodes: &[NodeVersionSupport],
     current_version: MetadataVersion,
     level: i16,
 ) -> Finding {
     let older_nodes = nodes.iter().filter(|node| node.max_level < level);
-    let names = Vec::from_iter(
-        older_nodes
-            .clone()
-            .map(|node| format!("{} {} ({})", node.role, node.id, level_name(node.max_level))),
-    );
+    let names = Vec::from_iter(older_nodes.clone().map(|node| {
+        format!(
+            "{} {} ({})",
+            node.role,
+            node.id,
+            metadata_version_name(node.max_level)
+        )
+    }));
     let text = format!(
         "The upgrade of {METADATA_VERSION} from {} to {} is blocked by {}.",
         current_version.name(),
-        level_name(level),
+        metadata_version_name(level),
         examples(&names, names.len())
     );
 
@@ -239,7 +248,7 @@ fn blocked_upgrade_finding(
         ..Finding::advice(
             Check::UpgradeBlocked,
             text,
-            &with_kraftd_warning(advice, level),
+            &with_unsupported_level_warning(advice, level),
         )
     }
 }
@@ -289,7 +298,14 @@ fn features_behind_finding(
     // Enabling eligible leader replicas is risky while the cluster has no default
     // `min.insync.replicas`. The controller would store its own value as that default, which
     // overrides the brokers' static config.
-    let is_risky = |name| name == ELR_VERSION && subject.counts.default_min_isr.assumed().is_some();
+    let is_risky = |name| {
+        name == ELR_VERSION
+            && subject
+                .counts
+                .default_min_isr
+                .assumed_static_value()
+                .is_some()
+    };
     let mut advice = "Upgrade the features that you want while all nodes are running.".to_owned();
     if lagging_features.iter().any(|(name, _)| is_risky(*name)) {
         advice += &format!(

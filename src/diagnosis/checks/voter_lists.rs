@@ -14,7 +14,7 @@ use kraftd_core::types::format::{form, list};
 
 use super::table::Check;
 use crate::facts::quorum::QuorumView;
-use crate::facts::settings::{VOTERS, listed_voters};
+use crate::facts::settings::{QUORUM_VOTERS_KEY, listed_voters};
 use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::Finding;
 
@@ -36,7 +36,7 @@ pub(crate) fn finding(subject: &Subject<'_>) -> Option<Finding> {
     let mut all_missing_voters = BTreeSet::new();
     for (id, settings) in subject.facts.broker_settings(subject.image()) {
         let missing_ids = missing_voters(subject.quorum(), settings);
-        if !missing_ids.is_empty() && subject.concerns(&[id]) {
+        if !missing_ids.is_empty() && subject.scope_involves_any(&[id]) {
             brokers.push(id);
             all_missing_voters.extend(missing_ids);
         }
@@ -46,15 +46,15 @@ pub(crate) fn finding(subject: &Subject<'_>) -> Option<Finding> {
     }
 
     let text = format!(
-        "{} an incomplete {VOTERS}, without {} {}. A broker is fenced, and cannot start, while a \
-         voter that it does not list leads the quorum.",
+        "{} an incomplete {QUORUM_VOTERS_KEY}, without {} {}. A broker is fenced, and cannot \
+         start, while a voter that it does not list leads the quorum.",
         brokers_have(&brokers),
         form(all_missing_voters.len(), "voter", "voters"),
         list(&all_missing_voters)
     );
     let advice = format!(
-        "Copy {VOTERS} from a controller's server.properties to these brokers, and restart them \
-         one at a time. Do that before you restart a controller."
+        "Copy {QUORUM_VOTERS_KEY} from a controller's server.properties to these brokers, and \
+         restart them one at a time. Do that before you restart a controller."
     );
     Some(Finding {
         brokers,

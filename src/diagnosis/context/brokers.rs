@@ -10,7 +10,7 @@ use crate::facts::timeline::BrokerEvent;
 
 /// For this long after a clean start, it is expected that a broker's replicas are still catching
 /// up.
-const CATCH_UP_MS: u64 = 120_000;
+const CATCH_UP_GRACE_MS: u64 = 120_000;
 
 /// Whether one broker is starting, running, stopping or down, and whether that state is planned.
 #[derive(Clone, Copy, Debug)]
@@ -26,7 +26,7 @@ pub(super) struct BrokerContext {
 impl BrokerContext {
     pub(super) fn of(subject: &Subject<'_>, broker: &Broker) -> Self {
         let id = broker.id.0;
-        let last_event = subject.timeline.broker_state(id);
+        let last_event = subject.timeline.last_state_event(id);
         let last_event_age_ms = last_event.map(|(time, _)| age_ms(time, subject.as_of));
         let has_changed_within = |limit_ms| last_event_age_ms.is_some_and(|ms| ms < limit_ms);
 
@@ -38,10 +38,10 @@ impl BrokerContext {
             _ => NodePhase::Down,
         };
 
-        let is_clean_start = last_start(subject, id) == Some(StartKind::Clean);
+        let is_clean_start = last_start_kind(subject, id) == Some(StartKind::Clean);
         let is_planned = match phase {
             NodePhase::Starting => is_clean_start,
-            NodePhase::Running => is_clean_start && has_changed_within(CATCH_UP_MS),
+            NodePhase::Running => is_clean_start && has_changed_within(CATCH_UP_GRACE_MS),
             NodePhase::Stopping => true,
             NodePhase::Down => matches!(last_event, Some((_, BrokerEvent::ShutDown))),
         };
@@ -61,7 +61,7 @@ enum StartKind {
 
 /// Classifies the broker's last start by the event before its registration. Returns `None` if the
 /// broker has been fenced since.
-fn last_start(subject: &Subject<'_>, id: i32) -> Option<StartKind> {
+fn last_start_kind(subject: &Subject<'_>, id: i32) -> Option<StartKind> {
     let history = subject.timeline.broker(id)?;
     let events_newest_first = history.events.iter().rev().map(|(_, event)| *event);
     let mut events = events_newest_first.filter(|event| *event != BrokerEvent::LostDirectory);

@@ -17,8 +17,8 @@ use crate::finding::{Effect, Finding, Severity};
 use crate::remedies::explain::Explanation;
 use crate::remedies::{Action, MayLose, Remedy};
 
-const QUORUM_FIRST: &str = "Restore the quorum first: without an active controller, no broker can \
-    finish its start, no ISR changes, and no partition gets a new leader.";
+const RESTORE_QUORUM_ADVICE: &str = "Restore the quorum first: without an active controller, no \
+    broker can finish its start, no ISR changes, and no partition gets a new leader.";
 
 /// The unfenced brokers whose port does not respond, by broker id, each with the failed call.
 pub(crate) type LostBrokers = BTreeMap<i32, FailedCall>;
@@ -73,11 +73,12 @@ fn port_failure(broker: &BrokerFacts) -> Option<&FailedCall> {
 }
 
 /// Returns one finding for each unfenced broker in the requested scope whose port does not respond.
-/// [`defer_advice`] later prefixes the advice with the instruction to restore the quorum.
+/// [`put_quorum_first_in_advice`] later prefixes the advice with the instruction to restore the
+/// quorum.
 pub(crate) fn findings(subject: &Subject<'_>, lost_brokers: &LostBrokers) -> Vec<Finding> {
     lost_brokers
         .iter()
-        .filter(|(id, _)| subject.concerns(&[**id]))
+        .filter(|(id, _)| subject.scope_involves_any(&[**id]))
         .map(|(id, call)| lost_broker_finding(subject, lost_brokers, *id, call))
         .collect()
 }
@@ -104,7 +105,7 @@ fn lost_broker_finding(
         call.address
     );
 
-    let effects = effects(subject, lost_brokers, id);
+    let effects = effects_on_partitions(subject, lost_brokers, id);
     let severities = effects.iter().map(|effect| Severity::of(effect.condition));
     let severity = severities.fold(Severity::Degraded, Severity::min);
     let topics = BTreeSet::from_iter(effects.iter().flat_map(|effect| effect.partitions.topics()));
@@ -120,7 +121,11 @@ fn lost_broker_finding(
 /// Lists the partitions that fail because the unfenced broker `id` is down: the partitions that it
 /// leads, and those that have it in the ISR. A partition leader needs the controller to remove a
 /// dead follower from the ISR, so until then, acks=all writes wait for that follower.
-fn effects(subject: &Subject<'_>, lost_brokers: &LostBrokers, id: i32) -> Vec<Effect> {
+fn effects_on_partitions(
+    subject: &Subject<'_>,
+    lost_brokers: &LostBrokers,
+    id: i32,
+) -> Vec<Effect> {
     let mut leaderless_partitions = PartitionList::default();
     let mut blocked_partitions = PartitionList::default();
     for partition in subject.image().partitions_possibly_on(&[id]) {
@@ -131,9 +136,9 @@ fn effects(subject: &Subject<'_>, lost_brokers: &LostBrokers, id: i32) -> Vec<Ef
         let leader = partition.state.leader();
         let has_working_leader = leader >= 0 && !lost_brokers.contains_key(&leader);
         if leader == id {
-            leaderless_partitions.add(subject.listed_max(), partition);
+            leaderless_partitions.add(subject.list_length_max(), partition);
         } else if has_working_leader && partition.state.isr().contains(&id) {
-            blocked_partitions.add(subject.listed_max(), partition);
+            blocked_partitions.add(subject.list_length_max(), partition);
         }
     }
 
@@ -170,7 +175,7 @@ fn effects(subject: &Subject<'_>, lost_brokers: &LostBrokers, id: i32) -> Vec<Ef
 }
 
 /// Whether the remedy works only through a decision of the active controller.
-fn waits_for_controller(remedy: &Remedy) -> bool {
+fn needs_active_controller(remedy: &Remedy) -> bool {
     match remedy.action {
         Action::StartBroker(_)
         | Action::RepairDirectory(_)
@@ -187,25 +192,28 @@ fn waits_for_controller(remedy: &Remedy) -> bool {
 /// Adapts a finding to a quorum without a leader. Advice that needs the controller is replaced with
 /// "restore the quorum first". Advice to restart a broker gets that text as a prefix, because the
 /// broker could not finish its start.
-pub(super) fn defer_advice(finding: &mut Finding) {
-    if finding.remedies.iter().any(waits_for_controller) {
+pub(super) fn put_quorum_first_in_advice(finding: &mut Finding) {
+    if finding.remedies.iter().any(needs_active_controller) {
         // Keep advice to stop a broker that would erase other replicas: that stop must happen
         // before the quorum returns.
         let is_stop = |remedy: &Remedy| matches!(remedy.action, Action::StopBroker(_));
-        let is_protective_stop = |remedy: &Remedy| is_stop(remedy) && !waits_for_controller(remedy);
+        let is_protective_stop =
+            |remedy: &Remedy| is_stop(remedy) && !needs_active_controller(remedy);
         if !finding.remedies.iter().any(is_protective_stop) {
-            finding.advice = format!("{QUORUM_FIRST} Then run `kraftd status` again.");
+            finding.advice = format!("{RESTORE_QUORUM_ADVICE} Then run `kraftd status` again.");
             finding.remedies.clear();
         }
-    } else if finding.is_problem() && finding.check.has(CheckTrait::Restarts) {
-        finding.advice.insert_str(0, &format!("{QUORUM_FIRST} "));
+    } else if finding.is_problem() && finding.check.has_trait(CheckTrait::Restarts) {
+        finding
+            .advice
+            .insert_str(0, &format!("{RESTORE_QUORUM_ADVICE} "));
     }
 }
 
 /// Adapts the explanation of one partition to a quorum without a leader: tells the operator to
 /// restore the quorum first, and drops the remedies that only wait.
-pub(crate) fn defer_remedies(explanation: &mut Explanation) {
-    explanation.text += &format!(" {QUORUM_FIRST}");
+pub(crate) fn put_quorum_first_in_explanation(explanation: &mut Explanation) {
+    explanation.text += &format!(" {RESTORE_QUORUM_ADVICE}");
     explanation
         .remedies
         .retain(|remedy| !matches!(remedy.action, Action::WaitFor(_) | Action::AwaitComparison));

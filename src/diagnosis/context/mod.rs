@@ -34,11 +34,11 @@ use crate::finding::Finding;
 /// The operations under way in a cluster, such as restarts and elections, at the time of one health
 /// verdict.
 pub(crate) struct OperationContext {
-    pub(crate) quorum: QuorumPhase,
+    pub(crate) quorum_phase: QuorumPhase,
     /// Whether this node has had its present leader for only a few seconds.
     has_new_leader: bool,
     /// The phase of each controller, by node id.
-    controllers: BTreeMap<i32, NodePhase>,
+    controller_phases: BTreeMap<i32, NodePhase>,
     /// The starting controllers that have not responded yet.
     awaited_controllers: BTreeSet<i32>,
     brokers: BTreeMap<i32, BrokerContext>,
@@ -67,9 +67,9 @@ impl OperationContext {
         };
 
         Self {
-            quorum,
+            quorum_phase: quorum,
             has_new_leader: quorum::has_new_leader(facts, subject.now),
-            controllers: controllers.collect(),
+            controller_phases: controllers.collect(),
             awaited_controllers: awaited_members.map(|member| member.id.0).collect(),
             brokers: brokers.collect(),
             lost_brokers,
@@ -78,7 +78,10 @@ impl OperationContext {
 
     /// Returns `facts` without the observations that are misleading during the current operation,
     /// such as the slowness of a broker that has just started.
-    pub(crate) fn valid_evidence<'a>(&self, facts: &'a ClusterFacts) -> Cow<'a, ClusterFacts> {
+    pub(crate) fn without_misleading_facts<'a>(
+        &self,
+        facts: &'a ClusterFacts,
+    ) -> Cow<'a, ClusterFacts> {
         let mut valid_facts = Cow::Borrowed(facts);
         for (id, broker_facts) in &facts.brokers {
             // A JVM is slow after its start.
@@ -100,8 +103,15 @@ impl OperationContext {
             }
 
             // Without an active controller, do not blame a broker for failing to reach it.
-            if self.quorum == QuorumPhase::Leaderless && broker_facts.cut_off.is_some() {
-                valid_facts.to_mut().brokers.entry(*id).or_default().cut_off = None;
+            if self.quorum_phase == QuorumPhase::Leaderless
+                && broker_facts.controllers_property_if_cut_off.is_some()
+            {
+                valid_facts
+                    .to_mut()
+                    .brokers
+                    .entry(*id)
+                    .or_default()
+                    .controllers_property_if_cut_off = None;
             }
         }
         valid_facts
@@ -110,19 +120,21 @@ impl OperationContext {
     /// Adapts the advice of all findings to a quorum without a leader, or to a running
     /// reassignment.
     pub(crate) fn adapt_advice(&self, subject: &Subject<'_>, findings: &mut [Finding]) {
-        if self.quorum == QuorumPhase::Leaderless {
-            findings.iter_mut().for_each(frozen::defer_advice);
+        if self.quorum_phase == QuorumPhase::Leaderless {
+            findings
+                .iter_mut()
+                .for_each(frozen::put_quorum_first_in_advice);
         } else {
             // A broker that has just started lags anyway, so do not blame a reassignment for its
             // lag.
             let mut unexplained_findings = Vec::from_iter(findings);
-            unexplained_findings.retain(|finding| !self.is_catch_up(finding));
-            reassignments::add_cause(subject, &mut unexplained_findings);
+            unexplained_findings.retain(|finding| !self.is_lag_after_start(finding));
+            reassignments::add_reassignment_as_cause(subject, &mut unexplained_findings);
         }
     }
 
     /// Whether the finding reports the lagging replicas of a broker that has just started.
-    fn is_catch_up(&self, finding: &Finding) -> bool {
+    fn is_lag_after_start(&self, finding: &Finding) -> bool {
         let [id] = finding.brokers[..] else {
             return false;
         };
@@ -144,13 +156,17 @@ impl OperationContext {
             // Once the broker is running again, its restart explains only symptoms such as lagging
             // replicas.
             return self.brokers.get(&id).is_some_and(|broker| {
-                let can_result_from_restart =
-                    broker.phase != NodePhase::Running || finding.check.has(CheckTrait::Symptom);
+                let can_result_from_restart = broker.phase != NodePhase::Running
+                    || finding.check.has_trait(CheckTrait::Symptom);
                 broker.is_planned && can_result_from_restart
             });
         }
 
-        let phase = finding.controller.and_then(|id| self.controllers.get(&id));
-        self.has_new_leader || self.quorum.is_in_transition() || phase == Some(&NodePhase::Starting)
+        let phase = finding
+            .controller
+            .and_then(|id| self.controller_phases.get(&id));
+        self.has_new_leader
+            || self.quorum_phase.is_in_transition()
+            || phase == Some(&NodePhase::Starting)
     }
 }

@@ -14,10 +14,10 @@ use crate::health;
 /// looks for the new leader only after a fetch timeout of 2 s.
 pub const HANDOVER_MS: u64 = 4_000;
 /// How long the first voter of a new cluster may wait for the other voters to start.
-const FIRST_START_MS: u64 = 60_000;
+const FIRST_START_GRACE_MS: u64 = 60_000;
 /// For this long after an election, the leader counts as new, and the voters may still report
 /// outdated states of each other.
-const NEW_LEADER_MS: u64 = 10_000;
+const NEW_LEADER_GRACE_MS: u64 = 10_000;
 
 /// Whether the quorum has a leader and, if it has none, whether that is expected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ impl QuorumPhase {
         if quorum.leader().is_some() || local_status.is_some_and(|status| status.leader.is_some()) {
             return Self::HasLeader;
         }
-        if !shows_missing_leader(quorum, local_status) {
+        if !can_rule_out_leader(quorum, local_status) {
             return Self::Unknown;
         }
 
@@ -61,7 +61,7 @@ impl QuorumPhase {
     /// Like [`Self::of`], but a broker that gets no response from an active controller also counts
     /// as evidence that there is no leader.
     pub(super) fn of_cluster(facts: &ClusterFacts, quorum: &Quorum<'_>) -> Self {
-        let local_status = facts.node.as_ref().map(|node| &*node.status);
+        let local_status = facts.local_node.as_ref().map(|node| &*node.status);
         let broker_view = facts.source.broker_view();
         match Self::of(quorum, local_status) {
             Self::Unknown if broker_view.is_some_and(|view| view.is_isolated()) => Self::Leaderless,
@@ -75,10 +75,10 @@ impl QuorumPhase {
 }
 
 /// Whether the quorum's leader would appear in the collected responses, if there were one.
-fn shows_missing_leader(quorum: &Quorum<'_>, local_status: Option<&Status>) -> bool {
+fn can_rule_out_leader(quorum: &Quorum<'_>, local_status: Option<&Status>) -> bool {
     // A node knows from its fetches whether it has a leader, unless its disk hangs.
     if let Some(status) = local_status {
-        return status.source.is_none() && status.disk_overdue_ms.is_none();
+        return status.followed_files.is_none() && status.disk_overdue_ms.is_none();
     }
 
     let Some(most_current_view) = quorum.most_current_view() else {
@@ -86,8 +86,8 @@ fn shows_missing_leader(quorum: &Quorum<'_>, local_status: Option<&Status>) -> b
     };
     // Behind a port-forward, the leader may only be out of this command's reach.
     let reports_no_leader =
-        most_current_view.hint.is_some() && most_current_view.leader().is_none();
-    !most_current_view.denied.contains(&"DESCRIBE")
+        most_current_view.leader_hint.is_some() && most_current_view.leader().is_none();
+    !most_current_view.denied_operations.contains(&"DESCRIBE")
         && (!quorum.is_outside_network || reports_no_leader)
 }
 
@@ -98,7 +98,7 @@ fn is_forming(quorum: &Quorum<'_>) -> bool {
         let has_just_started = status
             .report
             .uptime_ms
-            .is_some_and(|uptime_ms| uptime_ms < FIRST_START_MS);
+            .is_some_and(|uptime_ms| uptime_ms < FIRST_START_GRACE_MS);
         has_just_started && status.log_end == 0 && !status.is_recovering
     };
     let mut statuses = quorum.local_statuses().peekable();
@@ -118,7 +118,7 @@ pub(crate) fn is_between_leaders(status: &Status) -> bool {
     // late, because it waits for the other voters to start.
     let has_first_leader = status.leader.is_some()
         && age_ms(status.leader_since, status.at) < HANDOVER_MS
-        && status.uptime_ms < FIRST_START_MS + HANDOVER_MS;
+        && status.uptime_ms < FIRST_START_GRACE_MS + HANDOVER_MS;
     has_first_leader || status.uptime_ms < HANDOVER_MS
 }
 
@@ -133,8 +133,8 @@ fn lacks_majority(status: &Status) -> bool {
 
 /// Whether this node has had its present leader for only a few seconds.
 pub(super) fn has_new_leader(facts: &ClusterFacts, now: Timestamp) -> bool {
-    let node = facts.node.as_ref();
-    node.is_some_and(|node| age_ms(node.status.leader_since, now) < NEW_LEADER_MS)
+    let node = facts.local_node.as_ref();
+    node.is_some_and(|node| age_ms(node.status.leader_since, now) < NEW_LEADER_GRACE_MS)
 }
 
 impl Quorum<'_> {

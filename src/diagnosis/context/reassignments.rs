@@ -10,7 +10,7 @@ use kraftd_core::types::{Diagnosis, Illness};
 use crate::checks::table::{Check, CheckTrait};
 use crate::facts::cluster::ClusterFacts;
 use crate::facts::condition::Condition;
-use crate::facts::layout::{THROTTLE_RATES, THROTTLED_REPLICAS_KEYS};
+use crate::facts::layout::{THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
 use crate::facts::listed::{PartitionList, PartitionName};
 use crate::facts::subject::Subject;
 use crate::finding::Finding;
@@ -18,12 +18,12 @@ use crate::remedies::{Action, Remedy};
 
 /// A new replica that has not grown for this long is assumed to receive nothing, and so to cause no
 /// load. The limit is generous because one fetch can take many seconds over a saturated link.
-const IDLE_MS: i64 = 60_000;
+const COPY_IDLE_AFTER_MS: i64 = 60_000;
 /// The suggested throttle in bytes/s. kraftd does not know the capacity of a link, so it starts
 /// with a rate that any link can carry.
 const INITIAL_THROTTLE_RATE: u64 = 100_000;
-const FOLLOWER_RATE: &str = THROTTLE_RATES[1];
-const FOLLOWER_REPLICAS: &str = THROTTLED_REPLICAS_KEYS[1];
+const FOLLOWER_THROTTLE_RATE_KEY: &str = THROTTLE_RATE_KEYS[1];
+const FOLLOWER_THROTTLED_REPLICAS_KEY: &str = THROTTLED_REPLICAS_KEYS[1];
 
 /// The partitions that reassignments copy from one broker, or to it.
 #[derive(Default)]
@@ -45,7 +45,7 @@ fn copy_targets<'a>(
         partition.leader() >= 0
             && image.may_lead(partition, *id)
             && !partition.isr().contains(id)
-            && progress.is_none_or(|progress| progress.idle_ms < IDLE_MS)
+            && progress.is_none_or(|progress| progress.idle_ms < COPY_IDLE_AFTER_MS)
     })
 }
 
@@ -70,13 +70,13 @@ fn loads_by_broker(subject: &Subject<'_>) -> BTreeMap<i32, ReassignmentLoad> {
         let mut is_copied = false;
         for target in copy_targets(subject.image(), subject.facts, partition) {
             let load = loads.entry(target).or_default();
-            load.partitions.add(subject.listed_max(), partition);
+            load.partitions.add(subject.list_length_max(), partition);
             is_copied = true;
         }
 
         if is_copied {
             let load = loads.entry(partition.state.leader()).or_default();
-            load.partitions.add(subject.listed_max(), partition);
+            load.partitions.add(subject.list_length_max(), partition);
             load.is_source = true;
         }
     }
@@ -86,29 +86,29 @@ fn loads_by_broker(subject: &Subject<'_>) -> BTreeMap<i32, ReassignmentLoad> {
 /// Adds a running reassignment or a throttle as a possible cause to each finding that it can
 /// explain. Findings that load cannot cause are removed from `findings`, which is only a list of
 /// references.
-pub(super) fn add_cause(subject: &Subject<'_>, findings: &mut Vec<&mut Finding>) {
+pub(super) fn add_reassignment_as_cause(subject: &Subject<'_>, findings: &mut Vec<&mut Finding>) {
     let diagnoses = subject.quorum().diagnoses();
     findings.retain(|finding| can_result_from_load(finding, &diagnoses));
 
     // Computing the loads reads every unhealthy or reassigning partition, so avoid it if possible.
-    let loads = if findings.is_empty() || subject.counts.partitions_in(Condition::Reassigning) == 0
-    {
-        BTreeMap::new()
-    } else {
-        loads_by_broker(subject)
-    };
+    let loads =
+        if findings.is_empty() || subject.counts.partition_count_in(Condition::Reassigning) == 0 {
+            BTreeMap::new()
+        } else {
+            loads_by_broker(subject)
+        };
 
     for finding in findings {
-        if let Some(diagnosis) = diagnosis_behind(finding, &diagnoses) {
+        if let Some(diagnosis) = sick_broker_diagnosis(finding, &diagnoses) {
             add_cause_to_sick_broker(subject, finding, diagnosis, &loads);
         } else if let Some((id, load)) = likeliest_load(subject, finding, None, &loads) {
-            add_load(subject, finding, id, load);
+            add_load_as_cause(subject, finding, id, load);
         }
     }
 }
 
 /// The diagnosis that a `broker-sick` finding reports. Other findings have none.
-fn diagnosis_behind<'a>(
+fn sick_broker_diagnosis<'a>(
     finding: &Finding,
     diagnoses: &'a BTreeMap<i32, Diagnosis>,
 ) -> Option<&'a Diagnosis> {
@@ -120,9 +120,9 @@ fn diagnosis_behind<'a>(
 
 fn can_result_from_load(finding: &Finding, diagnoses: &BTreeMap<i32, Diagnosis>) -> bool {
     // A hung or outdated broker applies no metadata, which no replication load explains.
-    let illness = diagnosis_behind(finding, diagnoses).map(|diagnosis| diagnosis.illness);
+    let illness = sick_broker_diagnosis(finding, diagnoses).map(|diagnosis| diagnosis.illness);
     let applies_no_metadata = matches!(illness, Some(Illness::Hung | Illness::Outdated));
-    finding.check.has(CheckTrait::Overload) && !applies_no_metadata
+    finding.check.has_trait(CheckTrait::Overload) && !applies_no_metadata
 }
 
 /// Rewrites the finding of a sick broker if a replication throttle or the load of a reassignment
@@ -140,8 +140,8 @@ fn add_cause_to_sick_broker(
     if !is_unreachable_leader
         && let Some(rate) = throttle_on_in_sync_follower(subject.image(), diagnosis.broker.0)
     {
-        restate_stalled_follower(finding, diagnosis);
-        add_throttle(finding, rate);
+        reword_stalled_follower_finding(finding, diagnosis);
+        add_throttle_as_cause(finding, rate);
         return;
     }
 
@@ -156,11 +156,11 @@ fn add_cause_to_sick_broker(
         if !is_copied_from_leader {
             return;
         }
-        restate_unreachable(finding, diagnosis);
+        reword_unreachable_leader_finding(finding, diagnosis);
     } else {
-        restate_stalled_follower(finding, diagnosis);
+        reword_stalled_follower_finding(finding, diagnosis);
     }
-    add_load(subject, finding, loaded_broker, load);
+    add_load_as_cause(subject, finding, loaded_broker, load);
 }
 
 /// Among the brokers involved in a finding, picks the broker whose reassignment load most likely
@@ -189,12 +189,18 @@ fn throttle_on_in_sync_follower(image: &Image, id: i32) -> Option<u64> {
         .find_map(|(name, config)| {
             // The cluster-wide default has an empty name.
             let applies_to_broker = name.is_empty() || name.parse() == Ok(id);
-            let rate = config.get(FOLLOWER_RATE)?.trim().parse::<u64>().ok();
+            let rate = config
+                .get(FOLLOWER_THROTTLE_RATE_KEY)?
+                .trim()
+                .parse::<u64>()
+                .ok();
             if applies_to_broker { rate } else { None }
         })?;
 
     let throttles_in_sync_replica = |(topic, config): (&str, &ConfigMap)| {
-        let throttled_replicas = config.get(FOLLOWER_REPLICAS).unwrap_or_default();
+        let throttled_replicas = config
+            .get(FOLLOWER_THROTTLED_REPLICAS_KEY)
+            .unwrap_or_default();
         if throttled_replicas.is_empty() {
             return false;
         }
@@ -217,7 +223,7 @@ fn throttle_on_in_sync_follower(image: &Image, id: i32) -> Option<u64> {
 
 /// Edits the finding's text to name a replication throttle of `rate` bytes/s as the cause, and its
 /// advice to suggest raising the throttle.
-fn add_throttle(finding: &mut Finding, rate: u64) {
+fn add_throttle_as_cause(finding: &mut Finding, rate: u64) {
     finding.text += &format!(
         " A replication throttle of {} bytes/s applies to it, which also holds back a replica \
          that has just joined the ISR.",
@@ -251,7 +257,7 @@ fn involved_brokers(
 /// Rewords the finding of an unreachable leader to say only that its followers fall behind, and
 /// drops the advice to stop the leader. A stop would only move the reassignment's load to the next
 /// leader.
-fn restate_unreachable(finding: &mut Finding, diagnosis: &Diagnosis) {
+fn reword_unreachable_leader_finding(finding: &mut Finding, diagnosis: &Diagnosis) {
     let id = diagnosis.broker;
     let follower_count = diagnosis.peers.len();
     finding.text = format!(
@@ -267,7 +273,7 @@ fn restate_unreachable(finding: &mut Finding, diagnosis: &Diagnosis) {
 
 /// Rewords the finding of a stalled follower. Its usual text says that the broker replicates
 /// nothing, but the broker may be receiving the reassignment's copy all the time.
-fn restate_stalled_follower(finding: &mut Finding, diagnosis: &Diagnosis) {
+fn reword_stalled_follower_finding(finding: &mut Finding, diagnosis: &Diagnosis) {
     let leader_count = diagnosis.peers.len();
     if leader_count > 0 {
         finding.text = format!(
@@ -281,7 +287,12 @@ fn restate_stalled_follower(finding: &mut Finding, diagnosis: &Diagnosis) {
 
 /// Names the reassignment that loads broker `id` as a possible cause, and puts the commands that
 /// throttle or cancel it before the finding's other remedies.
-fn add_load(subject: &Subject<'_>, finding: &mut Finding, id: i32, load: &ReassignmentLoad) {
+fn add_load_as_cause(
+    subject: &Subject<'_>,
+    finding: &mut Finding,
+    id: i32,
+    load: &ReassignmentLoad,
+) {
     let direction = if load.is_source { "from" } else { "to" };
     finding.text += &format!(
         " A reassignment of {} is copying {direction} broker {id}, which can saturate its network \

@@ -12,7 +12,7 @@ use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
 use kraftd_core::types::proof::prove;
 use kraftd_core::types::{NodeId, Uuid};
 
-use super::guards::Guard;
+use super::guards::OverridableObstacle;
 use super::reorder::Reorder;
 use crate::facts::listed::PartitionName;
 use crate::facts::subject::Subject;
@@ -61,18 +61,18 @@ pub(super) struct Replica {
     /// its new directory yet.
     pub is_new: bool,
     /// What the broker has reported about its log. `None` if the broker is not active.
-    pub answer: Option<LogQueryResult>,
+    pub query_result: Option<LogQueryResult>,
 }
 
 impl Replica {
     /// The replica's log, if the broker has reported it.
     pub(super) fn log(&self) -> Option<&LogEnd> {
-        self.answer.as_ref()?.as_ref().ok()?.as_ref().ok()
+        self.query_result.as_ref()?.as_ref().ok()?.as_ref().ok()
     }
 
     /// Whether a running broker may have a log that it has not reported.
     fn has_unreported_log(&self) -> bool {
-        match self.answer {
+        match self.query_result {
             None => self.is_starting || self.is_cut_off,
             Some(Ok(Ok(_))) => false,
             Some(Ok(Err(NoLogEnd::Unavailable))) => self.can_lead,
@@ -139,9 +139,9 @@ pub struct PartitionElection {
     pub(super) replicas: Vec<Replica>,
     /// The broker to elect. If that broker has not reported its log, it is only a guess from the
     /// metadata.
-    pub choice: Option<i32>,
+    pub chosen_broker: Option<i32>,
     /// The broker that probably has the best log. It is set only if no log is provably the best.
-    pub recommended: Option<i32>,
+    pub recommended_broker: Option<i32>,
     /// Whether the topic has had an election that may have lost messages, since all replicas of
     /// this partition were last in sync.
     pub(super) follows_lossy_election: bool,
@@ -149,7 +149,7 @@ pub struct PartitionElection {
     pub(super) reorder: Option<Reorder>,
     /// The obstacles to this election that a flag such as `--allow-empty` can override, whether or
     /// not the user has passed that flag.
-    pub(super) guards: Vec<Guard>,
+    pub(super) overridable_obstacles: Vec<OverridableObstacle>,
     pub outcome: Outcome,
 }
 
@@ -174,7 +174,7 @@ impl PartitionElection {
             if state.isr().contains(&broker) {
                 return 0;
             }
-            let isr_order = timeline.last_in_sync(timeline_key);
+            let isr_order = timeline.isr_exit_order(timeline_key);
             isr_order
                 .and_then(|order| order.rank(broker))
                 .unwrap_or(u32::MAX)
@@ -193,7 +193,7 @@ impl PartitionElection {
             was_in_sync: state.isr().contains(&broker) || state.elr().contains(&broker),
             isr_rank: isr_rank(broker),
             is_new: is_new_replica(rules.image, partition, broker),
-            answer: query_result_of(broker),
+            query_result: query_result_of(broker),
         });
 
         // An earlier election that may have lost messages is irrelevant only if all replicas are
@@ -208,15 +208,16 @@ impl PartitionElection {
             partition: PartitionName::of(topic, partition.index),
             topic_id: topic.id(),
             replicas: replicas.collect(),
-            choice: None,
-            recommended: None,
+            chosen_broker: None,
+            recommended_broker: None,
             follows_lossy_election,
             reorder: None,
-            guards: Vec::new(),
+            overridable_obstacles: Vec::new(),
             outcome: Outcome::Skipped(Obstacle::NoReplica),
         };
 
-        election.guards = election.find_guards(subject, partition, options.broker);
+        election.overridable_obstacles =
+            election.find_overridable_obstacles(subject, partition, options.broker);
         election.decide(subject, partition, options);
         election
     }
@@ -224,18 +225,19 @@ impl PartitionElection {
     /// Finds all obstacles to the election that a flag can override, by planning it again with one
     /// more flag each time. `broker` is the value of `--broker`. This overwrites the choice and the
     /// outcome, so the caller must call `decide` afterwards.
-    fn find_guards(
+    fn find_overridable_obstacles(
         &mut self,
         subject: &Subject<'_>,
         partition: FoundPartition<'_>,
         broker: Option<i32>,
-    ) -> Vec<Guard> {
+    ) -> Vec<OverridableObstacle> {
         let unanswered_replicas = self
             .replicas
             .iter()
             .filter(|replica| replica.has_unreported_log());
-        let mut guards =
-            Vec::from_iter(unanswered_replicas.map(|replica| Guard::Unanswered(replica.broker)));
+        let mut guards = Vec::from_iter(
+            unanswered_replicas.map(|replica| OverridableObstacle::Unanswered(replica.broker)),
+        );
         let mut options = Options {
             allows_unanswered: true,
             ..Options::default()
@@ -253,24 +255,25 @@ impl PartitionElection {
                 // to warn of.
                 Obstacle::NoReplica => return Vec::new(),
                 Obstacle::OnlyRecommended if broker.is_none() && !options.accepts_recommended => {
-                    guards.push(Guard::OnlyRecommended);
+                    guards.push(OverridableObstacle::OnlyRecommended);
                     options.accepts_recommended = true;
                 }
                 Obstacle::Undecided | Obstacle::OnlyRecommended
-                    if !guards.contains(&Guard::Undecided) =>
+                    if !guards.contains(&OverridableObstacle::Undecided) =>
                 {
-                    guards.push(Guard::Undecided);
+                    guards.push(OverridableObstacle::Undecided);
                     options.broker = broker;
                 }
                 Obstacle::Empty(id) if !options.allows_empty => {
-                    guards.push(Guard::Empty(id));
+                    guards.push(OverridableObstacle::Empty(id));
                     options.allows_empty = true;
                 }
                 Obstacle::Unregistered(_) if !options.drops_unregistered => {
                     let replicas = partition.state.replicas().iter();
                     let unregistered_ids =
                         replicas.filter(|id| subject.image().broker(NodeId(**id)).is_none());
-                    guards.extend(unregistered_ids.map(|id| Guard::Unregistered(*id)));
+                    guards
+                        .extend(unregistered_ids.map(|id| OverridableObstacle::Unregistered(*id)));
                     options.drops_unregistered = true;
                 }
                 _ => return guards,
@@ -278,12 +281,12 @@ impl PartitionElection {
         }
     }
 
-    /// Plans the election with these options. Sets the fields `choice`, `recommended`, `reorder`
-    /// and `outcome`.
+    /// Plans the election with these options. Sets the fields `choice`, `recommended_broker`,
+    /// `reorder` and `outcome`.
     fn decide(&mut self, subject: &Subject<'_>, partition: FoundPartition<'_>, options: Options) {
         let rules = ElectionRules::new(subject.safeguard_policy());
-        let choice_result = self.choose(subject, rules, partition, options);
-        self.choice = choice_result.ok();
+        let choice_result = self.choose_leader(subject, rules, partition, options);
+        self.chosen_broker = choice_result.ok();
 
         let plan = choice_result.and_then(|choice| {
             self.check_choice(
@@ -298,7 +301,7 @@ impl PartitionElection {
             Err(Obstacle::LastLeaderWins(id)) if is_being_compared(subject, partition) => {
                 (Outcome::Skipped(Obstacle::Comparing(id)), None)
             }
-            Err(Obstacle::Undecided) if self.recommended.is_some() => {
+            Err(Obstacle::Undecided) if self.recommended_broker.is_some() => {
                 (Outcome::Skipped(Obstacle::OnlyRecommended), None)
             }
             Err(obstacle) => (Outcome::Skipped(obstacle), None),
@@ -336,8 +339,8 @@ impl PartitionElection {
         })
     }
 
-    /// Picks the broker to elect, and sets the field `recommended`.
-    fn choose(
+    /// Picks the broker to elect, and sets the field `recommended_broker`.
+    fn choose_leader(
         &mut self,
         subject: &Subject<'_>,
         rules: ElectionRules<'_>,
@@ -357,8 +360,8 @@ impl PartitionElection {
 
         // Recommend nothing while a running broker has not answered, because it may have a better
         // log.
-        let missing_answer = self.missing_answer(options);
-        self.recommended = if missing_answer.is_none() {
+        let missing_answer = self.unanswered_obstacle(options);
+        self.recommended_broker = if missing_answer.is_none() {
             self.recommend(&answered_ids)
         } else {
             None
@@ -391,7 +394,7 @@ impl PartitionElection {
     /// the value of `--broker`, or else the recommended broker with `--accept-recommended`.
     fn accepted_broker(&self, options: Options) -> Option<i32> {
         if options.accepts_recommended {
-            options.broker.or(self.recommended)
+            options.broker.or(self.recommended_broker)
         } else {
             options.broker
         }
@@ -399,7 +402,7 @@ impl PartitionElection {
 
     /// Returns [`Obstacle::Unanswered`] for the first running broker that has not reported its log.
     /// `None` if there is no such broker, or with `--allow-unanswered`.
-    fn missing_answer(&self, options: Options) -> Option<Obstacle> {
+    fn unanswered_obstacle(&self, options: Options) -> Option<Obstacle> {
         if options.allows_unanswered {
             return None;
         }
@@ -441,7 +444,7 @@ impl PartitionElection {
         let is_suspiciously_empty = (is_new_replica || answer_count == 1)
             && answer_count < self.replicas.len()
             && self.log_of(choice).is_some_and(|log| log.end == 0);
-        match self.missing_answer(options) {
+        match self.unanswered_obstacle(options) {
             Some(obstacle) => Err(obstacle),
             None if is_suspiciously_empty && !options.allows_empty => Err(Obstacle::Empty(choice)),
             None => Ok(()),
@@ -452,7 +455,7 @@ impl PartitionElection {
 /// Checks that an unclean election with the replicas in this order elects `choice`. Either kraftd
 /// or the Java controller may be active by then, so the check uses the rules of both. The
 /// difference is that the Java controller ignores the demotion of a broker.
-pub(super) fn check_wins(
+pub(super) fn check_order_elects(
     rules: ElectionRules<'_>,
     partition: FoundPartition<'_>,
     replica_order: &[i32],
@@ -480,7 +483,7 @@ fn plan_reorder(
     options: Options,
 ) -> Result<Option<Reorder>, Obstacle> {
     let state = partition.state;
-    if check_wins(rules, partition, state.replicas(), choice).is_ok() {
+    if check_order_elects(rules, partition, state.replicas(), choice).is_ok() {
         return Ok(None);
     }
 
@@ -493,12 +496,12 @@ fn plan_reorder(
     let base_reorder = Reorder {
         partition: PartitionName::of(partition.topic, partition.index),
         topic_id: partition.topic.id(),
-        original: state.replicas().to_vec(),
-        temporary: Vec::new(),
-        removing: removing_ids,
+        original_order: state.replicas().to_vec(),
+        temporary_order: Vec::new(),
+        removing_replicas: removing_ids,
     };
-    let reorder = base_reorder.with_first(choice);
-    check_wins(rules, partition, &reorder.temporary, choice)?;
+    let reorder = base_reorder.with_first_replica(choice);
+    check_order_elects(rules, partition, &reorder.temporary_order, choice)?;
 
     // The order is changed by a reassignment, and the controller refuses a reassignment to an
     // unregistered or cordoned broker.

@@ -7,7 +7,7 @@
 
 /// An obstacle to an election that the operator can override with a flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Guard {
+pub(super) enum OverridableObstacle {
     /// This running broker has not reported its log.
     Unanswered(i32),
     /// No log is provably the best, so the operator must name the leader with `--broker`.
@@ -20,7 +20,7 @@ pub(super) enum Guard {
     Unregistered(i32),
 }
 
-impl Guard {
+impl OverridableObstacle {
     /// The warning that says what the overriding flag does, and what can be lost by it.
     pub(super) fn sentence(self) -> String {
         match self {

@@ -11,26 +11,32 @@ use crate::facts::listed::PartitionName;
 pub struct Reorder {
     pub partition: PartitionName,
     pub topic_id: Uuid,
-    pub original: Vec<i32>,
-    pub temporary: Vec<i32>,
+    pub original_order: Vec<i32>,
+    pub temporary_order: Vec<i32>,
     /// The replicas that a reassignment is removing, or that `--drop-unregistered` removes, sorted
     /// by id. They can leave the partition at any time.
-    pub removing: Vec<i32>,
+    pub removing_replicas: Vec<i32>,
 }
 
 impl Reorder {
     /// Returns `replicas` without the replicas that are being removed.
-    fn without_removing(&self, replicas: &[i32]) -> Vec<i32> {
-        let remaining_replicas = replicas.iter().filter(|id| !self.removing.contains(id));
+    fn remaining_replicas(&self, replicas: &[i32]) -> Vec<i32> {
+        let remaining_replicas = replicas
+            .iter()
+            .filter(|id| !self.removing_replicas.contains(id));
         remaining_replicas.copied().collect()
     }
 
     /// Sets the temporary order, with the broker `first_id` at the front. The other replicas that
     /// are being removed go last, because that is where the controller puts the replicas that a
     /// reassignment's target omits.
-    pub(super) fn with_first(mut self, first_id: i32) -> Self {
-        self.temporary = [self.without_removing(&self.original), self.removing.clone()].concat();
-        self.temporary.sort_by_key(|id| *id != first_id);
+    pub(super) fn with_first_replica(mut self, first_id: i32) -> Self {
+        self.temporary_order = [
+            self.remaining_replicas(&self.original_order),
+            self.removing_replicas.clone(),
+        ]
+        .concat();
+        self.temporary_order.sort_by_key(|id| *id != first_id);
         self
     }
 
@@ -40,31 +46,34 @@ impl Reorder {
         // A replica that is being removed can come first only if the target includes it, so the
         // target must then list all replicas. Such a target does not disturb a running
         // reassignment.
-        if self.removing.contains(&self.temporary[0]) {
-            self.temporary.clone()
+        if self.removing_replicas.contains(&self.temporary_order[0]) {
+            self.temporary_order.clone()
         } else {
-            self.without_removing(&self.temporary)
+            self.remaining_replicas(&self.temporary_order)
         }
     }
 
     /// The reassignment target that restores the original order, whether or not a running
     /// reassignment has ended meanwhile.
     pub(super) fn original_target(&self) -> Vec<i32> {
-        self.without_removing(&self.original)
+        self.remaining_replicas(&self.original_order)
     }
 
     /// Whether the partition still has the temporary order. It does not if another client has
     /// changed its replicas.
     pub(super) fn is_in_effect(&self, partition: Partition<'_>) -> bool {
         match partition.removing() {
-            [] => partition.replicas() == self.without_removing(&self.temporary),
-            removing_ids => removing_ids == self.removing && partition.replicas() == self.temporary,
+            [] => partition.replicas() == self.remaining_replicas(&self.temporary_order),
+            removing_ids => {
+                removing_ids == self.removing_replicas
+                    && partition.replicas() == self.temporary_order
+            }
         }
     }
 
     /// Whether the partition has its original order, apart from the replicas that are being
     /// removed.
     pub(super) fn is_undone(&self, partition: Partition<'_>) -> bool {
-        self.without_removing(partition.replicas()) == self.original_target()
+        self.remaining_replicas(partition.replicas()) == self.original_target()
     }
 }

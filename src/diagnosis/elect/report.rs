@@ -18,8 +18,8 @@ use crate::json_stream::Json;
 
 /// The result of one run of `kraftd elect`.
 pub struct Report {
-    pub cases: Vec<PartitionElection>,
-    pub restored: RestoreResult,
+    pub elections: Vec<PartitionElection>,
+    pub restore_result: RestoreResult,
     /// Whether the command ran with `--execute`.
     pub is_executed: bool,
     /// The value of `--topic`.
@@ -27,7 +27,7 @@ pub struct Report {
     /// The value of `--partition`.
     pub partition: Option<i32>,
     /// The path of the file that keeps the original replica orders.
-    pub file: String,
+    pub restore_file: String,
 }
 
 impl Obstacle {
@@ -151,7 +151,7 @@ impl Outcome {
 impl Replica {
     /// Describes the replica's log, or says why it is unknown.
     fn sentence(&self) -> String {
-        let state_text = match (&self.answer, self.phase) {
+        let state_text = match (&self.query_result, self.phase) {
             (Some(Ok(Ok(log))), _) if self.can_lead => format!("has a log that {log}"),
             (Some(Ok(Ok(log))), _) => format!("cannot lead; the log in its new directory {log}"),
             (Some(Ok(Err(NoLogEnd::Denied))), _) => {
@@ -186,7 +186,7 @@ impl Replica {
 /// What electing the broker `leader` does to the log of the broker `other`.
 struct ElectionCost {
     leader: i32,
-    other: i32,
+    other_broker: i32,
     damage: Damage,
 }
 
@@ -194,7 +194,7 @@ impl ElectionCost {
     fn sentence(&self) -> String {
         let Self {
             leader,
-            other,
+            other_broker: other,
             damage,
         } = self;
         let truncation_text = if damage.is_compared {
@@ -242,7 +242,7 @@ impl ElectionCost {
             |range: &Range<i64>| (!range.is_empty()).then_some([range.start, range.end]);
         json!({
             "leader": self.leader,
-            "broker": self.other,
+            "broker": self.other_broker,
             "dropped": range_json(&self.damage.dropped),
             "trimmed": range_json(&self.damage.trimmed),
             "revived": range_json(&self.damage.revived),
@@ -256,27 +256,28 @@ impl PartitionElection {
     /// Whether the chosen broker is only a guess from the metadata, because it has not reported its
     /// log.
     fn is_guess(&self) -> bool {
-        self.choice.is_some_and(|id| self.log_of(id).is_none())
+        self.chosen_broker
+            .is_some_and(|id| self.log_of(id).is_none())
     }
 
     fn coordinator_topic(&self) -> Option<CoordinatorTopic> {
-        CoordinatorTopic::named(&self.partition.topic)
+        CoordinatorTopic::from_name(&self.partition.topic)
     }
 
     /// The first line about the partition: who leads or would be elected.
     fn headline(&self) -> String {
-        let mut parts = vec![match (&self.outcome, self.choice) {
+        let mut parts = vec![match (&self.outcome, self.chosen_broker) {
             (Outcome::Online(id) | Outcome::WorseElected(id), _) => format!("broker {id} leads"),
             (Outcome::Planned, Some(id)) => format!("elect broker {id}"),
             _ => "no election".to_owned(),
         }];
-        if let Some(id) = self.choice
+        if let Some(id) = self.chosen_broker
             && self.is_guess()
         {
             parts.push(format!("broker {id} is only a guess from the metadata"));
         }
         parts.extend(
-            self.recommended
+            self.recommended_broker
                 .map(|id| format!("broker {id} is recommended, but not provably the best")),
         );
         format!("{}: {}.", self.partition, parts.join("; "))
@@ -319,7 +320,7 @@ impl PartitionElection {
     /// elections.
     fn hints(&self, costs: &[ElectionCost]) -> Vec<String> {
         let isr_hint = (!costs.is_empty()).then(|| self.isr_sentence());
-        let recommendation_hint = self.recommended.map(|id| {
+        let recommendation_hint = self.recommended_broker.map(|id| {
             let mut damages = self
                 .replicas
                 .iter()
@@ -346,13 +347,14 @@ impl PartitionElection {
             )
         );
         let leaders = self.replicas.iter().filter(|replica| {
-            replica.can_lead && (needs_operator_choice || self.choice == Some(replica.broker))
+            replica.can_lead
+                && (needs_operator_choice || self.chosen_broker == Some(replica.broker))
         });
         let costs = leaders.flat_map(|leader| {
             self.replicas.iter().filter_map(|other| {
                 Some(ElectionCost {
                     leader: leader.broker,
-                    other: other.broker,
+                    other_broker: other.broker,
                     damage: self.damage(leader.broker, other.broker)?,
                 })
             })
@@ -362,10 +364,10 @@ impl PartitionElection {
 
     /// The brokers whose original logs are unknown, but will have to follow the log of the new
     /// leader after the election.
-    fn overwritten_unknown_logs(&self) -> impl Iterator<Item = i32> {
+    fn brokers_losing_unknown_logs(&self) -> impl Iterator<Item = i32> {
         let leader = match self.outcome {
-            Outcome::Planned => self.choice,
-            Outcome::Skipped(Obstacle::OnlyRecommended) => self.recommended,
+            Outcome::Planned => self.chosen_broker,
+            Outcome::Skipped(Obstacle::OnlyRecommended) => self.recommended_broker,
             _ => self.outcome.leader(),
         };
         self.replicas
@@ -389,22 +391,26 @@ impl PartitionElection {
 
         let costs = self.costs();
         let mut hints = self.hints(&costs);
-        hints.extend(self.guards.iter().map(|guard| guard.sentence()));
+        hints.extend(
+            self.overridable_obstacles
+                .iter()
+                .map(|guard| guard.sentence()),
+        );
         hints.extend(
             self.coordinator_topic()
-                .map(CoordinatorTopic::election_risk),
+                .map(CoordinatorTopic::election_warning),
         );
 
         json!({
             "partition": self.partition.to_string(),
             "replicas": Value::from_iter(replicas),
-            "choice": self.choice,
+            "choice": self.chosen_broker,
             "guess": self.is_guess(),
             "costs": Value::from_iter(costs.iter().map(ElectionCost::json)),
             "longestInSync": self.longest_in_sync().map(|replica| replica.broker),
-            "recommended": self.recommended,
+            "recommended": self.recommended_broker,
             "hints": hints,
-            "unseen": Value::from_iter(self.overwritten_unknown_logs()),
+            "unseen": Value::from_iter(self.brokers_losing_unknown_logs()),
             "outcome": self.outcome.json_value(),
             "problem": self.outcome.problem(),
             "leader": self.outcome.leader(),
@@ -416,24 +422,24 @@ impl Report {
     /// Whether every partition has a leader whose log is no worse than the chosen replica's, and
     /// every replica order is restored.
     pub fn is_done(&self) -> bool {
-        let mut outcomes = self.cases.iter().map(|election| &election.outcome);
-        self.restored.pending.is_empty()
+        let mut outcomes = self.elections.iter().map(|election| &election.outcome);
+        self.restore_result.pending_reorders.is_empty()
             && outcomes.all(|outcome| matches!(outcome, Outcome::Online(_)))
     }
 
     fn count_outcomes(&self, predicate: fn(&Outcome) -> bool) -> usize {
-        self.cases
+        self.elections
             .iter()
             .filter(|election| predicate(&election.outcome))
             .count()
     }
 
     fn summary(&self) -> String {
-        let offline_text = count(self.cases.len(), "offline partition");
+        let offline_text = count(self.elections.len(), "offline partition");
         let online_count = self.count_outcomes(|outcome| outcome.leader().is_some());
         let planned_count = number(self.count_outcomes(|outcome| *outcome == Outcome::Planned));
 
-        match (self.cases.len(), &self.topic) {
+        match (self.elections.len(), &self.topic) {
             (0, None) => "Every partition has a leader.".to_owned(),
             (0, Some(topic)) => match self.partition {
                 Some(index) => format!("{topic}-{index} has a leader."),
@@ -442,7 +448,7 @@ impl Report {
             _ if self.is_executed => {
                 let verb = form(
                     if online_count == 0 {
-                        self.cases.len()
+                        self.elections.len()
                     } else {
                         online_count
                     },
@@ -464,7 +470,7 @@ impl Report {
 
         // The partitions with a problem come first, because only the first few are shown without
         // `--all`.
-        let mut elections = Vec::from_iter(&self.cases);
+        let mut elections = Vec::from_iter(&self.elections);
         elections.sort_by_key(|election| election.outcome >= Outcome::Planned);
         let shown_max = if lists_all { usize::MAX } else { EXAMPLES_MAX };
         for election in elections.iter().take(shown_max) {
@@ -490,7 +496,7 @@ impl Report {
                 .entry(&election.outcome)
                 .or_default()
                 .push(&election.partition);
-            for id in election.overwritten_unknown_logs() {
+            for id in election.brokers_losing_unknown_logs() {
                 *unknown_log_counts.entry(id).or_insert(0) += 1;
             }
         }
@@ -510,7 +516,7 @@ impl Report {
                 }),
         );
 
-        lines.extend(self.guard_lines());
+        lines.extend(self.override_warnings());
         lines.extend(self.coordinator_topic_lines());
         lines.extend(self.restore_lines());
         lines
@@ -518,10 +524,10 @@ impl Report {
 
     /// A warning for each obstacle that a flag can override. The warnings cover all partitions,
     /// including those whose details are not shown.
-    fn guard_lines(&self) -> Vec<String> {
+    fn override_warnings(&self) -> Vec<String> {
         let mut partitions_by_guard = BTreeMap::<_, Vec<_>>::new();
-        for election in &self.cases {
-            for guard in &election.guards {
+        for election in &self.elections {
+            for guard in &election.overridable_obstacles {
                 partitions_by_guard
                     .entry(*guard)
                     .or_default()
@@ -540,7 +546,7 @@ impl Report {
     /// partition. It is given even if the details of that partition are not shown.
     fn coordinator_topic_lines(&self) -> Vec<String> {
         let mut partitions_by_topic = BTreeMap::<_, Vec<_>>::new();
-        for election in &self.cases {
+        for election in &self.elections {
             if let Some(topic) = election.coordinator_topic() {
                 partitions_by_topic
                     .entry(topic)
@@ -551,20 +557,20 @@ impl Report {
 
         let lines = partitions_by_topic.into_iter().map(|(topic, names)| {
             let names = examples(&names, names.len());
-            format!("Warning for {names}: {}", topic.election_risk())
+            format!("Warning for {names}: {}", topic.election_warning())
         });
         lines.collect()
     }
 
     /// Says which replica orders were restored, and which were not.
     fn restore_lines(&self) -> Vec<String> {
-        let restore_result = &self.restored;
+        let restore_result = &self.restore_result;
         let mut lines = Vec::new();
         let format_list_count = |number| count(number, "replica list");
-        if restore_result.count > 0 {
+        if restore_result.restored_count > 0 {
             lines.push(format!(
                 "Restored the order of {}.",
-                format_list_count(restore_result.count)
+                format_list_count(restore_result.restored_count)
             ));
         }
         if !restore_result.changed_by_others.is_empty() {
@@ -577,12 +583,12 @@ impl Report {
             ));
         }
 
-        if !restore_result.pending.is_empty() {
+        if !restore_result.pending_reorders.is_empty() {
             lines.push(format!(
                 "{} has the original order of {}. Restore it with --execute, or delete the file \
                  to keep the present order.",
-                self.file,
-                format_list_count(restore_result.pending.len())
+                self.restore_file,
+                format_list_count(restore_result.pending_reorders.len())
             ));
         }
         lines.extend(
@@ -595,16 +601,16 @@ impl Report {
     }
 
     pub fn json(&self) -> Json<'_> {
-        let restore_result = &self.restored;
+        let restore_result = &self.restore_result;
         let pending_partitions = restore_result
-            .pending
+            .pending_reorders
             .iter()
             .map(|reorder| reorder.partition.to_string());
         let short_values = json!({
             "summary": self.summary(),
             "executed": self.is_executed,
             "partitions": null,
-            "restored": restore_result.count,
+            "restored": restore_result.restored_count,
             "changedByOthers": Value::from_iter(
                 restore_result.changed_by_others.iter().map(ToString::to_string)
             ),
@@ -615,7 +621,7 @@ impl Report {
             short_values,
             [(
                 "partitions",
-                Json::array(self.cases.iter().map(PartitionElection::json)),
+                Json::array(self.elections.iter().map(PartitionElection::json)),
             )],
         )
     }

@@ -7,7 +7,7 @@ use kraftd_core::controller::RECORDS_PER_OPERATION_MAX;
 use kraftd_core::image::Image;
 use kraftd_core::types::{NodeId, PartitionId};
 
-use super::case::{Outcome, PartitionElection, check_wins};
+use super::case::{Outcome, PartitionElection, check_order_elects};
 use super::reorder::Reorder;
 use crate::facts::listed::PartitionName;
 use crate::facts::quorum::QuorumView;
@@ -37,11 +37,11 @@ pub trait Admin {
 #[derive(Debug, Default)]
 pub struct RestoreResult {
     /// The number of partitions that have their original order again.
-    pub count: usize,
+    pub restored_count: usize,
     /// The partitions whose replicas another client has changed meanwhile. They are left alone.
     pub changed_by_others: Vec<PartitionName>,
     /// The reorders that are not undone yet. They stay in the file that [`Admin::save`] writes.
-    pub pending: Vec<Reorder>,
+    pub pending_reorders: Vec<Reorder>,
     /// The controller's reason for refusing to undo one of the pending reorders.
     pub refusal: Option<String>,
 }
@@ -77,14 +77,14 @@ pub fn restore(
         let targets = Vec::from_iter(targets);
         for (reorder, refusal) in batch.iter().zip(admin.reassign(&targets)?) {
             if refusal.is_some() {
-                restore_result.pending.push(reorder.clone());
+                restore_result.pending_reorders.push(reorder.clone());
                 restore_result.refusal = refusal;
             } else {
-                restore_result.count += 1;
+                restore_result.restored_count += 1;
             }
         }
     }
-    admin.save(&restore_result.pending)
+    admin.save(&restore_result.pending_reorders)
 }
 
 /// Executes each of the `elections` whose outcome is `Planned`, and updates its outcome.
@@ -117,7 +117,7 @@ pub fn execute(
                 .filter_map(|election| election.reorder.clone()),
         );
         if !reorders.is_empty() {
-            admin.save(&[&restore_result.pending[..], &reorders].concat())?;
+            admin.save(&[&restore_result.pending_reorders[..], &reorders].concat())?;
             let targets = reorders
                 .iter()
                 .map(|reorder| (&reorder.partition, reorder.temporary_target()));
@@ -167,7 +167,7 @@ impl PartitionElection {
         // If the chosen replica has left the partition, the present leader cannot be worse: a
         // reassignment removes a replica only after the others have caught up with it.
         let choice = self
-            .choice
+            .chosen_broker
             .filter(|id| partition.state.replicas().contains(id));
         match partition.state.leader() {
             ..0 => None,
@@ -221,19 +221,20 @@ impl PartitionElection {
                 == replica_state(current_image, new_state, *id)
         };
         let order_at_election = match &self.reorder {
-            Some(reorder) => &reorder.temporary[..],
+            Some(reorder) => &reorder.temporary_order[..],
             None => new_state.replicas(),
         };
 
         // The election rules here use only the metadata. The controller's static config was already
         // considered when the election was planned, and only the metadata can have changed since.
         let empty_quorum_view = QuorumView::default();
-        let rules = empty_quorum_view.rules(current_image);
+        let rules = empty_quorum_view.election_rules(current_image);
         Some(
             has_expected_replicas
                 && new_state.leader_epoch() == old_state.leader_epoch()
                 && old_state.replicas().iter().all(is_replica_unchanged)
-                && check_wins(rules, partition, order_at_election, self.choice?).is_ok(),
+                && check_order_elects(rules, partition, order_at_election, self.chosen_broker?)
+                    .is_ok(),
         )
     }
 }

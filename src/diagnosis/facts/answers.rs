@@ -17,7 +17,7 @@ impl ClusterFacts {
         // that the node has made itself.
         let quorum = match &node {
             Some(node) => quorum_view(&node.status),
-            None => controllers.report(),
+            None => controllers.to_quorum_view(),
         };
 
         let broker_report_bytes = controllers
@@ -37,14 +37,14 @@ impl ClusterFacts {
             controller_settings: controller_settings.collect(),
             quorum,
             answers,
-            node,
+            local_node: node,
             ..Self::default()
         }
     }
 
     /// Merges this process's measurements of the brokers with the measurements that the quorum's
     /// leader has reported.
-    pub fn merge(&mut self, measured_brokers: Brokers) {
+    pub fn merge_broker_measurements(&mut self, measured_brokers: Brokers) {
         for (id, mut local_facts) in measured_brokers {
             let mut reported_facts = self.brokers.remove(&id).unwrap_or_default();
             meter::merge(&mut local_facts, &mut reported_facts);

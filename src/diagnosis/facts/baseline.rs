@@ -16,10 +16,10 @@ use super::layout::INTERNAL_TOPICS;
 #[derive(Clone, Debug)]
 pub struct Baseline {
     /// The end offset of the snapshot, exclusive.
-    end: Offset,
+    end_offset: Offset,
     directories: BTreeMap<i32, Vec<Uuid>>,
     /// The ids of the internal topics, in the order of [`INTERNAL_TOPICS`].
-    pub(super) internal_ids: [Option<Uuid>; INTERNAL_TOPICS.len()],
+    pub(super) internal_topic_ids: [Option<Uuid>; INTERNAL_TOPICS.len()],
 }
 
 impl Baseline {
@@ -27,9 +27,9 @@ impl Baseline {
     /// the snapshot's records to [`Self::add`].
     pub fn new(end: Offset) -> Self {
         Self {
-            end,
+            end_offset: end,
             directories: BTreeMap::new(),
-            internal_ids: Default::default(),
+            internal_topic_ids: Default::default(),
         }
     }
 
@@ -48,7 +48,7 @@ impl Baseline {
             }
             Record::Topic(topic) => {
                 if let Some(index) = INTERNAL_TOPICS.iter().position(|name| *name == topic.name) {
-                    self.internal_ids[index] = Some(topic.topic_id);
+                    self.internal_topic_ids[index] = Some(topic.topic_id);
                 }
             }
             _ => {}
@@ -57,7 +57,7 @@ impl Baseline {
 
     /// Whether the snapshot was taken before the record at `offset` was applied.
     pub(super) fn precedes(&self, offset: Offset) -> bool {
-        self.end <= offset
+        self.end_offset <= offset
     }
 
     pub(super) fn directories(&self, broker: i32) -> Option<&[Uuid]> {

@@ -11,7 +11,7 @@ use kraftd_core::records::readings::{Disk, Progress, Settings, Slowness, Stall};
 use super::fact::Fact;
 
 /// How long the brokers must be measured before slow and stuck followers can be detected.
-pub const WATCH_MS: u64 = 14_000;
+pub const MEASURING_MS_MIN: u64 = 14_000;
 
 /// The facts about each broker, by broker id.
 pub type Brokers = BTreeMap<i32, BrokerFacts>;
@@ -28,12 +28,12 @@ pub struct ConfigDifference {
     pub metadata_value: String,
     /// The value that this broker would apply if the dynamic config were deleted. `None` if the
     /// broker has not reported that value.
-    pub default: Option<String>,
+    pub fallback_value: Option<String>,
     /// The level at which the effective value is set, according to the broker. `None` unless the
     /// value comes from a dynamic config.
     pub source: Option<Place>,
     /// The metadata offset that the broker had reached when the difference was first seen.
-    pub offset: i64,
+    pub first_seen_offset: i64,
 }
 
 /// The evidence that a broker has taken seconds to respond to a cheap request, while the other
@@ -43,7 +43,7 @@ pub struct SlowResponse {
     /// The broker's response time. If the request timed out, this is the time until the timeout.
     pub response_ms: u64,
     /// The median, over the other brokers, of each broker's longest response time.
-    pub peers_ms: u64,
+    pub peer_median_response_ms: u64,
 }
 
 /// The results of querying one broker.
@@ -75,13 +75,13 @@ pub struct BrokerFacts {
     /// Set if the broker is fenced but responds to queries, which suggests that it cannot reach the
     /// controllers. The text is the `server.properties` entry with the controllers' addresses, or
     /// empty if that entry is unknown.
-    pub cut_off: Option<String>,
+    pub controllers_property_if_cut_off: Option<String>,
     /// If the broker is fenced, the way in which the last attempt to connect to its port failed.
     pub port_symptom: Option<PortSymptom>,
     /// The volumes that were about to be full when the broker last responded.
     pub nearly_full_disks: Vec<Disk>,
     /// For how long the process that gathered these facts has been measuring.
-    pub watched_ms: u64,
+    pub measured_for_ms: u64,
 }
 
 /// How a broker replicates from the leaders of its partitions.
@@ -96,7 +96,7 @@ impl BrokerFacts {
     /// Whether the replication facts are complete, and were measured for long enough to detect a
     /// slow or stuck follower.
     pub const fn is_replication_measured(&self) -> bool {
-        self.watched_ms >= WATCH_MS && self.replication.gap().is_none()
+        self.measured_for_ms >= MEASURING_MS_MIN && self.replication.gap().is_none()
     }
 
     /// Whether the broker responds or replicates more slowly than its peers.

@@ -22,38 +22,38 @@ pub struct BrokerView {
     /// The address of the broker whose metadata is in the image.
     pub address: HostPort,
     /// The DescribeQuorum response of the quorum's leader, which the broker has forwarded.
-    pub report: Option<Arc<DescribeQuorumResponse>>,
+    pub quorum_response: Option<Arc<DescribeQuorumResponse>>,
     /// The error that the broker has returned for DescribeQuorum. If it is set, the running
     /// reassignments are unknown, too.
     pub describe_quorum_error: Option<ErrorCode>,
     /// Whether the broker had all committed metadata records when the quorum's leader sent
-    /// `report`.
+    /// `quorum_response`.
     pub is_current: bool,
     /// Whether the broker has applied metadata records that the quorum's leader has not committed.
     pub is_ahead: bool,
     /// Why the image could not be refreshed from any broker. This is text for the user, without a
     /// final full stop.
-    pub error: Option<String>,
+    pub refresh_error: Option<String>,
     /// Whether all requests of the last refresh, to all known brokers, got no response.
     pub is_unanswered: bool,
     /// For each broker, the number of topics in its log directories that the image lacks.
-    pub hidden_topics: BTreeMap<i32, Fact<usize>>,
+    pub hidden_topic_counts: BTreeMap<i32, Fact<usize>>,
     /// The brokers that cannot list all their topics: they are fenced, or a directory is offline.
     pub brokers_without_topic_list: BTreeSet<i32>,
     /// Whether the principal may describe every possible topic. `None` if the ACLs are unknown or
     /// were not requested.
-    pub may_describe_all: Option<bool>,
+    pub may_describe_all_topics: Option<bool>,
     /// The number of topics on which the principal lacks DESCRIBE_CONFIGS.
-    pub topics_without_settings: usize,
+    pub unreadable_config_topic_count: usize,
     /// The highest `min.insync.replicas` in the static configs of the active brokers. Dynamic
     /// values are not included: they are stored in the image, for each broker that has responded.
-    pub min_isr: Fact<usize>,
+    pub highest_static_min_isr: Fact<usize>,
     pub knows_acls: bool,
     pub has_zookeeper: bool,
     pub kraft_version: i16,
     /// Set if the cluster uses a feature level that this release of kraftd does not know. The text
     /// names that level for the user.
-    pub unknown_level: Option<String>,
+    pub unknown_feature_level: Option<String>,
 }
 
 /// A reason why the image may differ from the cluster, with advice for the user.
@@ -97,17 +97,17 @@ impl BrokerView {
     /// Marks the image as outdated after a failed refresh. The fields about the quorum's current
     /// state are cleared, and the fields about the last image's content are kept.
     pub fn mark_outdated(&mut self, error: String) {
-        self.report = None;
+        self.quorum_response = None;
         self.describe_quorum_error = None;
         self.is_current = false;
         self.is_ahead = false;
-        self.error = Some(error);
+        self.refresh_error = Some(error);
     }
 
     /// The DescribeQuorum response of the quorum's leader as an [`Answer`], if the broker has
     /// forwarded such a response.
-    pub fn leader(&self) -> Option<Answer> {
-        VoterFacts::forwarded(self.report.as_deref()?.clone(), &self.address)
+    pub fn leader_answer(&self) -> Option<Answer> {
+        VoterFacts::answer_from_forwarded(self.quorum_response.as_deref()?.clone(), &self.address)
     }
 
     /// Whether DescribeQuorum has failed as unauthorized or unsupported. Retrying at another broker
@@ -125,7 +125,7 @@ impl BrokerView {
     }
 
     /// Why the broker has failed DescribeQuorum, as text to insert into a message for the user.
-    pub fn why_refused(&self) -> Option<String> {
+    pub fn why_describe_quorum_failed(&self) -> Option<String> {
         Some(match self.describe_quorum_error? {
             _ if self.has_zookeeper => "the cluster uses ZooKeeper, not KRaft".to_owned(),
             ErrorCode::ClusterAuthorizationFailed => {
@@ -140,7 +140,7 @@ impl BrokerView {
 
     /// Why the image may be outdated. `None` if it is current.
     pub fn why_outdated(&self) -> Option<ViewLimitation> {
-        if let Some(error) = &self.error {
+        if let Some(error) = &self.refresh_error {
             return Some(ViewLimitation::transient(format!(
                 "{error}. The state may be outdated."
             )));
@@ -155,7 +155,7 @@ impl BrokerView {
             "it lacks records that the quorum has committed"
         };
         let reason = self
-            .why_refused()
+            .why_describe_quorum_failed()
             .unwrap_or_else(|| log_mismatch.to_owned());
         let text = format!(
             "The metadata of the broker at {} may be outdated: {reason}.",
@@ -182,12 +182,15 @@ impl BrokerView {
         // If the principal may describe all topics, none is hidden, even on a broker that cannot
         // list its topics.
         let lacks_topic_list = self.brokers_without_topic_list.contains(&broker);
-        if lacks_topic_list && self.may_describe_all == Some(true) {
+        if lacks_topic_list && self.may_describe_all_topics == Some(true) {
             return None;
         }
 
         let unanswered_fact = Fact::Missing(Reason::Unanswered);
-        let hidden_topics = self.hidden_topics.get(&broker).unwrap_or(&unanswered_fact);
+        let hidden_topics = self
+            .hidden_topic_counts
+            .get(&broker)
+            .unwrap_or(&unanswered_fact);
         if let Some(hidden_count) = hidden_topics.value()
             && *hidden_count > 0
         {
@@ -207,7 +210,7 @@ impl BrokerView {
         if !lacks_topic_list {
             return Some(ViewLimitation::transient(text));
         }
-        Some(match self.may_describe_all {
+        Some(match self.may_describe_all_topics {
             Some(_) => ViewLimitation {
                 // The broker may soon be back and list its topics, so waiting can help.
                 is_permanent: false,
@@ -226,7 +229,10 @@ impl BrokerView {
     /// each partition's leader. With eligible leader replicas (ELR) enabled, static values do not
     /// apply, so this returns `None`.
     pub fn why_min_isr_unknown(&self, image: &Image) -> Option<ViewLimitation> {
-        let why = self.min_isr.gap().filter(|why| **why != Reason::NotAsked)?;
+        let why = self
+            .highest_static_min_isr
+            .gap()
+            .filter(|why| **why != Reason::NotAsked)?;
         let text = format!("The {MIN_ISR} of a broker is unknown: {why}.");
         (image.features().level(ELR_VERSION) == 0).then(|| ViewLimitation {
             text,
@@ -236,9 +242,9 @@ impl BrokerView {
     }
 
     /// Why the configs of some topics are unknown.
-    pub fn why_settings_unknown(&self) -> Option<ViewLimitation> {
-        let topics_text = count(self.topics_without_settings, "topic");
-        (self.topics_without_settings > 0).then(|| {
+    pub fn why_topic_configs_unknown(&self) -> Option<ViewLimitation> {
+        let topics_text = count(self.unreadable_config_topic_count, "topic");
+        (self.unreadable_config_topic_count > 0).then(|| {
             ViewLimitation::missing_permission(format!(
                 "The principal lacks DESCRIBE_CONFIGS on {topics_text}, so {MIN_ISR} is unknown."
             ))
@@ -249,7 +255,7 @@ impl BrokerView {
     /// if it had no hidden topic when it last listed its topics.
     pub fn why_topics_hidden(&self, image: &Image) -> Option<ViewLimitation> {
         let had_no_hidden_topics =
-            |id| self.hidden_topics.get(&id).and_then(Fact::value) == Some(&0);
+            |id| self.hidden_topic_counts.get(&id).and_then(Fact::value) == Some(&0);
 
         // A permanent limitation is reported in preference to a transient limitation.
         image
@@ -267,7 +273,7 @@ impl BrokerView {
     }
 
     /// Text that tells the user which broker the image comes from, and which topics it omits.
-    pub fn origin(&self, image: &Image) -> String {
+    pub fn describe_origin(&self, image: &Image) -> String {
         format!(
             "This output has only what the broker at {} shows to this principal: {}. Topics on \
              which the principal lacks DESCRIBE are missing.",
@@ -278,8 +284,8 @@ impl BrokerView {
 
     /// Warnings for the user about outdated metadata, unknown topic configs and unknown
     /// reassignments.
-    pub fn gaps(&self) -> Vec<String> {
-        let limitations = [self.why_outdated(), self.why_settings_unknown()]
+    pub fn missing_fact_warnings(&self) -> Vec<String> {
+        let limitations = [self.why_outdated(), self.why_topic_configs_unknown()]
             .into_iter()
             .flatten();
         let unknown_reassignments = "Running reassignments are unknown. A replica that is not in \

@@ -10,7 +10,7 @@ use kraftd_core::image::Partition;
 
 /// The most distinct partition states ("shapes") that are cached. A limit is needed because, with
 /// hundreds of brokers, nearly every partition has a different replica list.
-pub(super) const SHAPES_MAX: usize = 20_000;
+pub(super) const PARTITION_SHAPES_MAX: usize = 20_000;
 
 /// Caches a result for each distinct partition state in one image. `Settings` holds the topic
 /// configs on which the result also depends.
@@ -26,13 +26,13 @@ impl<Settings: Hash + Eq, T> ShapeCache<Settings, T> {
     /// Returns the result that is cached for this partition state and these `settings`. If there is
     /// none, calls `compute` and caches its result.
     #[inline]
-    pub fn get(
+    pub fn get_or_compute(
         &mut self,
         partition: Partition<'_>,
         settings: Settings,
         compute: impl FnOnce() -> T,
     ) -> &T {
-        if self.0.len() == SHAPES_MAX {
+        if self.0.len() == PARTITION_SHAPES_MAX {
             self.0.clear();
         }
         self.0

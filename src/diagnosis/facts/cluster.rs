@@ -24,10 +24,10 @@ use super::voter::Answer;
 /// The brokers that may be sick: they are in the ISR and have stopped replicating, but have no
 /// diagnosis yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Suspects {
+pub struct SuspectedBrokers {
     pub brokers: BTreeSet<i32>,
     /// Whether sampling has ended, so that the suspicion will be neither confirmed nor cleared.
-    pub has_ended: bool,
+    pub has_sampling_ended: bool,
 }
 
 /// A problem that a check has reported earlier, as a running node remembers it.
@@ -50,18 +50,18 @@ pub struct ClusterFacts {
     pub quorum: QuorumView,
     /// The brokers that this process suspects of being sick, if it has sampled their replication
     /// itself. The brokers that it has diagnosed as sick are in `quorum`.
-    pub sampling: Fact<Suspects>,
+    pub suspected_brokers: Fact<SuspectedBrokers>,
     /// The facts about each broker. A broker without an entry was not queried.
     pub brokers: Brokers,
     /// The result of querying each controller.
     pub answers: Vec<Answer>,
     /// The local node, if this process is a running node. `None` in a CLI command.
-    pub node: Option<LocalNode>,
+    pub local_node: Option<LocalNode>,
     /// The configs of each controller that has reported them, by node id.
     pub controller_settings: BTreeMap<i32, ControllerSettings>,
     /// The problems that have occurred repeatedly. Only a running node tracks them, so this is
     /// empty in a CLI command.
-    pub recurring: Vec<PastProblem>,
+    pub recurring_problems: Vec<PastProblem>,
 }
 
 impl ClusterFacts {
@@ -71,7 +71,11 @@ impl ClusterFacts {
     }
 
     /// Whether every active broker has an entry in `brokers` that satisfies `predicate`.
-    pub fn all_active(&self, image: &Image, predicate: fn(&BrokerFacts) -> bool) -> bool {
+    pub fn all_active_brokers_satisfy(
+        &self,
+        image: &Image,
+        predicate: fn(&BrokerFacts) -> bool,
+    ) -> bool {
         let mut active_brokers = image.brokers().values().filter(|broker| broker.is_active());
         active_brokers.all(|broker| self.brokers.get(&broker.id.0).is_some_and(predicate))
     }
@@ -92,15 +96,15 @@ impl ClusterFacts {
 
     /// The highest `min.insync.replicas` of the active brokers. `None` unless every active broker
     /// has reported its value.
-    pub fn min_isr(&self, image: &Image) -> Option<usize> {
+    pub fn highest_broker_min_isr(&self, image: &Image) -> Option<usize> {
         // With broker access only, the value was read together with the metadata.
         if let Some(view) = self.source.broker_view()
-            && let Some(highest_min_isr) = view.min_isr.value()
+            && let Some(highest_min_isr) = view.highest_static_min_isr.value()
         {
             return Some(*highest_min_isr);
         }
 
-        if !self.all_active(image, |broker| broker.settings.gap().is_none()) {
+        if !self.all_active_brokers_satisfy(image, |broker| broker.settings.gap().is_none()) {
             return None;
         }
         let min_isr_values: Option<Vec<usize>> = self

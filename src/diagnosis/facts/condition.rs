@@ -54,7 +54,7 @@ impl Condition {
         // list.
         match self {
             Self::Offline => leader < 0,
-            Self::UnderMinIsr => is_isr_below(min_isr.needed(partition)),
+            Self::UnderMinIsr => is_isr_below(min_isr.required_isr_size(partition)),
             Self::UnderReplicated => {
                 is_isr_below(replica_count.saturating_sub(partition.adding().len()))
             }
@@ -64,4 +64,4 @@ impl Condition {
 }
 
 /// The number of partitions in each [`Condition`].
-pub type ByCondition = [usize; Condition::ALL.len()];
+pub type ConditionCounts = [usize; Condition::ALL.len()];

@@ -12,9 +12,9 @@ use kraftd_core::image::{Broker, Image, Partition, TopicRef, configs};
 use kraftd_core::types::Uuid;
 use kraftd_core::types::ids::DIR_MIGRATING;
 
-use super::by_shape::SHAPES_MAX;
-use super::condition::{ByCondition, Condition};
-use super::layout::{Layout, Weakness, Weaknesses};
+use super::by_shape::PARTITION_SHAPES_MAX;
+use super::condition::{Condition, ConditionCounts};
+use super::layout::{ClusterLayout, Weakness, Weaknesses};
 use super::listed::LISTED_MAX;
 use super::matches::TopicPatternCache;
 use super::survey::{PartitionSurvey, Scope};
@@ -29,50 +29,51 @@ const SUBTRACT: isize = -1;
 pub struct Counts {
     image: Image,
     pub default_min_isr: MinIsrDefaults,
-    total: ByCondition,
+    total_counts: ConditionCounts,
     /// For each topic with a partition in some [`Condition`], the number of its partitions in each
     /// condition, by topic id.
-    topics: IndexMap<Uuid, ByCondition, FixedState>,
+    counts_by_topic: IndexMap<Uuid, ConditionCounts, FixedState>,
     /// The load of each broker that has replicas, whether it is registered or not.
     pub brokers: BTreeMap<i32, BrokerLoad>,
-    layout: Layout,
+    layout: ClusterLayout,
     /// For each risk in replica assignments or topic configs, the names of the topics that have it.
-    pub(crate) weaknesses: BTreeMap<Weakness, BTreeSet<Arc<str>>>,
+    pub(crate) topics_by_weakness: BTreeMap<Weakness, BTreeSet<Arc<str>>>,
     /// The cached lists of all partitions that need attention. They are computed on demand, and
     /// dropped when a broker changes or when a topic with such a partition changes.
     survey: OnceLock<PartitionSurvey>,
-    pub(crate) matches: TopicPatternCache,
+    pub(crate) topic_pattern_cache: TopicPatternCache,
 }
 
 /// The numbers of replicas and leaderships of one broker.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct BrokerLoad {
-    pub leaders: usize,
+    pub leader_count: usize,
     /// The number of partitions whose preferred leader is this broker.
-    pub preferred: usize,
+    pub preferred_leader_count: usize,
     /// The number of partitions that another broker leads, although this broker is their preferred
     /// leader and is in their ISR.
-    pub displaced: usize,
+    pub displaced_leader_count: usize,
     /// The number of the broker's replicas that are not in the ISR.
-    pub(crate) out_of_sync: usize,
+    pub(crate) out_of_sync_count: usize,
     /// The number of the broker's replicas in each log directory, by directory id.
-    by_directory: BTreeMap<u128, usize>,
+    replica_count_by_directory: BTreeMap<u128, usize>,
 }
 
 impl BrokerLoad {
-    pub fn replicas(&self) -> usize {
-        self.by_directory.values().sum()
+    pub fn replica_count(&self) -> usize {
+        self.replica_count_by_directory.values().sum()
     }
 
     /// Whether some of the broker's replicas have no directory id. Replicas that were created
     /// before `metadata.version` 3.7-IV2 have none until their broker restarts.
     pub(crate) fn has_replicas_without_directory(&self) -> bool {
-        self.by_directory.contains_key(&DIR_MIGRATING.as_u128())
+        self.replica_count_by_directory
+            .contains_key(&DIR_MIGRATING.as_u128())
     }
 
     /// The number of the broker's log directories that have replicas and are offline.
-    pub fn offline_directories(&self, broker: &Broker) -> usize {
-        self.by_directory
+    pub fn offline_directory_count(&self, broker: &Broker) -> usize {
+        self.replica_count_by_directory
             .keys()
             .filter(|id| !broker.has_online_dir(Uuid::from_u128(**id)))
             .count()
@@ -93,20 +94,20 @@ impl Counts {
     }
 
     /// The number of the topic's partitions in each condition. `None` if it needs no attention.
-    pub fn of_topic(&self, topic: TopicRef<'_>) -> Option<&ByCondition> {
-        self.topics.get(&topic.id())
+    pub fn topic_counts(&self, topic: TopicRef<'_>) -> Option<&ConditionCounts> {
+        self.counts_by_topic.get(&topic.id())
     }
 
-    pub fn of_topic_named(&self, topic: &str) -> Option<&ByCondition> {
-        self.of_topic(self.image.topic_by_name(topic)?)
+    pub fn topic_counts_by_name(&self, topic: &str) -> Option<&ConditionCounts> {
+        self.topic_counts(self.image.topic_by_name(topic)?)
     }
 
     /// The topics that need attention, in the order in which the image stores them.
-    pub fn troubled_topics(&self) -> impl Iterator<Item = (TopicRef<'_>, &ByCondition)> {
+    pub fn troubled_topics(&self) -> impl Iterator<Item = (TopicRef<'_>, &ConditionCounts)> {
         let topics = self.image.topics_unordered();
         topics
-            .filter_map(|topic| Some((topic, self.of_topic(topic)?)))
-            .take(self.topics.len())
+            .filter_map(|topic| Some((topic, self.topic_counts(topic)?)))
+            .take(self.counts_by_topic.len())
     }
 
     /// Lists the partitions in `scope` that need attention, with at most `limit` in each list.
@@ -118,8 +119,8 @@ impl Counts {
             Scope::Topic(name) => Vec::from_iter(image.topic_by_name(name)),
             // Per topic, a lookup by id is slower than a scan of the image. So lookups are used
             // only if few topics need attention.
-            _ if self.topics.len() * 8 < image.topic_count() => self
-                .topics
+            _ if self.counts_by_topic.len() * 8 < image.topic_count() => self
+                .counts_by_topic
                 .keys()
                 .filter_map(|id| image.topic_by_id(*id))
                 .collect(),
@@ -149,8 +150,8 @@ impl Counts {
     }
 
     /// The number of partitions in this condition.
-    pub const fn partitions_in(&self, condition: Condition) -> usize {
-        self.total[condition as usize]
+    pub const fn partition_count_in(&self, condition: Condition) -> usize {
+        self.total_counts[condition as usize]
     }
 
     pub fn min_isr(&self, topic: &str) -> MinIsr<'_> {
@@ -161,7 +162,7 @@ impl Counts {
     pub fn update(&mut self, image: &Image, default_min_isr: MinIsrDefaults) {
         // A change of the default min ISR, of the default for unclean elections or of the racks can
         // affect every topic, so all are counted again.
-        let layout = Layout::new(image);
+        let layout = ClusterLayout::new(image);
         if default_min_isr != self.default_min_isr
             || !layout.gives_same_weaknesses(&self.layout, self.brokers.keys())
             || self.image.topic_count() == 0
@@ -179,7 +180,7 @@ impl Counts {
         let old_image = std::mem::replace(&mut self.image, image.clone());
         self.layout = layout;
         let diff = old_image.diff_unordered(image);
-        self.matches.update(&diff);
+        self.topic_pattern_cache.update(&diff);
 
         // A topic's configs apply to all of its partitions, so a change of them needs a full
         // recount of the topic.
@@ -202,7 +203,7 @@ impl Counts {
             self.survey.take();
         }
 
-        let mut loads = Loads::from_iter(std::mem::take(&mut self.brokers));
+        let mut loads = LoadsByBroker::from_iter(std::mem::take(&mut self.brokers));
         for change in &diff.topics {
             if topics_to_recount.contains(change.name) {
                 continue;
@@ -224,10 +225,12 @@ impl Counts {
 
         // Remove the empty entries, so that updated counts compare equal to counts made from
         // scratch.
-        self.weaknesses.retain(|_, topics| !topics.is_empty());
+        self.topics_by_weakness
+            .retain(|_, topics| !topics.is_empty());
         self.brokers.retain(|_, load| {
-            load.by_directory.retain(|_, replicas| *replicas > 0);
-            !load.by_directory.is_empty()
+            load.replica_count_by_directory
+                .retain(|_, replicas| *replicas > 0);
+            !load.replica_count_by_directory.is_empty()
         });
     }
 
@@ -237,7 +240,7 @@ impl Counts {
         let mut topics = changed_topics
             .iter()
             .filter_map(|name| image.topic_by_name(name));
-        if self.survey.get().is_some() && topics.any(|topic| self.of_topic(topic).is_some()) {
+        if self.survey.get().is_some() && topics.any(|topic| self.topic_counts(topic).is_some()) {
             self.survey.take();
         }
     }
@@ -245,7 +248,11 @@ impl Counts {
     /// Recounts only the changed partitions of a topic. Returns false, and counts nothing, if the
     /// whole topic must be recounted: it was created or deleted, or its replica assignment or min
     /// ISR has changed.
-    fn recount_changed_partitions(&mut self, change: &TopicChange<'_>, loads: &mut Loads) -> bool {
+    fn recount_changed_partitions(
+        &mut self,
+        change: &TopicChange<'_>,
+        loads: &mut LoadsByBroker,
+    ) -> bool {
         let Some(topic) = change.after else {
             return false;
         };
@@ -254,7 +261,8 @@ impl Counts {
         }
 
         let min_isr = self.default_min_isr.with_config(topic.config());
-        let min_isr_of = |partition: Partition<'_>| min_isr.known_on_leader(partition.leader());
+        let min_isr_of =
+            |partition: Partition<'_>| min_isr.known_value_with_leader(partition.leader());
         let has_same_assignment_and_min_isr = |(old, new): (Partition<'_>, Partition<'_>)| {
             old.replicas().iter().eq(new.replicas())
                 && old.directories() == new.directories()
@@ -272,23 +280,23 @@ impl Counts {
             return false;
         }
 
-        let topic_counts = self.topics.entry(topic.id()).or_default();
+        let topic_counts = self.counts_by_topic.entry(topic.id()).or_default();
         for (old, new) in partition_pairs.flatten() {
             for (state, sign) in [(old, SUBTRACT), (new, ADD)] {
-                count_conditions(state, min_isr, topic_counts, &mut self.total, sign);
+                count_conditions(state, min_isr, topic_counts, &mut self.total_counts, sign);
                 count_leader_and_isr(state, loads, sign);
             }
         }
-        if *topic_counts == ByCondition::default() {
-            self.topics.swap_remove(&topic.id());
+        if *topic_counts == ConditionCounts::default() {
+            self.counts_by_topic.swap_remove(&topic.id());
         }
         true
     }
 
     /// Adds whole topics to the counts or subtracts them. `sign` is [`ADD`] or [`SUBTRACT`].
     fn count_topics<'a>(&mut self, topics: impl Iterator<Item = TopicRef<'a>>, sign: isize) {
-        let mut loads = Loads::from_iter(std::mem::take(&mut self.brokers));
-        let mut partition_groups = Shapes::default();
+        let mut loads = LoadsByBroker::from_iter(std::mem::take(&mut self.brokers));
+        let mut partition_groups = PartitionGroups::default();
 
         let mut topics = topics.peekable();
         while let Some(topic) = topics.next() {
@@ -296,8 +304,16 @@ impl Counts {
 
             // Partitions with equal state are grouped, so that the brokers' loads are updated once
             // per group and not once per partition.
-            if partition_groups.len() >= SHAPES_MAX || topics.peek().is_none() {
-                for (_, Shape { state, times, .. }) in partition_groups.drain(..) {
+            if partition_groups.len() >= PARTITION_SHAPES_MAX || topics.peek().is_none() {
+                for (
+                    _,
+                    PartitionGroup {
+                        state,
+                        signed_count: times,
+                        ..
+                    },
+                ) in partition_groups.drain(..)
+                {
                     count_replicas(state, &mut loads, times);
                     count_leader_and_isr(state, &mut loads, times);
                 }
@@ -312,28 +328,34 @@ impl Counts {
     fn count_topic<'a>(
         &mut self,
         topic: TopicRef<'a>,
-        partition_groups: &mut Shapes<'a>,
+        partition_groups: &mut PartitionGroups<'a>,
         sign: isize,
     ) {
         let min_isr = self.default_min_isr.with_config(topic.config());
-        let mut topic_counts = ByCondition::default();
+        let mut topic_counts = ConditionCounts::default();
         let mut weaknesses = self.layout.config_weaknesses(topic);
 
         for (_, state) in topic.partitions() {
-            count_conditions(state, min_isr, &mut topic_counts, &mut self.total, sign);
+            count_conditions(
+                state,
+                min_isr,
+                &mut topic_counts,
+                &mut self.total_counts,
+                sign,
+            );
             let group = partition_groups
                 .entry((state.state_key(), min_isr.topic_override))
-                .or_insert_with(|| Shape {
+                .or_insert_with(|| PartitionGroup {
                     state,
-                    times: 0,
+                    signed_count: 0,
                     weaknesses: self.layout.partition_weaknesses(state, min_isr),
                 });
-            group.times += sign;
-            weaknesses.merge(&group.weaknesses);
+            group.signed_count += sign;
+            weaknesses.merge_partition(&group.weaknesses);
         }
 
         for weakness in weaknesses.kinds {
-            let topics = self.weaknesses.entry(weakness).or_default();
+            let topics = self.topics_by_weakness.entry(weakness).or_default();
             if sign < 0 {
                 topics.remove(topic.name());
             } else {
@@ -342,30 +364,30 @@ impl Counts {
         }
 
         if sign < 0 {
-            self.topics.swap_remove(&topic.id());
-        } else if topic_counts != ByCondition::default() {
-            self.topics.insert(topic.id(), topic_counts);
+            self.counts_by_topic.swap_remove(&topic.id());
+        } else if topic_counts != ConditionCounts::default() {
+            self.counts_by_topic.insert(topic.id(), topic_counts);
         }
     }
 }
 
 /// A group of partitions whose states are equal apart from their epochs, so that the first
 /// partition can represent the group.
-struct Shape<'a> {
+struct PartitionGroup<'a> {
     /// The first partition of the group.
     state: Partition<'a>,
     /// The number of partitions in the group. It is negative if they are being subtracted.
-    times: isize,
+    signed_count: isize,
     weaknesses: Weaknesses,
 }
 
 /// Groups of partitions, keyed by [`Partition::state_key`] and the topic-level
 /// `min.insync.replicas`.
-type Shapes<'a> = IndexMap<([u32; 4], Option<usize>), Shape<'a>, FixedState>;
+type PartitionGroups<'a> = IndexMap<([u32; 4], Option<usize>), PartitionGroup<'a>, FixedState>;
 
 /// The load of each broker, by id, while partitions are being counted. It is a hash map for speed,
 /// because every replica causes a lookup.
-type Loads = IndexMap<i32, BrokerLoad, FixedState>;
+type LoadsByBroker = IndexMap<i32, BrokerLoad, FixedState>;
 
 const fn add_signed(count: &mut usize, delta: isize) {
     *count = count.saturating_add_signed(delta);
@@ -373,15 +395,20 @@ const fn add_signed(count: &mut usize, delta: isize) {
 
 /// Adds the partition to the replica and preferred-leader counts of its brokers. `weight` is the
 /// number of partitions that it represents, and is negative to subtract them.
-fn count_replicas(partition: Partition<'_>, loads: &mut Loads, weight: isize) {
+fn count_replicas(partition: Partition<'_>, loads: &mut LoadsByBroker, weight: isize) {
     let replicas = partition.replicas().iter().zip(partition.directories());
     for (position, (broker, directory)) in replicas.enumerate() {
         let load = loads.entry(*broker).or_default();
         add_signed(
-            load.by_directory.entry(directory.as_u128()).or_default(),
+            load.replica_count_by_directory
+                .entry(directory.as_u128())
+                .or_default(),
             weight,
         );
-        add_signed(&mut load.preferred, weight * isize::from(position == 0));
+        add_signed(
+            &mut load.preferred_leader_count,
+            weight * isize::from(position == 0),
+        );
     }
 }
 
@@ -390,8 +417,8 @@ fn count_replicas(partition: Partition<'_>, loads: &mut Loads, weight: isize) {
 fn count_conditions(
     partition: Partition<'_>,
     min_isr: MinIsr<'_>,
-    topic_counts: &mut ByCondition,
-    total: &mut ByCondition,
+    topic_counts: &mut ConditionCounts,
+    total: &mut ConditionCounts,
     weight: isize,
 ) {
     if partition.is_fully_in_sync() {
@@ -408,15 +435,15 @@ fn count_conditions(
 
 /// Adds `weight` to the brokers' counts that depend on the partition's leader and ISR. A negative
 /// `weight` subtracts the partition.
-fn count_leader_and_isr(partition: Partition<'_>, loads: &mut Loads, weight: isize) {
+fn count_leader_and_isr(partition: Partition<'_>, loads: &mut LoadsByBroker, weight: isize) {
     let leader = partition.leader();
     let replicas = partition.replicas();
     if replicas.contains(&leader) {
-        add_signed(&mut loads.entry(leader).or_default().leaders, weight);
+        add_signed(&mut loads.entry(leader).or_default().leader_count, weight);
     }
 
     for id in replicas.iter().filter(|id| !partition.isr().contains(id)) {
-        add_signed(&mut loads.entry(*id).or_default().out_of_sync, weight);
+        add_signed(&mut loads.entry(*id).or_default().out_of_sync_count, weight);
     }
 
     if let Some(preferred_leader) = replicas.first()
@@ -425,7 +452,10 @@ fn count_leader_and_isr(partition: Partition<'_>, loads: &mut Loads, weight: isi
         && partition.isr().contains(preferred_leader)
     {
         add_signed(
-            &mut loads.entry(*preferred_leader).or_default().displaced,
+            &mut loads
+                .entry(*preferred_leader)
+                .or_default()
+                .displaced_leader_count,
             weight,
         );
     }
@@ -502,7 +532,7 @@ mod tests {
             image.replay(&record, Offset::ZERO).unwrap();
             counts.update(&image, MinIsrDefaults::new(&image, None));
             assert_eq!(
-                counts.partitions_in(Condition::UnderMinIsr),
+                counts.partition_count_in(Condition::UnderMinIsr),
                 below,
                 "{record:?}"
             );
@@ -529,8 +559,11 @@ mod tests {
         ] {
             image.replay(&record, Offset::ZERO).unwrap();
             counts.update(&image, MinIsrDefaults::new(&image, Some(2)));
-            assert_eq!(counts.total, total, "{record:?}");
-            assert_eq!(counts.brokers.get(&1).map_or(0, |it| it.leaders), leaders);
+            assert_eq!(counts.total_counts, total, "{record:?}");
+            assert_eq!(
+                counts.brokers.get(&1).map_or(0, |it| it.leader_count),
+                leaders
+            );
             let mut fresh = Counts::default();
             fresh.update(&image, MinIsrDefaults::new(&image, Some(2)));
             assert_eq!(counts.cached_survey(), fresh.cached_survey(), "{record:?}");

@@ -8,7 +8,7 @@ use kraftd_core::types::report::TopicDigest;
 /// Tracks the digest of the topic ids in a node's published images.
 #[derive(Default)]
 pub struct TopicDigestTracker {
-    last: Option<(TopicSet, TopicDigest)>,
+    last_digest: Option<(TopicSet, TopicDigest)>,
 }
 
 impl TopicDigestTracker {
@@ -19,12 +19,12 @@ impl TopicDigestTracker {
         if published.is_current && !published.has_open_transaction {
             self.advance(published);
         }
-        self.last.as_ref().map(|(_, digest)| *digest)
+        self.last_digest.as_ref().map(|(_, digest)| *digest)
     }
 
     fn advance(&mut self, published: &PublishedState) {
         let image = &published.image;
-        if let Some((topics, digest)) = &mut self.last
+        if let Some((topics, digest)) = &mut self.last_digest
             && topics.is_same(&image.topic_set())
         {
             digest.to = published.end;
@@ -36,6 +36,6 @@ impl TopicDigestTracker {
             from: published.end,
             to: published.end,
         };
-        self.last = Some((image.topic_set(), digest));
+        self.last_digest = Some((image.topic_set(), digest));
     }
 }

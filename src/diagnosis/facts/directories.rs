@@ -53,24 +53,24 @@ struct FirstRegistration {
     time: Timestamp,
     directories: Vec<Uuid>,
     /// Whether the records that were read have an earlier unregistration of the broker.
-    follows_removal: bool,
+    follows_unregistration: bool,
 }
 
 /// What the metadata records show about the log directories of one broker.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DirectoryHistory {
     /// The directory ids in the broker's latest registration. `None` if they are unknown.
-    registered: Option<Vec<Uuid>>,
+    registered_directories: Option<Vec<Uuid>>,
     first_registration: Option<Box<FirstRegistration>>,
     has_failed_directory: bool,
     was_unregistered: bool,
     /// When the broker last registered without one of its earlier directories.
-    lost_at: Option<Timestamp>,
+    directory_lost_at: Option<Timestamp>,
 }
 
 /// Whether one of `previous_directories` is missing from `new_directories`. An empty new list means
 /// that the registration reports no directories, so it does not count as a loss.
-fn lacks_one_of(previous_directories: &[Uuid], new_directories: &[Uuid]) -> bool {
+fn has_lost_directory(previous_directories: &[Uuid], new_directories: &[Uuid]) -> bool {
     !new_directories.is_empty()
         && previous_directories
             .iter()
@@ -81,7 +81,7 @@ impl DirectoryHistory {
     /// Notes that the records were read from offset 0, so the broker had no directories before its
     /// first registration.
     pub(super) fn begin_at_log_start(&mut self) {
-        self.registered.get_or_insert_default();
+        self.registered_directories.get_or_insert_default();
     }
 
     pub(super) fn note_failed_directory(&mut self) {
@@ -93,19 +93,21 @@ impl DirectoryHistory {
     }
 
     pub(super) fn register(&mut self, directories: &[Uuid], offset: Offset, time: Timestamp) {
-        match self.registered.replace(directories.to_vec()) {
-            Some(previous) if lacks_one_of(&previous, directories) => self.lost_at = Some(time),
+        match self.registered_directories.replace(directories.to_vec()) {
+            Some(previous) if has_lost_directory(&previous, directories) => {
+                self.directory_lost_at = Some(time)
+            }
             Some(_) => {}
             None if directories.is_empty() => {}
             // A failed directory counts as lost right away. A comparison with a snapshot could miss
             // it, because a snapshot taken after the failure no longer lists the directory.
-            None if self.has_failed_directory => self.lost_at = Some(time),
+            None if self.has_failed_directory => self.directory_lost_at = Some(time),
             None => {
                 self.first_registration = Some(Box::new(FirstRegistration {
                     offset,
                     time,
                     directories: directories.to_vec(),
-                    follows_removal: self.was_unregistered,
+                    follows_unregistration: self.was_unregistered,
                 }));
             }
         }
@@ -119,7 +121,10 @@ impl DirectoryHistory {
         change: DirectoryChange,
         baseline: Option<&Baseline>,
     ) -> Option<DirectoryLoss> {
-        if self.lost_at.is_some_and(|time| change.is_in_outage(time)) {
+        if self
+            .directory_lost_at
+            .is_some_and(|time| change.is_in_outage(time))
+        {
             return Some(DirectoryLoss::Observed);
         }
 
@@ -137,10 +142,10 @@ impl DirectoryHistory {
             // A broker that is not in the snapshot is new and has lost nothing, unless an
             // unregistration explains its absence.
             return first_registration
-                .follows_removal
+                .follows_unregistration
                 .then_some(DirectoryLoss::Possible);
         };
-        lacks_one_of(previous_directories, &first_registration.directories)
+        has_lost_directory(previous_directories, &first_registration.directories)
             .then_some(DirectoryLoss::Observed)
     }
 }

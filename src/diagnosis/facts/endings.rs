@@ -11,9 +11,9 @@ use kraftd_core::types::{Timestamp, Uuid};
 #[derive(Clone, Debug)]
 pub(crate) struct ComparisonGroup {
     /// The latest of these comparisons.
-    pub last: Comparison,
+    pub last_comparison: Comparison,
     /// The time of the latest such comparison of each partition, by partition index.
-    pub times: BTreeMap<i32, Timestamp>,
+    pub time_by_partition: BTreeMap<i32, Timestamp>,
 }
 
 /// The comparisons of replica logs that the metadata log has recorded. They are grouped by
@@ -30,7 +30,7 @@ impl ComparisonOutcomes {
         let topics = self.by_doubt.entry(comparison.doubt()).or_default();
         let earlier_entry = topics.remove(&comparison.topic_id);
         let mut times = earlier_entry
-            .map(|(_, group)| group.times)
+            .map(|(_, group)| group.time_by_partition)
             .unwrap_or_default();
         times.insert(comparison.partition, time);
         topics.insert(
@@ -38,8 +38,8 @@ impl ComparisonOutcomes {
             (
                 time,
                 ComparisonGroup {
-                    last: comparison,
-                    times,
+                    last_comparison: comparison,
+                    time_by_partition: times,
                 },
             ),
         );
@@ -51,18 +51,19 @@ impl ComparisonOutcomes {
             .by_doubt
             .values()
             .filter_map(|topics| topics.get(&topic_id));
-        let (_, group) = groups.find(|(_, group)| group.times.get(&index) == Some(&time))?;
-        Some(group.last.outcome())
+        let (_, group) =
+            groups.find(|(_, group)| group.time_by_partition.get(&index) == Some(&time))?;
+        Some(group.last_comparison.outcome())
     }
 
     /// The time of the topic's last comparison after which the election may have lost messages.
-    pub(crate) fn last_doubt(&self, topic_id: Uuid) -> Option<Timestamp> {
+    pub(crate) fn last_possible_loss_time(&self, topic_id: Uuid) -> Option<Timestamp> {
         let entries_with_doubt = self.by_doubt.iter().filter(|(doubt, _)| doubt.is_some());
         let groups = entries_with_doubt.filter_map(|(_, topics)| topics.get(&topic_id));
         groups.map(|(time, _)| *time).max()
     }
 
-    pub(crate) fn forget(&mut self, topic_id: Uuid) {
+    pub(crate) fn forget_topic(&mut self, topic_id: Uuid) {
         for topics in self.by_doubt.values_mut() {
             topics.remove(&topic_id);
         }

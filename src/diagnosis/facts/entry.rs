@@ -8,9 +8,9 @@ use super::fact::Fact;
 
 /// kraftd 0.4.0 silently truncates each list of [`Gap`]s (brokers for which a fact is missing) to
 /// this length.
-pub(super) const OLD_GAPS_MAX: usize = 10;
+pub(super) const LEGACY_GAPS_MAX: usize = 10;
 /// The text with which kraftd 0.5.0 and older report [`Reason::NotAsked`].
-const OLD_NOT_ASKED: &str = "not queried";
+const LEGACY_NOT_ASKED_TEXT: &str = "not queried";
 
 /// Writes the facts of one broker into the report.
 pub(super) struct EntryWriter<'a> {
@@ -19,9 +19,9 @@ pub(super) struct EntryWriter<'a> {
     pub(super) coverage: Coverage,
     pub(super) broker: i32,
     /// Whether the report's size limit leaves no room for this broker's lists of facts.
-    pub(super) is_cut: bool,
+    pub(super) is_over_size_limit: bool,
     /// Whether some of this broker's volumes were dropped to meet the report's size limit.
-    pub(super) lacks_disks: bool,
+    pub(super) has_dropped_disks: bool,
 }
 
 impl EntryWriter<'_> {
@@ -31,7 +31,7 @@ impl EntryWriter<'_> {
         if gap.is_some() {
             self.write_part(name, gap, Vec::new());
         }
-        clause(gap)
+        reason_as_text(gap)
     }
 
     /// The value of a fact to write, and the reason why it is missing or partial. If the report has
@@ -40,7 +40,7 @@ impl EntryWriter<'_> {
         &self,
         fact: &'f Fact<T>,
     ) -> (Option<&'f T>, Option<&'f Reason>) {
-        if self.is_cut {
+        if self.is_over_size_limit {
             (None, Some(&Reason::Cut))
         } else {
             (fact.value(), fact.gap())
@@ -50,7 +50,7 @@ impl EntryWriter<'_> {
     /// Writes the fact `name` to the entry. Each of `rows` is one item of the fact, as a list of
     /// string fields. `gap` is the reason why the fact is missing or partial.
     pub(super) fn write_part(&mut self, name: &str, gap: Option<&Reason>, rows: Vec<Vec<String>>) {
-        let (gap_code, detail) = gap.map_or((0, ""), code_of);
+        let (gap_code, detail) = gap.map_or((0, ""), encode_reason);
         let rows = rows.into_iter().map(|words| Row {
             words,
             ..Row::default()
@@ -67,8 +67,8 @@ impl EntryWriter<'_> {
 
 /// Appends the reason why a fact of `broker` is missing to `gaps`, a list in the format of kraftd
 /// 0.4.0. Does nothing if the broker was not queried or the list is full.
-pub(super) fn add_old_gap(gaps: &mut Vec<Gap>, broker: i32, reason: Option<&Reason>) {
-    let reason = reason.filter(|why| **why != Reason::NotAsked && gaps.len() < OLD_GAPS_MAX);
+pub(super) fn add_legacy_gap(gaps: &mut Vec<Gap>, broker: i32, reason: Option<&Reason>) {
+    let reason = reason.filter(|why| **why != Reason::NotAsked && gaps.len() < LEGACY_GAPS_MAX);
     gaps.extend(reason.map(|why| Gap {
         broker,
         reason: why.to_string(),
@@ -93,9 +93,9 @@ impl EntryReader<'_> {
     /// so for their reports the reason is taken from `reason_text`.
     pub(super) fn read_gap(&self, name: &str, reason_text: &str) -> Option<Reason> {
         match (self.find_part(name), reason_text) {
-            (Some(part), _) => reason_of(part),
+            (Some(part), _) => decode_reason(part),
             (None, "") => None,
-            (None, OLD_NOT_ASKED) => Some(Reason::NotAsked),
+            (None, LEGACY_NOT_ASKED_TEXT) => Some(Reason::NotAsked),
             (None, _) => Some(Reason::Other(reason_text.to_owned())),
         }
     }
@@ -113,7 +113,7 @@ impl EntryReader<'_> {
 
         let items = Vec::from_iter(part.rows.iter().filter_map(|row| parse(&row.words)));
         let has_rejected_row = items.len() != part.rows.len();
-        let gap = reason_of(part).or_else(|| has_rejected_row.then_some(Reason::Cut));
+        let gap = decode_reason(part).or_else(|| has_rejected_row.then_some(Reason::Cut));
         match gap {
             Some(why) if items.is_empty() => Fact::Missing(why),
             gap => Fact::new(items, gap),
@@ -122,13 +122,13 @@ impl EntryReader<'_> {
 }
 
 /// The reason why a fact is missing, as text. Empty if `gap` is `None`.
-pub(super) fn clause(gap: Option<&Reason>) -> String {
+pub(super) fn reason_as_text(gap: Option<&Reason>) -> String {
     gap.map(Reason::to_string).unwrap_or_default()
 }
 
 /// Encodes a reason as a numeric code and a detail text. The codes are part of the report's wire
 /// format, so they must not change.
-fn code_of(reason: &Reason) -> (i8, &str) {
+fn encode_reason(reason: &Reason) -> (i8, &str) {
     match reason {
         Reason::NotAsked => (1, ""),
         Reason::Unanswered => (2, ""),
@@ -145,7 +145,7 @@ fn code_of(reason: &Reason) -> (i8, &str) {
 /// Every reason that a report can encode, with `detail` as its text where it has any. A failed call
 /// has no address, because the report omits addresses so that brokers with the same error can share
 /// an entry.
-pub(super) fn all_reasons(detail: &str) -> impl Iterator<Item = Reason> {
+pub(super) fn all_encodable_reasons(detail: &str) -> impl Iterator<Item = Reason> {
     use CallStep::{Connect, Identity, Login, Name, Request, Tls};
 
     let permissions = [
@@ -180,13 +180,13 @@ pub(super) fn all_reasons(detail: &str) -> impl Iterator<Item = Reason> {
 }
 
 /// Decodes the reason why the fact in `part` is missing or partial. `None` if the fact is complete.
-fn reason_of(part: &Part) -> Option<Reason> {
+fn decode_reason(part: &Part) -> Option<Reason> {
     if part.gap == 0 {
         return None;
     }
 
-    let has_code = |reason: &Reason| matches!(code_of(reason), (code, _) if code == part.gap);
-    let known_reason = all_reasons(&part.detail).find(has_code);
+    let has_code = |reason: &Reason| matches!(encode_reason(reason), (code, _) if code == part.gap);
+    let known_reason = all_encodable_reasons(&part.detail).find(has_code);
     Some(known_reason.unwrap_or_else(|| {
         Reason::Other(
             "a newer release of kraftd reports a reason that this one does not know".to_owned(),

@@ -11,8 +11,8 @@ use super::baseline::Baseline;
 use super::layout::INTERNAL_TOPICS;
 use super::since::Since;
 
-/// The most topic ids that are kept in [`InternalTopics::other_ids`].
-const TOPICS_MAX: usize = 10_000;
+/// The most topic ids that are kept in [`InternalTopics::other_topic_ids`].
+const OTHER_TOPIC_IDS_MAX: usize = 10_000;
 
 #[derive(Clone, Debug, Default)]
 struct InternalTopic {
@@ -29,23 +29,23 @@ struct InternalTopic {
 pub(super) struct InternalTopics {
     topics: [InternalTopic; INTERNAL_TOPICS.len()],
     /// The ids of all other topics whose creation is in the records that were read.
-    other_ids: BTreeSet<Uuid>,
+    other_topic_ids: BTreeSet<Uuid>,
     /// The offset of the first deletion of a topic whose name is unknown, because its creation was
     /// not seen.
-    first_unnamed_deletion: Option<Offset>,
+    first_unknown_topic_deletion: Option<Offset>,
 }
 
-fn index_of(name: &str) -> Option<usize> {
+fn internal_topic_index(name: &str) -> Option<usize> {
     INTERNAL_TOPICS
         .iter()
         .position(|internal| *internal == name)
 }
 
 impl InternalTopics {
-    pub(super) fn create(&mut self, name: &str, id: Uuid, time: Timestamp) {
-        let Some(index) = index_of(name) else {
-            if self.other_ids.len() < TOPICS_MAX {
-                self.other_ids.insert(id);
+    pub(super) fn note_creation(&mut self, name: &str, id: Uuid, time: Timestamp) {
+        let Some(index) = internal_topic_index(name) else {
+            if self.other_topic_ids.len() < OTHER_TOPIC_IDS_MAX {
+                self.other_topic_ids.insert(id);
             }
             return;
         };
@@ -54,7 +54,7 @@ impl InternalTopics {
         match topic.id.replace(id) {
             None => {
                 topic.created_at = Some(time);
-                topic.may_be_recreated = self.first_unnamed_deletion.is_some();
+                topic.may_be_recreated = self.first_unknown_topic_deletion.is_some();
             }
             // Kafka never reuses a topic id, so the topic was not really deleted. An ACL had only
             // hidden it from an observer that gets its metadata from the brokers.
@@ -65,16 +65,16 @@ impl InternalTopics {
 
     /// Records the deletion of a topic. Returns whether the topic's creation was seen, so that it
     /// is known whether the topic is internal.
-    pub(super) fn delete(&mut self, id: Uuid, time: Timestamp) -> bool {
+    pub(super) fn note_deletion(&mut self, id: Uuid, time: Timestamp) -> bool {
         let Some(topic) = self.topics.iter_mut().find(|topic| topic.id == Some(id)) else {
-            return self.other_ids.remove(&id);
+            return self.other_topic_ids.remove(&id);
         };
         topic.deleted_at = Some(time);
         true
     }
 
-    pub(super) fn note_unnamed_deletion(&mut self, offset: Offset) {
-        self.first_unnamed_deletion.get_or_insert(offset);
+    pub(super) fn note_unknown_topic_deletion(&mut self, offset: Offset) {
+        self.first_unknown_topic_deletion.get_or_insert(offset);
     }
 
     pub(super) fn has_suspected_deletion(&self) -> bool {
@@ -83,8 +83,8 @@ impl InternalTopics {
 
     /// When the internal topic `name` was last deleted. If a deletion is only suspected, the result
     /// is marked as inexact and has the time at which the topic was created again.
-    pub(super) fn deletion(&self, name: &str, baseline: Option<&Baseline>) -> Option<Since> {
-        let index = index_of(name)?;
+    pub(super) fn last_deletion(&self, name: &str, baseline: Option<&Baseline>) -> Option<Since> {
+        let index = internal_topic_index(name)?;
         let topic = &self.topics[index];
         if let Some(time) = topic.deleted_at {
             return Some(Since::exactly(time));
@@ -93,9 +93,9 @@ impl InternalTopics {
         // A late creation alone does not prove a deletion, because brokers create these topics on
         // first use. A snapshot from before the deletions rules a deletion out if it lacks the
         // topic or has the topic's current id.
-        let first_deletion_offset = self.first_unnamed_deletion?;
+        let first_deletion_offset = self.first_unknown_topic_deletion?;
         let is_deletion_ruled_out = baseline.is_some_and(|baseline| {
-            let id_in_snapshot = baseline.internal_ids[index];
+            let id_in_snapshot = baseline.internal_topic_ids[index];
             baseline.precedes(first_deletion_offset)
                 && (id_in_snapshot.is_none() || id_in_snapshot == topic.id)
         });
@@ -112,9 +112,9 @@ impl InternalTopics {
         name: &str,
         baseline: Option<&Baseline>,
     ) -> Option<Timestamp> {
-        if self.deletion(name, baseline).is_some() {
+        if self.last_deletion(name, baseline).is_some() {
             return None;
         }
-        self.topics[index_of(name)?].created_at
+        self.topics[internal_topic_index(name)?].created_at
     }
 }

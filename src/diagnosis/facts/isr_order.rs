@@ -12,12 +12,12 @@ pub(crate) struct IsrOrder {
     brokers: SmallVec<[i32; 4]>,
     /// A bit mask with one bit for each position in `brokers`. A bit is set if its broker left the
     /// ISR earlier than the broker at the previous position, and clear if both have the same rank.
-    rank_steps: u64,
+    rank_boundary_bits: u64,
 }
 
-/// The mask for one position in `rank_steps`. It is 0 from position 64 on, so those brokers share
-/// the rank of the broker before them.
-const fn bit(position: usize) -> u64 {
+/// The mask for one position in `rank_boundary_bits`. It is 0 from position 64 on, so those brokers
+/// share the rank of the broker before them.
+const fn position_mask(position: usize) -> u64 {
     if position < 64 { 1 << position } else { 0 }
 }
 
@@ -28,7 +28,7 @@ impl IsrOrder {
         for (position, (broker, rank)) in ranks.enumerate() {
             order.brokers.push(broker);
             if previous_rank.is_some_and(|previous| previous != rank) {
-                order.rank_steps |= bit(position);
+                order.rank_boundary_bits |= position_mask(position);
             }
             previous_rank = Some(rank);
         }
@@ -38,7 +38,7 @@ impl IsrOrder {
     fn ranks(&self) -> impl Iterator<Item = (i32, u32)> {
         let brokers = self.brokers.iter().enumerate();
         brokers.scan(0, |rank, (position, broker)| {
-            *rank += u32::from(self.rank_steps & bit(position) != 0);
+            *rank += u32::from(self.rank_boundary_bits & position_mask(position) != 0);
             Some((*broker, *rank))
         })
     }

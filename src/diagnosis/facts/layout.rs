@@ -13,11 +13,11 @@ use kraftd_core::keys::{self, TOPIC};
 use smallvec::SmallVec;
 
 /// The internal topics on which all consumer groups or all transactions depend.
-pub(crate) const INTERNAL_TOPICS: [&str; 2] = [OFFSETS, TRANSACTIONS];
-pub(crate) const OFFSETS: &str = "__consumer_offsets";
-pub(crate) const SHARE_STATE: &str = "__share_group_state";
-pub(crate) const TRANSACTIONS: &str = "__transaction_state";
-pub(crate) const CLEANUP: &str = "cleanup.policy";
+pub(crate) const INTERNAL_TOPICS: [&str; 2] = [CONSUMER_OFFSETS_TOPIC, TRANSACTIONS_TOPIC];
+pub(crate) const CONSUMER_OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub(crate) const SHARE_STATE_TOPIC: &str = "__share_group_state";
+pub(crate) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+pub(crate) const CLEANUP_POLICY_KEY: &str = "cleanup.policy";
 
 /// The topic configs that list throttled replicas.
 pub const THROTTLED_REPLICAS_KEYS: [&str; 2] = [
@@ -27,7 +27,7 @@ pub const THROTTLED_REPLICAS_KEYS: [&str; 2] = [
 
 /// The broker configs that throttle replication. The last one applies to moves between the broker's
 /// own log directories.
-pub const THROTTLE_RATES: [&str; 3] = [
+pub const THROTTLE_RATE_KEYS: [&str; 3] = [
     "leader.replication.throttled.rate",
     "follower.replication.throttled.rate",
     "replica.alter.log.dirs.io.max.bytes.per.second",
@@ -38,7 +38,7 @@ pub const THROTTLE_RATES: [&str; 3] = [
 pub(crate) enum Weakness {
     SingleReplica,
     /// The min ISR needs all replicas, so the restart of any of them blocks writes with `acks=all`.
-    NoRestart,
+    RestartBlocksWrites,
     MinIsrAboveReplicas,
     /// The min ISR is 1, although there are at least three replicas.
     WeakMinIsr,
@@ -46,21 +46,22 @@ pub(crate) enum Weakness {
     /// The topic's partitions do not all have the same number of replicas.
     UnevenReplicas,
     /// The replicas of a partition use fewer racks than they could.
-    RackSpread,
+    TooFewRacks,
     /// The loss of one rack would take a partition below its min ISR.
-    RackLoss,
+    RackLossBlocksWrites,
     Throttled,
     /// A topic that must only be compacted has `delete` in its cleanup policy.
     NotCompacted,
     /// A size limit in the topic's configs is too small for a normal record batch; see
     /// [`is_too_small`].
-    SmallLimit,
-    /// A config has a value that only older Kafka releases accept; see [`is_refused`].
-    RefusedValue,
+    TinySizeLimit,
+    /// A config has a value that only older Kafka releases accept; see
+    /// [`is_obsolete_config_value`].
+    ObsoleteConfigValue,
 }
 
 /// The topic configs that limit the size of a batch.
-pub(crate) const TOPIC_SIZE_LIMITS: [&str; 2] = ["max.message.bytes", SEGMENT_BYTES];
+pub(crate) const TOPIC_SIZE_LIMIT_KEYS: [&str; 2] = ["max.message.bytes", SEGMENT_BYTES];
 pub(crate) const SEGMENT_BYTES: &str = "segment.bytes";
 
 /// Whether a size limit is implausibly small, probably because it was meant as kilobytes or
@@ -72,7 +73,7 @@ pub(crate) fn is_too_small(bytes: &str) -> bool {
 
 /// Whether Kafka 3.9 accepts this config value, but the newer Kafka release that kraftd follows
 /// rejects it.
-pub(crate) fn is_refused(resource_type: i8, key: &str, value: &str) -> bool {
+pub(crate) fn is_obsolete_config_value(resource_type: i8, key: &str, value: &str) -> bool {
     let Some(old_definition) = keys::find_former(resource_type, key) else {
         return false;
     };
@@ -88,7 +89,7 @@ pub(super) struct Weaknesses {
     pub(super) kinds: SmallVec<[Weakness; 10]>,
     /// The number of replicas of the first partition that was checked, for comparison with the
     /// other partitions.
-    replicas: Option<usize>,
+    replica_count: Option<usize>,
 }
 
 impl Weaknesses {
@@ -101,12 +102,12 @@ impl Weaknesses {
     /// Adds the weaknesses of one partition to the topic's set. Also adds `UnevenReplicas` if the
     /// partition's replica count differs from the first partition's.
     #[inline]
-    pub(super) fn merge(&mut self, partition_weaknesses: &Self) {
-        self.replicas = self.replicas.or(partition_weaknesses.replicas);
+    pub(super) fn merge_partition(&mut self, partition_weaknesses: &Self) {
+        self.replica_count = self.replica_count.or(partition_weaknesses.replica_count);
         self.add_if(
             Weakness::UnevenReplicas,
-            partition_weaknesses.replicas.is_some()
-                && partition_weaknesses.replicas != self.replicas,
+            partition_weaknesses.replica_count.is_some()
+                && partition_weaknesses.replica_count != self.replica_count,
         );
         for weakness in &partition_weaknesses.kinds {
             self.add_if(*weakness, true);
@@ -118,21 +119,21 @@ impl Weaknesses {
 #[derive(Default)]
 struct RackUsage {
     /// The number of racks that have a replica.
-    racks: usize,
+    rack_count: usize,
     most_replicas_in_one_rack: usize,
 }
 
 /// The cluster-wide state on which the weaknesses of a topic depend: the brokers' racks, and the
 /// default of `unclean.leader.election.enable`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Layout {
+pub(crate) struct ClusterLayout {
     /// The index of each broker's rack, by broker id. Empty unless there are several racks.
-    racks: IndexMap<i32, usize, FixedState>,
+    rack_index_by_broker: IndexMap<i32, usize, FixedState>,
     rack_count: usize,
     allows_unclean: bool,
 }
 
-impl Layout {
+impl ClusterLayout {
     pub(crate) fn new(image: &Image) -> Self {
         let mut index_by_name = BTreeMap::new();
         let mut racks = IndexMap::default();
@@ -149,7 +150,7 @@ impl Layout {
             racks.clear();
         }
         Self {
-            racks,
+            rack_index_by_broker: racks,
             rack_count,
             allows_unclean: allows_unclean(image)(None),
         }
@@ -164,7 +165,8 @@ impl Layout {
     ) -> bool {
         self.rack_count == other.rack_count
             && self.allows_unclean == other.allows_unclean
-            && broker_ids.all(|id| self.racks.get(id) == other.racks.get(id))
+            && broker_ids
+                .all(|id| self.rack_index_by_broker.get(id) == other.rack_index_by_broker.get(id))
     }
 
     /// The weaknesses in the configs of a topic.
@@ -181,21 +183,22 @@ impl Layout {
             THROTTLED_REPLICAS_KEYS.into_iter().any(is_set),
         );
 
-        let mut size_limits = TOPIC_SIZE_LIMITS.into_iter().filter_map(topic_config);
-        weaknesses.add_if(Weakness::SmallLimit, size_limits.any(is_too_small));
+        let mut size_limits = TOPIC_SIZE_LIMIT_KEYS.into_iter().filter_map(topic_config);
+        weaknesses.add_if(Weakness::TinySizeLimit, size_limits.any(is_too_small));
 
         let mut configs = topic
             .config()
             .into_iter()
             .flat_map(|configs| configs.iter());
-        let has_refused_value = configs.any(|(key, value)| is_refused(TOPIC, key, value));
-        weaknesses.add_if(Weakness::RefusedValue, has_refused_value);
+        let has_refused_value =
+            configs.any(|(key, value)| is_obsolete_config_value(TOPIC, key, value));
+        weaknesses.add_if(Weakness::ObsoleteConfigValue, has_refused_value);
 
         let cleanup_policy = match topic.name() {
             // A producer can auto-create this topic before the schema registry creates it. The
             // topic then has the default policy, `delete`.
-            "_schemas" => topic_config(CLEANUP).or(Some("delete")),
-            name if INTERNAL_TOPICS.contains(&name) => topic_config(CLEANUP),
+            "_schemas" => topic_config(CLEANUP_POLICY_KEY).or(Some("delete")),
+            name if INTERNAL_TOPICS.contains(&name) => topic_config(CLEANUP_POLICY_KEY),
             _ => None,
         };
         let deletes_records = cleanup_policy.is_some_and(|policy| policy.contains("delete"));
@@ -218,15 +221,18 @@ impl Layout {
 
         let replicas = partition.replicas();
         let replica_count = replicas.len();
-        weaknesses.replicas = Some(replica_count);
+        weaknesses.replica_count = Some(replica_count);
         weaknesses.add_if(Weakness::SingleReplica, replica_count == 1);
         if replica_count <= 1 {
             return weaknesses;
         }
 
         // An unknown min ISR is `None`, which is less than any `Some`.
-        let min_isr = min_isr.known_on_leader(partition.leader());
-        weaknesses.add_if(Weakness::NoRestart, min_isr >= Some(replica_count));
+        let min_isr = min_isr.known_value_with_leader(partition.leader());
+        weaknesses.add_if(
+            Weakness::RestartBlocksWrites,
+            min_isr >= Some(replica_count),
+        );
         weaknesses.add_if(Weakness::MinIsrAboveReplicas, min_isr > Some(replica_count));
         weaknesses.add_if(
             Weakness::WeakMinIsr,
@@ -235,12 +241,12 @@ impl Layout {
 
         if let Some(usage) = self.rack_usage(replicas) {
             let usable_rack_count = replica_count.min(self.rack_count);
-            weaknesses.add_if(Weakness::RackSpread, usage.racks < usable_rack_count);
+            weaknesses.add_if(Weakness::TooFewRacks, usage.rack_count < usable_rack_count);
 
             let min_isr = min_isr.unwrap_or(1);
             let surviving_replica_count = replica_count - usage.most_replicas_in_one_rack;
             weaknesses.add_if(
-                Weakness::RackLoss,
+                Weakness::RackLossBlocksWrites,
                 min_isr < replica_count && surviving_replica_count < min_isr,
             );
         }
@@ -252,11 +258,11 @@ impl Layout {
         let mut usage = RackUsage::default();
         let mut seen_racks: SmallVec<[usize; 8]> = SmallVec::new();
         for id in replicas {
-            let rack = *self.racks.get(id)?;
+            let rack = *self.rack_index_by_broker.get(id)?;
             seen_racks.push(rack);
 
             let replicas_in_rack = seen_racks.iter().filter(|seen| **seen == rack).count();
-            usage.racks += usize::from(replicas_in_rack == 1);
+            usage.rack_count += usize::from(replicas_in_rack == 1);
             usage.most_replicas_in_one_rack = usage.most_replicas_in_one_rack.max(replicas_in_rack);
         }
         Some(usage)

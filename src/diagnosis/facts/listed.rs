@@ -56,8 +56,8 @@ pub struct PartitionList {
     /// How many of the counted partitions belong to each coordinator topic, such as
     /// `__consumer_offsets`. Internal topics sort last and are dropped first from a full list, so
     /// they are counted separately.
-    coordinator_partitions: [usize; CoordinatorTopic::ALL.len()],
-    indexes: Arc<BTreeMap<TopicKey, SmallVec<[i32; 4]>>>,
+    coordinator_partition_counts: [usize; CoordinatorTopic::ALL.len()],
+    indexes_by_topic: Arc<BTreeMap<TopicKey, SmallVec<[i32; 4]>>>,
 }
 
 impl PartitionList {
@@ -70,14 +70,14 @@ impl PartitionList {
 
         let name = partition.topic.name();
         let index = partition.index.0;
-        if let Some(topic) = CoordinatorTopic::named(name) {
-            self.coordinator_partitions[topic as usize] += 1;
+        if let Some(topic) = CoordinatorTopic::from_name(name) {
+            self.coordinator_partition_counts[topic as usize] += 1;
         }
 
         // If the list is full, skip a partition that sorts after the list's last entry.
         let is_left_out = self.is_cut
             && self
-                .indexes
+                .indexes_by_topic
                 .last_key_value()
                 .is_none_or(|(last_topic, indexes)| {
                     (last_topic.is_internal, &*last_topic.name, indexes.last())
@@ -87,7 +87,7 @@ impl PartitionList {
             return;
         }
 
-        let topics = Arc::make_mut(&mut self.indexes);
+        let topics = Arc::make_mut(&mut self.indexes_by_topic);
         let key = TopicKey {
             is_internal: is_internal(name),
             name: partition.topic.shared_name(),
@@ -107,7 +107,7 @@ impl PartitionList {
     }
 
     pub fn names(&self) -> impl Iterator<Item = PartitionName> {
-        self.indexes.iter().flat_map(|(topic, indexes)| {
+        self.indexes_by_topic.iter().flat_map(|(topic, indexes)| {
             indexes.iter().map(|&index| PartitionName {
                 topic: Arc::clone(&topic.name),
                 index,
@@ -117,7 +117,7 @@ impl PartitionList {
 
     /// Looks up the listed partitions in `image`, and skips those that no longer exist.
     pub fn find_in<'a>(&self, image: &'a Image) -> impl Iterator<Item = FoundPartition<'a>> {
-        self.indexes.iter().flat_map(|(key, indexes)| {
+        self.indexes_by_topic.iter().flat_map(|(key, indexes)| {
             let topic = image.topic_by_name(&key.name);
             indexes
                 .iter()
@@ -133,7 +133,7 @@ impl PartitionList {
     }
 
     pub(crate) fn topics(&self) -> impl ExactSizeIterator<Item = &Arc<str>> {
-        self.indexes.keys().map(|topic| &topic.name)
+        self.indexes_by_topic.keys().map(|topic| &topic.name)
     }
 
     /// Each coordinator topic that has partitions in the count, with the number of those
@@ -143,7 +143,7 @@ impl PartitionList {
     ) -> impl Iterator<Item = (CoordinatorTopic, usize)> + use<> {
         let counts = CoordinatorTopic::ALL
             .into_iter()
-            .zip(self.coordinator_partitions);
+            .zip(self.coordinator_partition_counts);
         counts.filter(|(_, partitions)| *partitions > 0)
     }
 
@@ -157,6 +157,6 @@ impl PartitionList {
 }
 
 /// The names of the listed partitions as a JSON array.
-pub(crate) fn names(partitions: &PartitionList) -> Json<'_> {
+pub(crate) fn partition_names_json(partitions: &PartitionList) -> Json<'_> {
     Json::array(partitions.names().map(|name| name.to_string()))
 }

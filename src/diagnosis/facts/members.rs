@@ -55,7 +55,10 @@ pub struct Controller<'a> {
 }
 
 /// Computes the lag and the fetch ages of `replicas` from the leader's DescribeQuorum response.
-fn progress_of(replicas: &[ReplicaState], quorum: &DescribeQuorumResponse) -> Vec<MetadataReplica> {
+fn replica_progress_from(
+    replicas: &[ReplicaState],
+    quorum: &DescribeQuorumResponse,
+) -> Vec<MetadataReplica> {
     let mut all_replicas = quorum.voters.iter().chain(&quorum.observers);
     let Some(leader) = all_replicas.find(|replica| Some(replica.key.id) == quorum.hint.leader)
     else {
@@ -90,7 +93,7 @@ impl<'a> Quorum<'a> {
         // keeps the order of the rest.
         views.sort_by_key(|(_, view)| {
             std::cmp::Reverse((
-                view.replication.is_some(),
+                view.leader_response.is_some(),
                 view.epoch(),
                 view.high_watermark(),
             ))
@@ -105,16 +108,19 @@ impl<'a> Quorum<'a> {
             voters: voter_sets
                 .find(|voters| !voters.is_empty())
                 .unwrap_or_default(),
-            is_outside_network: is_outside(answers, &views),
+            is_outside_network: is_outside_cluster_network(answers, &views),
             views,
             members: Vec::new(),
             observers: Vec::new(),
         };
 
         let mut replica_progress = Vec::new();
-        if let Some(replication) = quorum.leader().and_then(|view| view.replication.as_ref()) {
-            replica_progress = progress_of(&replication.voters, replication);
-            quorum.observers = progress_of(&replication.observers, replication);
+        if let Some(replication) = quorum
+            .leader()
+            .and_then(|view| view.leader_response.as_ref())
+        {
+            replica_progress = replica_progress_from(&replication.voters, replication);
+            quorum.observers = replica_progress_from(&replication.observers, replication);
             quorum
                 .observers
                 .sort_by_key(|observer| (observer.key.id, observer.fetch_age_ms));
@@ -126,7 +132,7 @@ impl<'a> Quorum<'a> {
             quorum
                 .most_current_view()
                 .iter()
-                .flat_map(|view| view.registered.keys()),
+                .flat_map(|view| view.registered_controllers.keys()),
         );
         ids.extend(quorum.views.iter().filter_map(|(_, view)| view.id));
         let members = ids
@@ -141,7 +147,7 @@ impl<'a> Quorum<'a> {
     pub fn is_from_running_node(&self) -> bool {
         self.answers
             .iter()
-            .any(|answer| matches!(answer.route, AnswerRoute::Watched(_)))
+            .any(|answer| matches!(answer.route, AnswerRoute::PeriodicQuery(_)))
     }
 
     /// The status that each kraftd controller has reported about itself.
@@ -153,7 +159,7 @@ impl<'a> Quorum<'a> {
 
     /// Builds the [`QuorumView`] from the leader's response, and adds what the other controllers
     /// have reported about themselves.
-    pub(super) fn report(&self) -> QuorumView {
+    pub(super) fn to_quorum_view(&self) -> QuorumView {
         let voters = self.voters.iter().map(|voter| {
             let controller = self.members.iter().find(|member| member.id == voter.key.id);
             controller
@@ -173,8 +179,8 @@ impl<'a> Quorum<'a> {
         QuorumView {
             lists_all_observers: leader.is_some(),
             is_dynamic: self.is_dynamic(),
-            notes: notes.unwrap_or_default(),
-            refused: refusals.filter_map(Refusal::excluded_node).collect(),
+            broker_notes: notes.unwrap_or_default(),
+            refused_nodes: refusals.filter_map(Refusal::excluded_node).collect(),
             java_voters: self.java_voters(),
             protections: protections.collect(),
             ..QuorumView::new(
@@ -204,7 +210,7 @@ impl<'a> Quorum<'a> {
     pub fn hides_cluster_id(&self) -> bool {
         let version = self
             .most_current_view()
-            .and_then(|view| MetadataVersion::from_level(view.level(METADATA_VERSION)));
+            .and_then(|view| MetadataVersion::from_level(view.feature_level(METADATA_VERSION)));
         version.is_some_and(|version| !version.controller_registration())
     }
 
@@ -233,7 +239,7 @@ impl<'a> Quorum<'a> {
     /// What the leader has reported. `None` if no controller has responded as the leader.
     pub fn leader(&self) -> Option<&'a VoterFacts> {
         self.most_current_view()
-            .filter(|view| view.replication.is_some())
+            .filter(|view| view.leader_response.is_some())
     }
 
     /// The voters that have responded and run the Java controller.
@@ -254,17 +260,17 @@ impl<'a> Quorum<'a> {
 
     /// The cluster id that a controller has reported in `view`, if it differs from this cluster's
     /// id.
-    pub fn other_cluster<'v>(&self, view: &'v VoterFacts) -> Option<&'v str> {
+    pub fn foreign_cluster_id<'v>(&self, view: &'v VoterFacts) -> Option<&'v str> {
         let id = view.cluster_id.as_deref()?;
         (Some(id) != self.cluster_id).then_some(id)
     }
 
     /// Whether `metadata.version` supports unregistering a controller. True if the version is
     /// unknown.
-    fn can_unregister(&self) -> bool {
+    fn can_unregister_controllers(&self) -> bool {
         let level = self
             .most_current_view()
-            .map(|view| view.level(METADATA_VERSION));
+            .map(|view| view.feature_level(METADATA_VERSION));
         let version = level.and_then(MetadataVersion::from_level);
         version.is_none_or(MetadataVersion::controller_unregistration)
     }
@@ -284,7 +290,7 @@ impl<'a> Quorum<'a> {
             return answer.failure().map(|call| call.error.clone());
         };
 
-        match (self.other_cluster(view), view.id) {
+        match (self.foreign_cluster_id(view), view.id) {
             (Some(other_cluster), _) => {
                 Some(format!("a node of cluster {other_cluster} responds there"))
             }
@@ -303,12 +309,17 @@ impl<'a> Quorum<'a> {
         let periodic_answer = self
             .answers
             .iter()
-            .find(|answer| answer.route == AnswerRoute::Watched(id));
+            .find(|answer| answer.route == AnswerRoute::PeriodicQuery(id));
 
         let address = periodic_answer
             .map(|answer| answer.address.clone())
             .or_else(|| voter?.endpoint.as_ref().map(address_of))
-            .or_else(|| self.most_current_view()?.registered.get(&id).cloned())
+            .or_else(|| {
+                self.most_current_view()?
+                    .registered_controllers
+                    .get(&id)
+                    .cloned()
+            })
             .or_else(|| response.map(|(address, _)| (*address).clone()));
         let is_at_address = |answer: &&Answer| Some(&answer.address) == address.as_ref();
         let answer = periodic_answer.or_else(|| self.answers.iter().find(is_at_address));
@@ -325,7 +336,8 @@ impl<'a> Quorum<'a> {
         // `metadata.version` cannot unregister it. Its fetches come from the broker, so they must
         // not be shown as a controller's progress.
         let is_absent = voter.is_none() && response.is_none() && error.is_some();
-        let is_retired = is_absent && !self.is_outside_network && !self.can_unregister();
+        let is_retired =
+            is_absent && !self.is_outside_network && !self.can_unregister_controllers();
         let progress = if is_retired {
             None
         } else {
@@ -360,20 +372,22 @@ impl<'a> Quorum<'a> {
     /// inferred from the leader that the controller names.
     pub fn role(&self, member: &Controller<'a>) -> Option<RoleName> {
         let view = member.view?;
-        Some(match (&view.local_status, view.hint.as_ref()?.leader) {
-            (Some(status), _) => status.role.clone(),
-            _ if view.replication.is_some() => RoleName::Leader,
-            (_, None) => RoleName::Unattached,
-            (_, Some(id)) if id == member.id => RoleName::Resigned,
-            _ if member.voter.is_none() && !self.voters.is_empty() => RoleName::Observer,
-            _ => RoleName::Follower,
-        })
+        Some(
+            match (&view.local_status, view.leader_hint.as_ref()?.leader) {
+                (Some(status), _) => status.role.clone(),
+                _ if view.leader_response.is_some() => RoleName::Leader,
+                (_, None) => RoleName::Unattached,
+                (_, Some(id)) if id == member.id => RoleName::Resigned,
+                _ if member.voter.is_none() && !self.voters.is_empty() => RoleName::Observer,
+                _ => RoleName::Follower,
+            },
+        )
     }
 }
 
 /// Whether `view` comes from a leader that lists at least one observer.
 fn has_observers(view: &VoterFacts) -> bool {
-    let response = view.replication.as_ref();
+    let response = view.leader_response.as_ref();
     response.is_some_and(|response| !response.observers.is_empty())
 }
 
@@ -405,7 +419,8 @@ fn is_separate_quorum(view: &VoterFacts, all_views: &[(&HostPort, &VoterFacts)])
         });
         voter_count > 1
             && (has_observers(other_view) || !is_used_by_brokers)
-            && (other_view.replication.is_some() || agreeing_views.count() >= majority(voter_count))
+            && (other_view.leader_response.is_some()
+                || agreeing_views.count() >= majority(voter_count))
             && view.epoch() < other_view.epoch().map(|epoch| Epoch(epoch).least_jump().0)
     };
     all_views
@@ -415,7 +430,7 @@ fn is_separate_quorum(view: &VoterFacts, all_views: &[(&HostPort, &VoterFacts)])
 
 /// Whether this process cannot reach the controllers at their advertised addresses; see
 /// [`Quorum::is_outside_network`].
-fn is_outside(answers: &[Answer], views: &[(&HostPort, &VoterFacts)]) -> bool {
+fn is_outside_cluster_network(answers: &[Answer], views: &[(&HostPort, &VoterFacts)]) -> bool {
     if answers
         .iter()
         .any(|answer| answer.route == AnswerRoute::Forwarded)
@@ -424,13 +439,15 @@ fn is_outside(answers: &[Answer], views: &[(&HostPort, &VoterFacts)]) -> bool {
     }
 
     // An address without a node id is a bootstrap server, so it does not count as advertised.
-    let targets = views.iter().flat_map(|(_, view)| view.targets());
+    let targets = views
+        .iter()
+        .flat_map(|(_, view)| view.known_controller_addresses());
     let advertised_addresses =
         Vec::from_iter(targets.filter_map(|(address, id)| id.and(Some(address))));
     let is_given_by_user = |address: &HostPort| {
         answers
             .iter()
-            .any(|answer| answer.route == AnswerRoute::Given && answer.address == *address)
+            .any(|answer| answer.route == AnswerRoute::UserGiven && answer.address == *address)
     };
 
     // An unreachable advertised address could also just be misconfigured. Other voters or observers

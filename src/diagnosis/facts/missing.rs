@@ -12,23 +12,23 @@ use super::voter::VoterFacts;
 
 /// The nodes for which a fact is missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum AffectedNodes {
     Cluster,
     Brokers(Vec<i32>),
     Controllers(Vec<i32>),
 }
 
 /// The reasons why one kind of fact is missing, each with the nodes to which it applies.
-pub(super) type Missing = Vec<(Reason, Place)>;
+pub(super) type MissingReasons = Vec<(Reason, AffectedNodes)>;
 
 /// Reports a fact as missing for the whole cluster. The result is empty if `reason` is `None`.
-pub(super) fn missing_everywhere(reason: Option<Reason>) -> Missing {
-    Vec::from_iter(reason.map(|reason| (reason, Place::Cluster)))
+pub(super) fn missing_everywhere(reason: Option<Reason>) -> MissingReasons {
+    Vec::from_iter(reason.map(|reason| (reason, AffectedNodes::Cluster)))
 }
 
 /// Reports a fact as missing for the whole cluster because of `reason_text`. The result is empty
 /// unless `is_missing` is true.
-pub(super) fn missing_if(is_missing: bool, reason_text: &str) -> Missing {
+pub(super) fn missing_if(is_missing: bool, reason_text: &str) -> MissingReasons {
     missing_everywhere(is_missing.then(|| Reason::Other(reason_text.to_owned())))
 }
 
@@ -36,8 +36,8 @@ pub(super) fn missing_if(is_missing: bool, reason_text: &str) -> Missing {
 /// are equal.
 fn group_by_reason(
     nodes: impl Iterator<Item = (i32, Reason)>,
-    to_place: fn(Vec<i32>) -> Place,
-) -> Missing {
+    to_place: fn(Vec<i32>) -> AffectedNodes,
+) -> MissingReasons {
     let mut groups = BTreeMap::<String, (Reason, Vec<i32>)>::new();
     for (id, reason) in nodes {
         let (_, ids) = groups
@@ -47,16 +47,16 @@ fn group_by_reason(
     }
 
     Vec::from_iter(groups.into_values().map(|(reason, ids)| match reason {
-        Reason::NotAsked | Reason::TurnedOff => (reason, Place::Cluster),
+        Reason::NotAsked | Reason::TurnedOff => (reason, AffectedNodes::Cluster),
         _ => (reason, to_place(ids)),
     }))
 }
 
 /// Reports the metadata log as missing if this process can reach only the brokers, and says why it
 /// cannot read the log.
-pub(super) fn missing_metadata_log(subject: &Subject<'_>) -> Missing {
+pub(super) fn missing_metadata_log(subject: &Subject<'_>) -> MissingReasons {
     let source = &subject.facts.source;
-    let read_failure = source.obstacle.as_ref();
+    let read_failure = source.log_read_failure.as_ref();
     let failure_text =
         read_failure.map(|failure| format!(". {}", failure.text.trim_end_matches('.')));
     let reason_text = format!(
@@ -77,7 +77,7 @@ impl Subject<'_> {
     /// node's queries of the brokers. Other reasons are returned unchanged.
     pub(super) fn refine_reason(&self, reason: &Reason) -> Reason {
         let policy = self.safeguard_policy();
-        let are_queries_off = self.facts.node.as_ref().is_some_and(|node| {
+        let are_queries_off = self.facts.local_node.as_ref().is_some_and(|node| {
             policy.sick_action() == SickBrokerAction::Off
                 || (!policy.sends_queries() && !node.status.is_observer)
         });
@@ -93,7 +93,7 @@ impl Subject<'_> {
     pub(super) fn missing_at_brokers(
         &self,
         why_missing: fn(&BrokerFacts) -> Option<&Reason>,
-    ) -> Missing {
+    ) -> MissingReasons {
         let active_brokers = self.image().brokers().values().filter(|broker| {
             broker.is_active() && !matches!(self.scope, Scope::Broker(id) if id != broker.id.0)
         });
@@ -105,7 +105,7 @@ impl Subject<'_> {
             };
             Some((broker.id.0, self.refine_reason(reason)))
         });
-        group_by_reason(reasons_by_broker, Place::Brokers)
+        group_by_reason(reasons_by_broker, AffectedNodes::Brokers)
     }
 
     /// Finds the voters for which a fact is missing, grouped by reason. `why_missing` returns the
@@ -114,7 +114,7 @@ impl Subject<'_> {
     pub(super) fn missing_at_voters(
         &self,
         why_missing: fn(&VoterFacts) -> Option<Reason>,
-    ) -> Missing {
+    ) -> MissingReasons {
         let quorum = self.facts.controllers();
         if self.facts.source.broker_view().is_some() && quorum.leader_address().is_none() {
             return missing_metadata_log(self);
@@ -134,6 +134,6 @@ impl Subject<'_> {
             };
             Some((id.0, reason))
         });
-        group_by_reason(reasons_by_voter, Place::Controllers)
+        group_by_reason(reasons_by_voter, AffectedNodes::Controllers)
     }
 }

@@ -5,11 +5,13 @@ use kraftd_core::controller::safeguards::SickBrokerAction;
 use kraftd_core::types::format::count;
 
 use super::broker_view::BrokerView;
-use super::layout::TRANSACTIONS;
+use super::layout::TRANSACTIONS_TOPIC;
 use super::meter::{
     coordinators, disks, entrance, file, in_force, replication, responses, transactions,
 };
-use super::missing::{Missing, Place, missing_everywhere, missing_if, missing_metadata_log};
+use super::missing::{
+    AffectedNodes, MissingReasons, missing_everywhere, missing_if, missing_metadata_log,
+};
 use super::source::SourceKind;
 use super::subject::Subject;
 use super::voter::VoterFacts;
@@ -37,7 +39,7 @@ macro_rules! needs {
             }
 
             /// The function that says where and why these facts are missing.
-            const fn missing_finder(self) -> fn(&Subject<'_>) -> Missing {
+            const fn missing_finder(self) -> fn(&Subject<'_>) -> MissingReasons {
                 match self { $($(Self::$need => $missing,)*)* }
             }
         }
@@ -60,27 +62,27 @@ needs! {
         Voters "the voters' views" |subject| subject.missing_at_voters(|_| None);
         OwnViews "voter connections and refused clients" missing_local_statuses;
         Storage "the controllers' storage" |subject|
-            subject.missing_at_voters(VoterFacts::storage_gap);
+            subject.missing_at_voters(VoterFacts::why_storage_unknown);
         VoterSettings "static controller configs" missing_voter_configs;
     }
     requires_quorum_leader = false {
-        Disks "disks" disks::missing;
+        Disks "disks" disks::missing_disks;
         LogEnds "replica progress" replication::missing_log_ends;
         Delays "slow brokers" replication::missing_delays;
-        Responses "response times" responses::missing;
+        Responses "response times" responses::missing_response_times;
         Samples "sick brokers" missing_samples;
-        Settings "static broker configs" file::missing;
-        InForce "effective configs" in_force::missing;
-        Entrance "the client listener" entrance::missing;
+        Settings "static broker configs" file::missing_broker_configs;
+        InForce "effective configs" in_force::missing_effective_configs;
+        Entrance "the client listener" entrance::missing_new_connections;
         Certificates "the brokers' certificates" entrance::missing_certificates;
-        Coordinators "group coordinators" coordinators::missing;
-        Transactions "open transactions" transactions::missing;
+        Coordinators "group coordinators" coordinators::missing_coordinators;
+        Transactions "open transactions" transactions::missing_transactions;
     }
 }
 
 impl Need {
     /// Whether collecting these facts requires access to the controllers or to their metadata log.
-    pub(crate) const fn is_of_controllers(self) -> bool {
+    pub(crate) const fn requires_controller_access(self) -> bool {
         self.requires_quorum_leader() || matches!(self, Self::Log | Self::History | Self::InForce)
     }
 
@@ -99,7 +101,7 @@ impl Need {
 pub struct Gap {
     pub need: Need,
     pub reason: Reason,
-    pub place: Place,
+    pub affected_nodes: AffectedNodes,
 }
 
 impl Gap {
@@ -107,19 +109,20 @@ impl Gap {
     /// retrying. If not, their checks do not apply to this cluster: the Java controller does not
     /// report the facts, there are too few brokers to compare, or no client has ever used a
     /// transaction.
-    pub(crate) fn can_close(&self, subject: &Subject<'_>) -> bool {
+    pub(crate) fn can_be_obtained(&self, subject: &Subject<'_>) -> bool {
         let is_unsupported =
             self.need.requires_quorum_leader() && self.reason == Reason::Unsupported;
-        let lacks_brokers = self.need == Need::Delays && !replication::can_compare(subject);
+        let lacks_brokers =
+            self.need == Need::Delays && !replication::can_compare_followers(subject);
         let are_transactions_unused = self.need == Need::Transactions
-            && subject.image().topic_by_name(TRANSACTIONS).is_none();
+            && subject.image().topic_by_name(TRANSACTIONS_TOPIC).is_none();
         !is_unsupported && !lacks_brokers && !are_transactions_unused
     }
 }
 
 /// Why past events are unknown. They count as unknown without access to the metadata log, because
 /// polling the brokers shows changes but not their causes.
-fn missing_history(subject: &Subject<'_>) -> Missing {
+fn missing_history(subject: &Subject<'_>) -> MissingReasons {
     let missing_log = missing_metadata_log(subject);
     if !missing_log.is_empty() {
         return missing_log;
@@ -130,7 +133,7 @@ fn missing_history(subject: &Subject<'_>) -> Missing {
     )
 }
 
-fn missing_topics(subject: &Subject<'_>) -> Missing {
+fn missing_topics(subject: &Subject<'_>) -> MissingReasons {
     let view = subject.facts.source.broker_view();
     let may_lack_topics =
         view.is_some_and(|view| view.why_topics_hidden(subject.image()).is_some());
@@ -140,14 +143,17 @@ fn missing_topics(subject: &Subject<'_>) -> Missing {
     )
 }
 
-fn missing_reassignments(subject: &Subject<'_>) -> Missing {
+fn missing_reassignments(subject: &Subject<'_>) -> MissingReasons {
     let view = subject.facts.source.broker_view();
-    missing_everywhere(view.and_then(BrokerView::why_refused).map(Reason::Other))
+    missing_everywhere(
+        view.and_then(BrokerView::why_describe_quorum_failed)
+            .map(Reason::Other),
+    )
 }
 
-fn missing_topic_configs(subject: &Subject<'_>) -> Missing {
+fn missing_topic_configs(subject: &Subject<'_>) -> MissingReasons {
     let view = subject.facts.source.broker_view();
-    let unreadable_topic_count = view.map_or(0, |view| view.topics_without_settings);
+    let unreadable_topic_count = view.map_or(0, |view| view.unreadable_config_topic_count);
     let topics = count(unreadable_topic_count, "topic");
     missing_if(
         unreadable_topic_count > 0,
@@ -155,17 +161,17 @@ fn missing_topic_configs(subject: &Subject<'_>) -> Missing {
     )
 }
 
-fn missing_local_statuses(subject: &Subject<'_>) -> Missing {
+fn missing_local_statuses(subject: &Subject<'_>) -> MissingReasons {
     subject.missing_at_voters(|view| view.local_status.is_none().then_some(Reason::Unsupported))
 }
 
-fn missing_voter_configs(subject: &Subject<'_>) -> Missing {
-    subject.missing_at_voters(VoterFacts::settings_gap)
+fn missing_voter_configs(subject: &Subject<'_>) -> MissingReasons {
+    subject.missing_at_voters(VoterFacts::why_settings_unknown)
 }
 
 /// Why the samples of the followers' replication, from which sick brokers are detected, are
 /// missing.
-fn missing_samples(subject: &Subject<'_>) -> Missing {
+fn missing_samples(subject: &Subject<'_>) -> MissingReasons {
     if !subject.has_followers() {
         return Vec::new();
     }
@@ -178,7 +184,7 @@ fn missing_samples(subject: &Subject<'_>) -> Missing {
     if quorum.leader.is_some() && !quorum.needs_local_sampling(subject.image()) {
         return Vec::new();
     }
-    let sampling_gap = subject.facts.sampling.gap();
+    let sampling_gap = subject.facts.suspected_brokers.gap();
     missing_everywhere(sampling_gap.map(|reason| subject.refine_reason(reason)))
 }
 
@@ -186,20 +192,20 @@ impl Subject<'_> {
     /// All facts that are missing, by kind and reason.
     pub fn gaps(&self) -> Vec<Gap> {
         Vec::from_iter(Need::ALL.iter().flat_map(|&need| {
-            let missing = self.missing(need).into_iter();
+            let missing = self.missing_reasons(need).into_iter();
             missing.map(move |(reason, place)| Gap {
                 need,
                 reason,
-                place,
+                affected_nodes: place,
             })
         }))
     }
 
     pub fn lacks(&self, need: Need) -> bool {
-        !self.missing(need).is_empty()
+        !self.missing_reasons(need).is_empty()
     }
 
-    fn missing(&self, need: Need) -> Missing {
+    fn missing_reasons(&self, need: Need) -> MissingReasons {
         if need.requires_quorum_leader() {
             if self.quorum().leader.is_none() {
                 return missing_if(true, "no report from the quorum leader");

@@ -22,7 +22,7 @@ use crate::health::{self, LastApplied};
 #[derive(Clone, Debug)]
 pub struct LocalNode {
     pub status: Arc<Status>,
-    pub applied: LastApplied,
+    pub last_applied: LastApplied,
     /// The listeners whose certificate is overdue for a renewal, each with the time of its expiry.
     pub expiring_certificates: Vec<(String, Timestamp)>,
 }
@@ -35,7 +35,7 @@ pub struct VoterQueryResult {
     pub view: Result<VoterFacts, Reason>,
     /// The time since the voter was last known to be down or restarting: since this node last saw
     /// it down, or saw it register with a new incarnation.
-    pub returned_ms: Option<u64>,
+    pub since_return_ms: Option<u64>,
 }
 
 /// The leader that this node knows, with its epoch.
@@ -50,7 +50,7 @@ pub fn quorum_view(status: &Status) -> QuorumView {
     let voters = status
         .voters
         .iter()
-        .map(|voter| health::member_from_report(status, voter));
+        .map(|voter| health::reported_progress(status, voter));
     let observers = if status.leader.is_some() {
         &status.observers[..]
     } else {
@@ -58,8 +58,8 @@ pub fn quorum_view(status: &Status) -> QuorumView {
     };
     let observers = observers
         .iter()
-        .map(|observer| health::member_from_report(status, observer));
-    let is_java = |id: &NodeId| status.is_kraftd.get(id) == Some(&false);
+        .map(|observer| health::reported_progress(status, observer));
+    let is_java = |id: &NodeId| status.is_kraftd_by_node.get(id) == Some(&false);
 
     QuorumView {
         // Just after an election, the list is incomplete, because the brokers need time to find the
@@ -67,9 +67,9 @@ pub fn quorum_view(status: &Status) -> QuorumView {
         lists_all_observers: leader.is_some()
             && age_ms(status.leader_since, status.at) > BROKER_SILENT_MS,
         is_dynamic: (!status.voters.is_empty()).then_some(status.kraft_version > 0),
-        notes: status.notes.clone(),
+        broker_notes: status.broker_notes.clone(),
         protections: status.protections.clone(),
-        refused: status
+        refused_nodes: status
             .refusals
             .iter()
             .filter_map(Refusal::excluded_node)
@@ -87,7 +87,7 @@ pub fn quorum_view(status: &Status) -> QuorumView {
 /// Builds the query results that a CLI command would get: one for each voter and, while there is no
 /// leader, one for each bootstrap server whose connection fails. `report` is what this node reports
 /// about itself.
-pub fn answers(
+pub fn controller_answers(
     status: &Status,
     image: &Image,
     report: NodeReport,
@@ -105,9 +105,9 @@ pub fn answers(
         let view = view_of_voter(status, voter, &address, last_query);
         Some(Answer {
             address,
-            route: AnswerRoute::Watched(voter.id),
+            route: AnswerRoute::PeriodicQuery(voter.id),
             view,
-            returned_ms: last_query.and_then(|query| query.returned_ms),
+            since_return_ms: last_query.and_then(|query| query.since_return_ms),
         })
     }));
 
@@ -129,7 +129,8 @@ pub fn answers(
         }));
     let metadata_version_level = image.features().level(METADATA_VERSION);
     for view in answers.iter_mut().flat_map(|answer| &mut answer.view) {
-        view.registered.clone_from(&controller_addresses);
+        view.registered_controllers
+            .clone_from(&controller_addresses);
         view.feature_levels
             .insert(METADATA_VERSION.to_owned(), metadata_version_level);
     }
@@ -146,9 +147,9 @@ fn failing_bootstrap_servers(status: &Status, voter_answers: &[Answer]) -> Vec<A
         let is_new = voter_answers.iter().all(|answer| answer.address != address);
         is_new.then_some(Answer {
             address,
-            route: AnswerRoute::Given,
+            route: AnswerRoute::UserGiven,
             view,
-            returned_ms: None,
+            since_return_ms: None,
         })
     }))
 }
@@ -177,9 +178,9 @@ fn local_answer(status: &Status, report: NodeReport) -> Option<Answer> {
     view.add_response(response, &address);
     Some(Answer {
         address,
-        route: AnswerRoute::Watched(status.node_id),
+        route: AnswerRoute::PeriodicQuery(status.node_id),
         view: Ok(view),
-        returned_ms: None,
+        since_return_ms: None,
     })
 }
 
@@ -221,8 +222,8 @@ fn view_of_voter(
         // voter is the leader, whose latest report is added below. It could contradict the current
         // leader.
         Ok(view) if is_leader || precedes_election => {
-            view.hint = None;
-            view.replication = None;
+            view.leader_hint = None;
+            view.leader_response = None;
         }
         // Ignore a connection failure from before the last election. In a rolling restart, the old
         // leader was stopped only after this voter had come back.

@@ -27,7 +27,7 @@ impl NodePhase {
         // the time since this node saw the controller come back.
         let report = view.and_then(|view| Some(&view.local_status.as_ref()?.report));
         let uptime_ms = report.and_then(|report| report.uptime_ms);
-        let returned_ms = answer.and_then(|answer| answer.returned_ms);
+        let returned_ms = answer.and_then(|answer| answer.since_return_ms);
         let mut uptimes_ms = uptime_ms.into_iter().chain(returned_ms);
 
         if report.is_some_and(|report| report.is_stopping) {

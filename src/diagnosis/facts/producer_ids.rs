@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, VecDeque};
 use kraftd_core::types::Timestamp;
 use kraftd_core::types::format::age_ms;
 
-const BLOCK_SIZE: u64 = 1_000;
+const IDS_PER_BLOCK: u64 = 1_000;
 const BLOCKS_MAX: usize = 8_192;
 /// The time windows over which a rate is computed. The longer windows are for clusters with many
 /// brokers: each broker allocates a block only rarely, so a short window would miss a moderate
 /// rate.
-const WINDOWS_MS: [u64; 3] = [60_000, 600_000, 3_600_000];
+const RATE_WINDOWS_MS: [u64; 3] = [60_000, 600_000, 3_600_000];
 
 /// The tolerated clock skew. A block whose timestamp is further in the future is ignored.
 const CLOCK_SKEW_MS_MAX: i64 = 10_000;
@@ -24,11 +24,11 @@ pub struct ProducerIdBlocks(VecDeque<(Timestamp, i32)>);
 
 /// The rate of new producer ids in one time window.
 pub struct ProducerIdRate {
-    pub per_second: u64,
+    pub ids_per_second: u64,
     pub window_ms: u64,
     /// Whether the rate is sustained: each quarter of the window has at least a tenth of the
     /// blocks, and the next block is not overdue.
-    pub is_lasting: bool,
+    pub is_sustained: bool,
     /// The brokers that have allocated blocks in the window, the busiest first.
     pub brokers: Vec<i32>,
 }
@@ -43,7 +43,7 @@ impl ProducerIdBlocks {
 
     /// The rate in each time window that ends at `now`, the shortest window first.
     pub fn rates(&self, now: Timestamp) -> impl Iterator<Item = ProducerIdRate> {
-        WINDOWS_MS
+        RATE_WINDOWS_MS
             .into_iter()
             .map(move |window_ms| self.rate_in_window(window_ms, now))
     }
@@ -68,7 +68,7 @@ impl ProducerIdBlocks {
 
         // The next block is overdue after twice the mean interval between two blocks of one broker.
         let overdue_after_ms =
-            (2 * window_ms * broker_count / block_count.max(1)).max(WINDOWS_MS[0] / 2);
+            (2 * window_ms * broker_count / block_count.max(1)).max(RATE_WINDOWS_MS[0] / 2);
         let is_ongoing = self
             .0
             .back()
@@ -84,9 +84,9 @@ impl ProducerIdBlocks {
         // the broker has started.
         let used_block_count = block_count - broker_count;
         ProducerIdRate {
-            per_second: used_block_count * BLOCK_SIZE * 1_000 / window_ms,
+            ids_per_second: used_block_count * IDS_PER_BLOCK * 1_000 / window_ms,
             window_ms,
-            is_lasting: is_ongoing && is_evenly_spread,
+            is_sustained: is_ongoing && is_evenly_spread,
             brokers,
         }
     }

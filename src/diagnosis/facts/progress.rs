@@ -7,7 +7,7 @@ use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{count, span};
 
 use super::cluster::ClusterFacts;
-use super::meter::STUCK_MS;
+use super::meter::FOLLOWER_STUCK_AFTER_MS;
 
 impl ClusterFacts {
     /// The replication progress of broker `id`. If `is_move` is true, it covers the replicas that
@@ -54,7 +54,7 @@ pub(crate) fn describe_progress(progress: &Progress) -> String {
         );
     }
     // Only a throttled follower can be idle for this long without counting as stuck.
-    if progress.copied == 0 && progress.idle_ms.unsigned_abs() >= STUCK_MS {
+    if progress.copied == 0 && progress.idle_ms.unsigned_abs() >= FOLLOWER_STUCK_AFTER_MS {
         return format!(
             "{lag_text}, and has replicated nothing for {idle_time}, perhaps because of a throttle."
         );

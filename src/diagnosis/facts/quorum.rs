@@ -49,7 +49,7 @@ pub struct MetadataReplica {
     pub fetch_age_ms: Option<u64>,
     /// Whether there is evidence that the replica might not vote in an election, even though it
     /// fetches from the leader.
-    pub is_doubted: bool,
+    pub may_not_vote: bool,
 }
 
 impl MetadataReplica {
@@ -66,7 +66,7 @@ impl MetadataReplica {
                 .map(|(replica_end, leader_end)| leader_end.0.saturating_sub(replica_end.0).max(0)),
             caught_up_age_ms: replica.last_caught_up.map(|time| age_ms(time, now)),
             fetch_age_ms: replica.last_fetch.map(|time| age_ms(time, now)),
-            is_doubted: false,
+            may_not_vote: false,
         }
     }
 
@@ -107,16 +107,16 @@ pub struct QuorumView {
     pub log_ends: BTreeMap<NodeId, i64>,
     /// What a kraftd leader has observed about the brokers beyond the metadata, such as crashes and
     /// failed queries. It also has this process's own diagnoses of sick brokers.
-    pub notes: Vec<BrokerNote>,
+    pub broker_notes: Vec<BrokerNote>,
     /// The nodes whose attempts to join the cluster a kraftd controller keeps rejecting.
-    pub refused: BTreeSet<NodeId>,
+    pub refused_nodes: BTreeSet<NodeId>,
     /// The voters that are known to run the Java controller.
     pub java_voters: Vec<NodeId>,
     /// The state of each protection, as each kraftd controller has reported it, by controller id.
     pub protections: BTreeMap<NodeId, Arc<[Standing]>>,
     /// For a `can-stop` request, the nodes that have shown no sign of life since the request began;
     /// see [`crate::stop::Proof`].
-    pub unproven: BTreeSet<NodeId>,
+    pub unproven_nodes: BTreeSet<NodeId>,
     /// Whether the leader's list of observers is current and complete, so that a broker that is not
     /// in the list is not fetching.
     pub lists_all_observers: bool,
@@ -163,7 +163,7 @@ impl QuorumView {
     }
 
     pub fn has_note(&self, broker: NodeId, kind: NoteKind) -> bool {
-        self.notes
+        self.broker_notes
             .iter()
             .any(|note| note.broker == broker && note.kind() == kind)
     }
@@ -175,7 +175,7 @@ impl QuorumView {
     /// The diagnosis of each sick broker, by broker id. If both the leader and this process have
     /// diagnosed a broker, the more severe diagnosis is returned.
     pub fn diagnoses(&self) -> BTreeMap<i32, Diagnosis> {
-        let mut diagnoses = Vec::from_iter(self.notes.iter().filter_map(Diagnosis::of_note));
+        let mut diagnoses = Vec::from_iter(self.broker_notes.iter().filter_map(Diagnosis::of_note));
         diagnoses.sort_by_key(|diagnosis| (diagnosis.broker, diagnosis.illness));
         diagnoses.dedup_by_key(|diagnosis| diagnosis.broker);
         diagnoses
@@ -187,17 +187,20 @@ impl QuorumView {
     /// The active brokers that the metadata lists as sick, and that have yet to prove their
     /// recovery. Empty while a Java controller leads, because it neither reads nor updates that
     /// list.
-    pub fn listed_as_sick<'a>(&self, image: &'a Image) -> impl Iterator<Item = i32> + use<'a> {
+    pub fn brokers_listed_as_sick<'a>(
+        &self,
+        image: &'a Image,
+    ) -> impl Iterator<Item = i32> + use<'a> {
         let sick_list = (!self.is_led_by_java()).then(|| SafeguardPolicy::sick_brokers(image));
         let is_active = |id: &i32| image.broker(NodeId(*id)).is_some_and(Broker::is_active);
         sick_list.unwrap_or_default().ids().filter(is_active)
     }
 
     /// The brokers that have a diagnosis or are listed as sick.
-    pub fn sick(&self, image: &Image) -> BTreeSet<i32> {
+    pub fn sick_broker_ids(&self, image: &Image) -> BTreeSet<i32> {
         self.diagnoses()
             .into_keys()
-            .chain(self.listed_as_sick(image))
+            .chain(self.brokers_listed_as_sick(image))
             .collect()
     }
 
@@ -217,7 +220,7 @@ impl QuorumView {
         let leader_cannot_sample = self.is_led_by_java()
             || !policy.sends_queries()
             || self
-                .notes
+                .broker_notes
                 .iter()
                 .any(|note| query_failure_kinds.contains(&note.kind()));
         leader_cannot_sample
@@ -230,7 +233,7 @@ impl QuorumView {
     }
 
     /// The rules by which the active controller elects partition leaders.
-    pub(crate) fn rules<'a>(&'a self, image: &'a Image) -> ElectionRules<'a> {
+    pub(crate) fn election_rules<'a>(&'a self, image: &'a Image) -> ElectionRules<'a> {
         let rules = ElectionRules::new(SafeguardPolicy::resolve(image, self));
         if self.is_led_by_java() {
             rules.without_rankings()
@@ -258,7 +261,7 @@ impl QuorumView {
         let live_voters = self
             .voters
             .iter()
-            .filter(|voter| !self.unproven.contains(&voter.key.id));
+            .filter(|voter| !self.unproven_nodes.contains(&voter.key.id));
         let contacts = live_voters.map(|voter| voter.contact(STOP_EVIDENCE_MS));
         let in_sync_count = contacts
             .filter(|contact| *contact == Contact::InSync)
@@ -268,11 +271,11 @@ impl QuorumView {
 
     /// Whether the quorum can rely on this voter while another node is stopped: the voter is
     /// running, has caught up, and is expected to vote.
-    pub fn is_ready(&self, id: NodeId) -> bool {
+    pub fn is_reliable_voter(&self, id: NodeId) -> bool {
         let mut matching_voters = self.voters.iter().filter(|voter| voter.key.id == id);
         matching_voters
-            .any(|voter| voter.contact(STOP_EVIDENCE_MS) == Contact::InSync && !voter.is_doubted)
-            && !self.unproven.contains(&id)
+            .any(|voter| voter.contact(STOP_EVIDENCE_MS) == Contact::InSync && !voter.may_not_vote)
+            && !self.unproven_nodes.contains(&id)
     }
 }
 
@@ -282,7 +285,7 @@ impl StaticConfigSource for QuorumView {
     }
 
     fn value(&self, key: &str) -> Option<&str> {
-        self.notes
+        self.broker_notes
             .iter()
             .find_map(|broker_note| match &broker_note.note {
                 Note::Setting { key: name, value } if name == key => Some(&**value),

@@ -7,18 +7,18 @@ use kraftd_core::records::readings::{Coverage, Disk, Gap, Readings};
 use kraftd_core::types::NodeId;
 
 use super::broker::{BrokerFacts, Brokers};
-use super::entry::{EntryReader, EntryWriter, OLD_GAPS_MAX, clause};
+use super::entry::{EntryReader, EntryWriter, LEGACY_GAPS_MAX, reason_as_text};
 use super::meter::{self, Urgency as _};
 
 /// The size limit of a report. The report is sent inside the node's status, so it gets half of the
 /// size limit of that status.
-const BYTES_MAX: usize = 64 * 1024;
+const REPORT_BYTES_MAX: usize = 64 * 1024;
 /// kraftd 0.4.0 silently truncates its list of volumes to this length.
-const OLD_DISKS_MAX: usize = 20;
+const LEGACY_DISKS_MAX: usize = 20;
 
-/// Encodes the facts about the brokers in at most [`BYTES_MAX`] bytes. The result is empty if there
-/// is no broker. `open_controller` is the id of the reporting controller if that controller has no
-/// authorizer, and `None` otherwise.
+/// Encodes the facts about the brokers in at most [`REPORT_BYTES_MAX`] bytes. The result is empty
+/// if there is no broker. `open_controller` is the id of the reporting controller if that
+/// controller has no authorizer, and `None` otherwise.
 pub fn encode(brokers: &Brokers, warn_percent: i64, open_controller: Option<NodeId>) -> Bytes {
     let mut disks = Vec::from_iter(brokers.values().flat_map(|broker| {
         let ranked_disks = broker.disks.value().into_iter().flatten().enumerate();
@@ -31,7 +31,7 @@ pub fn encode(brokers: &Brokers, warn_percent: i64, open_controller: Option<Node
     let disks = Vec::from_iter(disks.into_iter().map(|(_, disk)| disk));
 
     // Reduce the number of volumes and brokers by a quarter at a time, until the report fits into
-    // `BYTES_MAX`.
+    // `REPORT_BYTES_MAX`.
     let mut limit = disks.len().max(brokers.len());
     while limit > 0 {
         let mut readings = limited_report(brokers, &disks, limit);
@@ -39,7 +39,7 @@ pub fn encode(brokers: &Brokers, warn_percent: i64, open_controller: Option<Node
             .open_controller
             .extend(open_controller.map(|id| id.0));
         let bytes = readings.to_bytes();
-        if bytes.len() <= BYTES_MAX {
+        if bytes.len() <= REPORT_BYTES_MAX {
             return bytes;
         }
         limit = limit * 3 / 4;
@@ -56,13 +56,15 @@ fn limited_report(brokers: &Brokers, disks: &[&Disk], limit: usize) -> Readings 
     };
 
     for (position, (&id, broker)) in brokers.iter().enumerate() {
-        readings.watched_ms = readings.watched_ms.max(broker.watched_ms.cast_signed());
+        readings.watched_ms = readings
+            .watched_ms
+            .max(broker.measured_for_ms.cast_signed());
         let mut entry = EntryWriter {
             readings: &mut readings,
             coverage: Coverage::default(),
             broker: id,
-            is_cut: position >= limit,
-            lacks_disks: dropped_disks.iter().any(|disk| disk.broker == id),
+            is_over_size_limit: position >= limit,
+            has_dropped_disks: dropped_disks.iter().any(|disk| disk.broker == id),
         };
         meter::encode(broker, &mut entry);
         let coverage = entry.coverage;
@@ -102,7 +104,8 @@ pub(crate) fn decode(bytes: &[u8], replica_ids: impl Iterator<Item = i32>) -> Br
         let ids = replica_ids
             .chain(brokers_with_disks)
             .chain(readings.cut_off.iter().map(|cut_off| cut_off.broker));
-        readings.coverage = Vec::from_iter(ids.map(|id| old_coverage(&readings, id)));
+        readings.coverage =
+            Vec::from_iter(ids.map(|id| coverage_from_legacy_report(&readings, id)));
     }
 
     let mut brokers = Brokers::new();
@@ -115,16 +118,16 @@ pub(crate) fn decode(bytes: &[u8], replica_ids: impl Iterator<Item = i32>) -> Br
 
 /// Derives a broker's entry from a report of kraftd 0.4.0. If a list in that report has its maximum
 /// length, it may have been truncated, so the broker's facts are marked as incomplete.
-fn old_coverage(readings: &Readings, id: i32) -> Coverage {
+fn coverage_from_legacy_report(readings: &Readings, id: i32) -> Coverage {
     let gap_text = |gaps: &[Gap], is_full: bool| match gaps.iter().find(|gap| gap.broker == id) {
         Some(gap) => gap.reason.clone(),
-        None => clause((is_full || gaps.len() >= OLD_GAPS_MAX).then_some(&Reason::Cut)),
+        None => reason_as_text((is_full || gaps.len() >= LEGACY_GAPS_MAX).then_some(&Reason::Cut)),
     };
     Coverage {
         brokers: vec![id],
         disks_gap: gap_text(
             &readings.without_disks,
-            readings.disks.len() >= OLD_DISKS_MAX,
+            readings.disks.len() >= LEGACY_DISKS_MAX,
         ),
         offsets_gap: gap_text(&readings.without_offsets, false),
         settings_gap: Reason::Unsupported.to_string(),
@@ -137,7 +140,7 @@ fn old_coverage(readings: &Readings, id: i32) -> Coverage {
 
 fn decode_broker(readings: &Readings, coverage: &Coverage, id: i32) -> BrokerFacts {
     let mut facts = BrokerFacts {
-        watched_ms: readings.watched_ms.max(0).unsigned_abs(),
+        measured_for_ms: readings.watched_ms.max(0).unsigned_abs(),
         ..BrokerFacts::default()
     };
     let entry = EntryReader {
@@ -153,17 +156,17 @@ fn decode_broker(readings: &Readings, coverage: &Coverage, id: i32) -> BrokerFac
 mod tests {
     use super::*;
     use crate::facts::broker::Replication;
-    use crate::facts::entry::all_reasons;
+    use crate::facts::entry::all_encodable_reasons;
     use crate::facts::fact::Fact;
 
     #[test]
     fn each_reason_keeps_its_type_and_has_the_clause_of_release_0_5_0() {
-        for reason in all_reasons("words") {
+        for reason in all_encodable_reasons("words") {
             let facts = BrokerFacts {
                 disks: Fact::Missing(reason.clone()),
                 certificate: Fact::Missing(reason.clone()),
                 settings: Fact::Missing(reason.clone()),
-                watched_ms: 5,
+                measured_for_ms: 5,
                 ..BrokerFacts::default()
             };
             let bytes = encode(&[(1, facts)].into(), 90, None);
@@ -177,7 +180,7 @@ mod tests {
             let mut old = Readings::of_bytes(&bytes);
             old.coverage[0].parts.clear();
             let read = &decode(&old.to_bytes(), 0..0)[&1];
-            assert_eq!(clause(read.disks.gap()), reason.to_string());
+            assert_eq!(reason_as_text(read.disks.gap()), reason.to_string());
         }
     }
 
@@ -193,7 +196,7 @@ mod tests {
             let facts = BrokerFacts {
                 disks: Fact::Known(disks.collect()),
                 replication: Fact::Known(Replication::default()),
-                watched_ms: 5,
+                measured_for_ms: 5,
                 ..BrokerFacts::default()
             };
             (broker, facts)

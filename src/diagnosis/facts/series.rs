@@ -15,29 +15,30 @@ use super::condition::Condition;
 use super::counts::Counts;
 
 const POINTS_MAX: usize = 4_096;
-/// The most finished broker outages that are kept. The same limit applies to [`Series::silences`].
-const OUTAGES_MAX: usize = 4_096;
+/// The most finished broker outages that are kept. The same limit applies to
+/// [`Series::silent_periods`].
+const ENDED_OUTAGES_MAX: usize = 4_096;
 /// The tolerated clock skew between two quorum leaders. If the record timestamps go back by more
 /// than this, the series is restarted.
 const CLOCK_SKEW_MS_MAX: i64 = 300_000;
 /// If no record was written for longer than this before a new leader epoch, the period is added to
-/// [`Series::silences`]. A normal election takes less time.
-const SILENCE_MS: i64 = 10_000;
+/// [`Series::silent_periods`]. A normal election takes less time.
+const SILENCE_MS_MIN: i64 = 10_000;
 /// A healthy period longer than this separates two incidents.
 const INCIDENT_GAP_MS: i64 = 900_000;
 /// If partitions or brokers are unhealthy but their numbers stay the same for longer than this, the
 /// next change begins a new incident.
 const UNCHANGED_TROUBLE_MS: i64 = 86_400_000;
 
-/// The index in [`Levels`] of the number of brokers that are down.
+/// The index in [`TroubleLevels`] of the number of brokers that are down.
 pub const BROKERS_DOWN_INDEX: usize = 3;
 
 /// The numbers of offline, below-min-ISR and under-replicated partitions, and of brokers that are
 /// down.
-pub type Levels = [usize; BROKERS_DOWN_INDEX + 1];
+pub type TroubleLevels = [usize; BROKERS_DOWN_INDEX + 1];
 
-/// For each count in [`Levels`], its highest value in a period and a metadata offset at which it
-/// had that value.
+/// For each count in [`TroubleLevels`], its highest value in a period and a metadata offset at
+/// which it had that value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Peaks(pub [(usize, Offset); BROKERS_DOWN_INDEX + 1]);
 
@@ -56,7 +57,7 @@ impl Peaks {
         self
     }
 
-    pub fn levels(self) -> Levels {
+    pub fn levels(self) -> TroubleLevels {
         self.0.map(|(level, _)| level)
     }
 
@@ -76,7 +77,7 @@ pub struct Period {
 }
 
 impl Period {
-    pub const fn ms(self) -> i64 {
+    pub const fn duration_ms(self) -> i64 {
         self.until.0.saturating_sub(self.from.0)
     }
 
@@ -92,11 +93,13 @@ impl Period {
 
     /// Divides this period into `column_count` equal chart columns, and returns the range of
     /// columns that `part` overlaps.
-    pub fn columns(self, part: Self, column_count: usize) -> std::ops::Range<usize> {
+    pub fn column_range(self, part: Self, column_count: usize) -> std::ops::Range<usize> {
         let column_at = |until| {
-            let elapsed_ms = i128::from(Self { until, ..self }.ms());
-            usize::try_from(elapsed_ms * column_count as i128 / (i128::from(self.ms()) + 1))
-                .unwrap_or(0)
+            let elapsed_ms = i128::from(Self { until, ..self }.duration_ms());
+            usize::try_from(
+                elapsed_ms * column_count as i128 / (i128::from(self.duration_ms()) + 1),
+            )
+            .unwrap_or(0)
         };
         match self.overlap(part) {
             Some(overlap) => column_at(overlap.from)..column_at(overlap.until) + 1,
@@ -105,14 +108,14 @@ impl Period {
     }
 }
 
-/// A point of the time series: one change of the counts in [`Levels`], or several consecutive
-/// changes that were merged to save memory.
+/// A point of the time series: one change of the counts in [`TroubleLevels`], or several
+/// consecutive changes that were merged to save memory.
 #[derive(Clone, Copy, Debug)]
-struct Point {
+struct SeriesPoint {
     period: Period,
     peaks: Peaks,
     /// The counts after the last change in `period`. They stay valid until the next point.
-    last: Peaks,
+    final_levels: Peaks,
 }
 
 /// The numbers of unhealthy partitions and brokers over time, and the outages of each broker. It
@@ -122,18 +125,18 @@ pub struct Series {
     /// The times of the first and of the last record; `None` before the first record.
     pub period: Option<Period>,
     /// The end offset of the records in the series, exclusive.
-    pub end: Offset,
+    pub end_offset: Offset,
     /// Set once old points have been merged to save memory. It has the time up to which points were
     /// merged, and the most milliseconds that one merged point may span. Merging loses detail, but
     /// not the peaks.
-    pub merged: Option<(Timestamp, i64)>,
+    pub merged_until_and_span_ms: Option<(Timestamp, i64)>,
     /// Outages that ended up to this time may be missing.
     pub forgotten_until: Option<Timestamp>,
     /// The latest periods in which no metadata record was written, and which ended with the
     /// election of a new quorum leader.
-    pub silences: VecDeque<Period>,
+    pub silent_periods: VecDeque<Period>,
     epoch: Option<Epoch>,
-    points: Vec<Point>,
+    points: Vec<SeriesPoint>,
     ended_outages: VecDeque<(NodeId, Period)>,
     /// For each broker that is down, the start of its outage.
     down_since: BTreeMap<NodeId, Timestamp>,
@@ -156,7 +159,7 @@ impl Series {
             };
         }
 
-        self.end = end;
+        self.end_offset = end;
         let period = self.period.get_or_insert(Period {
             from: time,
             until: time,
@@ -166,7 +169,7 @@ impl Series {
     }
 
     /// Notes the leader epoch of the next record. If the epoch is new and no record was written for
-    /// a long time before it, adds that period to `silences`.
+    /// a long time before it, adds that period to `silent_periods`.
     fn set_epoch(&mut self, epoch: Epoch, time: Timestamp) {
         let previous_epoch = self.epoch.replace(epoch);
         if previous_epoch.is_some_and(|previous| previous != epoch)
@@ -176,13 +179,13 @@ impl Series {
                 from: period.until,
                 until: time,
             };
-            if silent_period.ms() > SILENCE_MS {
-                self.silences.push_back(silent_period);
+            if silent_period.duration_ms() > SILENCE_MS_MIN {
+                self.silent_periods.push_back(silent_period);
             }
         }
 
-        if self.silences.len() > OUTAGES_MAX {
-            self.silences.pop_front();
+        if self.silent_periods.len() > ENDED_OUTAGES_MAX {
+            self.silent_periods.pop_front();
         }
     }
 
@@ -191,7 +194,7 @@ impl Series {
         if is_down {
             self.down_since.entry(id).or_insert(time);
         } else if let Some(from) = self.down_since.remove(&id) {
-            if self.ended_outages.len() == OUTAGES_MAX {
+            if self.ended_outages.len() == ENDED_OUTAGES_MAX {
                 let oldest_outage = self.ended_outages.pop_front();
                 self.forgotten_until = oldest_outage.map(|(_, outage)| outage.until);
             }
@@ -202,32 +205,32 @@ impl Series {
 
     /// Adds a point to the series if the counts differ from the previous point's. The number of
     /// down brokers in `levels` is filled in here.
-    fn set_levels(&mut self, mut levels: Levels, time: Timestamp) {
+    fn set_levels(&mut self, mut levels: TroubleLevels, time: Timestamp) {
         levels[BROKERS_DOWN_INDEX] = self.down_since.len();
-        let previous_levels = self.points.last().map(|point| point.last.levels());
+        let previous_levels = self.points.last().map(|point| point.final_levels.levels());
         if previous_levels.unwrap_or_default() == levels {
             return;
         }
 
         if self.points.len() == POINTS_MAX {
-            self.merge_older();
+            self.merge_older_points();
         }
 
-        let peaks = Peaks(levels.map(|level| (level, self.end.prev())));
+        let peaks = Peaks(levels.map(|level| (level, self.end_offset.prev())));
         let period = Period {
             from: time,
             until: time,
         };
-        self.points.push(Point {
+        self.points.push(SeriesPoint {
             period,
             peaks,
-            last: peaks,
+            final_levels: peaks,
         });
     }
 
     /// Merges neighboring old points to free at least a quarter of `POINTS_MAX`. The newest quarter
     /// of the points is left unchanged.
-    fn merge_older(&mut self) {
+    fn merge_older_points(&mut self) {
         let newest_points = self.points.split_off(POINTS_MAX * 3 / 4);
 
         // Double the span that one point may cover until few enough points remain.
@@ -239,20 +242,20 @@ impl Series {
                     until: later.period.until,
                     ..earlier.period
                 };
-                let can_merge = period.ms() <= span_ms;
+                let can_merge = period.duration_ms() <= span_ms;
                 if can_merge {
                     earlier.period = period;
                     earlier.peaks = earlier.peaks.merged_with(later.peaks);
-                    earlier.last = later.last;
+                    earlier.final_levels = later.final_levels;
                 }
                 can_merge
             });
         }
 
-        if let Some((_, earlier_span_ms)) = self.merged {
+        if let Some((_, earlier_span_ms)) = self.merged_until_and_span_ms {
             span_ms = span_ms.max(earlier_span_ms);
         }
-        self.merged = self
+        self.merged_until_and_span_ms = self
             .points
             .last()
             .map(|point| (point.period.until, span_ms));
@@ -261,7 +264,7 @@ impl Series {
 
     /// Divides `period` into `column_count` equal chart columns, and returns the peaks in each
     /// column. Using peaks keeps even the shortest outage visible in the chart.
-    pub fn columns(&self, period: Period, column_count: usize) -> Vec<Peaks> {
+    pub fn peaks_by_column(&self, period: Period, column_count: usize) -> Vec<Peaks> {
         let mut columns = vec![Peaks::default(); column_count];
 
         // A point's final counts stay valid until the next point, or until the end of the series.
@@ -275,9 +278,9 @@ impl Series {
             };
             for (part, peaks) in [
                 (point.period, point.peaks),
-                (period_after_point, point.last),
+                (period_after_point, point.final_levels),
             ] {
-                for column in &mut columns[period.columns(part, column_count)] {
+                for column in &mut columns[period.column_range(part, column_count)] {
                     *column = column.merged_with(peaks);
                 }
             }
@@ -312,7 +315,7 @@ impl Series {
     pub fn last_incident(&self) -> Option<Period> {
         let mut incident = self.points.last()?.period;
         for point in self.points.iter().rev() {
-            let had_trouble = point.last.worst_offset().is_some();
+            let had_trouble = point.final_levels.worst_offset().is_some();
             let gap_ms_max = if had_trouble {
                 UNCHANGED_TROUBLE_MS
             } else {
@@ -332,20 +335,23 @@ impl Series {
 /// change.
 #[derive(Debug)]
 struct LevelCounter {
-    defaults: MinIsrDefaults,
-    levels: Levels,
+    min_isr_defaults: MinIsrDefaults,
+    levels: TroubleLevels,
     /// The counts for only those partitions that the current record changes, taken before the
     /// record is applied.
-    levels_before_record: Levels,
+    levels_before_record: TroubleLevels,
     has_changed_brokers: bool,
 }
 
 impl LevelCounter {
-    fn count<'a>(&self, partitions: impl Iterator<Item = (TopicRef<'a>, Partition<'a>)>) -> Levels {
-        let mut levels = Levels::default();
+    fn count<'a>(
+        &self,
+        partitions: impl Iterator<Item = (TopicRef<'a>, Partition<'a>)>,
+    ) -> TroubleLevels {
+        let mut levels = TroubleLevels::default();
         for (topic, partition) in partitions.filter(|(_, partition)| !partition.is_fully_in_sync())
         {
-            let min_isr = self.defaults.with_config(topic.config());
+            let min_isr = self.min_isr_defaults.with_config(topic.config());
             for (level, condition) in levels[..BROKERS_DOWN_INDEX].iter_mut().zip(Condition::ALL) {
                 *level += usize::from(condition.applies(partition, min_isr));
             }
@@ -353,7 +359,7 @@ impl LevelCounter {
         levels
     }
 
-    fn count_topics<'a>(&self, topics: impl IntoIterator<Item = TopicRef<'a>>) -> Levels {
+    fn count_topics<'a>(&self, topics: impl IntoIterator<Item = TopicRef<'a>>) -> TroubleLevels {
         let partitions_of =
             |topic: TopicRef<'a>| topic.partitions().map(move |(_, state)| (topic, state));
         self.count(topics.into_iter().flat_map(partitions_of))
@@ -361,7 +367,7 @@ impl LevelCounter {
 
     /// Counts the offline, below-min-ISR and under-replicated partitions among the partitions that
     /// `record` changes.
-    fn count_affected(&self, image: &Image, record: &Record) -> Levels {
+    fn count_affected(&self, image: &Image, record: &Record) -> TroubleLevels {
         let count_partition = |topic_id, index| {
             let partition = image.partition(topic_id, PartitionId(index));
             let topic_and_partition =
@@ -382,7 +388,7 @@ impl LevelCounter {
             {
                 self.count_topics(image.topic_by_name(&config.resource_name))
             }
-            _ => Levels::default(),
+            _ => TroubleLevels::default(),
         }
     }
 }
@@ -425,7 +431,7 @@ pub struct SeriesRecorder {
     counter: LevelCounter,
     /// Whether each broker was fenced when the series was last updated. An outage begins only when
     /// a known broker becomes fenced, because a new broker always registers as fenced.
-    fenced: BTreeMap<NodeId, bool>,
+    is_fenced_by_broker: BTreeMap<NodeId, bool>,
 }
 
 impl SeriesRecorder {
@@ -434,21 +440,21 @@ impl SeriesRecorder {
     /// static configs, if it is known.
     pub fn new(image: Image, end: Offset, time: Timestamp, min_isr: Option<usize>) -> Self {
         let mut counter = LevelCounter {
-            defaults: MinIsrDefaults::new(&image, min_isr),
-            levels: Levels::default(),
-            levels_before_record: Levels::default(),
+            min_isr_defaults: MinIsrDefaults::new(&image, min_isr),
+            levels: TroubleLevels::default(),
+            levels_before_record: TroubleLevels::default(),
             has_changed_brokers: true,
         };
         counter.levels = counter.count_topics(image.topics_unordered());
 
         let mut recorder = Self {
             series: Series::default(),
-            fenced: image.brokers().keys().map(|id| (*id, false)).collect(),
+            is_fenced_by_broker: image.brokers().keys().map(|id| (*id, false)).collect(),
             replayer: Replayer::new(image, end, OnFault::Skip),
             counter,
         };
         if end > Offset::ZERO && time.0 > 0 {
-            recorder.sample(time);
+            recorder.record_current_state(time);
         }
         recorder
     }
@@ -458,7 +464,7 @@ impl SeriesRecorder {
         // be replayed.
         let _ = self.replayer.replay_batch(batch, &mut self.counter);
         self.series.set_epoch(batch.epoch(), batch.max_timestamp());
-        self.sample(batch.max_timestamp());
+        self.record_current_state(batch.max_timestamp());
     }
 
     /// Drops the image to free its memory. The next call must be [`Self::skip_to`].
@@ -471,17 +477,17 @@ impl SeriesRecorder {
     /// belong to its last record.
     pub fn skip_to(&mut self, counts: &Counts, end: Offset, epoch: Epoch, time: Timestamp) {
         self.replayer = Replayer::new(counts.image().clone(), end, OnFault::Skip);
-        self.counter.defaults = counts.default_min_isr.clone();
+        self.counter.min_isr_defaults = counts.default_min_isr.clone();
         self.counter.has_changed_brokers = true;
         for (level, condition) in self.counter.levels[..BROKERS_DOWN_INDEX]
             .iter_mut()
             .zip(Condition::ALL)
         {
-            *level = counts.partitions_in(condition);
+            *level = counts.partition_count_in(condition);
         }
 
         self.series.set_epoch(epoch, time);
-        self.sample(time);
+        self.record_current_state(time);
     }
 
     /// Replaces the replayed image with a clone of the node's `image` if both end at the same
@@ -493,7 +499,7 @@ impl SeriesRecorder {
     }
 
     /// Adds the state of the replayed image to the series.
-    fn sample(&mut self, time: Timestamp) {
+    fn record_current_state(&mut self, time: Timestamp) {
         let image = self.replayer.image();
         let counter = &mut self.counter;
         let time = self.series.advance(time, self.replayer.end());
@@ -505,9 +511,9 @@ impl SeriesRecorder {
 
         if std::mem::take(&mut counter.has_changed_brokers) {
             // A change of the default min ISR can affect every partition.
-            let defaults = MinIsrDefaults::new(image, counter.defaults.static_value());
-            if defaults != counter.defaults {
-                counter.defaults = defaults;
+            let defaults = MinIsrDefaults::new(image, counter.min_isr_defaults.static_value());
+            if defaults != counter.min_isr_defaults {
+                counter.min_isr_defaults = defaults;
                 counter.levels = counter.count_topics(image.topics_unordered());
             }
 
@@ -516,9 +522,9 @@ impl SeriesRecorder {
                 .iter()
                 .map(|(id, broker)| (*id, broker.fenced));
             let previous_fenced_states =
-                std::mem::replace(&mut self.fenced, fenced_states.collect());
+                std::mem::replace(&mut self.is_fenced_by_broker, fenced_states.collect());
             for (id, was_fenced) in previous_fenced_states {
-                let is_fenced = self.fenced.get(&id) == Some(&true);
+                let is_fenced = self.is_fenced_by_broker.get(&id) == Some(&true);
                 if is_fenced != was_fenced {
                     self.series.set_down(id, is_fenced, time);
                 }

@@ -11,30 +11,32 @@ use kraftd_core::types::NodeId;
 
 pub const AUTHORIZER: &str = "authorizer.class.name";
 pub const TRANSACTION_MAX_TIMEOUT: &str = "transaction.max.timeout.ms";
-pub const HEARTBEAT: &str = "broker.heartbeat.interval.ms";
-pub const SESSION: &str = "broker.session.timeout.ms";
-pub const DEFAULT_REPLICAS: &str = "default.replication.factor";
-pub const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
+pub const HEARTBEAT_INTERVAL_KEY: &str = "broker.heartbeat.interval.ms";
+pub const SESSION_TIMEOUT_KEY: &str = "broker.session.timeout.ms";
+pub const DEFAULT_REPLICATION_FACTOR_KEY: &str = "default.replication.factor";
+pub const OFFSETS_REPLICATION_FACTOR_KEY: &str = "offsets.topic.replication.factor";
 pub const OFFSETS_PARTITIONS: &str = "offsets.topic.num.partitions";
-pub const TRANSACTIONS_REPLICAS: &str = "transaction.state.log.replication.factor";
-pub const SHARES_REPLICAS: &str = "share.coordinator.state.topic.replication.factor";
+pub const TRANSACTIONS_REPLICATION_FACTOR_KEY: &str = "transaction.state.log.replication.factor";
+pub const SHARE_STATE_REPLICATION_FACTOR_KEY: &str =
+    "share.coordinator.state.topic.replication.factor";
 /// The broker configs that limit the size of a batch.
-pub const SIZE_LIMITS: [&str; 2] = ["message.max.bytes", "log.segment.bytes"];
+pub const BROKER_SIZE_LIMIT_KEYS: [&str; 2] = ["message.max.bytes", "log.segment.bytes"];
 /// The first of these configs that has a value names the inter-broker listener.
 const INTER_BROKER_LISTENER_KEYS: [&str; 2] = [
     "inter.broker.listener.name",
     "security.inter.broker.protocol",
 ];
 /// The configs with which a broker finds the controllers.
-pub const CONTROLLERS: [&str; 2] = ["controller.quorum.bootstrap.servers", VOTERS];
-pub const VOTERS: &str = "controller.quorum.voters";
-/// A pseudo config with only the node ids from [`VOTERS`]. The full value with its host names could
-/// be truncated in a report, and would then seem to lack a voter.
-const VOTER_IDS: &str = "controller.quorum.voters.ids";
+pub const CONTROLLER_ADDRESS_KEYS: [&str; 2] =
+    ["controller.quorum.bootstrap.servers", QUORUM_VOTERS_KEY];
+pub const QUORUM_VOTERS_KEY: &str = "controller.quorum.voters";
+/// A pseudo config with only the node ids from [`QUORUM_VOTERS_KEY`]. The full value with its host
+/// names could be truncated in a report, and would then seem to lack a voter.
+const VOTER_IDS_KEY: &str = "controller.quorum.voters.ids";
 /// Config values are truncated to this length. They come from other nodes and are copied into
 /// reports, so their size must be bounded.
 const VALUE_CHARS_MAX: usize = 500;
-const OVERRIDDEN_MAX: usize = 50;
+const OVERRIDDEN_PROPERTIES_MAX: usize = 50;
 
 /// The configs that must agree between brokers and controllers, because both apply them to the same
 /// request. Each comes with the consequence of a mismatch. `super.users`,
@@ -67,7 +69,7 @@ pub const CONTROLLER_CONFIGS: [&str; 9] = [
     NEW_TOPIC_CONFIGS[1],
     "alter.config.policy.class.name",
     "auto.leader.rebalance.enable",
-    SESSION,
+    SESSION_TIMEOUT_KEY,
     "create.topic.policy.class.name",
     "delete.topic.enable",
     "leader.imbalance.check.interval.seconds",
@@ -75,7 +77,7 @@ pub const CONTROLLER_CONFIGS: [&str; 9] = [
 ];
 
 /// The configs that a broker reads for the topics that it creates automatically.
-pub const NEW_TOPIC_CONFIGS: [&str; 2] = [DEFAULT_REPLICAS, "num.partitions"];
+pub const NEW_TOPIC_CONFIGS: [&str; 2] = [DEFAULT_REPLICATION_FACTOR_KEY, "num.partitions"];
 
 /// The values of [`compared_keys`] at a controller.
 pub type ControllerSettings = BTreeMap<String, String>;
@@ -90,7 +92,9 @@ pub fn compared_keys() -> impl Iterator<Item = &'static str> {
 
 /// The values of [`compared_keys`] that DescribeConfigs would return for a controller.
 /// `static_value` looks up a config in the controller's `server.properties`.
-pub fn of_controller<'a>(static_value: impl Fn(&str) -> Option<&'a str>) -> ControllerSettings {
+pub fn controller_settings_from<'a>(
+    static_value: impl Fn(&str) -> Option<&'a str>,
+) -> ControllerSettings {
     let default_value = |key| {
         keys::find(key)
             .filter(|definition| !definition.internal)?
@@ -98,25 +102,29 @@ pub fn of_controller<'a>(static_value: impl Fn(&str) -> Option<&'a str>) -> Cont
     };
     let effective_value = |key| static_value(key).or_else(|| default_value(key));
     compared_keys()
-        .filter_map(|key| Some((key.to_owned(), truncated(effective_value(key)?))))
+        .filter_map(|key| Some((key.to_owned(), truncated_value(effective_value(key)?))))
         .collect()
 }
 
-fn truncated(value: &str) -> String {
+fn truncated_value(value: &str) -> String {
     value.trim().chars().take(VALUE_CHARS_MAX).collect()
 }
 
 /// Extracts, from a broker's DescribeConfigs response, the configs that the checks need.
-pub fn of_broker(described_configs: &Layers) -> Settings {
+pub fn broker_settings_from(described_configs: &Layers) -> Settings {
     let broker_keys = [
         MIN_ISR,
-        HEARTBEAT,
+        HEARTBEAT_INTERVAL_KEY,
         TRANSACTION_MAX_TIMEOUT,
         OFFSETS_PARTITIONS,
     ]
     .into_iter()
-    .chain([OFFSETS_REPLICAS, TRANSACTIONS_REPLICAS, SHARES_REPLICAS])
-    .chain(SIZE_LIMITS)
+    .chain([
+        OFFSETS_REPLICATION_FACTOR_KEY,
+        TRANSACTIONS_REPLICATION_FACTOR_KEY,
+        SHARE_STATE_REPLICATION_FACTOR_KEY,
+    ])
+    .chain(BROKER_SIZE_LIMIT_KEYS)
     .chain(INTER_BROKER_LISTENER_KEYS);
 
     let values = compared_keys().chain(broker_keys).filter_map(|key| {
@@ -124,7 +132,7 @@ pub fn of_broker(described_configs: &Layers) -> Settings {
         Some(Setting {
             key: key.to_owned(),
             value: effective_layer
-                .map(|layer| truncated(&layer.value))
+                .map(|layer| truncated_value(&layer.value))
                 .unwrap_or_default(),
             is_in_file: effective_layer.is_some_and(|layer| layer.place == Place::File),
             ..Setting::default()
@@ -133,18 +141,20 @@ pub fn of_broker(described_configs: &Layers) -> Settings {
 
     let overridden_properties = described_configs
         .values()
-        .filter_map(|layers| overridden(layers));
+        .filter_map(|layers| overridden_property(layers));
     Settings {
-        values: values.chain(voter_ids(described_configs)).collect(),
-        overridden: overridden_properties.take(OVERRIDDEN_MAX).collect(),
+        values: values.chain(voter_ids_setting(described_configs)).collect(),
+        overridden: overridden_properties
+            .take(OVERRIDDEN_PROPERTIES_MAX)
+            .collect(),
         ..Settings::default()
     }
 }
 
-/// Builds the pseudo config [`VOTER_IDS`] from the broker's `controller.quorum.voters`. `None` if
-/// that config is unset or malformed, or if the list of ids is too long.
-fn voter_ids(described_configs: &Layers) -> Option<Setting> {
-    let property = described_configs.get(VOTERS)?.first()?;
+/// Builds the pseudo config [`VOTER_IDS_KEY`] from the broker's `controller.quorum.voters`. `None`
+/// if that config is unset or malformed, or if the list of ids is too long.
+fn voter_ids_setting(described_configs: &Layers) -> Option<Setting> {
+    let property = described_configs.get(QUORUM_VOTERS_KEY)?.first()?;
 
     let mut ids = BTreeSet::new();
     for entry in property.value.split(',') {
@@ -154,7 +164,7 @@ fn voter_ids(described_configs: &Layers) -> Option<Setting> {
 
     let value = Vec::from_iter(ids.iter().map(i32::to_string)).join(",");
     (value.len() <= VALUE_CHARS_MAX).then(|| Setting {
-        key: VOTER_IDS.to_owned(),
+        key: VOTER_IDS_KEY.to_owned(),
         value,
         is_in_file: property.place == Place::File,
         ..Setting::default()
@@ -164,7 +174,7 @@ fn voter_ids(described_configs: &Layers) -> Option<Setting> {
 /// The ids in a broker's `controller.quorum.voters`. `None` if they were not reported, as by kraftd
 /// 0.7.0 and older.
 pub(crate) fn listed_voters(settings: &Settings) -> Option<BTreeSet<NodeId>> {
-    let ids = settings.get(VOTER_IDS)?.split(',');
+    let ids = settings.get(VOTER_IDS_KEY)?.split(',');
     ids.map(|id| id.parse().ok().map(NodeId)).collect()
 }
 
@@ -177,8 +187,8 @@ pub fn replication_listener(settings: &Settings) -> Option<&str> {
 }
 
 /// The config with which a broker finds the controllers, with its value.
-pub fn controllers(described_configs: &Layers) -> Option<&Layer> {
-    let mut configs = CONTROLLERS
+pub fn controller_address_config(described_configs: &Layers) -> Option<&Layer> {
+    let mut configs = CONTROLLER_ADDRESS_KEYS
         .iter()
         .filter_map(|key| described_configs.get(*key)?.first());
     configs.find(|config| !config.value.is_empty())
@@ -186,7 +196,7 @@ pub fn controllers(described_configs: &Layers) -> Option<&Layer> {
 
 /// If a dynamic config overrides a property in `server.properties`, returns both values. `layers`
 /// has all values of one config, with the effective value first.
-fn overridden(layers: &[Layer]) -> Option<Overridden> {
+fn overridden_property(layers: &[Layer]) -> Option<Overridden> {
     let dynamic_config = layers
         .first()
         .filter(|first| matches!(first.place, Place::Broker | Place::Cluster))?;
@@ -195,10 +205,10 @@ fn overridden(layers: &[Layer]) -> Option<Overridden> {
     // A dynamic value for one listener does not replace a property for the whole broker.
     let is_listener_specific = |layer: &Layer| layer.key.starts_with("listener.name.");
     (is_listener_specific(property) || !is_listener_specific(dynamic_config)).then(|| Overridden {
-        key: truncated(&property.key),
-        value: truncated(&property.value),
-        winning_key: truncated(&dynamic_config.key),
-        winning_value: truncated(&dynamic_config.value),
+        key: truncated_value(&property.key),
+        value: truncated_value(&property.value),
+        winning_key: truncated_value(&dynamic_config.key),
+        winning_value: truncated_value(&dynamic_config.value),
         is_of_cluster: dynamic_config.place == Place::Cluster,
         ..Overridden::default()
     })

@@ -28,7 +28,7 @@ impl Since {
     }
 
     /// Text such as ` since 21:55:10 UTC` to append to a message. Empty if `since` is `None`.
-    pub fn clause(since: Option<Self>, now: Timestamp) -> String {
+    pub fn to_message_suffix(since: Option<Self>, now: Timestamp) -> String {
         let Some(since) = since else {
             return String::new();
         };

@@ -14,13 +14,13 @@ use crate::health::LastApplied;
 pub struct Source {
     pub kind: SourceKind,
     /// Why the metadata log of the running cluster could not be read.
-    pub obstacle: Option<Failure>,
+    pub log_read_failure: Option<Failure>,
     pub lacks_records: bool,
     /// The offset of the last metadata record that was applied to the image.
     pub offset: Option<Offset>,
     /// Set if the cluster uses a feature level that this release of kraftd does not know. The text
     /// names that level for the user.
-    pub unknown_level: Option<String>,
+    pub unknown_feature_level: Option<String>,
     /// Why none of the broker addresses that the user gave could be queried.
     pub broker_failure: Option<Failure>,
 }
@@ -45,9 +45,9 @@ pub enum SourceKind {
 }
 
 impl Source {
-    pub fn of_brokers(view: BrokerView) -> Self {
+    pub fn from_broker_view(view: BrokerView) -> Self {
         Self {
-            unknown_level: view.unknown_level.clone(),
+            unknown_feature_level: view.unknown_feature_level.clone(),
             kind: SourceKind::Brokers(view),
             ..Self::default()
         }

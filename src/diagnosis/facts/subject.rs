@@ -14,12 +14,12 @@ use super::survey::{PartitionSurvey, Scope};
 use super::timeline::{BrokerEvent, Timeline};
 
 /// A broker that is fenced for this long was probably retired.
-const RETIRED_MS: u64 = 3_600_000;
+const RETIRED_AFTER_MS: u64 = 3_600_000;
 /// A broker that is still fenced this long after its registration is reported to the user, even
 /// though it may only be recovering large logs.
 const START_OVERDUE_MS: u64 = 300_000;
 /// This many starts within `RESTARTS_WINDOW_MS` count as a restart loop.
-const RESTARTS_MIN: usize = 4;
+const RESTART_LOOP_STARTS_MIN: usize = 4;
 const RESTARTS_WINDOW_MS: u64 = 1_800_000;
 
 /// The input of all checks: a cluster at one offset of its metadata log.
@@ -77,11 +77,11 @@ impl<'a> Subject<'a> {
         let Some(view) = self.facts.source.broker_view() else {
             return Some(message);
         };
-        let origin_text = view.origin(self.image());
+        let origin_text = view.describe_origin(self.image());
         Some(format!("No such {resource_kind} is visible. {origin_text}"))
     }
 
-    pub(crate) const fn listed_max(&self) -> usize {
+    pub(crate) const fn list_length_max(&self) -> usize {
         if self.lists_all {
             usize::MAX
         } else {
@@ -91,7 +91,7 @@ impl<'a> Subject<'a> {
 
     /// Whether any of `brokers` is relevant to the checked scope: always for the whole cluster, and
     /// otherwise if it is the checked broker or has a replica of the checked topic.
-    pub(crate) fn concerns(&self, brokers: &[i32]) -> bool {
+    pub(crate) fn scope_involves_any(&self, brokers: &[i32]) -> bool {
         match self.scope {
             Scope::Cluster => true,
             Scope::Broker(id) => brokers.contains(&id),
@@ -117,14 +117,14 @@ impl<'a> Subject<'a> {
     pub(crate) fn survey(&self) -> Cow<'a, PartitionSurvey> {
         match (self.scope, self.lists_all) {
             (Scope::Cluster, false) => Cow::Borrowed(self.counts.cached_survey()),
-            _ => Cow::Owned(self.counts.survey(self.scope, self.listed_max())),
+            _ => Cow::Owned(self.counts.survey(self.scope, self.list_length_max())),
         }
     }
 
     /// Whether the broker has registered, and has not become active since.
     pub(crate) fn is_starting(&self, id: i32) -> bool {
         matches!(
-            self.timeline.broker_state(id),
+            self.timeline.last_state_event(id),
             Some((_, BrokerEvent::Registered))
         )
     }
@@ -132,7 +132,7 @@ impl<'a> Subject<'a> {
     /// Whether the broker has registered minutes ago, and has not become active since.
     pub(crate) fn is_start_overdue(&self, id: i32) -> bool {
         matches!(
-            self.timeline.broker_state(id),
+            self.timeline.last_state_event(id),
             Some((time, BrokerEvent::Registered)) if age_ms(time, self.as_of) >= START_OVERDUE_MS
         )
     }
@@ -144,14 +144,14 @@ impl<'a> Subject<'a> {
         let has_crashed = self.quorum().has_note(NodeId(id), NoteKind::Crashed);
         match event {
             BrokerEvent::FellSilent | BrokerEvent::Fenced if has_crashed => "crashed",
-            _ => event.words(),
+            _ => event.verb_phrase(),
         }
     }
 
     /// The time of the broker's last change of state. If no change was seen, returns the time of
     /// the oldest record that was read, so the state may be older.
     pub(crate) fn unchanged_since(&self, id: i32) -> Option<Timestamp> {
-        match self.timeline.broker_state(id) {
+        match self.timeline.last_state_event(id) {
             Some((time, _)) => Some(time),
             None => self.timeline.start().map(|(_, time)| time),
         }
@@ -160,7 +160,8 @@ impl<'a> Subject<'a> {
     /// Whether the broker is not registered, or has been fenced for at least an hour.
     pub(crate) fn may_be_retired(&self, id: i32) -> bool {
         let since = self.unchanged_since(id);
-        let is_long_unchanged = since.is_some_and(|time| age_ms(time, self.as_of) >= RETIRED_MS);
+        let is_long_unchanged =
+            since.is_some_and(|time| age_ms(time, self.as_of) >= RETIRED_AFTER_MS);
         self.image()
             .broker(NodeId(id))
             .is_none_or(|broker| broker.fenced && is_long_unchanged)
@@ -187,7 +188,7 @@ impl<'a> Subject<'a> {
             }
         }
 
-        (start_times.len() >= RESTARTS_MIN).then(|| (start_times.len(), start_times[0]))
+        (start_times.len() >= RESTART_LOOP_STARTS_MIN).then(|| (start_times.len(), start_times[0]))
     }
 
     pub fn partitions(

@@ -26,16 +26,16 @@ pub enum Scope<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Cause {
     /// The broker is fenced, shutting down or not registered.
-    Down(i32),
+    BrokerDown(i32),
     /// The broker is running, but the replica's log directory is offline.
-    Directory(i32),
+    DirectoryOffline(i32),
     /// The partition is offline because none of its replicas may be elected, although all of them
     /// are running.
     NoCandidate,
     /// This broker is running, but its replica is not in the ISR.
     Lagging(i32),
     /// This broker leads the partition, and none of its several running followers is in the ISR.
-    Unfollowed(i32),
+    NoFollowerInSync(i32),
     /// Only replicas that a reassignment adds are missing.
     Reassignment,
 }
@@ -46,13 +46,13 @@ pub(crate) type ListsByCondition = [PartitionList; Condition::ALL.len()];
 /// The partitions that need attention, by condition and by cause.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct PartitionSurvey {
-    pub(crate) affected: ListsByCondition,
+    pub(crate) partitions_by_condition: ListsByCondition,
     /// The partitions by cause. A partition is listed under each of its causes, but only with its
     /// worst condition.
-    pub(crate) causes: BTreeMap<Cause, ListsByCondition>,
+    pub(crate) partitions_by_cause: BTreeMap<Cause, ListsByCondition>,
     /// The partitions whose reassignment cannot finish, because the partition has no leader or a
     /// replica that the reassignment needs is down.
-    pub(crate) stuck: PartitionList,
+    pub(crate) stuck_reassignments: PartitionList,
     /// Whether some partition is under-replicated or being reassigned while its
     /// `min.insync.replicas` is unknown. Such a partition might also be below its min ISR.
     pub(crate) depends_on_assumed_min_isr: bool,
@@ -76,11 +76,13 @@ impl PartitionSurvey {
             .for_each(|partition| {
                 let min_isr = defaults.with_config(partition.topic.config());
                 let trouble =
-                    trouble_cache.get(partition.state, min_isr.topic_override, || match scope {
-                        Scope::Broker(id) if !partition.state.has_replica(id) => {
-                            PartitionTrouble::default()
+                    trouble_cache.get_or_compute(partition.state, min_isr.topic_override, || {
+                        match scope {
+                            Scope::Broker(id) if !partition.state.has_replica(id) => {
+                                PartitionTrouble::default()
+                            }
+                            _ => PartitionTrouble::of(image, partition.state, min_isr),
                         }
-                        _ => PartitionTrouble::of(image, partition.state, min_isr),
                     });
                 survey.add(trouble, partition, limit);
 
@@ -90,22 +92,24 @@ impl PartitionSurvey {
                         Condition::UnderReplicated | Condition::Reassigning
                     )
                 });
-                survey.depends_on_assumed_min_isr |=
-                    lacks_replica && min_isr.known_on_leader(partition.state.leader()).is_none();
+                survey.depends_on_assumed_min_isr |= lacks_replica
+                    && min_isr
+                        .known_value_with_leader(partition.state.leader())
+                        .is_none();
             });
         survey
     }
 
     fn add(&mut self, trouble: &PartitionTrouble, partition: FoundPartition<'_>, limit: usize) {
         for condition in &trouble.conditions {
-            self.affected[*condition as usize].add(limit, partition);
+            self.partitions_by_condition[*condition as usize].add(limit, partition);
         }
         for cause in &trouble.causes {
-            self.causes.entry(*cause).or_default()[trouble.conditions[0] as usize]
+            self.partitions_by_cause.entry(*cause).or_default()[trouble.conditions[0] as usize]
                 .add(limit, partition);
         }
         if trouble.is_stuck {
-            self.stuck.add(limit, partition);
+            self.stuck_reassignments.add(limit, partition);
         }
     }
 }
@@ -172,12 +176,12 @@ fn causes(image: &Image, partition: Partition<'_>) -> SmallVec<[Cause; 4]> {
         && down_replicas.is_empty()
         && running_replicas.len() > 1
     {
-        return smallvec![Cause::Unfollowed(partition.leader())];
+        return smallvec![Cause::NoFollowerInSync(partition.leader())];
     }
 
     let cause_for_replica = |id| match ReplicaPhase::of(image, partition, id) {
-        ReplicaPhase::Down(_) => Cause::Down(id),
-        ReplicaPhase::DirectoryOffline => Cause::Directory(id),
+        ReplicaPhase::Down(_) => Cause::BrokerDown(id),
+        ReplicaPhase::DirectoryOffline => Cause::DirectoryOffline(id),
         _ => Cause::Lagging(id),
     };
     let mut causes = SmallVec::from_iter(down_replicas.into_iter().map(cause_for_replica));

@@ -23,16 +23,16 @@ use super::endings::ComparisonOutcomes;
 use super::internal_topics::InternalTopics;
 use super::isr_order::IsrOrder;
 use super::producer_ids::ProducerIdBlocks;
-use super::recent_map::{ENTRIES_MIN, RecentMap};
+use super::recent_map::{GENERATION_CAPACITY, RecentMap};
 use super::since::Since;
 
 /// The most entries in each of the timeline's maps that are keyed by broker id or topic id.
-const ENTRIES_MAX: usize = ENTRIES_MIN;
+const ENTRIES_MAX: usize = GENERATION_CAPACITY;
 /// The most events, and the most ISR exits, that are kept for one broker.
 const EVENTS_MAX: usize = 16;
 /// A follower that falls behind leaves the ISRs of its partitions one by one. ISR exits within this
 /// time of the first are counted as a single event.
-const SAME_EXIT_MS: i64 = 30_000;
+const SAME_ISR_EXIT_WINDOW_MS: i64 = 30_000;
 
 // The values of `leader_recovery_state` in a `PartitionChangeRecord` that change the state.
 const RECOVERED: i8 = 0;
@@ -61,7 +61,7 @@ pub enum BrokerEvent {
 
 impl BrokerEvent {
     /// The words that follow "broker 3" in a sentence about this event.
-    pub const fn words(self) -> &'static str {
+    pub const fn verb_phrase(self) -> &'static str {
         match self {
             Self::Registered => "started",
             Self::Unfenced => "became active",
@@ -87,11 +87,11 @@ pub struct BrokerEventHistory {
 
 #[derive(Clone, Debug, Default)]
 struct PartitionHistory {
-    members: IsrOrder,
+    isr_order: IsrOrder,
     /// The sizes through which the ISR has shrunk, each with its start time. The largest size is
     /// first, and the current size is last.
-    sizes: SmallVec<[IsrSize; 1]>,
-    unusual: Option<Box<UnusualStates>>,
+    isr_sizes: SmallVec<[IsrSize; 1]>,
+    unusual_states: Option<Box<UnusualStates>>,
 }
 
 /// Since when the ISR of a partition has had at most `size` members.
@@ -104,32 +104,35 @@ struct IsrSize {
     time: Timestamp,
 }
 
-/// The rare states of a partition. `offline` and `reassigning` have the time at which the state
-/// began.
+/// The rare states of a partition. `offline_since` and `reassigning_since` have the time at which
+/// the state began.
 #[derive(Clone, Debug, Default)]
 struct UnusualStates {
-    offline: Option<Timestamp>,
-    reassigning: Option<Timestamp>,
+    offline_since: Option<Timestamp>,
+    reassigning_since: Option<Timestamp>,
     /// The eligible leader replicas, while the partition recovers from an unclean election.
-    recovering: Option<Vec<i32>>,
+    elr_while_recovering: Option<Vec<i32>>,
 }
 
 impl PartitionHistory {
     fn isr(&self) -> &[i32] {
-        let size = self.sizes.last().map_or(0, |present| present.size.into());
-        &self.members.brokers()[..size]
+        let size = self
+            .isr_sizes
+            .last()
+            .map_or(0, |present| present.size.into());
+        &self.isr_order.brokers()[..size]
     }
 
     /// Tracks the partition's leader recovery state, and returns whether `change` is an unclean
     /// election. The record itself shows an unclean election only by a change to RECOVERING, so a
     /// second unclean election during a recovery must be inferred.
-    fn follow_recovery(&mut self, change: &PartitionChangeRecord) -> bool {
+    fn track_leader_recovery(&mut self, change: &PartitionChangeRecord) -> bool {
         // During a recovery, an election is unclean if the new leader was neither in the ISR nor an
         // eligible leader replica.
         let eligible_replicas = self
-            .unusual
+            .unusual_states
             .as_mut()
-            .and_then(|states| states.recovering.take());
+            .and_then(|states| states.elr_while_recovering.take());
         let is_ineligible_leader = eligible_replicas.as_ref().is_some_and(|eligible_replicas| {
             !eligible_replicas.contains(&change.leader) && !self.isr().contains(&change.leader)
         });
@@ -140,7 +143,9 @@ impl PartitionHistory {
             _ => eligible_replicas,
         };
         if let Some(previous_eligible_replicas) = eligible_replicas {
-            self.unusual.get_or_insert_default().recovering = change
+            self.unusual_states
+                .get_or_insert_default()
+                .elr_while_recovering = change
                 .eligible_leader_replicas
                 .clone()
                 .or(Some(previous_eligible_replicas));
@@ -153,10 +158,10 @@ impl PartitionHistory {
     fn set_isr(&mut self, isr: &[i32], time: Timestamp, has_full_history: bool) {
         let size = u16::try_from(isr.len()).unwrap_or(u16::MAX);
         let larger_size_count = self
-            .sizes
+            .isr_sizes
             .partition_point(|earlier_entry| earlier_entry.size > size);
 
-        let entry = match self.sizes.get(larger_size_count) {
+        let entry = match self.isr_sizes.get(larger_size_count) {
             // The ISR has grown or kept its size. So it has had at most `size` members since the
             // earlier entry's time.
             Some(&earlier_entry) => IsrSize {
@@ -165,13 +170,13 @@ impl PartitionHistory {
             },
             None => IsrSize {
                 size,
-                is_exact: has_full_history || !self.sizes.is_empty(),
+                is_exact: has_full_history || !self.isr_sizes.is_empty(),
                 time,
             },
         };
-        self.sizes.truncate(larger_size_count);
-        self.sizes.push(entry);
-        self.members.set_isr(isr);
+        self.isr_sizes.truncate(larger_size_count);
+        self.isr_sizes.push(entry);
+        self.isr_order.set_isr(isr);
     }
 }
 
@@ -187,9 +192,9 @@ pub struct Timeline {
     partitions: Arc<RecentMap<PartitionKey, PartitionHistory>>,
     /// The time of the last change of `min.insync.replicas`, by topic name. A change of the
     /// broker-level config is stored under the empty name.
-    min_isr: RecentMap<String, Timestamp>,
+    min_isr_change_times: RecentMap<String, Timestamp>,
     /// The time at which each ACL was added, by its id.
-    acls: RecentMap<Uuid, Timestamp>,
+    acl_creation_times: RecentMap<Uuid, Timestamp>,
     /// The last unclean election of each topic, with its partition.
     pub(crate) unclean_elections: BTreeMap<Uuid, (Timestamp, i32)>,
     /// For each topic, the last election in which kraftd chose a more complete replica than Kafka
@@ -201,21 +206,21 @@ pub struct Timeline {
     /// The results of comparing replica logs before elections. A comparison is omitted if its
     /// election is in `rescues` and cannot have lost messages.
     pub(crate) comparison_outcomes: ComparisonOutcomes,
-    pub producers: ProducerIdBlocks,
+    pub producer_id_blocks: ProducerIdBlocks,
     /// Set if the previous record has announced that kraftd elects a more complete replica than
     /// Kafka would elect.
     announced_rescue: Option<Rescue>,
     /// Set if the previous record has the result of comparing replica logs for the election that
     /// follows it.
     announced_comparison: Option<Comparison>,
-    internal: InternalTopics,
-    /// The state from a snapshot, which is read on demand; see [`Self::wanted_baseline`].
+    internal_topics: InternalTopics,
+    /// The state from a snapshot, which is read on demand; see [`Self::wanted_baseline_offset`].
     baseline: Option<Baseline>,
     /// The time of the last change of a partition's leader. It is cleared by the next record that
     /// is not a PartitionChangeRecord.
     leader_changed_at: Option<Timestamp>,
     /// The current leader epoch of the quorum, and the time at which that epoch began.
-    election: Option<(Epoch, Timestamp)>,
+    last_quorum_election: Option<(Epoch, Timestamp)>,
 }
 
 /// Appends an item, and drops the oldest item if the list already has `EVENTS_MAX` items.
@@ -257,7 +262,7 @@ impl Timeline {
             if let Some(change) = RoutineChange::read(value)
                 && self.can_skip(change)
             {
-                self.skip(change, offset, time);
+                self.skip_routine_change(change, offset, time);
             } else if let Ok(decoded) = VersionedRecord::decode(value) {
                 self.add(&decoded.record, offset, time);
             }
@@ -270,10 +275,10 @@ impl Timeline {
     fn can_skip(&self, change: RoutineChange) -> bool {
         let history = self.partitions.get(&(change.topic_id, change.partition_id));
         let is_announced = self.announced_rescue.is_some() || self.announced_comparison.is_some();
-        !is_announced && history.is_none_or(|history| history.unusual.is_none())
+        !is_announced && history.is_none_or(|history| history.unusual_states.is_none())
     }
 
-    fn skip(&mut self, change: RoutineChange, offset: Offset, time: Timestamp) {
+    fn skip_routine_change(&mut self, change: RoutineChange, offset: Offset, time: Timestamp) {
         self.advance(offset, offset.next(), time);
         let key = (change.topic_id, change.partition_id);
         Arc::make_mut(&mut self.partitions).forget(&key, time);
@@ -286,16 +291,16 @@ impl Timeline {
     /// batch.
     pub(crate) fn note_quorum_election(&mut self, epoch: Epoch, time: Timestamp) {
         if self
-            .election
+            .last_quorum_election
             .is_none_or(|(last_epoch, _)| last_epoch != epoch)
         {
-            self.election = Some((epoch, time));
+            self.last_quorum_election = Some((epoch, time));
         }
     }
 
     /// Whether the quorum has elected a leader since the last event of this broker.
     pub(crate) fn has_election_since_last_event(&self, broker: i32) -> bool {
-        let Some((_, elected_at)) = self.election else {
+        let Some((_, elected_at)) = self.last_quorum_election else {
             return false;
         };
         let last_event = self
@@ -336,12 +341,15 @@ impl Timeline {
                 let history = Arc::make_mut(&mut self.partitions).entry(key, time);
                 history.set_isr(&partition.isr, time, true);
             }
-            Record::Topic(topic) => self.internal.create(&topic.name, topic.topic_id, time),
+            Record::Topic(topic) => {
+                self.internal_topics
+                    .note_creation(&topic.name, topic.topic_id, time)
+            }
             Record::RemoveTopic(removal) => {
-                self.comparison_outcomes.forget(removal.topic_id);
-                let is_known_topic = self.internal.delete(removal.topic_id, time);
+                self.comparison_outcomes.forget_topic(removal.topic_id);
+                let is_known_topic = self.internal_topics.note_deletion(removal.topic_id, time);
                 if !is_known_topic && !self.starts_at_offset_zero() {
-                    self.internal.note_unnamed_deletion(offset);
+                    self.internal_topics.note_unknown_topic_deletion(offset);
                 }
             }
             Record::RegisterBroker(registration) => {
@@ -353,7 +361,7 @@ impl Timeline {
                 directories.register(&registration.log_dirs, offset, time);
                 self.note_event(registration.broker_id, time, BrokerEvent::Registered);
             }
-            Record::ProducerIds(block) => self.producers.add(time, block.broker_id),
+            Record::ProducerIds(block) => self.producer_id_blocks.add(time, block.broker_id),
             Record::UnregisterBroker(unregistration) => {
                 let directories = &mut self.broker_mut(unregistration.broker_id).directories;
                 directories.note_unregistration();
@@ -369,9 +377,11 @@ impl Timeline {
             Record::Config(config) if config.name == MIN_ISR => {
                 let topic =
                     (config.resource_type == configs::TOPIC).then(|| config.resource_name.clone());
-                *self.min_isr.entry(topic.unwrap_or_default(), time) = time;
+                *self
+                    .min_isr_change_times
+                    .entry(topic.unwrap_or_default(), time) = time;
             }
-            Record::AccessControlEntry(acl) => *self.acls.entry(acl.id, time) = time,
+            Record::AccessControlEntry(acl) => *self.acl_creation_times.entry(acl.id, time) = time,
             _ => {}
         }
     }
@@ -387,7 +397,7 @@ impl Timeline {
         if self.start.is_none() || first_offset != self.end {
             *self = Self {
                 start: Some((first_offset, time)),
-                acls: std::mem::take(&mut self.acls),
+                acl_creation_times: std::mem::take(&mut self.acl_creation_times),
                 ..Self::default()
             };
         }
@@ -428,7 +438,7 @@ impl Timeline {
         }
 
         // In the record, `fenced` is 1 for a fencing, -1 for an unfencing, and 0 for no change.
-        let event = match (change.fenced, self.broker_state(id)) {
+        let event = match (change.fenced, self.last_state_event(id)) {
             (1, Some((_, BrokerEvent::BeganShutdown))) => BrokerEvent::ShutDown,
             // The Java controller fences a broker that has shut down a second time when its session
             // expires. That is not a new event.
@@ -450,12 +460,13 @@ impl Timeline {
         announced_rescue: Option<Rescue>,
     ) {
         let key = (change.topic_id, change.partition_id);
-        let has_full_history = self.starts_at_offset_zero() && self.partitions.horizon.is_none();
+        let has_full_history =
+            self.starts_at_offset_zero() && self.partitions.forgotten_until.is_none();
         let history = Arc::make_mut(&mut self.partitions).entry(key, time);
 
         // If kraftd has elected a more complete replica than Kafka would (a `Rescue`), the election
         // is not listed as unclean, even if its record looks unclean.
-        let is_unclean = history.follow_recovery(change);
+        let is_unclean = history.track_leader_recovery(change);
         if let Some(rescue) = announced_rescue
             && rescue.announces(change.topic_id, change.partition_id, change.leader)
         {
@@ -472,12 +483,12 @@ impl Timeline {
         }
 
         if change.leader == NO_LEADER {
-            let states = history.unusual.get_or_insert_default();
-            states.offline.get_or_insert(time);
+            let states = history.unusual_states.get_or_insert_default();
+            states.offline_since.get_or_insert(time);
         } else if change.leader != NO_LEADER_CHANGE
-            && let Some(states) = &mut history.unusual
+            && let Some(states) = &mut history.unusual_states
         {
-            states.offline = None;
+            states.offline_since = None;
         }
 
         let reassignment_lists = [&change.adding_replicas, &change.removing_replicas];
@@ -486,13 +497,16 @@ impl Timeline {
                 .into_iter()
                 .flatten()
                 .any(|list| !list.is_empty());
-            history.unusual.get_or_insert_default().reassigning = is_reassigning.then_some(time);
+            history
+                .unusual_states
+                .get_or_insert_default()
+                .reassigning_since = is_reassigning.then_some(time);
         }
 
         let old_isr = SmallVec::<[i32; 4]>::from_slice(history.isr());
         if let Some(replicas) = &change.replicas {
             history
-                .members
+                .isr_order
                 .retain(|id| old_isr.contains(id) || replicas.contains(id));
         }
         let Some(isr) = &change.isr else { return };
@@ -515,7 +529,7 @@ impl Timeline {
         // Leaving the same partition's ISR again is always a new event, because the broker must
         // have caught up in between.
         let is_new_exit = exits.back().is_none_or(|&(last_time, last_key)| {
-            last_key == key || time.0.saturating_sub(last_time.0) > SAME_EXIT_MS
+            last_key == key || time.0.saturating_sub(last_time.0) > SAME_ISR_EXIT_WINDOW_MS
         });
         if is_new_exit {
             push_bounded(exits, (time, key));
@@ -562,13 +576,15 @@ impl Timeline {
     /// When the internal topic `name` was last deleted. If a deletion is only suspected, the result
     /// is marked as inexact and has the time at which the topic was created again.
     pub(crate) fn internal_topic_deletion(&self, name: &str) -> Option<Since> {
-        self.internal.deletion(name, self.baseline.as_ref())
+        self.internal_topics
+            .last_deletion(name, self.baseline.as_ref())
     }
 
     /// When the internal topic `name` was created. `None` if its creation was not seen, or if it
     /// was or may have been deleted.
     pub(crate) fn internal_topic_creation(&self, name: &str) -> Option<Timestamp> {
-        self.internal.first_creation(name, self.baseline.as_ref())
+        self.internal_topics
+            .first_creation(name, self.baseline.as_ref())
     }
 
     /// If a snapshot is needed to decide whether a log directory or an internal topic was lost,
@@ -577,16 +593,16 @@ impl Timeline {
     /// The caller should read the oldest such snapshot, because a snapshot is evidence only about
     /// the records after it. Reading a snapshot is expensive, so this returns `None` unless a loss
     /// is suspected.
-    pub fn wanted_baseline(&self) -> Option<Offset> {
+    pub fn wanted_baseline_offset(&self) -> Option<Offset> {
         let suspects_loss =
-            !self.directory_changes.is_empty() || self.internal.has_suspected_deletion();
+            !self.directory_changes.is_empty() || self.internal_topics.has_suspected_deletion();
         if !suspects_loss || self.starts_at_offset_zero() || self.baseline.is_some() {
             return None;
         }
         self.start.map(|(offset, _)| offset)
     }
 
-    /// Provides the snapshot that [`Self::wanted_baseline`] has asked for.
+    /// Provides the snapshot that [`Self::wanted_baseline_offset`] has asked for.
     pub fn set_baseline(&mut self, baseline: Baseline) {
         self.baseline = Some(baseline);
     }
@@ -603,12 +619,12 @@ impl Timeline {
 
     /// The time of the history's first record, marked as inexact. It is the start time to report
     /// for a state that began before that record.
-    pub fn before_start(&self) -> Option<Since> {
+    pub fn since_history_start(&self) -> Option<Since> {
         self.start.map(|(_, time)| Since::at_least(time))
     }
 
-    pub fn acl_added(&self, id: Uuid) -> Option<Timestamp> {
-        self.acls.get(&id).copied()
+    pub fn acl_added_at(&self, id: Uuid) -> Option<Timestamp> {
+        self.acl_creation_times.get(&id).copied()
     }
 
     pub fn broker(&self, id: i32) -> Option<&BrokerEventHistory> {
@@ -616,7 +632,7 @@ impl Timeline {
     }
 
     /// The last event that changed whether the broker is registered, fenced or shutting down.
-    pub fn broker_state(&self, id: i32) -> Option<(Timestamp, BrokerEvent)> {
+    pub fn last_state_event(&self, id: i32) -> Option<(Timestamp, BrokerEvent)> {
         let mut events = self.broker(id)?.events.iter().copied();
         events.rfind(|(_, event)| *event != BrokerEvent::LostDirectory)
     }
@@ -630,16 +646,16 @@ impl Timeline {
         find_start: impl FnOnce(&PartitionHistory) -> Option<Since>,
     ) -> Option<Since> {
         let recorded_start = self.partitions.get(&key).and_then(find_start);
-        let retention_start = self.partitions.horizon.map(Since::at_least);
+        let retention_start = self.partitions.forgotten_until.map(Since::at_least);
         recorded_start
             .or(retention_start)
-            .or_else(|| self.before_start())
+            .or_else(|| self.since_history_start())
     }
 
     /// The order in which the replicas of a partition have left its ISR, as far as the history
     /// shows it.
-    pub(crate) fn last_in_sync(&self, key: PartitionKey) -> Option<&IsrOrder> {
-        self.partitions.get(&key).map(|history| &history.members)
+    pub(crate) fn isr_exit_order(&self, key: PartitionKey) -> Option<&IsrOrder> {
+        self.partitions.get(&key).map(|history| &history.isr_order)
     }
 
     /// The last election in the topic whose leader may have lacked committed messages.
@@ -648,13 +664,17 @@ impl Timeline {
         let rescue_time = self.rescues.get(&topic_id).map(|(time, _)| *time);
         unclean_election_time
             .max(rescue_time)
-            .max(self.comparison_outcomes.last_doubt(topic_id))
+            .max(self.comparison_outcomes.last_possible_loss_time(topic_id))
     }
 
     /// Since when a partition has been offline. Call this only for a partition that is offline now.
     pub fn offline_since(&self, key: PartitionKey) -> Option<Since> {
         self.partition_state_since(key, |history| {
-            history.unusual.as_ref()?.offline.map(Since::exactly)
+            history
+                .unusual_states
+                .as_ref()?
+                .offline_since
+                .map(Since::exactly)
         })
     }
 
@@ -662,7 +682,11 @@ impl Timeline {
     /// being reassigned now.
     pub fn reassigning_since(&self, key: PartitionKey) -> Option<Since> {
         self.partition_state_since(key, |history| {
-            history.unusual.as_ref()?.reassigning.map(Since::exactly)
+            history
+                .unusual_states
+                .as_ref()?
+                .reassigning_since
+                .map(Since::exactly)
         })
     }
 
@@ -671,7 +695,7 @@ impl Timeline {
     pub fn isr_below_since(&self, key: PartitionKey, size: usize) -> Option<Since> {
         self.partition_state_since(key, |history| {
             let entry = history
-                .sizes
+                .isr_sizes
                 .iter()
                 .find(|entry| usize::from(entry.size) < size)?;
             Some(Since {
@@ -682,8 +706,9 @@ impl Timeline {
     }
 
     /// When `min.insync.replicas` was last changed, either for this topic or at the broker level.
-    pub fn min_isr_changed(&self, topic: &str) -> Option<Timestamp> {
-        let times = [topic, ""].map(|name| self.min_isr.get(&name.to_owned()).copied());
+    pub fn min_isr_changed_at(&self, topic: &str) -> Option<Timestamp> {
+        let times =
+            [topic, ""].map(|name| self.min_isr_change_times.get(&name.to_owned()).copied());
         times.into_iter().flatten().max()
     }
 }
@@ -762,6 +787,6 @@ mod tests {
         let forgotten = Since::at_least(Timestamp(2));
         assert_eq!(timeline.isr_below_since(key(2), 3), Some(forgotten));
         let event = (Timestamp(2), BrokerEvent::FellSilent);
-        assert_eq!(timeline.broker_state(1), Some(event));
+        assert_eq!(timeline.last_state_event(1), Some(event));
     }
 }

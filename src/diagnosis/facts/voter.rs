@@ -17,21 +17,21 @@ pub struct Answer {
     pub route: AnswerRoute,
     pub view: Result<VoterFacts, Reason>,
     /// How long ago this node saw the controller come back after an outage or restart; see
-    /// [`super::node::VoterQueryResult::returned_ms`]. Always `None` in a CLI command.
-    pub returned_ms: Option<u64>,
+    /// [`super::node::VoterQueryResult::since_return_ms`]. Always `None` in a CLI command.
+    pub since_return_ms: Option<u64>,
 }
 
 /// How this process has found or reached a controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AnswerRoute {
     /// The user has named the address.
-    Given,
+    UserGiven,
     /// Another controller has named the address.
     Advertised,
     /// A broker has forwarded the request to the leader.
     Forwarded,
     /// A running node queries this voter periodically.
-    Watched(NodeId),
+    PeriodicQuery(NodeId),
 }
 
 impl Answer {
@@ -46,7 +46,7 @@ impl Answer {
 }
 
 /// A controller address to query, with the node id that is expected there if it is known.
-pub type Target = (HostPort, Option<NodeId>);
+pub type ControllerTarget = (HostPort, Option<NodeId>);
 
 /// The software that a controller runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,20 +73,20 @@ pub struct VoterFacts {
     /// The finalized level of each feature.
     pub feature_levels: BTreeMap<String, i16>,
     /// The epoch and the leader that the controller knows.
-    pub hint: Option<LeaderHint>,
+    pub leader_hint: Option<LeaderHint>,
     /// The voter set that the controller knows. Empty if it has not reported one.
     pub voters: Vec<VoterView>,
     /// The addresses of the registered controllers.
-    pub registered: BTreeMap<NodeId, HostPort>,
+    pub registered_controllers: BTreeMap<NodeId, HostPort>,
     /// The controller's bootstrap servers.
     pub bootstrap_servers: Vec<HostPort>,
     pub settings: Option<ControllerSettings>,
     /// The DescribeQuorum response with the progress of all replicas. Only the leader has one.
-    pub replication: Option<DescribeQuorumResponse>,
+    pub leader_response: Option<DescribeQuorumResponse>,
     /// The status that a kraftd controller reports about itself. `None` for a Java controller.
     pub local_status: Option<LocalStatus>,
     /// The ACL operations on the cluster that the controller has denied to this principal.
-    pub denied: Vec<&'static str>,
+    pub denied_operations: Vec<&'static str>,
 }
 
 pub fn address_of(endpoint: &(String, u16)) -> HostPort {
@@ -99,7 +99,7 @@ impl VoterFacts {
     pub fn add_local_status(&mut self, status: LocalStatus) {
         self.id = Some(status.key.id);
         self.cluster_id = Some(status.cluster_id.clone());
-        self.hint = Some(status.hint.clone());
+        self.leader_hint = Some(status.hint.clone());
         self.voters.clone_from(&status.voters);
         if !status.report.settings.is_empty() {
             self.settings = Some(status.report.settings.clone());
@@ -113,13 +113,13 @@ impl VoterFacts {
             self.add_local_status(*status);
         }
         if response.error == RaftError::None {
-            self.add_replication(response, address);
+            self.add_leader_response(response, address);
         }
     }
 
     /// Builds the leader's [`Answer`] from a DescribeQuorum response that the broker at
     /// `broker_address` has forwarded. `None` if the response has an error or names no leader.
-    pub fn forwarded(
+    pub fn answer_from_forwarded(
         response: DescribeQuorumResponse,
         broker_address: &HostPort,
     ) -> Option<Answer> {
@@ -131,34 +131,37 @@ impl VoterFacts {
         let mut view = Self::default();
         view.add_response(response, broker_address);
         let leader_target = view
-            .targets()
+            .known_controller_addresses()
             .into_iter()
             .find(|(_, id)| *id == Some(leader));
         Some(Answer {
             address: leader_target.map_or_else(|| broker_address.clone(), |(address, _)| address),
             route: AnswerRoute::Forwarded,
             view: Ok(view),
-            returned_ms: None,
+            since_return_ms: None,
         })
     }
 
     /// Adds a successful DescribeQuorum response, which only the leader gives. `address` is where
     /// the request was sent.
-    fn add_replication(&mut self, quorum: DescribeQuorumResponse, address: &HostPort) {
+    fn add_leader_response(&mut self, quorum: DescribeQuorumResponse, address: &HostPort) {
         // For a kraftd controller, `add_local_status` has already set these fields.
         if self.local_status.is_none() {
             self.voters = self.voters_in(&quorum, address);
             self.id = quorum.hint.leader;
-            self.hint = Some(quorum.hint.clone());
+            self.leader_hint = Some(quorum.hint.clone());
         }
-        self.replication = Some(quorum);
+        self.leader_response = Some(quorum);
     }
 
     /// The voters in the response of the leader at `address`, with their endpoints on the listener
     /// that this process uses.
     fn voters_in(&self, quorum: &DescribeQuorumResponse, address: &HostPort) -> Vec<VoterView> {
         // Find the listener by looking for the endpoint that matches the leader's address.
-        let leader_endpoint = self.hint.as_ref().and_then(|hint| hint.endpoint.as_ref());
+        let leader_endpoint = self
+            .leader_hint
+            .as_ref()
+            .and_then(|hint| hint.endpoint.as_ref());
         let leader_address = leader_endpoint.map_or_else(|| address.clone(), address_of);
         let endpoints = || quorum.nodes.iter().flat_map(|node| &node.endpoints);
         let mut listener = endpoints()
@@ -167,7 +170,7 @@ impl VoterFacts {
         // If no endpoint matches, the first listener may serve as a fallback, because a static
         // voter set has endpoints only for the first listener.
         let may_use_first_listener =
-            self.hint.is_none() || self.voters.iter().any(|voter| voter.endpoint.is_some());
+            self.leader_hint.is_none() || self.voters.iter().any(|voter| voter.endpoint.is_some());
         if listener.is_none() && may_use_first_listener {
             listener = endpoints().next();
         }
@@ -190,26 +193,31 @@ impl VoterFacts {
     }
 
     pub fn note_denial(&mut self, code: ErrorCode, operation: &'static str) {
-        if code == ErrorCode::ClusterAuthorizationFailed && !self.denied.contains(&operation) {
-            self.denied.push(operation);
+        if code == ErrorCode::ClusterAuthorizationFailed
+            && !self.denied_operations.contains(&operation)
+        {
+            self.denied_operations.push(operation);
         }
     }
 
     /// The addresses of all controllers that this controller has reported: the voters, the leader
     /// and the registered controllers. Its bootstrap servers are included only if it knows no
     /// voters.
-    pub fn targets(&self) -> Vec<Target> {
+    pub fn known_controller_addresses(&self) -> Vec<ControllerTarget> {
         let voters = self
             .voters
             .iter()
             .map(|voter| (&voter.endpoint, Some(voter.key.id)));
-        let leader = self.hint.iter().map(|hint| (&hint.endpoint, hint.leader));
-        let mut targets: Vec<Target> = voters
+        let leader = self
+            .leader_hint
+            .iter()
+            .map(|hint| (&hint.endpoint, hint.leader));
+        let mut targets: Vec<ControllerTarget> = voters
             .chain(leader)
             .filter_map(|(endpoint, id)| Some((address_of(endpoint.as_ref()?), id)))
             .collect();
 
-        let registered_controllers = self.registered.iter();
+        let registered_controllers = self.registered_controllers.iter();
         targets.extend(registered_controllers.map(|(id, address)| (address.clone(), Some(*id))));
 
         if self.voters.is_empty() {
@@ -227,7 +235,7 @@ impl VoterFacts {
     pub fn implementation(&self) -> Option<Implementation> {
         if self.local_status.is_some() {
             Some(Implementation::Kraftd)
-        } else if self.denied.contains(&"DESCRIBE") {
+        } else if self.denied_operations.contains(&"DESCRIBE") {
             None
         } else {
             Some(Implementation::Java)
@@ -236,7 +244,7 @@ impl VoterFacts {
 
     /// Why the controller's disk usage or the digest of its topic ids is unknown. `None` if both
     /// are known.
-    pub(super) fn storage_gap(&self) -> Option<Reason> {
+    pub(super) fn why_storage_unknown(&self) -> Option<Reason> {
         let report = match &self.local_status {
             Some(status) if !status.report.settings.is_empty() => &status.report,
             _ => return Some(Reason::Unsupported),
@@ -246,10 +254,10 @@ impl VoterFacts {
     }
 
     /// Why the controller's configs are unknown. `None` if they are known.
-    pub(super) fn settings_gap(&self) -> Option<Reason> {
+    pub(super) fn why_settings_unknown(&self) -> Option<Reason> {
         if self.settings.is_some() {
             None
-        } else if self.denied.contains(&"DESCRIBE_CONFIGS") {
+        } else if self.denied_operations.contains(&"DESCRIBE_CONFIGS") {
             Some(Reason::Denied(Right::DescribeConfigs))
         } else {
             Some(Reason::Unanswered)
@@ -257,16 +265,16 @@ impl VoterFacts {
     }
 
     /// The finalized level of a feature.
-    pub fn level(&self, feature: &str) -> i16 {
+    pub fn feature_level(&self, feature: &str) -> i16 {
         self.feature_levels.get(feature).copied().unwrap_or(0)
     }
 
     pub fn epoch(&self) -> Option<i32> {
-        self.hint.as_ref().map(|hint| hint.epoch.0)
+        self.leader_hint.as_ref().map(|hint| hint.epoch.0)
     }
 
     pub fn leader(&self) -> Option<NodeId> {
-        self.hint.as_ref()?.leader
+        self.leader_hint.as_ref()?.leader
     }
 
     /// The controller's high watermark. A Java controller reports it only while it leads.
@@ -276,7 +284,7 @@ impl VoterFacts {
             .as_ref()
             .map(|status| status.high_watermark);
         let response_watermark = self
-            .replication
+            .leader_response
             .as_ref()
             .map(|response| response.high_watermark);
         status_watermark

@@ -103,9 +103,9 @@ impl Reassignment<'_> {
 pub struct LoadChange {
     pub broker: i32,
     /// The number of replicas, as `[before, after]`.
-    pub replicas: [usize; 2],
+    pub replica_counts: [usize; 2],
     /// The number of preferred leaders, as `[before, after]`.
-    pub leaders: [usize; 2],
+    pub leader_counts: [usize; 2],
     /// The total size of the replicas that the broker receives, as far as their sizes are known.
     pub received_bytes: i64,
 }
@@ -113,10 +113,10 @@ pub struct LoadChange {
 /// The reassignments for a [`Goal`], and what the operator must know about them.
 pub struct Plan<'a> {
     /// The reassignments, sorted by topic and partition.
-    pub moves: Vec<Reassignment<'a>>,
-    pub loads: Vec<LoadChange>,
+    pub reassignments: Vec<Reassignment<'a>>,
+    pub load_changes: Vec<LoadChange>,
     /// Messages for the user that say which partitions do not reach the goal, and why.
-    pub failures: Vec<String>,
+    pub failure_messages: Vec<String>,
     pub warnings: Vec<String>,
 }
 
@@ -162,7 +162,7 @@ impl<'a> Plan<'a> {
             broker.spare_bytes = space.spare_bytes(broker.id).unwrap_or(i64::MAX);
         }
         let assignments = partitions.iter().map(|partition| {
-            let mut assignment = present_assignment(*partition, &ids, &brokers, request.goal);
+            let mut assignment = current_assignment(*partition, &ids, &brokers, request.goal);
             if let Some(bytes) = space.partition_bytes(*partition) {
                 assignment.replica_bytes = bytes;
                 assignment.brokers_with_data = assignment.replicas.clone();
@@ -194,27 +194,27 @@ impl<'a> Plan<'a> {
         // Spread each topic's replicas evenly over the brokers, and then the preferred leaders.
         let is_balance = matches!(request.goal, Goal::Balance);
         let original_replicas = |index: usize| {
-            present_assignment(partitions[index], &ids, &brokers_before, request.goal).replicas
+            current_assignment(partitions[index], &ids, &brokers_before, request.goal).replicas
         };
-        spread::even_topics(&mut placement, &original_replicas, is_balance);
-        placement.even_leaders(is_balance);
+        spread::spread_topics_evenly(&mut placement, &original_replicas, is_balance);
+        placement.balance_preferred_leaders(is_balance);
 
         let moves = reassignments(&partitions, &placement);
         let loads = load_changes(&brokers_before, &placement.brokers, &moves, space);
         Ok(Self {
-            failures: failures(&partitions, &placement, request.goal),
-            warnings: warnings::collect(image, request, space, &placement, &moves, &loads),
-            loads,
-            moves,
+            failure_messages: failure_messages(&partitions, &placement, request.goal),
+            warnings: warnings::all_warnings(image, request, space, &placement, &moves, &loads),
+            load_changes: loads,
+            reassignments: moves,
         })
     }
 
     /// A lower bound for the number of replicas that must be copied to reach this plan's replica
     /// count on each broker.
     pub fn min_new_replicas(&self) -> usize {
-        let loads = self.loads.iter();
+        let loads = self.load_changes.iter();
         loads
-            .map(|load| load.replicas[1].saturating_sub(load.replicas[0]))
+            .map(|load| load.replica_counts[1].saturating_sub(load.replica_counts[0]))
             .sum()
     }
 }
@@ -262,8 +262,8 @@ fn load_changes(
             .zip(brokers_after)
             .map(|(old, new)| LoadChange {
                 broker: old.id,
-                replicas: [old.replica_count, new.replica_count],
-                leaders: [old.leader_count, new.leader_count],
+                replica_counts: [old.replica_count, new.replica_count],
+                leader_counts: [old.leader_count, new.leader_count],
                 received_bytes: received_bytes.get(&old.id).copied().unwrap_or(0),
             }),
     )
@@ -291,7 +291,7 @@ pub(super) fn check_drain(
     let brokers = planned_brokers(image, &ids, &[id], request)?;
     let assignments = partitions
         .iter()
-        .map(|partition| present_assignment(*partition, &ids, &brokers, goal));
+        .map(|partition| current_assignment(*partition, &ids, &brokers, goal));
     let mut placement = Placement::new(assignments.collect(), brokers);
     placement.drain();
 
@@ -301,8 +301,8 @@ pub(super) fn check_drain(
         .any(|assignment| assignment.is_changed);
     match partitions.first().zip(placement.assignments.first()) {
         Some((first_partition, assignment)) if !has_any_move => {
-            let lacks_brokers = assignment.replicas.len() > usable_count(&placement);
-            let reason_index = failure_reason(
+            let lacks_brokers = assignment.replicas.len() > count_usable_brokers(&placement);
+            let reason_index = failure_reason_index(
                 *first_partition,
                 assignment,
                 &placement.brokers,
@@ -317,7 +317,7 @@ pub(super) fn check_drain(
 }
 
 /// The number of brokers that may get replicas.
-fn usable_count(placement: &Placement) -> usize {
+fn count_usable_brokers(placement: &Placement) -> usize {
     placement
         .brokers
         .iter()
@@ -327,7 +327,7 @@ fn usable_count(placement: &Placement) -> usize {
 
 /// The assignment of a partition before the plan. For a partition that is being reassigned, this is
 /// the target of that reassignment.
-fn present_assignment(
+fn current_assignment(
     partition: FoundPartition<'_>,
     ids: &BrokerIds,
     brokers: &[PlannedBroker],
@@ -351,7 +351,7 @@ fn present_assignment(
     Assignment {
         replicas,
         begins_topic: partition.index.0 == 0,
-        is_fixed: state.reassigning() || state.leader() < 0 || is_blocked,
+        is_unchangeable: state.reassigning() || state.leader() < 0 || is_blocked,
         is_changed: false,
         replica_bytes: 0,
         brokers_with_data: SmallVec::new(),
@@ -432,7 +432,7 @@ fn planned_brokers(
 
 /// Formats a message such as "2 partitions (a-0, a-1) will have fewer replicas.", in which
 /// `statement` follows the parentheses. `None` if `partitions` is empty.
-fn partitions_sentence(partitions: &PartitionList, statement: &str) -> Option<String> {
+fn partitions_message(partitions: &PartitionList, statement: &str) -> Option<String> {
     let names = partitions.examples();
     (partitions.count > 0).then(|| {
         format!(
@@ -443,7 +443,7 @@ fn partitions_sentence(partitions: &PartitionList, statement: &str) -> Option<St
 }
 
 /// The possible reasons why a partition does not reach the plan's goal, in the order in which
-/// [`failure_reason`] tests them.
+/// [`failure_reason_index`] tests them.
 const FAILURE_REASONS: [&str; 5] = [
     "cannot be reassigned without a leader",
     "cannot be changed until the current reassignment ends",
@@ -456,7 +456,7 @@ const FAILURE_REASONS: [&str; 5] = [
 
 /// The index in [`FAILURE_REASONS`] of the first reason that applies to a partition. The last
 /// reason, rack awareness, is assumed if no other applies.
-fn failure_reason(
+fn failure_reason_index(
     partition: FoundPartition<'_>,
     assignment: &Assignment,
     brokers: &[PlannedBroker],
@@ -480,13 +480,13 @@ fn failure_reason(
 
 /// Builds one message for each reason why partitions stay on a drained broker, or do not get the
 /// requested replication factor.
-fn failures(
+fn failure_messages(
     partitions: &[FoundPartition<'_>],
     placement: &Placement,
     goal: Goal<'_>,
 ) -> Vec<String> {
     let brokers = &placement.brokers;
-    let usable_broker_count = usable_count(placement);
+    let usable_broker_count = count_usable_brokers(placement);
     let mut partitions_by_reason = <[PartitionList; 5]>::default();
     for (partition, assignment) in partitions.iter().zip(&placement.assignments) {
         let replicas = &assignment.replicas;
@@ -496,7 +496,7 @@ fn failures(
         };
         let has_leaving_broker = replicas.iter().any(|broker| brokers[*broker].is_leaving);
         if has_leaving_broker || replicas.len() != wanted_count {
-            let reason_index = failure_reason(
+            let reason_index = failure_reason_index(
                 *partition,
                 assignment,
                 brokers,
@@ -509,6 +509,6 @@ fn failures(
     partitions_by_reason
         .iter()
         .zip(FAILURE_REASONS)
-        .filter_map(|(partition_list, reason)| partitions_sentence(partition_list, reason))
+        .filter_map(|(partition_list, reason)| partitions_message(partition_list, reason))
         .collect()
 }

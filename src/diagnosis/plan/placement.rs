@@ -68,7 +68,7 @@ pub(super) struct Assignment {
     /// directly in [`Placement::assignments`].
     pub(super) begins_topic: bool,
     /// Whether the plan must not change this partition. Its replicas still count as broker load.
-    pub(super) is_fixed: bool,
+    pub(super) is_unchangeable: bool,
     pub(super) is_changed: bool,
 }
 
@@ -96,7 +96,7 @@ pub(super) struct Placement {
     pub(super) brokers: Vec<PlannedBroker>,
     /// The brokers that may get replicas, as pairs of replica count and broker index. The broker
     /// with the fewest replicas comes first.
-    by_load: BTreeSet<(usize, usize)>,
+    brokers_by_load: BTreeSet<(usize, usize)>,
 }
 
 /// The partitions that a balance may move away from one broker, and the state of the search among
@@ -134,11 +134,11 @@ impl Placement {
             }
         }
 
-        let by_load = usable_by_load(&brokers);
+        let by_load = usable_brokers_by_load(&brokers);
         Self {
             assignments,
             brokers,
-            by_load,
+            brokers_by_load: by_load,
         }
     }
 
@@ -185,10 +185,10 @@ impl Placement {
 
         for (index, delta) in [(from, -1), (to, 1)] {
             let broker = &mut self.brokers[index];
-            let is_usable = self.by_load.remove(&(broker.replica_count, index));
+            let is_usable = self.brokers_by_load.remove(&(broker.replica_count, index));
             broker.adjust_counts(delta, is_preferred_leader);
             if is_usable {
-                self.by_load.insert((broker.replica_count, index));
+                self.brokers_by_load.insert((broker.replica_count, index));
             }
 
             // Only a replica that is new to the broker changes its disk usage. An original replica
@@ -227,7 +227,7 @@ impl Placement {
                     && new_replicas
                         .iter()
                         .all(|broker| brokers[*broker].is_assignable);
-                if assignment.is_fixed || !is_valid || new_replicas == assignment.replicas {
+                if assignment.is_unchangeable || !is_valid || new_replicas == assignment.replicas {
                     continue;
                 }
 
@@ -248,7 +248,7 @@ impl Placement {
                 assignment.is_changed = true;
             }
         }
-        self.by_load = usable_by_load(brokers);
+        self.brokers_by_load = usable_brokers_by_load(brokers);
     }
 
     /// Moves each replica off the brokers being drained, to the eligible broker with the fewest
@@ -327,7 +327,7 @@ impl Placement {
             Vec::from_iter(replicas.clone().filter(|broker| !is_leaving(broker)));
         let mut moves = Vec::new();
         for from in replicas.filter(is_leaving) {
-            let usable_brokers = self.by_load.iter().map(|(_, broker)| *broker);
+            let usable_brokers = self.brokers_by_load.iter().map(|(_, broker)| *broker);
             let targets = usable_brokers.filter(|broker| !new_replicas.contains(broker));
             let to = targets.min_by_key(|broker| {
                 let lacks_space = !self.brokers[*broker].has_space_for(assignment);
@@ -358,7 +358,7 @@ impl Placement {
     /// not worsen the partition's spread over racks.
     fn next_drain_move(&self, partition: usize) -> Option<ReplicaMove> {
         let assignment = &self.assignments[partition];
-        if assignment.is_fixed {
+        if assignment.is_unchangeable {
             return None;
         }
 
@@ -367,7 +367,7 @@ impl Placement {
             .iter()
             .filter(|broker| self.brokers[**broker].is_leaving);
         leaving_brokers.find_map(|&from| {
-            let usable_brokers = self.by_load.iter().map(|(_, broker)| *broker);
+            let usable_brokers = self.brokers_by_load.iter().map(|(_, broker)| *broker);
             let targets = usable_brokers.filter(|&to| {
                 !replicas.contains(&to)
                     && self.keeps_rack_spread(ReplicaMove {
@@ -404,7 +404,7 @@ impl Placement {
             .max()
             .unwrap_or(0);
         for (partition, assignment) in self.assignments.iter().enumerate() {
-            if assignment.is_fixed {
+            if assignment.is_unchangeable {
                 continue;
             }
             let replicas = &assignment.replicas;
@@ -436,18 +436,18 @@ impl Placement {
             broker_partitions.rejected_brokers.clear();
         }
 
-        let mut donors = self.by_load.clone();
+        let mut donors = self.brokers_by_load.clone();
         let mut has_moved = false;
         while let Some((donor_load, from)) = donors.pop_last() {
             // A target needs at least two replicas fewer. With a difference of one, a move would
             // only swap the two brokers' counts.
             let emptier_brokers = self
-                .by_load
+                .brokers_by_load
                 .iter()
                 .take_while(|(load, _)| load + 2 <= donor_load);
             let mut targets = emptier_brokers.map(|(_, broker)| *broker);
-            let Some(replica_move) =
-                targets.find_map(|to| self.take_movable(&mut movable_by_broker[from], from, to))
+            let Some(replica_move) = targets
+                .find_map(|to| self.take_movable_partition(&mut movable_by_broker[from], from, to))
             else {
                 continue;
             };
@@ -472,7 +472,7 @@ impl Placement {
 
     /// Finds a partition whose replica can move from the broker `from` to the broker `to`, and
     /// removes it from `movable`.
-    fn take_movable(
+    fn take_movable_partition(
         &self,
         movable: &mut MovablePartitions,
         from: usize,
@@ -541,7 +541,7 @@ impl Placement {
     ///
     /// The partitions that the plan reassigns anyway are reordered first. Other partitions are
     /// reordered only if `may_change_any` is set.
-    pub(super) fn even_leaders(&mut self, may_change_any: bool) {
+    pub(super) fn balance_preferred_leaders(&mut self, may_change_any: bool) {
         // First make only the swaps that also even out the preferred leaders within their topic,
         // and then any swap that helps.
         for must_help_topic in [true, false] {
@@ -552,8 +552,8 @@ impl Placement {
         }
     }
 
-    /// Makes one pass of [`Self::even_leaders`] over the partitions. Returns whether it has changed
-    /// a preferred leader.
+    /// Makes one pass of [`Self::balance_preferred_leaders`] over the partitions. Returns whether
+    /// it has changed a preferred leader.
     fn swap_preferred_leaders(&mut self, scope: ReorderScope, must_help_topic: bool) -> bool {
         let brokers = &mut self.brokers;
         let is_in_scope =
@@ -575,7 +575,7 @@ impl Placement {
             }
 
             for assignment in topic.iter_mut() {
-                if assignment.is_fixed || !is_in_scope(assignment) {
+                if assignment.is_unchangeable || !is_in_scope(assignment) {
                     continue;
                 }
                 let Some(&leader) = assignment.replicas.first() else {
@@ -616,8 +616,8 @@ impl Placement {
     }
 }
 
-/// Builds the value of [`Placement::by_load`].
-fn usable_by_load(brokers: &[PlannedBroker]) -> BTreeSet<(usize, usize)> {
+/// Builds the value of [`Placement::brokers_by_load`].
+fn usable_brokers_by_load(brokers: &[PlannedBroker]) -> BTreeSet<(usize, usize)> {
     let usable = brokers
         .iter()
         .enumerate()

@@ -11,12 +11,12 @@ use kraftd_core::types::PartitionId;
 #[derive(Debug, Default)]
 pub struct DiskSpace {
     /// The size in bytes of the largest replica of each partition.
-    sizes: BTreeMap<PartitionKey, i64>,
+    bytes_by_partition: BTreeMap<PartitionKey, i64>,
     /// The bytes that each broker can receive before `kraftd status` warns of its disk usage.
-    spare_by_broker: BTreeMap<i32, i64>,
+    spare_bytes_by_broker: BTreeMap<i32, i64>,
     /// The brokers with log directories that seem to share a volume. That is only a guess, because
     /// two separate disks with the same size and usage look like one volume.
-    with_shared_volume: BTreeSet<i32>,
+    shared_volume_brokers: BTreeSet<i32>,
 }
 
 impl DiskSpace {
@@ -38,7 +38,7 @@ impl DiskSpace {
                 .filter(|other| other.shares_volume(directory));
             let sharing_count = same_volume_directories.count();
             if sharing_count > 1 {
-                self.with_shared_volume.insert(broker);
+                self.shared_volume_brokers.insert(broker);
             }
             let reserved_bytes = directory.total / 100 * (100 - warn_percent);
             least_spare_bytes = least_spare_bytes
@@ -50,7 +50,7 @@ impl DiskSpace {
                 };
                 for &(index, bytes) in replicas {
                     let size = self
-                        .sizes
+                        .bytes_by_partition
                         .entry(PartitionKey::new(topic.id(), PartitionId(index)))
                         .or_default();
                     *size = bytes.max(*size);
@@ -60,7 +60,7 @@ impl DiskSpace {
 
         // A broker spreads new replicas over its directories by count, and not by free space. So
         // assume that each directory can take only as much as the fullest one.
-        self.spare_by_broker.insert(
+        self.spare_bytes_by_broker.insert(
             broker,
             least_spare_bytes.saturating_mul(directories.len() as i64),
         );
@@ -69,19 +69,19 @@ impl DiskSpace {
     /// Whether [`Self::spare_bytes`] for this broker relies on the guess that some of its log
     /// directories share a volume.
     pub fn assumes_shared_volume(&self, broker: i32) -> bool {
-        self.with_shared_volume.contains(&broker)
+        self.shared_volume_brokers.contains(&broker)
     }
 
     /// Whether any broker has reported its log directories.
     pub fn is_known(&self) -> bool {
-        !self.spare_by_broker.is_empty()
+        !self.spare_bytes_by_broker.is_empty()
     }
 
     pub fn partition_bytes(&self, partition: FoundPartition<'_>) -> Option<i64> {
-        self.sizes.get(&partition.key()).copied()
+        self.bytes_by_partition.get(&partition.key()).copied()
     }
 
     pub fn spare_bytes(&self, broker: i32) -> Option<i64> {
-        self.spare_by_broker.get(&broker).copied()
+        self.spare_bytes_by_broker.get(&broker).copied()
     }
 }

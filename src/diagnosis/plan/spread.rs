@@ -27,12 +27,12 @@ const TRIES_PER_ROUND: usize = 2_000_000;
 const TRIES_MAX: usize = 3 * TRIES_PER_ROUND;
 /// A plan with more partitions than this gets only one round of exchanges. Its rounds are slow,
 /// because most tries miss the CPU cache.
-const PARTITIONS_FOR_MORE_ROUNDS_MAX: usize = 300_000;
+const SINGLE_ROUND_PARTITION_THRESHOLD: usize = 300_000;
 
 /// The search for cycles visits at most this many edges of its graph.
 const EDGE_VISITS_MAX: usize = 40_000_000;
 /// The search for cycles starts only if it can afford this many passes over all edges.
-const PASSES_MIN: usize = 40;
+const CYCLE_SEARCH_PASSES_MIN: usize = 40;
 /// The weight of uneven replica totals of the brokers, in the cost that the search for cycles
 /// minimizes. It outweighs all other costs.
 const BROKER_TOTAL_COST: i64 = 1 << 36;
@@ -48,7 +48,7 @@ pub(super) type OriginalReplicas<'a> = &'a dyn Fn(usize) -> SmallVec<[usize; 4]>
 /// With `is_balance`, any replica may move. Otherwise only the replicas that the plan already puts
 /// on a new broker get another target. Such a replica may then also go to a broker with fewer
 /// replicas, without another replica moving in return.
-pub(super) fn even_topics(
+pub(super) fn spread_topics_evenly(
     placement: &mut Placement,
     original_replicas: OriginalReplicas<'_>,
     is_balance: bool,
@@ -62,8 +62,8 @@ pub(super) fn even_topics(
     }
     let mut search = SpreadSearch::new(placement, original_replicas, is_balance);
 
-    let is_huge = search.topic_of_partition.len() > PARTITIONS_FOR_MORE_ROUNDS_MAX;
-    while search.tries < TRIES_MAX {
+    let is_huge = search.topic_of_partition.len() > SINGLE_ROUND_PARTITION_THRESHOLD;
+    while search.try_count < TRIES_MAX {
         let has_improved = search.run_exchange_round();
         if !has_improved || is_huge {
             break;
@@ -78,7 +78,7 @@ pub(super) fn even_topics(
         .sum();
     let edge_count = replica_count * search.placement.brokers.len();
     let mut passes_left = EDGE_VISITS_MAX / edge_count.max(1);
-    if passes_left < PASSES_MIN {
+    if passes_left < CYCLE_SEARCH_PASSES_MIN {
         return;
     }
     while let Some(moves) = search.find_improving_cycle(&mut passes_left) {
@@ -99,12 +99,12 @@ enum ReplicaKind {
 /// The partitions whose replica on one broker may be swapped with a replica on another broker. A
 /// partition is not removed when its replica moves away, so check that the replica is still there.
 #[derive(Clone, Default)]
-struct Exchangeable {
+struct ExchangeableReplicas {
     originals: Vec<u32>,
     copies: Vec<u32>,
 }
 
-impl Exchangeable {
+impl ExchangeableReplicas {
     fn of_kind(&self, kind: ReplicaKind) -> &[u32] {
         match kind {
             ReplicaKind::Original => &self.originals,
@@ -191,12 +191,12 @@ struct SpreadSearch<'a> {
     /// For each partition, the index of its topic in `topic_counts`.
     topic_of_partition: Vec<u32>,
     /// For each topic, pairs of a broker and the topic's replica count on it, sorted by broker.
-    topic_counts: Vec<Vec<(u32, i32)>>,
+    replica_counts_by_topic: Vec<Vec<(u32, i32)>>,
     /// For each broker, the replicas that it may swap with another broker.
-    exchangeable: Vec<Exchangeable>,
+    exchangeable_by_broker: Vec<ExchangeableReplicas>,
     random: SplitMix,
     /// The number of moves and exchanges that all rounds have tried so far.
-    tries: usize,
+    try_count: usize,
 }
 
 impl<'a> SpreadSearch<'a> {
@@ -207,7 +207,7 @@ impl<'a> SpreadSearch<'a> {
     ) -> Self {
         let mut topic_of_partition = Vec::new();
         let mut topic_counts = Vec::new();
-        let mut exchangeable = vec![Exchangeable::default(); placement.brokers.len()];
+        let mut exchangeable = vec![ExchangeableReplicas::default(); placement.brokers.len()];
 
         for topic in placement.assignments.chunk_by(|_, next| !next.begins_topic) {
             // Collect the broker of each of the topic's replicas, in order to count the replicas
@@ -222,7 +222,7 @@ impl<'a> SpreadSearch<'a> {
                         .is_some_and(|replicas| !replicas.contains(&broker));
                     if is_copy {
                         exchangeable[broker].copies.push(partition as u32);
-                    } else if is_balance && !assignment.is_fixed {
+                    } else if is_balance && !assignment.is_unchangeable {
                         exchangeable[broker].originals.push(partition as u32);
                     }
                     replica_brokers.push(broker as u32);
@@ -249,10 +249,10 @@ impl<'a> SpreadSearch<'a> {
             original_replicas,
             is_balance,
             topic_of_partition,
-            topic_counts,
-            exchangeable,
+            replica_counts_by_topic: topic_counts,
+            exchangeable_by_broker: exchangeable,
             random,
-            tries: 0,
+            try_count: 0,
         }
     }
 
@@ -262,14 +262,14 @@ impl<'a> SpreadSearch<'a> {
 
     /// The number of replicas that the topic has on the broker.
     fn replica_count(&self, topic: usize, broker: usize) -> i32 {
-        let counts = &self.topic_counts[topic];
+        let counts = &self.replica_counts_by_topic[topic];
         let position = counts.binary_search_by_key(&(broker as u32), |(broker, _)| *broker);
         position.map_or(0, |position| counts[position].1)
     }
 
     /// How much a move evens out its topic: half of the decrease in the sum of the squares of the
     /// topic's replica counts per broker. It is negative if the move makes the topic less even.
-    fn gain(
+    fn evenness_gain(
         &self,
         ReplicaMove {
             partition,
@@ -301,7 +301,7 @@ impl<'a> SpreadSearch<'a> {
         self.placement.move_replica(replica_move);
 
         let topic = self.topic_of(partition);
-        let counts = &mut self.topic_counts[topic];
+        let counts = &mut self.replica_counts_by_topic[topic];
         for (broker, delta) in [(from as u32, -1), (to as u32, 1)] {
             match counts.binary_search_by_key(&broker, |(broker, _)| *broker) {
                 Ok(position) => counts[position].1 += delta,
@@ -310,9 +310,13 @@ impl<'a> SpreadSearch<'a> {
         }
 
         if (self.original_replicas)(partition).contains(&to) {
-            self.exchangeable[to].originals.push(partition as u32);
+            self.exchangeable_by_broker[to]
+                .originals
+                .push(partition as u32);
         } else {
-            self.exchangeable[to].copies.push(partition as u32);
+            self.exchangeable_by_broker[to]
+                .copies
+                .push(partition as u32);
         }
     }
 
@@ -323,7 +327,7 @@ impl<'a> SpreadSearch<'a> {
         // The graph has a vertex for each topic on each broker, one for each broker, and one for
         // the whole cluster.
         let broker_count = self.placement.brokers.len();
-        let topic_count = self.topic_counts.len();
+        let topic_count = self.replica_counts_by_topic.len();
         let topic_vertex = |topic: usize, broker: usize| topic * broker_count + broker;
         let broker_vertex = |broker: usize| topic_count * broker_count + broker;
         let cluster_vertex = (topic_count + 1) * broker_count;
@@ -374,7 +378,7 @@ impl<'a> SpreadSearch<'a> {
             // Relax the edges that move a replica to another broker. Moving it back to a broker
             // that had it before the plan has a negative cost, because no data needs copying.
             for (partition, assignment) in self.placement.assignments.iter().enumerate() {
-                if assignment.is_fixed {
+                if assignment.is_unchangeable {
                     continue;
                 }
                 let original_brokers = (self.original_replicas)(partition);
@@ -429,7 +433,7 @@ impl<'a> SpreadSearch<'a> {
     /// whether that has improved the plan.
     fn run_exchange_round(&mut self) -> bool {
         let mut copies = Vec::new();
-        for (broker, broker_replicas) in self.exchangeable.iter().enumerate() {
+        for (broker, broker_replicas) in self.exchangeable_by_broker.iter().enumerate() {
             copies.extend(
                 broker_replicas
                     .copies
@@ -441,28 +445,33 @@ impl<'a> SpreadSearch<'a> {
         let tries_per_copy = 2 + TRIES_PER_ROUND / copies.len().max(1);
         let mut has_improved = false;
         for (partition, broker) in copies {
-            has_improved |= self.improve_copy(partition, broker, tries_per_copy);
+            has_improved |= self.find_better_target_for_copy(partition, broker, tries_per_copy);
         }
         has_improved
     }
 
     /// Looks for a better broker for the replica of `partition` that the plan copies to the broker
     /// `from`. Makes about `try_budget` tries. Returns whether it has moved the replica.
-    fn improve_copy(&mut self, partition: usize, from: usize, try_budget: usize) -> bool {
+    fn find_better_target_for_copy(
+        &mut self,
+        partition: usize,
+        from: usize,
+        try_budget: usize,
+    ) -> bool {
         let broker_count = self.placement.brokers.len();
         let first_target = self.random.below(broker_count as u64) as usize;
 
         // First try to swap the replica with a replica that the plan copies to another broker. That
         // can even out the topic only if `from` has more than one replica of it.
         if self.replica_count(self.topic_of(partition), from) > 1 {
-            let tries_limit = self.tries + try_budget;
+            let tries_limit = self.try_count + try_budget;
             for to in (0..broker_count).map(|offset| (first_target + offset) % broker_count) {
                 let replica_move = ReplicaMove {
                     partition,
                     from,
                     to,
                 };
-                if self.tries < tries_limit
+                if self.try_count < tries_limit
                     && self.try_exchange(replica_move, ReplicaKind::Copy, tries_limit)
                 {
                     return true;
@@ -475,7 +484,7 @@ impl<'a> SpreadSearch<'a> {
         // if the budget is spent.
         if self.is_balance {
             for to in (self.original_replicas)(partition) {
-                let tries_limit = self.tries + try_budget / 2;
+                let tries_limit = self.try_count + try_budget / 2;
                 let replica_move = ReplicaMove {
                     partition,
                     from,
@@ -503,8 +512,8 @@ impl<'a> SpreadSearch<'a> {
             from,
             to,
         } = replica_move;
-        self.tries += 1;
-        let gain = self.gain(replica_move);
+        self.try_count += 1;
+        let gain = self.evenness_gain(replica_move);
         if (partner_kind == ReplicaKind::Copy && gain <= 0) || !self.is_possible(replica_move) {
             return false;
         }
@@ -519,18 +528,18 @@ impl<'a> SpreadSearch<'a> {
 
         // Look for a replica on the target broker to move in the opposite direction. It must belong
         // to another topic, or the swap would change no replica count.
-        let partner_count = self.exchangeable[to].of_kind(partner_kind).len();
+        let partner_count = self.exchangeable_by_broker[to].of_kind(partner_kind).len();
         let first_partner = self.random.below(partner_count.max(1) as u64) as usize;
-        for offset in 0..partner_count.min(1 + tries_limit.saturating_sub(self.tries)) {
-            self.tries += 1;
-            let partners = self.exchangeable[to].of_kind(partner_kind);
+        for offset in 0..partner_count.min(1 + tries_limit.saturating_sub(self.try_count)) {
+            self.try_count += 1;
+            let partners = self.exchangeable_by_broker[to].of_kind(partner_kind);
             let return_move = ReplicaMove {
                 partition: partners[(first_partner + offset) % partner_count] as usize,
                 from: to,
                 to: from,
             };
             if self.topic_of(return_move.partition) != self.topic_of(partition)
-                && gain + self.gain(return_move) > 0
+                && gain + self.evenness_gain(return_move) > 0
                 && self.is_possible(return_move)
             {
                 self.apply(replica_move);

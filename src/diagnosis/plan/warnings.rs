@@ -11,13 +11,13 @@ use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{bytes, count};
 
 use super::placement::{Placement, PlannedBroker};
-use super::{DiskSpace, LoadChange, Reassignment, Request, partitions_sentence, racks};
+use super::{DiskSpace, LoadChange, Reassignment, Request, partitions_message, racks};
 use crate::facts::listed::{LISTED_MAX, PartitionList};
 use crate::facts::subject::brokers_have;
-use crate::remedies::FEWER_REPLICAS_COST;
+use crate::remedies::FEWER_REPLICAS_WARNING;
 
 /// All warnings for a finished plan, in the order in which they are printed.
-pub(super) fn collect(
+pub(super) fn all_warnings(
     image: &Image,
     request: Request<'_>,
     space: &DiskSpace,
@@ -89,13 +89,17 @@ fn min_isr_warnings(
     {
         let old_state = reassignment.partition.state;
         let min_isr = min_isr_defaults.of_topic(image, reassignment.partition.topic.name());
-        let min_isr_during_move = min_isr.needed_with(
+        let min_isr_during_move = min_isr.required_isr_size_with(
             old_state.leader(),
             old_state.replicas().len() + reassignment.new_replica_count(),
         );
-        if (min_isr.needed(old_state)..min_isr_during_move).contains(&old_state.isr().len()) {
+        if (min_isr.required_isr_size(old_state)..min_isr_during_move)
+            .contains(&old_state.isr().len())
+        {
             blocked_partitions.add(LISTED_MAX, reassignment.partition);
-        } else if min_isr.known_on_leader(old_state.leader()).is_none()
+        } else if min_isr
+            .known_value_with_leader(old_state.leader())
+            .is_none()
             && old_state.replicas().len() < 3
         {
             maybe_blocked_partitions.add(LISTED_MAX, reassignment.partition);
@@ -112,24 +116,24 @@ fn min_isr_warnings(
         }
         shrunk_partitions.add(LISTED_MAX, reassignment.partition);
         let min_isr = min_isr_defaults.of_topic(image, reassignment.partition.topic.name());
-        if min_isr.needed_with(old_state.leader(), new_count) == new_count {
+        if min_isr.required_isr_size_with(old_state.leader(), new_count) == new_count {
             partitions_at_min_isr.add(LISTED_MAX, reassignment.partition);
         }
     }
 
     let warnings = [
-        partitions_sentence(
+        partitions_message(
             &blocked_partitions,
             "will reject acks=all until a new replica is in sync",
         ),
-        partitions_sentence(
+        partitions_message(
             &maybe_blocked_partitions,
             "may reject acks=all during the reassignment; pass the brokers' min.insync.replicas \
              with --min-isr",
         ),
-        partitions_sentence(&shrunk_partitions, "will have fewer replicas")
-            .map(|warning| format!("{warning} {FEWER_REPLICAS_COST}")),
-        partitions_sentence(
+        partitions_message(&shrunk_partitions, "will have fewer replicas")
+            .map(|warning| format!("{warning} {FEWER_REPLICAS_WARNING}")),
+        partitions_message(
             &partitions_at_min_isr,
             "will have no more replicas than min ISR, so any broker restart stops their writes",
         ),
@@ -146,7 +150,9 @@ fn exclusion_warnings(placement: &Placement) -> Vec<String> {
         .filter(|broker| broker.is_excluded());
     let excluded_ids = Vec::from_iter(excluded_brokers.map(|broker| broker.id));
     let assignments = placement.assignments.iter();
-    let unchangeable_count = assignments.filter(|assignment| assignment.is_fixed).count();
+    let unchangeable_count = assignments
+        .filter(|assignment| assignment.is_unchangeable)
+        .count();
 
     let warnings = [
         (!excluded_ids.is_empty()).then(|| {
@@ -156,8 +162,8 @@ fn exclusion_warnings(placement: &Placement) -> Vec<String> {
         (unchangeable_count > 0).then(|| {
             let partitions = count(unchangeable_count, "partition");
             format!(
-            "{partitions} cannot change: offline, being reassigned, or with a broker that is down \
-                 or cordoned."
+                "{partitions} cannot change: offline, being reassigned, or with a broker that is \
+                 down or cordoned."
             )
         }),
     ];
@@ -190,7 +196,7 @@ fn rack_warnings(
         "will use fewer racks; plan again when all replicas are in sync"
     };
     let missing_rack_warning = racks::missing_rack_warning(image, brokers);
-    partitions_sentence(&partitions_losing_rack, effect)
+    partitions_message(&partitions_losing_rack, effect)
         .into_iter()
         .chain(missing_rack_warning)
         .collect()
@@ -271,7 +277,7 @@ fn disk_space_warnings(
     loads
         .iter()
         .filter_map(|load| full_broker_warning(space, load))
-        .chain(partitions_sentence(
+        .chain(partitions_message(
             &unknown_size_partitions,
             "will be reassigned, but their size is unknown",
         ))
@@ -284,7 +290,7 @@ fn disk_space_warnings(
 fn full_broker_warning(space: &DiskSpace, load: &LoadChange) -> Option<String> {
     let id = load.broker;
     let spare_bytes = space.spare_bytes(id)?;
-    let [replicas_before, replicas_after] = load.replicas;
+    let [replicas_before, replicas_after] = load.replica_counts;
 
     if load.received_bytes > spare_bytes && space.assumes_shared_volume(id) {
         Some(format!(

@@ -14,7 +14,7 @@ use kraftd_core::types::Offset;
 use kraftd_core::types::protection::{Sample, Terms, Trial};
 
 use super::rights::{
-    AclScope, PATTERNS_PER_TRIAL_MAX, TopicTerms, sample_including, terms_of_credentials,
+    AclScope, PATTERNS_PER_TRIAL_MAX, TopicAclHasher, build_test_sample, hash_credentials,
 };
 
 /// The topics that have the same ACLs, so that an access test on one of them counts for all.
@@ -22,9 +22,9 @@ struct TopicGroup {
     topic_count: usize,
     /// The image's slot (its index in the table of topics) of the topic that is tested for the
     /// group.
-    example_slot: usize,
+    test_topic_slot: usize,
     /// The name of the topic that is tested for the group.
-    example_name: Arc<str>,
+    test_topic_name: Arc<str>,
 }
 
 /// The controller's credentials and topic permissions that the metadata cannot confirm. Each of
@@ -32,20 +32,20 @@ struct TopicGroup {
 #[derive(Default)]
 pub struct AccessDoubts {
     /// The hash of the controller's credentials. `None` before the first update.
-    credentials: Option<Terms>,
+    credentials_hash: Option<Terms>,
     /// The topics that the ACLs do not clearly allow the controller to read, grouped by the hash of
     /// their ACLs.
     groups: BTreeMap<Terms, TopicGroup>,
     /// For each topic slot of the image, the key of the topic's group in `groups`, if the topic is
     /// in a group. In a cluster without ACLs, only one topic is tracked, and its test counts for
     /// all.
-    terms_by_slot: Vec<Option<Terms>>,
+    acl_hash_by_slot: Vec<Option<Terms>>,
     /// The hashes of the credentials and ACLs that no access test has confirmed yet. The set may
     /// also hold some confirmed hashes.
-    unconfirmed: BTreeSet<Terms>,
-    topic_terms: TopicTerms,
+    unconfirmed_hashes: BTreeSet<Terms>,
+    acl_hasher: TopicAclHasher,
     /// The topics and ACLs at the last update, against which the next update finds the changes.
-    last_seen: Option<(TopicSet, Acls)>,
+    previous_metadata: Option<(TopicSet, Acls)>,
 }
 
 /// The hashes of credentials and ACLs that one update adds to and removes from those that need an
@@ -57,7 +57,7 @@ struct DoubtChanges {
     removed: BTreeSet<Terms>,
     /// The topic groups that need a new topic to test, because the old topic was deleted or its
     /// ACLs have changed.
-    without_example: BTreeSet<Terms>,
+    groups_without_test_topic: BTreeSet<Terms>,
 }
 
 impl DoubtChanges {
@@ -92,8 +92,8 @@ impl AccessDoubts {
         trials: &mut BTreeMap<i32, Trial>,
     ) -> bool {
         let mut changes = DoubtChanges::default();
-        let credentials_hash = terms_of_credentials(image, user);
-        if let Some(old_hash) = self.credentials.replace(credentials_hash) {
+        let credentials_hash = hash_credentials(image, user);
+        if let Some(old_hash) = self.credentials_hash.replace(credentials_hash) {
             changes.remove(old_hash);
         }
         changes.add(credentials_hash);
@@ -101,7 +101,7 @@ impl AccessDoubts {
         // Reread only the changed topics if both the old and the new image have ACLs. For an image
         // without ACLs, only one topic is tracked, so the groups must be built again.
         let previous_metadata = self
-            .last_seen
+            .previous_metadata
             .replace((image.topic_set(), image.acls().clone()));
         let has_acls = |acls: &Acls| !acls.by_id().is_empty();
         let diff_base =
@@ -114,15 +114,15 @@ impl AccessDoubts {
             }
             None => self.reread_all_topics(image, user, &mut changes),
         }
-        self.replace_examples(image, &changes.without_example);
+        self.replace_test_topics(image, &changes.groups_without_test_topic);
 
         for terms in &changes.removed {
-            self.unconfirmed.remove(terms);
+            self.unconfirmed_hashes.remove(terms);
             for trial in trials.values_mut() {
                 trial.passed.remove(terms);
             }
         }
-        self.unconfirmed.extend(&changes.added);
+        self.unconfirmed_hashes.extend(&changes.added);
         !changes.added.is_empty() || !changes.removed.is_empty()
     }
 
@@ -131,8 +131,8 @@ impl AccessDoubts {
         for terms in std::mem::take(&mut self.groups).into_keys() {
             changes.remove(terms);
         }
-        self.terms_by_slot = Vec::new();
-        self.topic_terms = TopicTerms::default();
+        self.acl_hash_by_slot = Vec::new();
+        self.acl_hasher = TopicAclHasher::default();
 
         let mut topics = image.topics_in_slots();
         if !image.acls().by_id().is_empty() {
@@ -159,15 +159,15 @@ impl AccessDoubts {
         user: Option<&str>,
         changes: &mut DoubtChanges,
     ) {
-        if let Some(old_terms) = self.terms_by_slot.get_mut(slot).and_then(Option::take)
+        if let Some(old_terms) = self.acl_hash_by_slot.get_mut(slot).and_then(Option::take)
             && let Some(group) = self.groups.get_mut(&old_terms)
         {
             group.topic_count -= 1;
             if group.topic_count == 0 {
                 self.groups.remove(&old_terms);
                 changes.remove(old_terms);
-            } else if group.example_slot == slot {
-                changes.without_example.insert(old_terms);
+            } else if group.test_topic_slot == slot {
+                changes.groups_without_test_topic.insert(old_terms);
             }
         }
 
@@ -175,21 +175,21 @@ impl AccessDoubts {
             return;
         };
         let Some(terms) = self
-            .topic_terms
-            .terms_if_in_doubt(image.acls(), user, topic.name())
+            .acl_hasher
+            .hash_if_test_needed(image.acls(), user, topic.name())
         else {
             return;
         };
 
-        self.terms_by_slot
-            .resize(self.terms_by_slot.len().max(slot + 1), None);
-        self.terms_by_slot[slot] = Some(terms);
+        self.acl_hash_by_slot
+            .resize(self.acl_hash_by_slot.len().max(slot + 1), None);
+        self.acl_hash_by_slot[slot] = Some(terms);
         let group = self.groups.entry(terms).or_insert_with(|| {
             changes.add(terms);
             TopicGroup {
                 topic_count: 0,
-                example_slot: slot,
-                example_name: topic.shared_name(),
+                test_topic_slot: slot,
+                test_topic_name: topic.shared_name(),
             }
         });
         group.topic_count += 1;
@@ -197,11 +197,11 @@ impl AccessDoubts {
 
     /// Picks a new topic to test for each of the `groups_without_example`. Also does so for each
     /// group whose test topic is offline, because only a topic with a leader can be tested.
-    fn replace_examples(&mut self, image: &Image, groups_without_example: &BTreeSet<Terms>) {
+    fn replace_test_topics(&mut self, image: &Image, groups_without_example: &BTreeSet<Terms>) {
         let has_offline_example = |group: &TopicGroup| {
             group.topic_count > 1
                 && !image
-                    .topic_in_slot(group.example_slot)
+                    .topic_in_slot(group.test_topic_slot)
                     .is_some_and(has_leader)
         };
         let mut groups_to_update = groups_without_example.clone();
@@ -215,7 +215,7 @@ impl AccessDoubts {
 
         // Take the group's first topic that has a leader. If there is none, an offline topic
         // remains as the topic to test.
-        for (slot, terms) in self.terms_by_slot.iter().enumerate() {
+        for (slot, terms) in self.acl_hash_by_slot.iter().enumerate() {
             if groups_to_update.is_empty() {
                 return;
             }
@@ -223,8 +223,8 @@ impl AccessDoubts {
                 && let Some(topic) = image.topic_in_slot(slot)
                 && let Some(group) = self.groups.get_mut(&terms)
             {
-                group.example_slot = slot;
-                group.example_name = topic.shared_name();
+                group.test_topic_slot = slot;
+                group.test_topic_name = topic.shared_name();
                 if has_leader(topic) {
                     groups_to_update.remove(&terms);
                 }
@@ -245,36 +245,36 @@ impl AccessDoubts {
         claimed_terms: &mut BTreeSet<Terms>,
     ) -> Sample {
         let mut partitions_to_test = Vec::new();
-        for terms in &self.unconfirmed {
+        for terms in &self.unconfirmed_hashes {
             if partitions_to_test.len() == PATTERNS_PER_TRIAL_MAX {
                 break;
             }
-            if let Some(partition) = self.example_led_by(image, *terms, broker)
+            if let Some(partition) = self.test_partition_led_by(image, *terms, broker)
                 && claimed_terms.insert(*terms)
             {
                 partitions_to_test.push(partition);
             }
         }
 
-        sample_including(
+        build_test_sample(
             image,
             offset,
             broker,
             user,
             partitions_to_test.into_iter(),
-            &mut self.topic_terms,
+            &mut self.acl_hasher,
         )
     }
 
     /// A partition that `broker` leads, in the topic that is tested for the group with the ACL hash
     /// `terms`.
-    fn example_led_by<'a>(
+    fn test_partition_led_by<'a>(
         &self,
         image: &'a Image,
         terms: Terms,
         broker: &Broker,
     ) -> Option<FoundPartition<'a>> {
-        let slot = self.groups.get(&terms)?.example_slot;
+        let slot = self.groups.get(&terms)?.test_topic_slot;
         let mut partitions = image.topic_in_slot(slot)?.found_partitions();
         partitions.find(|partition| partition.state.leader() == broker.id.0)
     }
@@ -282,38 +282,41 @@ impl AccessDoubts {
     /// Marks the credentials and ACLs that a finished access test has passed as confirmed. Also
     /// removes from `trial` the results about credentials and ACLs that no longer need a test.
     pub fn record_trial(&mut self, trial: &mut Trial) {
-        let needs_test =
-            |terms: &Terms| self.groups.contains_key(terms) || self.credentials == Some(*terms);
+        let needs_test = |terms: &Terms| {
+            self.groups.contains_key(terms) || self.credentials_hash == Some(*terms)
+        };
         trial.passed.retain(needs_test);
         for terms in &trial.passed {
-            self.unconfirmed.remove(terms);
+            self.unconfirmed_hashes.remove(terms);
         }
     }
 
     /// Recomputes which credentials and ACLs are unconfirmed, counting only the access tests in
     /// `trials`. This iterates over all topic groups.
     pub fn reset_to_trials(&mut self, trials: &BTreeMap<i32, Trial>) {
-        let unconfirmed_terms = self.all().filter(|terms| !has_passed(trials, *terms));
-        self.unconfirmed = unconfirmed_terms.collect();
+        let unconfirmed_terms = self
+            .all_hashes()
+            .filter(|terms| !has_passed(trials, *terms));
+        self.unconfirmed_hashes = unconfirmed_terms.collect();
     }
 
     /// The hashes of all credentials and ACLs that need an access test, whether or not they have
     /// passed it.
-    pub fn all(&self) -> impl Iterator<Item = Terms> {
-        self.groups.keys().chain(&self.credentials).copied()
+    pub fn all_hashes(&self) -> impl Iterator<Item = Terms> {
+        self.groups.keys().chain(&self.credentials_hash).copied()
     }
 
     /// What has not passed any of the access tests in `trials` yet. An item is the name of a topic
     /// for each untested set of ACLs, or `None` for untested credentials.
-    pub fn untried<'a>(
+    pub fn untested_access<'a>(
         &'a self,
         trials: &'a BTreeMap<i32, Trial>,
     ) -> impl Iterator<Item = Option<&'a str>> {
         let unconfirmed_terms = self
-            .unconfirmed
+            .unconfirmed_hashes
             .iter()
             .filter(|terms| !has_passed(trials, **terms));
-        unconfirmed_terms.map(|terms| Some(&*self.groups.get(terms)?.example_name))
+        unconfirmed_terms.map(|terms| Some(&*self.groups.get(terms)?.test_topic_name))
     }
 }
 

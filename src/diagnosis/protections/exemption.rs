@@ -10,7 +10,7 @@ use kraftd_core::types::format::{form, list};
 
 /// The maximum number of broker ids in the text about the exemption, so that the text fits into a
 /// controller's report.
-const NAMED_MAX: usize = 100;
+const LISTED_BROKERS_MAX: usize = 100;
 
 /// The brokers that are exempt from crash detection, and a topic that causes it.
 pub struct CrashDetectionExemption {
@@ -42,14 +42,14 @@ impl CrashDetectionExemption {
     }
 
     /// Text for the user that says which brokers are exempt, and why.
-    pub(super) fn clause(&self) -> String {
+    pub(super) fn description(&self) -> String {
         let broker_count = self.brokers.len();
         format!(
             "after a crash of {} {}{}, leaders fail over only after the session timeout, as with \
              the Java controller, because a topic such as {} allows unclean elections",
             form(broker_count, "broker", "brokers"),
-            list(self.brokers.iter().take(NAMED_MAX)),
-            if broker_count > NAMED_MAX {
+            list(self.brokers.iter().take(LISTED_BROKERS_MAX)),
+            if broker_count > LISTED_BROKERS_MAX {
                 " and more"
             } else {
                 ""

@@ -22,7 +22,7 @@ use super::doubts::AccessDoubts;
 use super::exemption::CrashDetectionExemption;
 use super::rights::{self, PermissionAdvisor};
 use crate::Check;
-use crate::facts::meter::GROUP_PREFIX;
+use crate::facts::meter::PROBE_GROUP_PREFIX;
 use crate::facts::subject;
 
 /// The brokers with a replica that has no directory id, so that the controller could not notice a
@@ -52,7 +52,7 @@ const SAME_MODE_REMEDY: &str = "Give all voters the same release and the same \
     kraftd.protections.enable: see docs/guide/switch.md";
 
 /// Why a protection is not on, and how to turn it on.
-struct Shortfall {
+struct UnmetCondition {
     force: Force,
     reason: String,
     remedy: String,
@@ -66,10 +66,14 @@ struct Limitation {
 }
 
 /// The result of checking one precondition of a protection. It is `Ok` if the precondition is met.
-type CheckResult = Result<(), Shortfall>;
+type CheckResult = Result<(), UnmetCondition>;
 
-fn not_on(force: Force, reason: impl Into<String>, remedy: impl Into<String>) -> CheckResult {
-    Err(Shortfall {
+fn unmet_condition(
+    force: Force,
+    reason: impl Into<String>,
+    remedy: impl Into<String>,
+) -> CheckResult {
+    Err(UnmetCondition {
         force,
         reason: reason.into(),
         remedy: remedy.into(),
@@ -82,7 +86,7 @@ fn check_enabled(is_enabled: bool, config_hint: &str) -> CheckResult {
     if is_enabled {
         return Ok(());
     }
-    not_on(
+    unmet_condition(
         Force::Unused,
         "it is optional",
         format!("Set {config_hint}."),
@@ -142,12 +146,15 @@ impl ProtectionEvidence<'_> {
     fn limitation(&self, protection: Protection) -> Option<Limitation> {
         match protection {
             Protection::CrashDetection => self.exemption.map(|exemption| Limitation {
-                reason: exemption.clause(),
+                reason: exemption.description(),
                 remedy: CrashDetectionExemption::RATIONALE.to_owned(),
             }),
             // Each remedy ends with a command, so the remedies are joined by a line break.
             Protection::OutageReport => {
-                let limitations = [self.denied_topic_configs(), self.denied_probe_groups()];
+                let limitations = [
+                    self.topic_config_limitation(),
+                    self.probe_group_limitation(),
+                ];
                 limitations
                     .into_iter()
                     .flatten()
@@ -162,7 +169,7 @@ impl ProtectionEvidence<'_> {
 
     /// Describes the limitation that brokers deny DESCRIBE_CONFIGS on some topics, which the check
     /// `setting-diverged` needs. `None` if no such denial applies.
-    fn denied_topic_configs(&self) -> Option<Limitation> {
+    fn topic_config_limitation(&self) -> Option<Limitation> {
         let image = self.policy.image;
         let denials = self.trials().flat_map(|trial| &trial.denied_to_checks);
         let denied_names = denials.flat_map(|denial| &denial.topics);
@@ -191,7 +198,7 @@ impl ProtectionEvidence<'_> {
 
     /// Describes the limitation that brokers deny DESCRIBE on the made-up groups with which the
     /// check `coordinator-failed` probes the group coordinators. `None` if no such denial applies.
-    fn denied_probe_groups(&self) -> Option<Limitation> {
+    fn probe_group_limitation(&self) -> Option<Limitation> {
         let mut denials = self.trials().flat_map(|trial| &trial.denied_to_checks);
         let group = denials.find_map(|denial| denial.group)?;
         if rights::may_describe_group(self.policy.image.acls(), self.user, group) {
@@ -199,7 +206,7 @@ impl ProtectionEvidence<'_> {
         }
 
         let reason = format!(
-            "the check {} lacks DESCRIBE on the groups with the prefix {GROUP_PREFIX}",
+            "the check {} lacks DESCRIBE on the groups with the prefix {PROBE_GROUP_PREFIX}",
             Check::CoordinatorFailed
         );
         let remedy = self.acl_remedy(|advisor| advisor.remedy_for_probe_groups());
@@ -275,7 +282,7 @@ impl ProtectionEvidence<'_> {
             "Remove {key} from server.properties, or with kafka-configs.sh if it \
             is a dynamic config."
         );
-        not_on(Force::Off, format!("{key}={value}"), remedy)
+        unmet_condition(Force::Off, format!("{key}={value}"), remedy)
     }
 
     fn active_brokers(&self) -> impl Iterator<Item = i32> {
@@ -286,7 +293,7 @@ impl ProtectionEvidence<'_> {
     }
 
     /// The active brokers whose access test has a result that satisfies `predicate`.
-    fn brokers_with(&self, predicate: impl Fn(&Trial) -> bool) -> Vec<i32> {
+    fn brokers_whose_test(&self, predicate: impl Fn(&Trial) -> bool) -> Vec<i32> {
         Vec::from_iter(
             self.active_brokers()
                 .filter(|id| self.trials.get(id).is_some_and(&predicate)),
@@ -295,9 +302,9 @@ impl ProtectionEvidence<'_> {
 
     /// Returns `Ok` if each active broker has an access test for which `has_result` holds.
     /// Otherwise the protection's state is unknown.
-    fn check_all_brokers_tried(&self, has_result: impl Fn(&Trial) -> bool) -> CheckResult {
+    fn check_all_brokers_tested(&self, has_result: impl Fn(&Trial) -> bool) -> CheckResult {
         if self.active_brokers().next().is_none() {
-            return not_on(Force::Unknown, "no broker is running", "");
+            return unmet_condition(Force::Unknown, "no broker is running", "");
         }
 
         let lacks_result = |id: &i32| !self.trials.get(id).is_some_and(&has_result);
@@ -306,7 +313,7 @@ impl ProtectionEvidence<'_> {
             return Ok(());
         }
         let reason = format!("{} not responded yet", brokers_have(&untested_brokers));
-        not_on(Force::Unknown, reason, "")
+        unmet_condition(Force::Unknown, reason, "")
     }
 
     /// Checks that crash detection is enabled, and that the controller can connect to a port of
@@ -314,19 +321,20 @@ impl ProtectionEvidence<'_> {
     fn check_crash_detection(&self) -> CheckResult {
         self.check_config(CRASH_DETECTION, self.policy.detects_crashes())?;
 
-        let unreachable_brokers = self.brokers_with(|trial| trial.has_open_port == Some(false));
+        let unreachable_brokers =
+            self.brokers_whose_test(|trial| trial.has_open_port == Some(false));
         if !unreachable_brokers.is_empty() {
             let reason = format!(
                 "{} no listener that the controller can reach",
                 brokers_have(&unreachable_brokers)
             );
-            return not_on(
+            return unmet_condition(
                 Force::Off,
                 reason,
                 "Let the controller connect to one advertised listener of each broker.",
             );
         }
-        self.check_all_brokers_tried(|trial| trial.has_open_port.is_some())
+        self.check_all_brokers_tested(|trial| trial.has_open_port.is_some())
     }
 
     /// Checks the protection against replaced disks. Each replica must have a directory id, and no
@@ -344,7 +352,7 @@ impl ProtectionEvidence<'_> {
 
         if !metadata_version(self.policy.image).directory_assignment() {
             let remedy = "Upgrade metadata.version to 3.7-IV2 or newer.";
-            return not_on(Force::Off, "the metadata has no directory ids", remedy);
+            return unmet_condition(Force::Off, "the metadata has no directory ids", remedy);
         }
         if self.brokers_without_directory_ids.is_empty() {
             return Ok(());
@@ -353,7 +361,7 @@ impl ProtectionEvidence<'_> {
             "{} replicas without a directory id",
             brokers_have(self.brokers_without_directory_ids)
         );
-        not_on(Force::Off, reason, "Restart these brokers, one at a time.")
+        unmet_condition(Force::Off, reason, "Restart these brokers, one at a time.")
     }
 
     /// Checks that the monitoring of brokers is not turned off, and that its queries to the brokers
@@ -380,18 +388,18 @@ impl ProtectionEvidence<'_> {
             let kind = Some(std::mem::discriminant(first_obstacle));
             let has_same_kind =
                 |trial: &Trial| trial.obstacle.as_ref().map(std::mem::discriminant) == kind;
-            return self.explain_obstacle(
+            return self.error_for_obstacle(
                 first_obstacle,
-                &brokers_have(&self.brokers_with(has_same_kind)),
+                &brokers_have(&self.brokers_whose_test(has_same_kind)),
             );
         }
 
         // No query has failed, but that proves nothing until some broker has been asked about a
         // topic.
-        self.check_all_brokers_tried(|_| true)?;
+        self.check_all_brokers_tested(|_| true)?;
         let has_answered = |trial: &Trial| trial.has_read == Some(true) || trial.obstacle.is_some();
-        if self.brokers_with(has_answered).is_empty() {
-            return not_on(
+        if self.brokers_whose_test(has_answered).is_empty() {
+            return unmet_condition(
                 Force::Unknown,
                 "there is no topic with a leader on which to test the permissions",
                 "Create a topic, or wait until one has a leader.",
@@ -403,14 +411,14 @@ impl ProtectionEvidence<'_> {
         if self.trials().any(|trial| trial.obstacle.is_some()) {
             return Ok(());
         }
-        self.check_current_acls_tried()
+        self.check_current_acls_tested()
     }
 
     /// Returns `Ok` if the controller has tested its access with its current credentials and the
     /// current ACLs. If either has changed since the last access test, the protection's state is
     /// unknown.
-    fn check_current_acls_tried(&self) -> CheckResult {
-        let test_target = match self.doubts.untried(self.trials).max() {
+    fn check_current_acls_tested(&self) -> CheckResult {
+        let test_target = match self.doubts.untested_access(self.trials).max() {
             None => return Ok(()),
             Some(None) => "its credentials".to_owned(),
             Some(Some(topic)) => format!("the topic {topic}"),
@@ -418,24 +426,24 @@ impl ProtectionEvidence<'_> {
         let reason =
             format!("the controller has not tested {test_target} with the current ACLs yet");
         let remedy = "Try again in a few seconds. Only a topic with a leader can be tested.";
-        not_on(Force::Unknown, reason, remedy)
+        unmet_condition(Force::Unknown, reason, remedy)
     }
 
     /// Checks that each broker lets the controller describe its log directories and its config.
     fn check_cluster_access(&self) -> CheckResult {
-        let denying_brokers = self.brokers_with(Trial::denies_cluster);
+        let denying_brokers = self.brokers_whose_test(Trial::denies_cluster);
         if !denying_brokers.is_empty() {
             let reason = format!(
                 "{} denied the controller DESCRIBE or DESCRIBE_CONFIGS on the cluster",
                 brokers_have(&denying_brokers)
             );
-            return not_on(
+            return unmet_condition(
                 Force::Off,
                 reason,
                 self.acl_remedy(|advisor| advisor.remedy_for_cluster()),
             );
         }
-        self.check_all_brokers_tried(|trial| trial.shows_disks.is_some())
+        self.check_all_brokers_tested(|trial| trial.shows_disks.is_some())
     }
 
     /// The advice for a permission that a broker has denied. It is the ACL advice from
@@ -459,7 +467,7 @@ impl ProtectionEvidence<'_> {
 
     /// Returns the error, with a reason and a fix, for an `obstacle` that makes queries to some
     /// brokers fail. `reason_prefix` names those brokers, as in "brokers 1, 2 have".
-    fn explain_obstacle(&self, obstacle: &Obstacle, reason_prefix: &str) -> CheckResult {
+    fn error_for_obstacle(&self, obstacle: &Obstacle, reason_prefix: &str) -> CheckResult {
         let (problem, remedy) = match (obstacle, self.policy.value(BROKER_CLIENT_LISTENER)) {
             (Obstacle::NoListener, None) => {
                 ("no PLAINTEXT listener".to_owned(), credentials_remedy())
@@ -507,7 +515,7 @@ impl ProtectionEvidence<'_> {
             }
         };
 
-        not_on(Force::Off, format!("{reason_prefix} {problem}"), remedy)
+        unmet_condition(Force::Off, format!("{reason_prefix} {problem}"), remedy)
     }
 }
 

@@ -19,19 +19,19 @@ use super::facts::quorum::QuorumView;
 use super::facts::subject::Subject;
 use super::finding::Finding;
 
-const SWITCH_TO_KRAFTD: &str = "Switch it to kraftd: see docs/guide/switch.md";
+const SWITCH_TO_KRAFTD_ADVICE: &str = "Switch it to kraftd: see docs/guide/switch.md";
 
 /// The state of each protection at each voter.
 pub struct ProtectionTable {
     /// For each voter, the state of its protections in the order of [`Protection::ALL`].
-    pub columns: BTreeMap<NodeId, Vec<Standing>>,
+    pub states_by_voter: BTreeMap<NodeId, Vec<Standing>>,
     java_voters: BTreeSet<NodeId>,
 }
 
 /// A group of protections that are off, unknown or limited at the same voters for the same reason.
 pub struct ProtectionGap<'a> {
     /// The state, the reason and the fix, which are the same for all these voters and protections.
-    pub example: &'a Standing,
+    pub shared_state: &'a Standing,
     pub voters: Vec<NodeId>,
     pub protections: Vec<Protection>,
 }
@@ -41,7 +41,7 @@ impl ProtectionGap<'_> {
     pub fn headline(&self) -> String {
         let names = list(self.protections.iter().map(|protection| protection.name()));
         let verb = form(self.protections.len(), "is", "are");
-        let state = self.example.force.name();
+        let state = self.shared_state.force.name();
         let noun = form(self.voters.len(), "voter", "voters");
         format!("{names} {verb} {state} at {noun} {}", list(&self.voters))
     }
@@ -54,9 +54,11 @@ impl ProtectionTable {
             let reported_states = quorum.protections.get(&id);
             // The state, reason and fix to use for each protection that the voter has not reported.
             let (force, reason, remedy) = match reported_states {
-                _ if quorum.java_voters.contains(&id) => {
-                    (Force::Off, "it runs the Java controller", SWITCH_TO_KRAFTD)
-                }
+                _ if quorum.java_voters.contains(&id) => (
+                    Force::Off,
+                    "it runs the Java controller",
+                    SWITCH_TO_KRAFTD_ADVICE,
+                ),
                 None => (
                     Force::Unknown,
                     "it has not responded",
@@ -88,7 +90,7 @@ impl ProtectionTable {
         let mut java_voters = BTreeSet::from_iter(quorum.java_voters.iter().copied());
         java_voters.retain(|id| !quorum.protections.contains_key(id));
         Self {
-            columns: ids.map(|id| (id, states_of_voter(id))).collect(),
+            states_by_voter: ids.map(|id| (id, states_of_voter(id))).collect(),
             java_voters,
         }
     }
@@ -96,14 +98,14 @@ impl ProtectionTable {
     /// The table for a single voter that runs kraftd.
     pub fn for_one_voter(id: NodeId, standings: Vec<Standing>) -> Self {
         Self {
-            columns: [(id, standings)].into(),
+            states_by_voter: [(id, standings)].into(),
             java_voters: BTreeSet::new(),
         }
     }
 
     /// The state of one protection at each voter.
-    fn row(&self, protection: Protection) -> impl Iterator<Item = (NodeId, &Standing)> {
-        self.columns
+    fn states_of(&self, protection: Protection) -> impl Iterator<Item = (NodeId, &Standing)> {
+        self.states_by_voter
             .iter()
             .map(move |(id, voter_states)| (*id, &voter_states[protection as usize]))
     }
@@ -124,7 +126,7 @@ impl ProtectionTable {
                 .all(|standing| standing.force == Force::Unknown);
             has_opted_out(voter_states) || self.is_java(*id) || is_unreported
         };
-        self.columns.values().any(has_opted_out) && self.columns.iter().all(agrees)
+        self.states_by_voter.values().any(has_opted_out) && self.states_by_voter.iter().all(agrees)
     }
 
     /// Whether all voters should have this protection. A protection that is on by default is
@@ -133,12 +135,12 @@ impl ProtectionTable {
     fn is_expected(&self, protection: Protection) -> bool {
         let is_on = |(_, standing): (_, &Standing)| standing.force == Force::On;
         let is_default = !protection.is_optional() && !self.is_opted_out();
-        is_default || (!protection.is_report() && self.row(protection).any(is_on))
+        is_default || (!protection.is_report() && self.states_of(protection).any(is_on))
     }
 
     /// The protections that should be on but are not, grouped by voters and reason. The groups
     /// whose state is unknown come last.
-    pub fn gaps(&self) -> Vec<ProtectionGap<'_>> {
+    pub fn missing_protections(&self) -> Vec<ProtectionGap<'_>> {
         self.group_by_reason(|id, standing| match standing.force {
             Force::On => false,
             Force::Off if !self.is_java(id) => true,
@@ -149,7 +151,7 @@ impl ProtectionTable {
 
     /// The protections that are on, but have a limitation, such as brokers that they do not cover.
     /// A limitation causes no finding.
-    pub fn limits(&self) -> Vec<ProtectionGap<'_>> {
+    pub fn limited_protections(&self) -> Vec<ProtectionGap<'_>> {
         self.group_by_reason(|_, standing| {
             standing.force == Force::On && !standing.reason.is_empty()
         })
@@ -163,7 +165,7 @@ impl ProtectionTable {
     ) -> Vec<ProtectionGap<'_>> {
         let mut groups = Vec::<ProtectionGap<'_>>::new();
         for protection in Protection::ALL {
-            let mut ungrouped_voters = Vec::from_iter(self.row(protection));
+            let mut ungrouped_voters = Vec::from_iter(self.states_of(protection));
             ungrouped_voters.retain(|(id, standing)| is_wanted(*id, standing));
 
             // Take out all voters that have the same state and reason as the first. If an earlier
@@ -174,12 +176,12 @@ impl ProtectionTable {
                     ungrouped_voters.extract_if(.., |(_, other)| other.is_alike(example));
                 let voters = Vec::from_iter(matching_voters.map(|(id, _)| id));
                 let is_same_group = |group: &&mut ProtectionGap<'_>| {
-                    group.voters == voters && group.example.is_alike(example)
+                    group.voters == voters && group.shared_state.is_alike(example)
                 };
                 match groups.iter_mut().find(is_same_group) {
                     Some(group) => group.protections.push(protection),
                     None => groups.push(ProtectionGap {
-                        example,
+                        shared_state: example,
                         voters,
                         protections: vec![protection],
                     }),
@@ -187,7 +189,7 @@ impl ProtectionTable {
             }
         }
 
-        groups.sort_by_key(|group| group.example.force == Force::Unknown);
+        groups.sort_by_key(|group| group.shared_state.force == Force::Unknown);
         groups
     }
 
@@ -198,8 +200,12 @@ impl ProtectionTable {
     /// The state of the whole quorum: `Off` if any voter lacks an expected protection, and `Unused`
     /// if the operator has turned the protections off.
     pub fn overall_state(&self) -> Force {
-        match self.gaps().first().map(|gap| gap.example.force) {
-            _ if self.columns.is_empty() => Force::Unknown,
+        match self
+            .missing_protections()
+            .first()
+            .map(|gap| gap.shared_state.force)
+        {
+            _ if self.states_by_voter.is_empty() => Force::Unknown,
             Some(Force::Unknown) => Force::Unknown,
             Some(_) => Force::Off,
             None if self.is_opted_out() => Force::Unused,
@@ -209,7 +215,7 @@ impl ProtectionTable {
 
     pub fn json(&self) -> Value {
         let to_json = |protection: Protection| {
-            let voters = self.row(protection).map(|(id, standing)| {
+            let voters = self.states_of(protection).map(|(id, standing)| {
                 let Standing {
                     force,
                     reason,
@@ -257,8 +263,8 @@ pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
     }
 
     let table = ProtectionTable::from_quorum(quorum);
-    let mut gaps = table.gaps();
-    gaps.retain(|gap| gap.example.force != Force::Unknown);
+    let mut gaps = table.missing_protections();
+    gaps.retain(|gap| gap.shared_state.force != Force::Unknown);
     let more_suffix = if gaps.len() > 1 { ", and more" } else { "" };
     let text = format!("Not protected: {}{more_suffix}.", gaps.first()?.headline());
     let advice = "`kraftd protections` shows the reasons and the fixes.";

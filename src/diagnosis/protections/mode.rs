@@ -14,7 +14,7 @@ use crate::facts::subject::Subject;
 pub(crate) struct ProtectionsOff {
     /// The configs, with their values, that make kraftd behave differently from the Java controller
     /// even though the protections are off.
-    exceptions: Vec<(&'static str, String)>,
+    overriding_configs: Vec<(&'static str, String)>,
 }
 
 impl ProtectionsOff {
@@ -36,7 +36,7 @@ impl ProtectionsOff {
 
         let exceptions = policy.configs_departing_from_kafka();
         Some(Self {
-            exceptions: exceptions.map(|(key, value)| (key, quote(value))).collect(),
+            overriding_configs: exceptions.map(|(key, value)| (key, quote(value))).collect(),
         })
     }
 }
@@ -44,10 +44,10 @@ impl ProtectionsOff {
 impl fmt::Display for ProtectionsOff {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "protections off ({PROTECTIONS}=false)")?;
-        if self.exceptions.is_empty() {
+        if self.overriding_configs.is_empty() {
             return Ok(());
         }
-        let configs = self.exceptions.iter();
+        let configs = self.overriding_configs.iter();
         let configs = configs.map(|(key, value)| format!("{key}={value}"));
         write!(f, ", except for {}", list(configs))
     }

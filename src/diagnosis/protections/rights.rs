@@ -20,7 +20,7 @@ use kraftd_core::types::shell::word;
 use kraftd_core::types::{Offset, Principal};
 
 use crate::access::describe_acl;
-use crate::facts::meter::GROUP_PREFIX;
+use crate::facts::meter::PROBE_GROUP_PREFIX;
 
 /// Each access test at a broker reads up to this many topics that the broker leads.
 const SAMPLED_TOPICS_MAX: usize = 8;
@@ -45,7 +45,7 @@ const PROBE_GROUP: &str = "kraftd-probe-trial";
 const FIRST_ACL_DOC: &str = "docs/security.md#the-first-acl-on-a-resource";
 
 fn matching_acls<'a>(acls: &'a Acls, resource: Resource<'a>) -> impl Iterator<Item = &'a Acl> {
-    let (kind, name) = resource.parts();
+    let (kind, name) = resource.type_and_name();
     acls.matching(kind, name)
 }
 
@@ -76,7 +76,7 @@ fn acl_verdict<'a>(
         ..Principal::default()
     };
     let principal_name = principal.to_string();
-    let (kind, name) = resource.parts();
+    let (kind, name) = resource.type_and_name();
 
     // The controller's IP address is unknown, so assume the worst: an ACL for a specific host
     // applies if it is a DENY, and does not apply if it is an ALLOW.
@@ -86,8 +86,10 @@ fn acl_verdict<'a>(
         let rules = AuthorizerRules::default();
         let entries = acls.matching_for_principals(kind, name, Some([&principal_name, "User:*"]));
         match decide(&rules, entries, &principal, operation, may_apply) {
-            Reason::Entry(acl) if acl.permission_type != ALLOW => return AclVerdict::DeniedBy(acl),
-            Reason::Entry(_) => {}
+            Reason::MatchingAcl(acl) if acl.permission_type != ALLOW => {
+                return AclVerdict::DeniedBy(acl);
+            }
+            Reason::MatchingAcl(_) => {}
             Reason::SuperUser | Reason::Default(_) => verdict = AclVerdict::Undecided,
         }
     }
@@ -103,7 +105,7 @@ pub(super) enum AclScope<'a> {
 
 impl<'a> AclScope<'a> {
     pub(super) fn of(acl: &'a Acl) -> Self {
-        let (kind, _) = Resource::Topic("").parts();
+        let (kind, _) = Resource::Topic("").type_and_name();
         match Pattern::of(acl) {
             _ if acl.resource_type != kind => Self::NoTopic,
             Pattern::Literal(name) => Self::Topic(name),
@@ -118,25 +120,25 @@ impl<'a> AclScope<'a> {
 /// cached. If a prefixed or wildcard ACL changes, the caller must replace this cache with an empty
 /// one.
 #[derive(Default)]
-pub(super) struct TopicTerms {
+pub(super) struct TopicAclHasher {
     wildcard_hash: Option<u64>,
     prefix_hashes: BTreeMap<String, u64>,
 }
 
-impl TopicTerms {
+impl TopicAclHasher {
     /// The hash of the topic's ACLs, or `None` if they clearly allow the user to read the topic.
-    pub(super) fn terms_if_in_doubt(
+    pub(super) fn hash_if_test_needed(
         &mut self,
         acls: &Acls,
         user: Option<&str>,
         name: &str,
     ) -> Option<Terms> {
         let verdict = acl_verdict(acls, user, READ_OPERATIONS, Resource::Topic(name));
-        (!matches!(verdict, AclVerdict::Allowed)).then(|| self.terms_of(acls, name))
+        (!matches!(verdict, AclVerdict::Allowed)).then(|| self.hash_acls_of(acls, name))
     }
 
-    fn terms_of(&mut self, acls: &Acls, topic: &str) -> Terms {
-        let (kind, _) = Resource::Topic(topic).parts();
+    fn hash_acls_of(&mut self, acls: &Acls, topic: &str) -> Terms {
+        let (kind, _) = Resource::Topic(topic).type_and_name();
         let mut hasher = DefaultHasher::new();
         for pattern in BTreeSet::from_iter(Pattern::matching(acls, topic)) {
             let hash_pattern = |name| {
@@ -165,7 +167,7 @@ impl TopicTerms {
 }
 
 /// A hash of the metadata that decides whether the user can authenticate and describe the cluster.
-pub(super) fn terms_of_credentials(image: &Image, user: Option<&str>) -> Terms {
+pub(super) fn hash_credentials(image: &Image, user: Option<&str>) -> Terms {
     let acls = image.acls();
     let mut hasher = DefaultHasher::new();
 
@@ -196,7 +198,7 @@ pub fn full_trial_sample(
     passed_terms: &BTreeSet<Terms>,
 ) -> Sample {
     let acls = image.acls();
-    let mut acl_hasher = TopicTerms::default();
+    let mut acl_hasher = TopicAclHasher::default();
     let mut last_topic = None;
     let mut seen_patterns = BTreeSet::new();
     let mut untested_partitions = Vec::new();
@@ -204,7 +206,7 @@ pub fn full_trial_sample(
     let mut describe_configs_topics = BTreeSet::new();
 
     // Without any ACL, all topics have the same permissions, so the loop is skipped. The few topics
-    // that `sample_including` adds are then enough.
+    // that `build_test_sample` adds are then enough.
     let has_acls = !acls.by_id().is_empty();
     for partition in partitions_led_by(image, broker).take_while(|_| has_acls) {
         if last_topic == Some(partition.topic.id()) {
@@ -224,7 +226,7 @@ pub fn full_trial_sample(
         {
             describe_configs_topics.insert(name.to_owned());
         }
-        if let Some(topic_terms) = acl_hasher.terms_if_in_doubt(acls, user, name) {
+        if let Some(topic_terms) = acl_hasher.hash_if_test_needed(acls, user, name) {
             if passed_terms.contains(&topic_terms) {
                 tested_partitions.push(partition);
             } else {
@@ -240,7 +242,7 @@ pub fn full_trial_sample(
         .into_iter()
         .chain(tested_partitions)
         .take(PATTERNS_PER_TRIAL_MAX);
-    let mut sample = sample_including(
+    let mut sample = build_test_sample(
         image,
         offset,
         broker,
@@ -282,13 +284,13 @@ fn partitions_led_by<'a>(
 
 /// Builds the description of what an access test reads: the `partitions_to_test`, and a few more
 /// topics that the broker leads.
-pub(super) fn sample_including<'a>(
+pub(super) fn build_test_sample<'a>(
     image: &'a Image,
     offset: Offset,
     broker: &Broker,
     user: Option<&str>,
     partitions_to_test: impl Iterator<Item = FoundPartition<'a>>,
-    acl_hasher: &mut TopicTerms,
+    acl_hasher: &mut TopicAclHasher,
 ) -> Sample {
     // Pick evenly spaced topics among those that the broker leads, and add `partitions_to_test`.
     // Keep one partition of each topic.
@@ -312,9 +314,9 @@ pub(super) fn sample_including<'a>(
         terms: Vec::from_iter(
             partition_by_topic
                 .keys()
-                .map(|name| acl_hasher.terms_of(acls, name)),
+                .map(|name| acl_hasher.hash_acls_of(acls, name)),
         ),
-        login: terms_of_credentials(image, user),
+        login: hash_credentials(image, user),
         has_unlisted_topic: partition_by_topic.keys().any(lacks_acl),
         is_cluster_unlisted: has_no_acl(acls, Resource::Cluster),
         probe: PROBE_TOPICS.into_iter().find(lacks_acl),
@@ -338,7 +340,7 @@ impl<'a> Pattern<'a> {
         // Pass principals that match no ACL, so that the lookup reads only a few ACLs of each
         // pattern. Otherwise it could read thousands: many users may have an ACL for all topics.
         let no_principals = [""; 2];
-        let (kind, name) = Resource::Topic(topic).parts();
+        let (kind, name) = Resource::Topic(topic).type_and_name();
         acls.matching_for_principals(kind, name, Some(no_principals))
             .map(Self::of)
     }
@@ -399,7 +401,7 @@ impl PermissionAdvisor<'_> {
             AclVerdict::DeniedBy(acl) => deny_acl_advice(acl),
             AclVerdict::Allowed => self.already_allowed_advice(),
             AclVerdict::Undecided => self.add_acl_advice(&format!(
-                "--operation Describe --group {GROUP_PREFIX} --resource-pattern-type prefixed"
+                "--operation Describe --group {PROBE_GROUP_PREFIX} --resource-pattern-type prefixed"
             )),
         }
     }

@@ -9,7 +9,7 @@ use kraftd_core::types::features::METADATA_VERSION;
 use kraftd_core::types::shell::CommandLine;
 
 /// The feature level of `metadata.version` 4.2-IV0.
-const KAFKA_4_2: i16 = 28;
+const METADATA_VERSION_4_2: i16 = 28;
 const PLAINTEXT: i16 = SecurityProtocol::Plaintext.id();
 
 /// A config file with which kraftd has connected to the cluster.
@@ -151,14 +151,14 @@ impl<'a> Bootstrap<'a> {
     }
 
     /// A command line for `program` with only the options that connect it to a broker.
-    pub(super) fn at_brokers(self, program: &'static str) -> CommandLine {
+    pub(super) fn command_for_brokers(self, program: &'static str) -> CommandLine {
         const BOOTSTRAP_OPTION: &str = "--bootstrap-server";
         let tool = CommandLine::new(program);
         let config_option = self.config_option(program);
         match self {
             Self::Variable => tool.variable(BOOTSTRAP_OPTION, "BOOTSTRAP"),
             Self::VariableWithConfig => Self::Variable
-                .at_brokers(program)
+                .command_for_brokers(program)
                 .variable_if_set(config_option, "COMMAND_CONFIG"),
             Self::Address(_, connection)
                 if is_kraftd(program) && !connection.options.is_empty() =>
@@ -175,18 +175,22 @@ impl<'a> Bootstrap<'a> {
 
     /// A command line for `program` with only the options that connect it to the controller at
     /// `address`.
-    pub(super) fn at_controller(self, program: &'static str, address: &str) -> CommandLine {
+    pub(super) fn command_for_controller(
+        self,
+        program: &'static str,
+        address: &str,
+    ) -> CommandLine {
         // Unlike Kafka's tools, kraftd can also connect with a `server.properties`.
         let file = match &self.connection().controller_config {
             Some(config) if is_kraftd(program) => Some(&*config.file),
-            _ => self.controller_file(),
+            _ => self.controller_config_file(),
         };
         let tool = CommandLine::new(program).option("--bootstrap-controller", address);
         tool.option_if(self.config_option(program), file)
     }
 
     /// A command line for `program` with only the options that connect it to the active controller.
-    pub(super) fn at_quorum(self, program: &'static str) -> CommandLine {
+    pub(super) fn command_for_active_controller(self, program: &'static str) -> CommandLine {
         const BOOTSTRAP_OPTION: &str = "--bootstrap-controller";
         let Self::Address(image, connection) = self else {
             let tool = CommandLine::new(program).variable(BOOTSTRAP_OPTION, "CONTROLLERS");
@@ -206,9 +210,11 @@ impl<'a> Bootstrap<'a> {
             endpoints.map(|endpoint| Replica::address(&endpoint.host, endpoint.port)),
         );
         match user_address {
-            Some(address) => self.at_controller(program, address),
-            None if registered_addresses.is_empty() => self.at_controller(program, "HOST:PORT"),
-            None => self.at_controller(program, &registered_addresses.join(",")),
+            Some(address) => self.command_for_controller(program, address),
+            None if registered_addresses.is_empty() => {
+                self.command_for_controller(program, "HOST:PORT")
+            }
+            None => self.command_for_controller(program, &registered_addresses.join(",")),
         }
     }
 
@@ -221,14 +227,16 @@ impl<'a> Bootstrap<'a> {
             _ => 0,
         };
         match program {
-            "kafka-leader-election.sh" if metadata_version < KAFKA_4_2 => "--admin.config",
+            "kafka-leader-election.sh" if metadata_version < METADATA_VERSION_4_2 => {
+                "--admin.config"
+            }
             "kafka-cluster.sh unregister" => "-c",
             _ => "--command-config",
         }
     }
 
     /// The client config file that Kafka's tools need to connect to a controller.
-    pub(super) fn controller_file(self) -> Option<&'a str> {
+    pub(super) fn controller_config_file(self) -> Option<&'a str> {
         self.connection()
             .controller_config
             .as_ref()?

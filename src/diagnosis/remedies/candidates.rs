@@ -52,7 +52,7 @@ pub(crate) fn guess_best_replica(
 ) -> Option<i32> {
     let isr_order = subject
         .timeline
-        .last_in_sync((partition.topic.id(), partition.index.0))
+        .isr_exit_order((partition.topic.id(), partition.index.0))
         .map_or(&[][..], IsrOrder::brokers);
     replicas.min_by_key(|id| {
         let is_blank = subject.image().is_blank(partition, *id);

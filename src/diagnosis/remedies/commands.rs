@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use kraftd_core::controller::configs::own::PLACEHOLDER_BROKER;
 use kraftd_core::controller::configs::releases::has_kafka_3;
 use kraftd_core::controller::security::authorize::{
-    operation_name, pattern_name, permission_name, resource_type_name,
+    operation_name, pattern_type_name, permission_name, resource_type_name,
 };
 use kraftd_core::image::{Acl, ConfigResource, QuotaEntity, configs};
 use kraftd_core::types::shell::{CommandLine, replace_voter_commands};
@@ -19,7 +19,7 @@ use crate::facts::listed::PartitionName;
 /// value.
 type Result<T> = std::result::Result<T, &'static str>;
 
-const UNSUPPORTED_NAME: &str = "Kafka's tools cannot express this name";
+const UNSUPPORTED_NAME_ERROR: &str = "Kafka's tools cannot express this name";
 const CANCEL_FILE: &str = "kraftd-cancel.json";
 const PLAN_FILE: &str = "kraftd-plan.json";
 const REASSIGN_TOOL: &str = "kafka-reassign-partitions.sh";
@@ -142,15 +142,15 @@ impl Remedy {
                 CommandLine::new("kraftd start SERVER_PROPERTIES").option("--keep-history", choice)
             }
             Action::CompareControllers(address) => {
-                bootstrap.at_controller("kraftd quorum", address)
+                bootstrap.command_for_controller("kraftd quorum", address)
             }
             Action::UnregisterController(address, id) => bootstrap
-                .at_controller("kafka-cluster.sh unregister-controller", address)
+                .command_for_controller("kafka-cluster.sh unregister-controller", address)
                 .option("--id", id),
             Action::ReplaceVoter(address, old_voter) => {
                 return Ok(replace_voter_commands(
                     address,
-                    bootstrap.controller_file(),
+                    bootstrap.controller_config_file(),
                     *old_voter,
                 )
                 .into());
@@ -178,7 +178,7 @@ fn config_entity(resource: &ConfigResource) -> Result<[Entity<'_>; 1]> {
         configs::BROKER => "brokers",
         configs::CLIENT_METRICS => "client-metrics",
         configs::GROUP => "groups",
-        _ => return Err(UNSUPPORTED_NAME),
+        _ => return Err(UNSUPPORTED_NAME_ERROR),
     };
     Ok([(kind, Some(&*resource.name).filter(|name| !name.is_empty()))])
 }
@@ -188,11 +188,11 @@ fn quota_entities(entity: &QuotaEntity) -> Result<Vec<Entity<'_>>> {
         .iter()
         .map(|(kind, name)| match (&**kind, name.as_deref()) {
             // The tool reads an empty name as the default.
-            (_, Some("")) => Err(UNSUPPORTED_NAME),
+            (_, Some("")) => Err(UNSUPPORTED_NAME_ERROR),
             ("user", name) => Ok(("users", name)),
             ("client-id", name) => Ok(("clients", name)),
             ("ip", name) => Ok(("ips", name)),
-            _ => Err(UNSUPPORTED_NAME),
+            _ => Err(UNSUPPORTED_NAME_ERROR),
         });
     parts.collect()
 }
@@ -202,9 +202,9 @@ impl Bootstrap<'_> {
     /// character, which a shell cannot pass.
     fn broker_command(self, program: &'static str, arguments: &[&str]) -> Result<CommandLine> {
         if arguments.iter().any(|argument| argument.contains('\0')) {
-            return Err(UNSUPPORTED_NAME);
+            return Err(UNSUPPORTED_NAME_ERROR);
         }
-        Ok(self.at_brokers(program).args(arguments))
+        Ok(self.command_for_brokers(program).args(arguments))
     }
 
     fn create_topic(
@@ -392,7 +392,7 @@ impl Bootstrap<'_> {
             .into_iter()
             .any(|key| !is_plain_config_value(key) || key.contains(','))
         {
-            return Err(UNSUPPORTED_NAME);
+            return Err(UNSUPPORTED_NAME_ERROR);
         }
 
         // The defaults of kraftd-specific configs are stored under the resource
@@ -409,7 +409,9 @@ impl Bootstrap<'_> {
         }
 
         if is_controller_only {
-            return Ok(self.at_quorum(CONFIGS_TOOL).args(arguments));
+            return Ok(self
+                .command_for_active_controller(CONFIGS_TOOL)
+                .args(arguments));
         }
         self.broker_command(CONFIGS_TOOL, &arguments)
     }
@@ -424,13 +426,13 @@ impl Bootstrap<'_> {
             .iter()
             .any(|text| text.trim_matches(|character| character <= ' ') != **text)
         {
-            return Err(UNSUPPORTED_NAME);
+            return Err(UNSUPPORTED_NAME_ERROR);
         }
 
         // The Admin API accepts any operation on any resource type. `kafka-acls.sh` accepts only
         // ALL and the operations that are listed here for each type.
         let name = &*acl.resource_name;
-        let pattern = pattern_name(acl.pattern_type).to_lowercase();
+        let pattern = pattern_type_name(acl.pattern_type).to_lowercase();
         let (resource_options, allowed_operations): (&[&str], _) =
             match resource_type_name(acl.resource_type) {
                 "TOPIC" => (
@@ -452,7 +454,7 @@ impl Bootstrap<'_> {
                 ),
                 "DELEGATION_TOKEN" => (&["--delegation-token", name], "DESCRIBE"),
                 "USER" => (&["--user-principal", name], "CREATE_TOKENS DESCRIBE_TOKENS"),
-                _ => return Err(UNSUPPORTED_NAME),
+                _ => return Err(UNSUPPORTED_NAME_ERROR),
             };
         let mut allowed_operations = allowed_operations.split(' ').chain(["ALL"]);
         if !allowed_operations.any(|operation| operation == operation_name(acl.operation)) {

@@ -29,7 +29,7 @@ use crate::remedies::{Action, MayLose, Remedy};
 /// the problem's start.
 const CAUSE_WINDOW_MS: u64 = 2_000;
 /// A log directory counts as lost only after this time: its volume may just not be mounted yet.
-const DIRECTORY_LOST_MS: u64 = 300_000;
+const DIRECTORY_LOST_AFTER_MS: u64 = 300_000;
 
 /// The explanation for one partition that needs attention.
 #[derive(Clone, Debug)]
@@ -59,16 +59,19 @@ pub fn explain(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Option<E
     let name = PartitionName::of(partition.topic, partition.index);
     let state_text = match condition {
         Condition::UnderMinIsr => {
-            format!("rejects acks=all ({})", isr_shortage(subject, partition))
+            format!(
+                "rejects acks=all ({})",
+                isr_shortage_text(subject, partition)
+            )
         }
         _ => format!("is {}", condition.label()),
     };
-    let since_text = Since::clause(since, subject.now);
+    let since_text = Since::to_message_suffix(since, subject.now);
     let event_text = preceding_event
         .as_ref()
         .map(|event| format!(", after {event}"))
         .unwrap_or_default();
-    let outlook_text = controller_outlook(subject, partition);
+    let outlook_text = controller_action_text(subject, partition);
 
     let rules = subject.election_rules();
     let replicas = partition.state.replicas().iter().map(|&id| {
@@ -93,7 +96,7 @@ pub fn explain(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Option<E
 
 /// Says what the controller will do by itself about an offline partition. The text is empty or
 /// begins with a space.
-fn controller_outlook(subject: &Subject<'_>, partition: FoundPartition<'_>) -> String {
+fn controller_action_text(subject: &Subject<'_>, partition: FoundPartition<'_>) -> String {
     if partition.state.leader() >= 0 {
         return String::new();
     }
@@ -130,11 +133,11 @@ fn controller_outlook(subject: &Subject<'_>, partition: FoundPartition<'_>) -> S
 }
 
 /// Compares a partition's ISR with its minimum, in words such as `1 in sync, 2 needed`.
-pub(crate) fn isr_shortage(subject: &Subject<'_>, partition: FoundPartition<'_>) -> String {
+pub(crate) fn isr_shortage_text(subject: &Subject<'_>, partition: FoundPartition<'_>) -> String {
     let needed_count = subject
         .counts
         .min_isr(partition.topic.name())
-        .needed(partition.state);
+        .required_isr_size(partition.state);
     format!(
         "{} in sync, {needed_count} needed",
         partition.state.isr().len()
@@ -155,7 +158,10 @@ pub fn onset(
     let timeline = subject.timeline;
     let partition_key = (topic.id(), index.0);
     let old_replica_count = state.replicas().len().saturating_sub(state.adding().len());
-    let min_isr = subject.counts.min_isr(topic.name()).needed(state);
+    let min_isr = subject
+        .counts
+        .min_isr(topic.name())
+        .required_isr_size(state);
 
     let since = match condition {
         Condition::Offline => timeline.offline_since(partition_key),
@@ -169,7 +175,7 @@ pub fn onset(
         }
         Condition::UnderMinIsr => {
             let isr_shrunk_since = timeline.isr_below_since(partition_key, min_isr);
-            if let Some(changed_at) = timeline.min_isr_changed(topic.name())
+            if let Some(changed_at) = timeline.min_isr_changed_at(topic.name())
                 && isr_shrunk_since.is_some_and(|since| since.time < changed_at)
             {
                 let event = "min.insync.replicas changed".to_owned();
@@ -179,15 +185,19 @@ pub fn onset(
         }
     };
 
-    let event = since.and_then(|since| nearest_event(subject, state, since));
+    let event = since.and_then(|since| nearest_event_text(subject, state, since));
     (since, event)
 }
 
 /// Text for the broker event that probably caused a problem of the partition. It is the event of a
 /// replica's broker that is closest in time to `since`, when the problem began.
-fn nearest_event(subject: &Subject<'_>, partition: Partition<'_>, since: Since) -> Option<String> {
+fn nearest_event_text(
+    subject: &Subject<'_>,
+    partition: Partition<'_>,
+    since: Since,
+) -> Option<String> {
     // The problem began before the known history, so its cause is not in that history either.
-    if Some(since) == subject.timeline.before_start() {
+    if Some(since) == subject.timeline.since_history_start() {
         return None;
     }
 
@@ -394,7 +404,7 @@ fn remedies_for_offline(subject: &Subject<'_>, partition: FoundPartition<'_>) ->
         remedies.push(election);
     } else if replicas
         .clone()
-        .all(|id| is_given_up(subject, partition, id))
+        .all(|id| is_replica_lost(subject, partition, id))
     {
         let ids = replacement_brokers(subject, state, name.index.unsigned_abs() as usize);
         remedies.extend(ids.map(|ids| Action::Abandon(name, ids).into()));
@@ -404,7 +414,7 @@ fn remedies_for_offline(subject: &Subject<'_>, partition: FoundPartition<'_>) ->
 
 /// Whether the replica on broker `id` counts as permanently lost. A replica on a stopped broker or
 /// on a full disk never does, because it can come back at any time.
-fn is_given_up(subject: &Subject<'_>, partition: FoundPartition<'_>, id: i32) -> bool {
+fn is_replica_lost(subject: &Subject<'_>, partition: FoundPartition<'_>, id: i32) -> bool {
     match ReplicaPhase::of(subject.image(), partition.state, id) {
         // By unregistering the broker, the operator has given it up, unless the broker is seen to
         // be still running.
@@ -421,7 +431,7 @@ fn is_given_up(subject: &Subject<'_>, partition: FoundPartition<'_>, id: i32) ->
 }
 
 /// Whether the partition has been offline, and broker `id` has had no change of state, for at least
-/// [`DIRECTORY_LOST_MS`].
+/// [`DIRECTORY_LOST_AFTER_MS`].
 fn has_lasting_directory_failure(
     subject: &Subject<'_>,
     partition: FoundPartition<'_>,
@@ -441,7 +451,7 @@ fn has_lasting_directory_failure(
     let since = last_event.map_or(offline_since.time, |(time, _)| {
         offline_since.time.max(*time)
     });
-    age_ms(since, subject.as_of) >= DIRECTORY_LOST_MS
+    age_ms(since, subject.as_of) >= DIRECTORY_LOST_AFTER_MS
 }
 
 /// Whether the broker is known to have flushed its log when it stopped. A broker that is starting
@@ -475,7 +485,7 @@ fn replacement_brokers(
             .counts
             .brokers
             .get(&broker.id.0)
-            .map(BrokerLoad::replicas)
+            .map(BrokerLoad::replica_count)
     });
     let rotation = index.checked_rem(usable_brokers.len())?;
     usable_brokers.rotate_left(rotation);
@@ -542,7 +552,9 @@ pub(crate) fn explain_topic(subject: &Subject<'_>) -> Vec<Explanation> {
     let mut ranked_partitions = Vec::from_iter(ranked_partitions);
     ranked_partitions.sort_by_key(|(rank, _)| *rank);
 
-    let worst_partitions = ranked_partitions.into_iter().take(subject.listed_max());
+    let worst_partitions = ranked_partitions
+        .into_iter()
+        .take(subject.list_length_max());
     worst_partitions
         .filter_map(|(_, partition)| explain(subject, partition))
         .collect()

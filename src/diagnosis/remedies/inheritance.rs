@@ -24,9 +24,9 @@ pub struct ReportedDefaults {
 #[derive(Debug)]
 struct BrokerDefaults {
     /// The defaults that the broker applies.
-    effective: TopicDefaults,
+    effective_defaults: TopicDefaults,
     /// The defaults that the broker would apply without any dynamic config.
-    of_static_config: TopicDefaults,
+    static_defaults: TopicDefaults,
 }
 
 /// A change of one config of a topic, of a broker, or of all brokers.
@@ -43,11 +43,11 @@ pub struct ConfigEdit<'a> {
 pub struct EditEffect<'a> {
     edit: ConfigEdit<'a>,
     /// The value that the edited resource itself has before the edit.
-    present: Option<&'a str>,
+    current_value: Option<&'a str>,
     /// For each broker that applies the config, the default that it would inherit. Empty if the
     /// resource has its own value both before and after the edit, or if the config has no broker
     /// default.
-    inherited: Vec<InheritedValue<'a>>,
+    inherited_values: Vec<InheritedValue<'a>>,
 }
 
 /// The value that a broker applies for a config while the edited resource does not set that config.
@@ -61,7 +61,7 @@ enum InheritedValue<'a> {
 }
 
 impl<'a> InheritedValue<'a> {
-    const fn reported(self) -> Option<&'a str> {
+    const fn reported_value(self) -> Option<&'a str> {
         match self {
             Self::Reported(value) => Some(value),
             Self::Assumed(_) => None,
@@ -69,7 +69,7 @@ impl<'a> InheritedValue<'a> {
     }
 
     /// The value, whether it is reported or only assumed.
-    const fn likely(self) -> &'a str {
+    const fn likely_value(self) -> &'a str {
         match self {
             Self::Reported(value) | Self::Assumed(value) => value,
         }
@@ -110,8 +110,8 @@ impl ReportedDefaults {
     /// broker has accepted its dynamic configs.
     pub fn add(&mut self, broker: NodeId, effective: &Layers, with_synonyms: &Layers) {
         let broker_defaults = BrokerDefaults {
-            effective: defaults::of_topics(effective),
-            of_static_config: defaults::of_static_config(with_synonyms),
+            effective_defaults: defaults::effective_topic_defaults(effective),
+            static_defaults: defaults::static_topic_defaults(with_synonyms),
         };
         self.brokers.insert(broker, broker_defaults);
     }
@@ -140,8 +140,8 @@ impl ReportedDefaults {
 
         EditEffect {
             edit,
-            present: current_value,
-            inherited: inherited_values,
+            current_value,
+            inherited_values,
         }
     }
 
@@ -167,8 +167,8 @@ impl ReportedDefaults {
         };
 
         let reported_value = self.brokers.get(&broker).and_then(|defaults| {
-            let effective_value = defaults.effective.get(key.name)?;
-            let static_value = defaults.of_static_config.get(key.name)?.as_str();
+            let effective_value = defaults.effective_defaults.get(key.name)?;
+            let static_value = defaults.static_defaults.get(key.name)?.as_str();
 
             // Trust the broker's report only if its effective value matches the metadata. A broker
             // that lags, or that has rejected its dynamic configs, can switch to another value at
@@ -189,18 +189,21 @@ impl EditEffect<'_> {
     /// keep at least as many messages after the edit as before.
     pub fn may_erase(&self) -> bool {
         let ConfigEdit { key, value, .. } = self.edit;
-        if self.inherited.is_empty() {
-            return may_erase(key, self.present, value);
+        if self.inherited_values.is_empty() {
+            return may_erase(key, self.current_value, value);
         }
 
-        let mut defaults = self.inherited.iter().map(|inherited| inherited.reported());
-        defaults.any(|default| may_erase(key, self.present.or(default), value.or(default)))
+        let mut defaults = self
+            .inherited_values
+            .iter()
+            .map(|inherited| inherited.reported_value());
+        defaults.any(|default| may_erase(key, self.current_value.or(default), value.or(default)))
     }
 
     /// Whether the effect depends on a default that a broker has not reported.
-    pub fn lacks_report(&self) -> bool {
-        let mut defaults = self.inherited.iter();
-        defaults.any(|inherited| inherited.reported().is_none())
+    pub fn depends_on_unreported_default(&self) -> bool {
+        let mut defaults = self.inherited_values.iter();
+        defaults.any(|inherited| inherited.reported_value().is_none())
     }
 
     /// The highest retention limit that any broker is likely to apply after the edit.
@@ -213,23 +216,26 @@ impl EditEffect<'_> {
     /// would not raise the limit at any broker, or if no value is known to be safe.
     ///
     /// `upcoming_default` is a limit that other edits are about to set as the brokers' default.
-    pub fn longer_value(&self, upcoming_default: Option<i64>) -> Option<i64> {
+    pub fn safe_longer_limit(&self, upcoming_default: Option<i64>) -> Option<i64> {
         let unlimited_limit = unlimited_value(self.edit.key)?;
-        let current_limits = self.likely_limits(self.present);
+        let current_limits = self.likely_limits(self.current_value);
         let wanted_limit = self.longest_limit().max(upcoming_default)?;
         if current_limits.iter().all(|limit| *limit >= wanted_limit) {
             return None;
         }
 
         let longest_limit = current_limits.into_iter().fold(wanted_limit, i64::max);
-        if unlimited_limit == UNLIMITED && (self.lacks_report() || longest_limit == i64::MAX) {
+        if unlimited_limit == UNLIMITED
+            && (self.depends_on_unreported_default() || longest_limit == i64::MAX)
+        {
             return Some(UNLIMITED);
         }
 
         // The compaction configs have no value for "unlimited". `i64::MAX` is no substitute,
         // because a broker adds these configs to timestamps, which would overflow. So use the
         // longest likely limit, but only if the value that it replaces is known.
-        let is_present_known = self.present.is_some() || !self.lacks_report();
+        let is_present_known =
+            self.current_value.is_some() || !self.depends_on_unreported_default();
         is_present_known.then_some(longest_limit)
     }
 
@@ -239,7 +245,10 @@ impl EditEffect<'_> {
         if let Some(value) = value {
             return Vec::from_iter(parse_limit(value));
         }
-        let defaults = self.inherited.iter().map(|inherited| inherited.likely());
+        let defaults = self
+            .inherited_values
+            .iter()
+            .map(|inherited| inherited.likely_value());
         defaults.filter_map(parse_limit).collect()
     }
 }

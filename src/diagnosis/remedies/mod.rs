@@ -20,11 +20,11 @@ pub use self::shared::SharedRemedy;
 use crate::facts::listed::PartitionName;
 
 /// The warning to print after any advice or command that lowers `min.insync.replicas`.
-pub const LOWER_MIN_ISR_COST: &str = "With a lower minimum, acks=all writes succeed with fewer \
+pub const LOWER_MIN_ISR_WARNING: &str = "With a lower minimum, acks=all writes succeed with fewer \
     replicas, so fewer broker failures can lose acknowledged messages.";
 
 /// The warning to print after any advice or plan that lowers a replication factor.
-pub(crate) const FEWER_REPLICAS_COST: &str = "With fewer replicas, fewer broker failures take a \
+pub(crate) const FEWER_REPLICAS_WARNING: &str = "With fewer replicas, fewer broker failures take a \
     partition offline or lose its messages.";
 
 /// An action that fixes a problem, with its risk.

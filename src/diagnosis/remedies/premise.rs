@@ -16,7 +16,7 @@ pub enum Premise {
     /// No process of the broker runs.
     IsDown(i32),
     /// The broker's lagging replicas are catching up.
-    Advances(i32),
+    IsCatchingUp(i32),
     /// The broker has a log directory that has failed.
     HasFailedDisk(i32),
 }
@@ -26,7 +26,7 @@ impl Action {
     pub const fn premise(&self) -> Option<Premise> {
         match *self {
             Self::StartBroker(id) | Self::UnregisterBroker(id) => Some(Premise::IsDown(id)),
-            Self::WaitFor(id) => Some(Premise::Advances(id)),
+            Self::WaitFor(id) => Some(Premise::IsCatchingUp(id)),
             Self::RepairDirectory(id) => Some(Premise::HasFailedDisk(id)),
             _ => None,
         }
@@ -46,7 +46,7 @@ impl Subject<'_> {
                     || facts.controller_list_if_cut_off(image, id).is_some()
                     || self.has_process(id)
             }
-            Premise::Advances(id) => {
+            Premise::IsCatchingUp(id) => {
                 // Get the progress of the broker's lagging replicas, and separately of the replicas
                 // that reassignments add to it.
                 let progress_reports =
@@ -82,7 +82,7 @@ impl Subject<'_> {
     /// [`Action::Inspect`] for the same broker.
     pub(crate) fn action_or_inspection(&self, action: Action) -> Action {
         match action.premise().filter(|premise| self.refutes(*premise)) {
-            Some(Premise::IsDown(id) | Premise::Advances(id) | Premise::HasFailedDisk(id)) => {
+            Some(Premise::IsDown(id) | Premise::IsCatchingUp(id) | Premise::HasFailedDisk(id)) => {
                 Action::Inspect(id)
             }
             None => action,
@@ -95,7 +95,7 @@ impl Subject<'_> {
         // A broker that has just exited can still have a recent fetch time, because the leader
         // updates that time when it answers the broker's last waiting fetch. So trust the fetch
         // time only if the broker's last change of state was well before now.
-        let last_event = self.timeline.broker_state(id);
+        let last_event = self.timeline.last_state_event(id);
         let is_last_event_old =
             last_event.is_some_and(|(time, _)| age_ms(time, self.now) > 3 * STOP_EVIDENCE_MS);
         let fetch_age_ms = self.quorum().fetch_ages_ms.get(&NodeId(id));

@@ -32,33 +32,34 @@ pub(super) struct BrokerStates<'a> {
     pub(super) silent: &'a BTreeSet<i32>,
     /// The brokers that run, although they are fenced.
     pub(super) starting: &'a BTreeSet<i32>,
-    pub(super) sick: &'a [Diagnosis],
+    pub(super) sick_diagnoses: &'a [Diagnosis],
 }
 
 /// What would happen to the partitions if some nodes stopped now.
 #[derive(Default)]
 pub(super) struct Forecast {
     /// The affected partitions for each of the [`OUTCOMES`].
-    pub(super) outcomes: [PartitionList; OUTCOMES.len()],
+    pub(super) partitions_by_outcome: [PartitionList; OUTCOMES.len()],
     /// The partitions that would have the same outage even if all their replicas were in sync.
-    pub(super) unavoidable: PartitionList,
+    pub(super) unavoidable_outages: PartitionList,
     /// Whether a partition would risk an unclean election even with all its replicas in sync.
     pub(super) always_risks_data: bool,
     /// The number of partitions that the stop harms more than it would if all their replicas were
     /// in sync.
-    pub(super) avoidable_count: usize,
+    pub(super) avoidable_outage_count: usize,
     /// The brokers that must return or catch up to prevent the avoidable outages.
-    pub(super) wait_for: BTreeSet<i32>,
+    pub(super) awaited_brokers: BTreeSet<i32>,
     /// The partitions whose leader or ISR would change.
-    pub(super) changed: PartitionList,
-    /// For each partition that `changed` lists, the index of its new state in `states_after`.
+    pub(super) changed_partitions: PartitionList,
+    /// For each partition that `changed_partitions` lists, the index of its new state in
+    /// `states_after`.
     pub(super) state_indexes: Vec<u32>,
     /// The distinct combinations of leader and ISR after the stop.
     pub(super) states_after: IndexSet<ForecastState, FixedState>,
     /// The number of replicas on the stopping nodes, whether they run or not.
     pub(super) replica_count: usize,
     /// The number of partitions whose leader would stop and get a successor.
-    pub(super) leader_changes: usize,
+    pub(super) leader_change_count: usize,
     /// The number of partitions that would accept writes only if their `min.insync.replicas`, which
     /// is unknown, is low enough.
     pub(super) unknown_min_isr_count: usize,
@@ -86,7 +87,7 @@ impl Forecast {
             is_stopping: &is_stopping,
             is_silent: &is_silent,
             is_starting: &is_starting,
-            sick: brokers.sick,
+            sick_diagnoses: brokers.sick_diagnoses,
             min_isr: min_isr_defaults.with_config(topic.config()),
             allows_unclean: allows_unclean(topic.config()),
         };
@@ -99,12 +100,15 @@ impl Forecast {
             forecast.add(impact, partition, list_limit);
         }
 
-        // Record the new leader and ISR, but only for the partitions that `changed` lists by name.
-        for partition in forecast.changed.find_in(rules.image) {
+        // Record the new leader and ISR, but only for the partitions that `changed_partitions`
+        // lists by name.
+        for partition in forecast.changed_partitions.find_in(rules.image) {
             let topic_forecast = forecast_for_topic(partition.topic);
             let impact = PartitionImpact::cached(&mut cache, &topic_forecast, partition);
             let effect = impact.effect.as_ref().expect("only an effect is a change");
-            let (index, _) = forecast.states_after.insert_full(effect.after.clone());
+            let (index, _) = forecast
+                .states_after
+                .insert_full(effect.state_after.clone());
             forecast.state_indexes.push(index as u32);
         }
         forecast
@@ -113,11 +117,11 @@ impl Forecast {
     /// Adds one partition to the totals, and classifies it as exempt, harmed avoidably, unharmed,
     /// or harmed unavoidably.
     fn add(&mut self, impact: &PartitionImpact, partition: FoundPartition<'_>, list_limit: usize) {
-        self.replica_count += impact.stopping_replicas;
+        self.replica_count += impact.stopping_replica_count;
         let Some(effect) = &impact.effect else {
             return;
         };
-        self.leader_changes += usize::from(impact.gets_new_leader);
+        self.leader_change_count += usize::from(impact.gets_new_leader);
 
         match (effect.outcome, &effect.out_of_sync_replicas) {
             // The stopping replicas are all on sick brokers that the partition cannot use anyway,
@@ -129,8 +133,8 @@ impl Forecast {
             }
             // The harm comes from replicas that are down or out of sync, so waiting can help.
             (_, Some(out_of_sync_replicas)) => {
-                self.avoidable_count += 1;
-                self.wait_for.extend(out_of_sync_replicas);
+                self.avoidable_outage_count += 1;
+                self.awaited_brokers.extend(out_of_sync_replicas);
             }
             // The partition stays writable, provided that we know or rightly guess its
             // `min.insync.replicas`.
@@ -140,14 +144,14 @@ impl Forecast {
             // The remaining outcomes would happen even with all replicas in sync.
             // `--allow-unavoidable` accepts such an outage, but not a loss of data.
             (Some(StopOutcome::LosesData), _) => self.always_risks_data = true,
-            (Some(_), _) => self.unavoidable.add(list_limit, partition),
+            (Some(_), _) => self.unavoidable_outages.add(list_limit, partition),
         }
 
         if let Some(outcome) = effect.outcome {
-            self.outcomes[outcome as usize].add(list_limit, partition);
+            self.partitions_by_outcome[outcome as usize].add(list_limit, partition);
         }
         if impact.changes_leader_or_isr {
-            self.changed.add(list_limit, partition);
+            self.changed_partitions.add(list_limit, partition);
         }
     }
 }
@@ -157,7 +161,7 @@ struct PartitionImpact {
     /// The result of [`StopForecast::effect`]. `None` if none of the stopping replicas runs.
     effect: Option<StopEffect>,
     /// The number of the partition's replicas that are on the stopping nodes.
-    stopping_replicas: usize,
+    stopping_replica_count: usize,
     /// Whether the leader stops, and another replica takes over.
     gets_new_leader: bool,
     /// Whether a replica runs on a broker that does not stop.
@@ -178,7 +182,7 @@ impl PartitionImpact {
             topic_forecast.min_isr.topic_override,
             topic_forecast.allows_unclean,
         );
-        cache.get(partition.state, topic_configs, || {
+        cache.get_or_compute(partition.state, topic_configs, || {
             Self::compute(topic_forecast, partition)
         })
     }
@@ -187,7 +191,9 @@ impl PartitionImpact {
         let state_before = partition.state;
         let effect = topic_forecast.effect(partition);
         let (leader, isr) = match &effect {
-            Some(StopEffect { after, .. }) => (after.leader, &after.isr[..]),
+            Some(StopEffect {
+                state_after: after, ..
+            }) => (after.leader, &after.isr[..]),
             None => (state_before.leader(), state_before.isr()),
         };
 
@@ -195,14 +201,17 @@ impl PartitionImpact {
         let keeps_running =
             |id: &i32| !is_stopping(*id) && topic_forecast.rules.image.may_lead(state_before, *id);
         Self {
-            stopping_replicas: state_before
+            stopping_replica_count: state_before
                 .replicas()
                 .iter()
                 .filter(|id| is_stopping(**id))
                 .count(),
             gets_new_leader: is_stopping(state_before.leader()) && leader >= 0,
             has_remaining_replica: state_before.replicas().iter().any(keeps_running),
-            is_min_isr_unknown: topic_forecast.min_isr.known_on_leader(leader).is_none(),
+            is_min_isr_unknown: topic_forecast
+                .min_isr
+                .known_value_with_leader(leader)
+                .is_none(),
             changes_leader_or_isr: leader != state_before.leader() || isr != state_before.isr(),
             effect,
         }

@@ -35,7 +35,7 @@ pub(super) fn incomplete_metadata_objection(
     let missing_fact = brokers
         .iter()
         .find_map(|id| broker_view.why_topics_hidden_on(**id))
-        .or_else(|| broker_view.why_settings_unknown())
+        .or_else(|| broker_view.why_topic_configs_unknown())
         .or_else(why_broker_config_unknown)?;
     Some(Objection {
         reply: Reply::Unknown,
@@ -55,7 +55,7 @@ pub(super) fn unanswered_brokers(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) 
     };
 
     broker_view
-        .hidden_topics
+        .hidden_topic_counts
         .iter()
         .filter(|(_, hidden_count)| hidden_count.gap().is_some())
         .map(|(id, _)| *id)

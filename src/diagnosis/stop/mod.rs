@@ -54,9 +54,9 @@ use self::forecast::{BrokerStates, Forecast, OUTCOMES};
 pub use self::proof::LivenessProof;
 pub use self::question::{Evidence, Nodes, Question, Reply};
 pub use self::text::fault_tolerance_sentence;
-use self::text::{DoubtWording, Objection};
+use self::text::{Objection, SuspicionWording};
 pub use self::waves::restart_waves;
-use super::facts::listed::{LISTED_MAX, names};
+use super::facts::listed::{LISTED_MAX, partition_names_json};
 use super::facts::quorum::QuorumView;
 use super::facts::subject::Subject;
 use crate::json_stream::Json;
@@ -76,9 +76,9 @@ pub struct Answer {
     /// The ids of the nodes that are to stop.
     nodes: BTreeSet<i32>,
     /// The other brokers that count as down, although they are not fenced.
-    silent: BTreeSet<i32>,
+    silent_brokers: BTreeSet<i32>,
     /// The brokers and voters that must return or catch up before the stop.
-    wait_for: BTreeSet<i32>,
+    awaited_nodes: BTreeSet<i32>,
     forecast: Forecast,
 }
 
@@ -100,7 +100,7 @@ impl StopCost {
         let states = BrokerStates {
             silent: &silent_brokers,
             starting: &BTreeSet::new(),
-            sick: &sick_diagnoses,
+            sick_diagnoses: &sick_diagnoses,
         };
         let min_isr_defaults = &subject.counts.default_min_isr;
         let forecast = Forecast::new(
@@ -111,7 +111,7 @@ impl StopCost {
             0,
         );
 
-        let outage_count = forecast.avoidable_count + forecast.unavoidable.count;
+        let outage_count = forecast.avoidable_outage_count + forecast.unavoidable_outages.count;
         Self {
             harms_working_partitions: outage_count > 0 || forecast.always_risks_data,
             election_advice: text::election_advice(&forecast),
@@ -133,7 +133,7 @@ impl Question<'_> {
             evidence.facts.source.broker_view().is_some() && evidence.quorum().voters.is_empty();
         if ids.is_err()
             && lacks_voters
-            && let Some(doubt) = evidence.doubt
+            && let Some(doubt) = evidence.unreliable_reason
         {
             return Ok(Answer::unknown(vec![doubt.to_owned()]));
         }
@@ -145,7 +145,9 @@ impl Question<'_> {
     fn answer_for(&self, nodes: BTreeSet<i32>, evidence: Evidence<'_>) -> Answer {
         let image = evidence.image;
         let quorum = evidence.quorum();
-        let min_isr = self.min_isr.or_else(|| evidence.facts.min_isr(image));
+        let min_isr = self
+            .min_isr
+            .or_else(|| evidence.facts.highest_broker_min_isr(image));
         let min_isr_defaults = MinIsrDefaults::new(image, min_isr);
         let list_limit = if self.lists_all {
             usize::MAX
@@ -163,10 +165,10 @@ impl Question<'_> {
             let states = BrokerStates {
                 silent: down_brokers,
                 starting: &starting_ids,
-                sick: &sick_diagnoses,
+                sick_diagnoses: &sick_diagnoses,
             };
             Forecast::new(
-                quorum.rules(image),
+                quorum.election_rules(image),
                 &min_isr_defaults,
                 &nodes,
                 states,
@@ -178,8 +180,8 @@ impl Question<'_> {
         let (mut objections, mut awaited_nodes) = self.reasons_for_no(evidence, &nodes, &forecast);
 
         // The objections in this block can only turn a yes into "unknown", so they are skipped if
-        // the reply is already no. `downgrade_if_in_doubt` below can still turn a no into
-        // "unknown".
+        // the reply is already no. `downgrade_to_unknown_if_unreliable` below can still turn a no
+        // into "unknown".
         let mut lacks_metadata = false;
         if objections.is_empty() {
             let has_min_isr = self.min_isr.is_some();
@@ -191,10 +193,10 @@ impl Question<'_> {
 
             // A broker that may have failed matters only if the stop is harmful when that broker is
             // down.
-            for (ids, wording) in doubted_brokers(evidence, unseen_brokers, &nodes) {
+            for (ids, wording) in suspect_broker_groups(evidence, unseen_brokers, &nodes) {
                 let worst_case = forecast_without(&(&silent_brokers | &ids), 0);
-                objections.extend(text::doubted_brokers_objection(&worst_case, &ids, wording));
-                awaited_nodes.extend(worst_case.wait_for.intersection(&ids));
+                objections.extend(text::suspect_brokers_objection(&worst_case, &ids, wording));
+                awaited_nodes.extend(worst_case.awaited_brokers.intersection(&ids));
             }
         }
 
@@ -208,15 +210,15 @@ impl Question<'_> {
             lines: Vec::from_iter(objections.into_iter().flat_map(|objection| objection.lines)),
             offset: has_metadata_log.then_some(evidence.offset),
             nodes,
-            silent: silent_brokers,
-            wait_for: awaited_nodes,
+            silent_brokers,
+            awaited_nodes,
             forecast,
         };
         if answer.reply == Reply::Yes {
             answer.lines = self.lines_for_yes(evidence, &answer, &starting_ids);
         }
 
-        answer.downgrade_if_in_doubt(evidence);
+        answer.downgrade_to_unknown_if_unreliable(evidence);
         answer
     }
 
@@ -245,7 +247,7 @@ impl Question<'_> {
         }
 
         objections.extend(text::partitions_objection(evidence, forecast, self));
-        awaited_nodes.extend(&forecast.wait_for);
+        awaited_nodes.extend(&forecast.awaited_brokers);
         (objections, awaited_nodes)
     }
 
@@ -256,7 +258,7 @@ impl Question<'_> {
         answer: &Answer,
         starting_ids: &BTreeSet<i32>,
     ) -> Vec<String> {
-        let mut lines = text::approval(evidence, &answer.nodes, &answer.forecast, self);
+        let mut lines = text::approval_lines(evidence, &answer.nodes, &answer.forecast, self);
         lines.extend(text::still_starting_warning(
             &(starting_ids & &answer.nodes),
         ));
@@ -327,20 +329,21 @@ pub fn silent_and_unseen_brokers(
         return (silent_brokers, unseen_brokers);
     }
 
-    let sick_brokers = quorum.sick(image);
+    let sick_brokers = quorum.sick_broker_ids(image);
     let brokers = image.brokers().values();
     let other_brokers =
         brokers.filter(|broker| broker.is_active() && !nodes.contains(&broker.id.0));
     for id in other_brokers.map(|broker| broker.id) {
         // `has_stopped_fetching` is `None` if the quorum's leader reports no fetch by this broker.
         let has_stopped_fetching = if quorum.has_voter(id) {
-            Some(!quorum.is_ready(id))
+            Some(!quorum.is_reliable_voter(id))
         } else {
             let fetch_age_ms = quorum.fetch_ages_ms.get(&id);
             fetch_age_ms.map(|age_ms| *age_ms > STOP_EVIDENCE_MS)
         };
         let waits_to_stop = quorum.has_note(id, NoteKind::Delayed);
-        let is_unproven = quorum.unproven.contains(&id) || quorum.has_note(id, NoteKind::Absent);
+        let is_unproven =
+            quorum.unproven_nodes.contains(&id) || quorum.has_note(id, NoteKind::Absent);
 
         if has_stopped_fetching == Some(true) || waits_to_stop || sick_brokers.contains(&id.0) {
             silent_brokers.insert(id.0);
@@ -354,12 +357,12 @@ pub fn silent_and_unseen_brokers(
 /// Two groups of other brokers that may have failed: the `unseen_brokers`, which have no proof that
 /// they run, and the followers that are in the ISR but have stopped replicating. Each group comes
 /// with the wording for its objection. An empty group is left out.
-fn doubted_brokers(
+fn suspect_broker_groups(
     evidence: Evidence<'_>,
     unseen_brokers: BTreeSet<i32>,
     nodes: &BTreeSet<i32>,
-) -> impl Iterator<Item = (BTreeSet<i32>, DoubtWording)> + use<> {
-    let suspects = evidence.facts.sampling.value();
+) -> impl Iterator<Item = (BTreeSet<i32>, SuspicionWording)> + use<> {
+    let suspects = evidence.facts.suspected_brokers.value();
     let stalled_followers = suspects
         .map(|suspects| &suspects.brokers - nodes)
         .unwrap_or_default();
@@ -375,7 +378,8 @@ fn starting_brokers(evidence: Evidence<'_>) -> BTreeSet<i32> {
     let quorum = evidence.quorum();
     let is_fetching = |id: NodeId| {
         let fetch_age_ms = quorum.fetch_ages_ms.get(&id);
-        fetch_age_ms.is_some_and(|age_ms| *age_ms <= STOP_EVIDENCE_MS) || quorum.is_ready(id)
+        fetch_age_ms.is_some_and(|age_ms| *age_ms <= STOP_EVIDENCE_MS)
+            || quorum.is_reliable_voter(id)
     };
 
     // A sick broker that the controller keeps fenced also fetches metadata, but is not starting.
@@ -392,14 +396,14 @@ impl Answer {
     /// Changes any reply to "unknown" if the caller has given a reason to distrust the facts. Also
     /// changes a yes to "unknown" if the quorum has no majority in sync. The original text remains,
     /// labelled as the last known state.
-    fn downgrade_if_in_doubt(&mut self, evidence: Evidence<'_>) {
+    fn downgrade_to_unknown_if_unreliable(&mut self, evidence: Evidence<'_>) {
         const NO_MAJORITY_MESSAGE: &str =
             "No majority of the voters is in sync, so no partition could get a new leader.";
 
         let is_yes_without_majority =
             self.reply == Reply::Yes && evidence.quorum().lacks_majority();
         let quorum_doubt = is_yes_without_majority.then_some(NO_MAJORITY_MESSAGE);
-        if let Some(doubt) = evidence.doubt.or(quorum_doubt) {
+        if let Some(doubt) = evidence.unreliable_reason.or(quorum_doubt) {
             self.lines[0].insert_str(0, "In the last known state: ");
             self.lines.insert(0, doubt.to_owned());
             self.reply = Reply::Unknown;
@@ -416,8 +420,8 @@ impl Answer {
             lines,
             offset: None,
             nodes: BTreeSet::new(),
-            silent: BTreeSet::new(),
-            wait_for: BTreeSet::new(),
+            silent_brokers: BTreeSet::new(),
+            awaited_nodes: BTreeSet::new(),
             forecast: Forecast::default(),
         }
     }
@@ -429,7 +433,7 @@ impl Answer {
 
     /// Whether the answer depends on brokers that must return or catch up.
     pub fn waits_for_nodes(&self) -> bool {
-        !self.forecast.wait_for.is_empty()
+        !self.forecast.awaited_brokers.is_empty()
     }
 
     /// The answer as the JSON of the command and of the HTTP API.
@@ -439,8 +443,16 @@ impl Answer {
             .map(|(_, key)| key)
             .into_iter()
             .chain(["unavoidable"]);
-        let lists = keys.zip(forecast.outcomes.iter().chain([&forecast.unavoidable]));
-        let changes = forecast.changed.names().zip(&forecast.state_indexes);
+        let lists = keys.zip(
+            forecast
+                .partitions_by_outcome
+                .iter()
+                .chain([&forecast.unavoidable_outages]),
+        );
+        let changes = forecast
+            .changed_partitions
+            .names()
+            .zip(&forecast.state_indexes);
         let changes = changes.map(|(name, state_index)| {
             let state_after = &forecast.states_after[*state_index as usize];
             let leader = (state_after.leader >= 0).then_some(state_after.leader);
@@ -455,14 +467,14 @@ impl Answer {
             "final": self.is_final,
             "offset": self.offset.map(|offset| offset.0),
             "nodes": self.nodes,
-            "silent": self.silent,
-            "waitFor": self.wait_for,
+            "silent": self.silent_brokers,
+            "waitFor": self.awaited_nodes,
             "outcomes": null,
             "counts": Value::from_iter(lists.clone().map(|(key, list)| (key, list.count))),
             "changes": null,
         });
         let text = Json::array(self.lines.iter().map(|line| Json::Text(line)));
-        let outcomes = Json::object(lists.map(|(key, list)| (key, names(list))));
+        let outcomes = Json::object(lists.map(|(key, list)| (key, partition_names_json(list))));
         let changes = Json::array(changes);
         Json::with_streamed_values(
             short_values,

@@ -28,7 +28,7 @@ const WAITING_FETCH_MAX_MS: u64 = 1_200;
 pub struct LivenessProof {
     /// The nodes that looked alive in the first report. The check waits only for these nodes to
     /// prove that they are alive.
-    awaited: BTreeSet<NodeId>,
+    awaited_nodes: BTreeSet<NodeId>,
     baseline: Option<Baseline>,
 }
 
@@ -40,13 +40,13 @@ struct Baseline {
     log_end: i64,
     /// The latest time at which the leader can have made the report, in milliseconds since
     /// `can-stop` was called.
-    at_ms: u64,
+    report_time_ms: u64,
 }
 
 impl LivenessProof {
-    /// Sets [`QuorumView::unproven`] in `report` to the nodes that have not proven to be alive. The
-    /// leader made the report at some time within `report_time_ms`, counted from the call of
-    /// `can-stop`. Returns whether the caller can stop asking for reports.
+    /// Sets [`QuorumView::unproven_nodes`] in `report` to the nodes that have not proven to be
+    /// alive. The leader made the report at some time within `report_time_ms`, counted from the
+    /// call of `can-stop`. Returns whether the caller can stop asking for reports.
     pub fn mark_unproven_nodes(
         &mut self,
         report: &mut QuorumView,
@@ -57,7 +57,7 @@ impl LivenessProof {
         let log_end_of = |id: NodeId| report.last_fetch(id).map(|(log_end, _)| log_end);
         let leader_and_end = report.leader.and_then(|id| Some((id, log_end_of(id)?)));
         let Some((leader, leader_log_end)) = leader_and_end else {
-            report.unproven = nodes;
+            report.unproven_nodes = nodes;
             return true;
         };
 
@@ -67,24 +67,26 @@ impl LivenessProof {
         let new_baseline = Baseline {
             leader,
             log_end: highest_log_end.unwrap_or(leader_log_end),
-            at_ms: *report_time_ms.end(),
+            report_time_ms: *report_time_ms.end(),
         };
         let existing_baseline = self.baseline.filter(|baseline| baseline.leader == leader);
         let baseline = existing_baseline.unwrap_or(new_baseline);
         self.baseline = Some(baseline);
 
-        let is_first_report = baseline.at_ms == new_baseline.at_ms;
+        let is_first_report = baseline.report_time_ms == new_baseline.report_time_ms;
         if is_first_report {
             let looks_alive = |id: &&NodeId| {
                 let last_fetch = report.last_fetch(**id);
                 last_fetch.is_some_and(|(_, age_ms)| age_ms <= STOP_EVIDENCE_MS)
             };
-            self.awaited = nodes.iter().filter(looks_alive).copied().collect();
+            self.awaited_nodes = nodes.iter().filter(looks_alive).copied().collect();
         }
 
         // A node is proven alive if it has fetched a record that is newer than the baseline. If the
         // log has no such record, the node's last fetch must be well after the baseline.
-        let waited_ms = report_time_ms.start().saturating_sub(baseline.at_ms);
+        let waited_ms = report_time_ms
+            .start()
+            .saturating_sub(baseline.report_time_ms);
         let has_log_grown = leader_log_end > baseline.log_end;
         let is_proven = |id: &NodeId| {
             let Some((log_end, fetch_age_ms)) = report.last_fetch(*id) else {
@@ -99,9 +101,10 @@ impl LivenessProof {
 
         // Also keep waiting for a broker that has fetched, but whose heartbeat is still missing.
         let is_pending = |id: &NodeId| !is_proven(id) || report.has_note(*id, NoteKind::Absent);
-        let is_wait_over = waited_ms > PROOF_TIMEOUT_MS || !self.awaited.iter().any(is_pending);
+        let is_wait_over =
+            waited_ms > PROOF_TIMEOUT_MS || !self.awaited_nodes.iter().any(is_pending);
         let unproven_nodes = nodes.iter().filter(|id| !is_proven(id));
-        report.unproven = unproven_nodes.copied().collect();
+        report.unproven_nodes = unproven_nodes.copied().collect();
         is_wait_over
     }
 }
@@ -125,7 +128,10 @@ mod tests {
 
     fn judge(proof: &mut LivenessProof, ms: u64, mut report: QuorumView) -> (bool, Vec<i32>) {
         let has_ended = proof.mark_unproven_nodes(&mut report, ms..=ms);
-        (has_ended, report.unproven.iter().map(|it| it.0).collect())
+        (
+            has_ended,
+            report.unproven_nodes.iter().map(|it| it.0).collect(),
+        )
     }
 
     #[test]

@@ -51,7 +51,7 @@ pub struct Evidence<'a> {
     pub facts: &'a ClusterFacts,
     /// The caller's reason why these facts may be outdated or incomplete, as text for the user. If
     /// it is set, every answer becomes "unknown".
-    pub doubt: Option<&'a str>,
+    pub unreliable_reason: Option<&'a str>,
 }
 
 impl<'a> Evidence<'a> {

@@ -25,7 +25,7 @@ use crate::facts::subject::{Subject, brokers_have};
 use crate::facts::survey::Scope;
 use crate::facts::timeline::Timeline;
 
-const ALLOW_HINT: &str = "To accept that, pass --allow-unavoidable.";
+const UNAVOIDABLE_HINT: &str = "To accept that, pass --allow-unavoidable.";
 
 /// One reason why the answer is no or unknown.
 pub(super) struct Objection {
@@ -38,7 +38,7 @@ pub(super) struct Objection {
 
 impl Objection {
     /// An objection with the reply no, which can go away while the caller waits.
-    const fn not_yet(lines: Vec<String>) -> Self {
+    const fn temporary_no(lines: Vec<String>) -> Self {
         Self {
             reply: Reply::No,
             is_final: false,
@@ -70,7 +70,7 @@ fn outcome_line(partitions: &PartitionList, outcome_text: &str, lists_all: bool)
 /// For each of the [`OUTCOMES`], the line that lists the partitions with that outcome, or `None` if
 /// there are no such partitions.
 fn outcome_lines(forecast: &Forecast, lists_all: bool) -> impl Iterator<Item = Option<String>> {
-    let outcomes = forecast.outcomes.iter().zip(OUTCOMES);
+    let outcomes = forecast.partitions_by_outcome.iter().zip(OUTCOMES);
     outcomes.map(move |(partitions, (outcome, _))| {
         outcome_line(partitions, outcome.description(), lists_all)
     })
@@ -83,9 +83,10 @@ pub(super) fn partitions_objection(
     forecast: &Forecast,
     question: &Question<'_>,
 ) -> Option<Objection> {
-    let has_unaccepted_outage = forecast.unavoidable.count > 0 && !question.allows_unavoidable;
+    let has_unaccepted_outage =
+        forecast.unavoidable_outages.count > 0 && !question.allows_unavoidable;
     let is_final = has_unaccepted_outage || forecast.always_risks_data;
-    if forecast.avoidable_count == 0 && !is_final {
+    if forecast.avoidable_outage_count == 0 && !is_final {
         return None;
     }
 
@@ -95,10 +96,10 @@ pub(super) fn partitions_objection(
     let mut lines = Vec::from_iter(harm_lines.flatten());
 
     // Several followers of one sick leader get the same advice, which is printed once.
-    let awaited_brokers = forecast.wait_for.iter().take(EXAMPLES_MAX);
+    let awaited_brokers = forecast.awaited_brokers.iter().take(EXAMPLES_MAX);
     lines.extend(awaited_brokers.map(|id| advice_for_awaited_broker(evidence, *id)));
     lines.dedup();
-    if forecast.avoidable_count > 0 && forecast.wait_for.is_empty() {
+    if forecast.avoidable_outage_count > 0 && forecast.awaited_brokers.is_empty() {
         lines.push("Wait until the reassignments have ended.".to_owned());
     }
 
@@ -108,15 +109,15 @@ pub(super) fn partitions_objection(
         lines.push(advice.to_owned());
     }
     if has_unaccepted_outage {
-        let topics = forecast.unavoidable.topics();
-        let label = if topics.len() > EXAMPLES_MAX || forecast.unavoidable.is_cut() {
+        let topics = forecast.unavoidable_outages.topics();
+        let label = if topics.len() > EXAMPLES_MAX || forecast.unavoidable_outages.is_cut() {
             "topics such as"
         } else {
             form(topics.len(), "topic", "topics")
         };
         lines.push(format!(
-            "Waiting cannot help {} with too few other replicas ({} {}). {ALLOW_HINT}",
-            count(forecast.unavoidable.count, "partition"),
+            "Waiting cannot help {} with too few other replicas ({} {}). {UNAVOIDABLE_HINT}",
+            count(forecast.unavoidable_outages.count, "partition"),
             label,
             list(topics.take(EXAMPLES_MAX)),
         ));
@@ -136,7 +137,11 @@ fn advice_for_awaited_broker(evidence: Evidence<'_>, id: i32) -> String {
         diagnosis.illness == Illness::Unreachable && diagnosis.peers.contains(&NodeId(id))
     });
     let culprit_id = unreachable_leader.map_or(id, |diagnosis| diagnosis.broker.0);
-    if evidence.quorum().sick(evidence.image).contains(&culprit_id) {
+    if evidence
+        .quorum()
+        .sick_broker_ids(evidence.image)
+        .contains(&culprit_id)
+    {
         return format!(
             "Repair broker {culprit_id}, which is considered sick; see `kraftd status`."
         );
@@ -215,12 +220,12 @@ pub(super) fn second_process_objection(
     evidence: Evidence<'_>,
     nodes: &BTreeSet<i32>,
 ) -> Option<Objection> {
-    let notes = evidence.quorum().notes.iter();
+    let notes = evidence.quorum().broker_notes.iter();
     let note = notes
         .filter(|note| note.kind() == NoteKind::SecondProcess && nodes.contains(&note.broker.0))
         .find(|note| !second_process::refused_process_may_have_data(evidence.quorum(), note))?;
     let finding = second_process::finding(evidence.image, note);
-    Some(Objection::not_yet(vec![finding.text, finding.advice]))
+    Some(Objection::temporary_no(vec![finding.text, finding.advice]))
 }
 
 /// Answers no if nodes that are to leave permanently still have replicas.
@@ -244,7 +249,7 @@ pub(super) fn remaining_replicas_objection(
             list(ids).replace(' ', "")
         ),
     ];
-    Some(Objection::not_yet(lines))
+    Some(Objection::temporary_no(lines))
 }
 
 fn voters_among(quorum: &QuorumView, nodes: &BTreeSet<i32>) -> BTreeSet<i32> {
@@ -270,7 +275,7 @@ pub(super) fn remaining_voters_objection(
          dynamic before that."
             .to_owned(),
     ];
-    Some(Objection::not_yet(lines))
+    Some(Objection::temporary_no(lines))
 }
 
 /// Answers no if a voter stops, and the remaining voters that run and have caught up are not a
@@ -281,7 +286,9 @@ pub(super) fn quorum_objection(
     allows_unavoidable: bool,
 ) -> (Option<Objection>, BTreeSet<i32>) {
     let staying_voters = quorum.voter_ids().filter(|id| !nodes.contains(&id.0));
-    let unready_voters = staying_voters.clone().filter(|id| !quorum.is_ready(*id));
+    let unready_voters = staying_voters
+        .clone()
+        .filter(|id| !quorum.is_reliable_voter(*id));
     let unready_voters = BTreeSet::from_iter(unready_voters.map(|id| id.0));
     let voter_count = quorum.voters.len();
     let staying_count = staying_voters.count();
@@ -311,7 +318,7 @@ pub(super) fn quorum_objection(
     let is_final = is_unavoidable && !allows_unavoidable;
     if is_final {
         lines.push(format!(
-            "Waiting cannot help: too few voters remain. {ALLOW_HINT}"
+            "Waiting cannot help: too few voters remain. {UNAVOIDABLE_HINT}"
         ));
     }
     let objection = Objection {
@@ -341,29 +348,29 @@ pub(super) fn unknown_min_isr_objection(forecast: &Forecast) -> Option<Objection
 
 /// The text with which `can-stop` objects to a stop that relies on brokers that may have failed.
 #[derive(Clone, Copy)]
-pub(super) struct DoubtWording {
+pub(super) struct SuspicionWording {
     /// The words that follow "Broker 1 has".
     symptom: &'static str,
     advice: &'static str,
 }
 
-pub(super) const UNSEEN_WORDING: DoubtWording = DoubtWording {
+pub(super) const UNSEEN_WORDING: SuspicionWording = SuspicionWording {
     symptom: "not been seen fetching metadata since this check began",
     advice: "Try again in a few seconds: a broker that has died will be fenced by then.",
 };
-pub(super) const STALLED_WORDING: DoubtWording = DoubtWording {
+pub(super) const STALLED_WORDING: SuspicionWording = SuspicionWording {
     symptom: "stopped replicating while still in the ISR",
     advice: "Try again in a few seconds, and see `kraftd status`.",
 };
 
 /// Answers "unknown" if a partition survives the stop only with one of the `suspect_brokers`, which
 /// may have failed. `worst_case` is the forecast in which those brokers are down.
-pub(super) fn doubted_brokers_objection(
+pub(super) fn suspect_brokers_objection(
     worst_case: &Forecast,
     suspect_brokers: &BTreeSet<i32>,
-    DoubtWording { symptom, advice }: DoubtWording,
+    SuspicionWording { symptom, advice }: SuspicionWording,
 ) -> Option<Objection> {
-    let needed_brokers = Vec::from_iter(&worst_case.wait_for & suspect_brokers);
+    let needed_brokers = Vec::from_iter(&worst_case.awaited_brokers & suspect_brokers);
     (!needed_brokers.is_empty()).then(|| Objection {
         reply: Reply::Unknown,
         is_final: false,
@@ -376,7 +383,7 @@ pub(super) fn doubted_brokers_objection(
 
 /// The lines to print if the reply is yes, without the warnings: what the stop does, and how to go
 /// about it.
-pub(super) fn approval(
+pub(super) fn approval_lines(
     evidence: Evidence<'_>,
     nodes: &BTreeSet<i32>,
     forecast: &Forecast,
@@ -392,10 +399,10 @@ pub(super) fn approval(
         "The cluster can let {} {verb}",
         noun_with_ids("node", nodes)
     );
-    if forecast.leader_changes > 0 {
+    if forecast.leader_change_count > 0 {
         headline += &format!(
             "; {} would change",
-            count(forecast.leader_changes, "leader")
+            count(forecast.leader_change_count, "leader")
         );
     }
 
@@ -505,7 +512,7 @@ pub(super) fn warnings(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<Str
 
     let why_not_sampled = evidence
         .facts
-        .sampling
+        .suspected_brokers
         .gap()
         .filter(|why| **why != Reason::NotAsked);
     lines
@@ -564,20 +571,20 @@ pub fn fault_tolerance_sentence(subject: &Subject<'_>) -> String {
 /// Says whether all partitions keep enough replicas if one broker or rack fails.
 fn replica_tolerance_sentence(subject: &Subject<'_>) -> &'static str {
     let counts = subject.counts;
-    let has_weakness = |weakness| counts.weaknesses.contains_key(&weakness);
+    let has_weakness = |weakness| counts.topics_by_weakness.contains_key(&weakness);
     let min_isr_defaults = &counts.default_min_isr;
     let brokers = subject.image().brokers().values();
     let racks = BTreeSet::from_iter(brokers.map(|broker| broker.rack.as_deref()));
 
-    if has_weakness(Weakness::SingleReplica) || has_weakness(Weakness::NoRestart) {
+    if has_weakness(Weakness::SingleReplica) || has_weakness(Weakness::RestartBlocksWrites) {
         "Some partitions stop accepting writes if one broker fails."
     } else if min_isr_defaults.is_guessed() {
         "Whether enough replicas remain if one broker fails depends on --min-isr."
-    } else if counts.partitions_in(Condition::Reassigning) > 0 {
+    } else if counts.partition_count_in(Condition::Reassigning) > 0 {
         "Whether enough replicas remain if one broker fails depends on the reassignments."
     } else if racks.len() < 2 || racks.contains(&None) {
         "Enough replicas remain if any one broker fails."
-    } else if has_weakness(Weakness::RackLoss) {
+    } else if has_weakness(Weakness::RackLossBlocksWrites) {
         "Enough replicas remain if any one broker fails, but not if a rack does."
     } else {
         "Enough replicas remain if any one broker or rack fails."

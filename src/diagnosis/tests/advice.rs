@@ -47,8 +47,8 @@ fn advice_that_lowers_durability_has_its_cost() {
     cluster.topic("uneven", &[&[1, 2, 3], &[2, 3]]);
 
     for (check, cost) in [
-        ("no-restart", remedies::LOWER_MIN_ISR_COST),
-        ("uneven-replicas", remedies::FEWER_REPLICAS_COST),
+        ("no-restart", remedies::LOWER_MIN_ISR_WARNING),
+        ("uneven-replicas", remedies::FEWER_REPLICAS_WARNING),
     ] {
         assert!(cluster.finding(check).advice.ends_with(cost), "{check}");
     }
@@ -113,9 +113,9 @@ fn unclean_election_names_the_early_fencing_only_where_it_is_on() {
     assert!(!names_key(&cluster));
     cluster.facts.quorum.leader = Some(NodeId(9));
     assert!(!names_key(&cluster));
-    cluster.facts.quorum.notes = vec![BrokerNote::setting(key, "true")];
+    cluster.facts.quorum.broker_notes = vec![BrokerNote::setting(key, "true")];
     assert!(names_key(&cluster));
-    cluster.facts.quorum.notes = vec![BrokerNote::setting(key, "false")];
+    cluster.facts.quorum.broker_notes = vec![BrokerNote::setting(key, "false")];
     assert!(!names_key(&cluster));
     cluster.set(configs::BROKER, "", key, "true");
     assert!(names_key(&cluster));
@@ -190,7 +190,7 @@ fn no_advice_gives_a_right_to_clients_without_a_login() {
         cluster
             .facts
             .quorum
-            .notes
+            .broker_notes
             .push(BrokerNote::plain(broker, kind, sentence));
         let advice = format!("{:?}", cluster.finding("comparison-blind"));
         assert!(advice.contains("their own credentials") && advice.contains("kraftd protections"));
@@ -384,8 +384,8 @@ fn throttle_between_disks_is_a_leftover_but_explains_no_lag() {
     cluster.topic("t", &[&[1, 2]]);
     cluster.isr("t", &[1]);
     cluster.set(configs::TOPIC, "t", THROTTLED_REPLICAS_KEYS[0], "*");
-    cluster.set(configs::BROKER, "2", THROTTLE_RATES[2], "9");
-    assert!(cluster.commands("broker-throttle")[0].ends_with(THROTTLE_RATES[2]));
+    cluster.set(configs::BROKER, "2", THROTTLE_RATE_KEYS[2], "9");
+    assert!(cluster.commands("broker-throttle")[0].ends_with(THROTTLE_RATE_KEYS[2]));
     assert_eq!(cluster.commands("replica-lagging"), NOTHING);
 }
 

@@ -68,12 +68,12 @@ fn outage_and_election_name_the_applications_even_if_the_lists_are_cut() {
         let cases = offline
             .map(|found| PartitionElection::new(&subject, found, Options::default(), |_| None));
         let preview = Report {
-            cases: cases.collect(),
-            restored: RestoreResult::default(),
+            elections: cases.collect(),
+            restore_result: RestoreResult::default(),
             is_executed: false,
             topic: None,
             partition: None,
-            file: String::new(),
+            restore_file: String::new(),
         };
         let warning = format!("Warning for {topic}-0: ");
         assert_has(

@@ -9,7 +9,7 @@ use kraftd_core::types::{ErrorCode, SecurityProtocol};
 
 use super::*;
 use crate::facts::meter::Meter;
-use crate::facts::meter::job::{Outcome, Plan, QueriedOffsets, Task, TransactionOffsets};
+use crate::facts::meter::job::{MeterOptions, Outcome, QueriedOffsets, Task, TransactionOffsets};
 use crate::facts::settings::{OFFSETS_PARTITIONS, TRANSACTION_MAX_TIMEOUT};
 
 /// The answers of the broker in a given second.
@@ -41,7 +41,7 @@ fn is_warning(found: &Finding) -> bool {
 impl Model {
     fn answer(&self, task: &Task, second: u64) -> Outcome {
         match task {
-            Task::Describe(_) => {
+            Task::DescribeConfigs(_) => {
                 let lines = [
                     (TRANSACTION_MAX_TIMEOUT, "60000"),
                     (OFFSETS_PARTITIONS, self.offsets_partitions),
@@ -50,18 +50,18 @@ impl Model {
                     let (key, value, place) = (key.to_owned(), value.to_owned(), Place::File);
                     (key.clone(), vec![Layer { key, value, place }])
                 });
-                Outcome::Described(Ok(Description {
+                Outcome::Configs(Ok(Description {
                     broker: layers.into(),
                     ..Description::default()
                 }))
             }
-            Task::Groups(probes) => {
+            Task::DescribeGroups(probes) => {
                 let codes = probes
                     .iter()
                     .map(|probe| (self.group)(second, probe.partition.index));
                 Outcome::Groups(Ok(codes.collect()))
             }
-            Task::Stability(probes) => {
+            Task::FindOpenTransactions(probes) => {
                 let offsets = [1_000, (self.stable)(second), (self.start)(second)];
                 let [watermarks, stable, starts] = offsets.map(|offset| QueriedOffsets {
                     offsets: probes
@@ -71,10 +71,10 @@ impl Model {
                         .collect(),
                     ..QueriedOffsets::default()
                 });
-                Outcome::Stability(Box::new(TransactionOffsets {
-                    watermarks,
-                    stable,
-                    starts,
+                Outcome::TransactionOffsets(Box::new(TransactionOffsets {
+                    high_watermarks: watermarks,
+                    last_stable_offsets: stable,
+                    log_start_offsets: starts,
                 }))
             }
             Task::Connect => Outcome::Connected(match self.certificate_ends {
@@ -114,9 +114,9 @@ impl Model {
         cluster.topic("__consumer_offsets", &[&[1][..]; 3]);
         cluster.topic("t", &[&[1, 2]]);
         cluster.set(configs::BROKER, "", MIN_ISR, "2");
-        let plan = Plan {
+        let plan = MeterOptions {
             has_tls: true,
-            ..Plan::default()
+            ..MeterOptions::default()
         };
         let mut meter = Meter::new(plan, BTreeSet::new());
         (0..240).find_map(|second| {

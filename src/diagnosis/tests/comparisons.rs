@@ -61,7 +61,13 @@ fn loss_names_each_partition_and_outlasts_later_elections_for_a_day() {
         cluster.wait(3_600);
     }
     assert_eq!(cluster.finding("possible-loss").partitions.len(), 8);
-    assert_eq!(cluster.verdict(Scope::Topic("t")).losses().count(), 1);
+    assert_eq!(
+        cluster
+            .verdict(Scope::Topic("t"))
+            .message_loss_findings()
+            .count(),
+        1
+    );
     cluster.wait(22 * 3_600);
     assert!(cluster.finding("possible-loss").text.ends_with(": t-7."));
     cluster.wait(3_600);
@@ -95,8 +101,8 @@ fn wait_names_its_brokers_and_its_end() {
         numbers: String::new(),
     };
     let awaited = [2, 3].map(|id| BrokerNote::plain(NodeId(id), NoteKind::Awaited, ""));
-    cluster.facts.quorum.notes.extend(awaited);
-    cluster.facts.quorum.notes.push(BrokerNote {
+    cluster.facts.quorum.broker_notes.extend(awaited);
+    cluster.facts.quorum.broker_notes.push(BrokerNote {
         broker: NodeId(1),
         note,
     });

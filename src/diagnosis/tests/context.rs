@@ -51,9 +51,9 @@ impl Cluster {
         };
         change(&mut status);
 
-        self.facts.node = Some(LocalNode {
+        self.facts.local_node = Some(LocalNode {
             status: Arc::new(status),
-            applied: LastApplied {
+            last_applied: LastApplied {
                 offset: self.end,
                 time: last_commit,
             },
@@ -173,7 +173,7 @@ fn leader_that_a_reassignment_copies_from_is_not_called_unreachable() {
         illness: Illness::Unreachable,
         peers: vec![NodeId(2), NodeId(3)],
     };
-    cluster.facts.quorum.notes.push(diagnosis.note());
+    cluster.facts.quorum.broker_notes.push(diagnosis.note());
     cluster.topic("archive", &[&[1]]);
     assert!(cluster.finding("broker-sick").text.contains("unreachable"));
 
@@ -218,10 +218,10 @@ fn stall_of_a_throttled_follower_in_the_isr_gets_no_lower_throttle() {
         illness: Illness::Lagging,
         peers: vec![NodeId(2)],
     };
-    cluster.facts.quorum.notes.push(diagnosis.note());
+    cluster.facts.quorum.broker_notes.push(diagnosis.note());
     cluster.topic("archive", &[&[1]]);
     cluster.reassign("archive", &[1, 3], 3);
-    cluster.set(configs::BROKER, "3", THROTTLE_RATES[1], "1000");
+    cluster.set(configs::BROKER, "3", THROTTLE_RATE_KEYS[1], "1000");
     assert_eq!(cluster.commands("broker-sick").len(), 4);
 
     cluster.set(configs::TOPIC, "t", THROTTLED_REPLICAS_KEYS[1], "0:3");

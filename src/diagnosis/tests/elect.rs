@@ -65,7 +65,7 @@ impl Cluster {
             if new.is_empty() { old.to_vec() } else { new }
         };
         let old = found.state.replicas();
-        let change = hypothetical_change(self.facts.quorum.rules(&self.image), found)
+        let change = hypothetical_change(self.facts.quorum.election_rules(&self.image), found)
             .replicas([target, &missing(old, target, &[])].concat())
             .removing(missing(old, target, found.state.removing()))
             .adding(missing(target, old, found.state.adding()));
@@ -73,7 +73,7 @@ impl Cluster {
     }
 
     pub(super) fn demote_in_file(&mut self, id: i32) {
-        self.facts.quorum.notes.push(BrokerNote::setting(
+        self.facts.quorum.broker_notes.push(BrokerNote::setting(
             "kraftd.demoted.brokers",
             &id.to_string(),
         ));
@@ -82,7 +82,7 @@ impl Cluster {
     fn note(&mut self, id: i32, kind: NoteKind, sentence: &str) {
         self.facts
             .quorum
-            .notes
+            .broker_notes
             .push(BrokerNote::plain(NodeId(id), kind, sentence));
     }
 
@@ -93,7 +93,7 @@ impl Cluster {
             index: PartitionId(0),
             numbers: "broker 2 has not answered".into(),
         };
-        self.facts.quorum.notes.push(BrokerNote {
+        self.facts.quorum.broker_notes.push(BrokerNote {
             broker: NodeId(1),
             note,
         });
@@ -178,17 +178,17 @@ impl Scene {
         );
         execute(self, &then, &mut cases, &mut restored)?;
         Ok(Report {
-            cases,
-            restored,
+            elections: cases,
+            restore_result: restored,
             is_executed: true,
             topic: None,
             partition: None,
-            file: "F".into(),
+            restore_file: "F".into(),
         })
     }
 
     fn outcome(&mut self) -> Outcome {
-        self.run().unwrap().cases.remove(0).outcome
+        self.run().unwrap().elections.remove(0).outcome
     }
 }
 
@@ -219,7 +219,10 @@ impl Admin for Scene {
         assert!(partitions.len() <= 10_000);
         for it in partitions.iter().filter(|_| refusal.is_none()) {
             let change = hypothetical_change(
-                self.cluster.facts.quorum.rules(&self.cluster.image),
+                self.cluster
+                    .facts
+                    .quorum
+                    .election_rules(&self.cluster.image),
                 self.cluster.found(it.index),
             );
             self.cluster.replay(
@@ -265,7 +268,7 @@ fn operator_chooses_if_each_replica_lacks_messages() {
     };
     let report = scene.run().unwrap();
     assert_eq!(
-        report.cases[0].outcome,
+        report.elections[0].outcome,
         Outcome::Skipped(Obstacle::Undecided)
     );
     assert_eq!(
@@ -284,7 +287,13 @@ fn operator_chooses_if_each_replica_lacks_messages() {
 #[test]
 fn fenced_broker_that_runs_is_awaited() {
     let mut scene = Scene::new();
-    scene.cluster.facts.brokers.entry(1).or_default().cut_off = Some(String::new());
+    scene
+        .cluster
+        .facts
+        .brokers
+        .entry(1)
+        .or_default()
+        .controllers_property_if_cut_off = Some(String::new());
     assert_eq!(scene.outcome(), Outcome::Skipped(Obstacle::Unanswered(1)));
     scene.options.allows_unanswered = true;
     assert_eq!(scene.outcome(), Outcome::Online(3));
@@ -325,7 +334,7 @@ fn second_run_finishes_after_a_kill_or_a_refusal_at_any_call() {
         let report = scene.run().unwrap();
         assert!(
             report.is_done()
-                && report.restored.changed_by_others.is_empty()
+                && report.restore_result.changed_by_others.is_empty()
                 && scene.saved.is_empty()
         );
         assert_eq!(scene.cluster.state(), (3, vec![1, 2, 3]));
@@ -348,7 +357,7 @@ fn more_partitions_than_one_request_may_change() {
         });
         scene.cluster.replay(Some(record.at(2)));
     }
-    assert_eq!(scene.run().unwrap().restored.count, 10_001);
+    assert_eq!(scene.run().unwrap().restore_result.restored_count, 10_001);
     assert!(
         scene
             .cluster
@@ -513,8 +522,8 @@ fn changes_during_a_run_are_respected() {
         let report = scene.run().unwrap();
         assert_eq!(
             (
-                &report.cases[0].outcome,
-                report.restored.changed_by_others.len()
+                &report.elections[0].outcome,
+                report.restore_result.changed_by_others.len()
             ),
             (&outcome, foreign)
         );
@@ -543,7 +552,7 @@ fn saved_list_does_not_apply_to_a_new_topic_of_the_same_name() {
 #[test]
 fn running_reassignment_reaches_its_target_whenever_it_ends() {
     let ends: Event = |it| {
-        let change = hypothetical_change(it.facts.quorum.rules(&it.image), it.found(0));
+        let change = hypothetical_change(it.facts.quorum.election_rules(&it.image), it.found(0));
         it.replay(change.isr(vec![3, 2, 4]).record_without_comparison());
     };
     for target in [[4, 2, 3], [4, 2, 1]] {

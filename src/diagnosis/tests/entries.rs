@@ -22,7 +22,7 @@ fn specific_cause_replaces_the_advice_for_a_symptom_of_the_same_node() {
     cluster.isr("b", &[1]);
     let slow = SlowResponse {
         response_ms: 5_000,
-        peers_ms: 1,
+        peer_median_response_ms: 1,
     };
     cluster.facts.brokers.entry(3).or_default().slow_response = Fact::Known(Some(slow));
 
@@ -90,7 +90,7 @@ fn fenced_broker_is_to_be_started_only_if_its_port_refuses() {
         cluster.change_broker(2, 1, 0);
         let broker = cluster.facts.brokers.entry(2).or_default();
         broker.port_symptom = port;
-        broker.watched_ms = 1;
+        broker.measured_for_ms = 1;
         // The fact reaches a command through the leader's report.
         let reported = report::encode(&cluster.facts.brokers, 90, None);
         cluster.facts.brokers = report::decode(&reported, 0..0);

@@ -8,7 +8,7 @@ use kraftd_common::reason::Reason;
 
 use super::*;
 use crate::facts::meter::Meter;
-use crate::facts::meter::job::{Outcome, Plan, TICK_MS, Task};
+use crate::facts::meter::job::{MeterOptions, Outcome, TICK_MS, Task};
 use crate::facts::report;
 
 const DIVERGED: &str = "setting-diverged";
@@ -79,7 +79,7 @@ impl Watch {
         cluster.topic(topic, &[&[1]]);
         Self {
             cluster,
-            meter: Meter::new(Plan::default(), BTreeSet::new()),
+            meter: Meter::new(MeterOptions::default(), BTreeSet::new()),
             now: Instant(0),
             answers: answers.to_owned(),
             other_answers: String::new(),
@@ -134,8 +134,8 @@ impl Watch {
             self.now = self.now.plus_ms(TICK_MS);
             for job in self.meter.start_due_jobs(self.cluster.present(self.now)) {
                 let outcome = match &job.task {
-                    Task::Describe(question) => {
-                        Outcome::Described(Ok(self.describe(job.broker, question)))
+                    Task::DescribeConfigs(question) => {
+                        Outcome::Configs(Ok(self.describe(job.broker, question)))
                     }
                     _ => Outcome::Disks(Err(Reason::Unanswered)),
                 };

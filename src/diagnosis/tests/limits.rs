@@ -16,7 +16,7 @@ impl Cluster {
             let (key, value, place) = (key.to_owned(), value.to_owned(), Place::File);
             (key.clone(), vec![Layer { key, value, place }])
         });
-        let known = Fact::Known(settings::of_broker(&layers.collect()));
+        let known = Fact::Known(settings::broker_settings_from(&layers.collect()));
         let ids = self.image.brokers().keys();
         let all = ids.map(|id| (id.0, BrokerFacts::with_settings(known.clone())));
         self.facts.brokers = all.collect();
@@ -28,7 +28,7 @@ impl Cluster {
         let ids = self.image.brokers().keys();
         self.facts.source.kind = SourceKind::Brokers(BrokerView {
             is_current: true,
-            hidden_topics: ids.map(|id| (id.0, Fact::Known(0))).collect(),
+            hidden_topic_counts: ids.map(|id| (id.0, Fact::Known(0))).collect(),
             ..BrokerView::default()
         });
         match &mut self.facts.source.kind {
@@ -41,9 +41,9 @@ impl Cluster {
 #[test]
 fn internal_topic_that_cannot_be_created_is_judged_in_both_views() {
     let lines = [
-        (settings::OFFSETS_REPLICAS, "3"),
-        (settings::TRANSACTIONS_REPLICAS, "3"),
-        (settings::SHARES_REPLICAS, "3"),
+        (settings::OFFSETS_REPLICATION_FACTOR_KEY, "3"),
+        (settings::TRANSACTIONS_REPLICATION_FACTOR_KEY, "3"),
+        (settings::SHARE_STATE_REPLICATION_FACTOR_KEY, "3"),
     ];
     let mut cluster = Cluster::new("-").with_files(&lines);
     let both = ["groups-impossible", "internal-topic-impossible"];
@@ -54,7 +54,7 @@ fn internal_topic_that_cannot_be_created_is_judged_in_both_views() {
     // The hidden topic may be the one for offsets.
     cluster
         .seen_by_a_client()
-        .hidden_topics
+        .hidden_topic_counts
         .insert(1, Fact::Known(1));
     assert_eq!(cluster.checks(), ["partial-view"]);
     cluster.seen_by_a_client();
@@ -127,7 +127,7 @@ fn no_command_sets_a_minimum_that_can_be_below_an_unread_one() {
     cluster.topic("t", &[&[1, 2, 3]]);
     cluster.set(configs::BROKER, "", MIN_ISR, "1");
     assert_eq!(cluster.commands("weak-min-isr").len(), 1);
-    cluster.seen_by_a_client().topics_without_settings = 1;
+    cluster.seen_by_a_client().unreadable_config_topic_count = 1;
     assert_eq!(cluster.commands("weak-min-isr"), [""; 0]);
 }
 
@@ -155,7 +155,10 @@ fn stalled_follower_without_a_diagnosis_is_not_healthy_and_keeps_its_peers_runni
     cluster.facts.quorum.java_voters = vec![NodeId(11)];
     for (has_ended, severity) in [(false, Severity::Healthy), (true, Severity::Unknown)] {
         let brokers = [3].into();
-        cluster.facts.sampling = Fact::Known(Suspects { brokers, has_ended });
+        cluster.facts.suspected_brokers = Fact::Known(SuspectedBrokers {
+            brokers,
+            has_sampling_ended: has_ended,
+        });
         assert_eq!(cluster.verdict(Scope::Cluster).severity, severity);
         assert_eq!(cluster.brief(question(&[1])), "unknown noReserve [3]");
         assert_eq!(cluster.brief(question(&[3])), "yes noReserve []");
@@ -173,10 +176,10 @@ fn rights_replace_the_list_of_a_fenced_broker_but_not_of_a_silent_one() {
         (false, Some(true), "unknown []"),
     ] {
         let view = cluster.seen_by_a_client();
-        view.hidden_topics.remove(&2);
+        view.hidden_topic_counts.remove(&2);
         view.brokers_without_topic_list
             .extend(is_listless.then_some(2));
-        view.may_describe_all = rights;
+        view.may_describe_all_topics = rights;
         assert_eq!(cluster.brief(question(&[2])), answer);
     }
 }
@@ -185,7 +188,7 @@ fn rights_replace_the_list_of_a_fenced_broker_but_not_of_a_silent_one() {
 fn stop_needs_the_minimum_of_each_broker_unless_elr_or_the_user_settles_it() {
     let mut cluster = cluster("---");
     cluster.topic("t", &[&[1, 2, 3]]);
-    cluster.seen_by_a_client().min_isr =
+    cluster.seen_by_a_client().highest_static_min_isr =
         Fact::Partial(1, kraftd_common::reason::Reason::Unanswered);
     assert_eq!(cluster.brief(question(&[1])), "yes noReserve []");
     cluster.feature(ELR_VERSION, 0);

@@ -40,7 +40,7 @@ impl Cluster {
     }
 
     fn offer_baseline(&mut self, baseline: Baseline) {
-        if self.timeline.wanted_baseline().is_some() {
+        if self.timeline.wanted_baseline_offset().is_some() {
             self.timeline.set_baseline(baseline);
         }
     }
@@ -208,7 +208,7 @@ fn snapshot_after_the_registration_leaves_the_loss_open() {
     cluster.cut_log();
     cluster.take_offline("t", &[1], 1);
     cluster.register_directories(1, &[NEW]);
-    assert_eq!(cluster.timeline.wanted_baseline(), None);
+    assert_eq!(cluster.timeline.wanted_baseline_offset(), None);
     cluster.assign(NEW);
 
     let history = cluster.timeline.clone();
@@ -243,7 +243,7 @@ fn internal_topic_that_an_acl_hides_is_not_deleted() {
 
         let topic_id = cluster.delete(OFFSETS);
         cluster.facts.source.kind = SourceKind::Brokers(BrokerView {
-            hidden_topics: [(1, Fact::Known(1))].into(),
+            hidden_topic_counts: [(1, Fact::Known(1))].into(),
             ..Default::default()
         });
         assert!(!cluster.reports("internal-topic-deleted"));
@@ -299,7 +299,13 @@ fn election_from_the_isr_or_the_elr_is_no_loss() {
         change.eligible_leader_replicas = Some(Vec::new());
         change.last_known_elr = Some(Vec::new());
     });
-    assert_eq!(cluster.verdict(Scope::Cluster).losses().count(), 0);
+    assert_eq!(
+        cluster
+            .verdict(Scope::Cluster)
+            .message_loss_findings()
+            .count(),
+        0
+    );
 }
 
 #[test]

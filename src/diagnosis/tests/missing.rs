@@ -19,22 +19,27 @@ fn remove(need: Need, facts: &mut ClusterFacts, timeline: &mut Timeline) {
         Need::Metadata => facts.source.kind = SourceKind::Nothing,
         Need::History => *timeline = Timeline::default(),
         Need::Log | Need::AllTopics | Need::Moves | Need::TopicSettings => {
-            view.hidden_topics.retain(|_, _| need != Need::AllTopics);
+            view.hidden_topic_counts
+                .retain(|_, _| need != Need::AllTopics);
             view.describe_quorum_error =
                 (need == Need::Moves).then_some(ErrorCode::ClusterAuthorizationFailed);
-            view.topics_without_settings = usize::from(need == Need::TopicSettings);
+            view.unreadable_config_topic_count = usize::from(need == Need::TopicSettings);
             facts.source.kind = SourceKind::Brokers(view);
         }
         Need::Leader => facts.quorum = QuorumView::default(),
         Need::Voters | Need::OwnViews | Need::Storage | Need::VoterSettings => {
             (facts.answers, facts.controller_settings) = Default::default();
         }
-        Need::Samples => facts.sampling = Fact::default(),
+        Need::Samples => facts.suspected_brokers = Fact::default(),
         Need::Disks => at_brokers(facts, |own| own.disks = Fact::default()),
         Need::LogEnds | Need::Delays => at_brokers(facts, |own| own.replication = Fact::default()),
         Need::Responses => at_brokers(facts, |own| own.slow_response = Fact::default()),
         Need::Settings => at_brokers(facts, |own| {
-            (own.settings, own.has_authorizer, own.cut_off) = Default::default();
+            (
+                own.settings,
+                own.has_authorizer,
+                own.controllers_property_if_cut_off,
+            ) = Default::default();
         }),
         Need::InForce => at_brokers(facts, |own| own.config_differences = Fact::default()),
         Need::Entrance => at_brokers(facts, |own| {

@@ -202,7 +202,7 @@ impl Cluster {
     fn present(&self, now: Instant) -> MeterInput<'_> {
         MeterInput {
             image: &self.image,
-            offset: self.facts.source.offset,
+            metadata_offset: self.facts.source.offset,
             warn_percent: 90,
             now,
         }

@@ -66,7 +66,7 @@ fn executed(image: &Image, plan: &Plan<'_>) -> Image {
             .map(|id| &image.broker(NodeId(*id)).unwrap().rack);
         BTreeSet::from_iter(racks).len()
     };
-    for it in &plan.moves {
+    for it in &plan.reassignments {
         let FoundPartition {
             topic,
             index,
@@ -107,7 +107,10 @@ fn range(loads: &BTreeMap<i32, usize>) -> usize {
 }
 
 fn copies(plan: &Plan<'_>) -> usize {
-    plan.moves.iter().map(Reassignment::new_replica_count).sum()
+    plan.reassignments
+        .iter()
+        .map(Reassignment::new_replica_count)
+        .sum()
 }
 
 #[test]
@@ -115,13 +118,13 @@ fn drain_of_one_of_thirty_moves_exactly_its_replicas() {
     let image = random(&"abc".repeat(10), 30, 30, true, 1);
     let drain = plan(&image, Goal::Drain(&[7]));
     assert_eq!(
-        [copies(&drain), drain.moves.len()],
+        [copies(&drain), drain.reassignments.len()],
         [loads(&image, 3)[&7]; 2]
     );
-    assert_eq!(drain.failures, [""; 0]);
+    assert_eq!(drain.failure_messages, [""; 0]);
     let after = executed(&image, &drain);
     assert_eq!(loads(&after, 3)[&7], 0);
-    assert!(plan(&after, Goal::Drain(&[7])).moves.is_empty());
+    assert!(plan(&after, Goal::Drain(&[7])).reassignments.is_empty());
 }
 
 #[test]
@@ -161,12 +164,18 @@ fn second_plan_is_empty_for_any_layout() {
         for goal in [Goal::Balance, Goal::Drain(&[1, 2])] {
             let first = plan(&image, goal);
             let after = executed(&image, &first);
-            assert!(plan(&after, goal).moves.is_empty(), "{seed} {goal:?}");
-            let counted = first.loads.iter().map(|it| (it.broker, it.replicas[1]));
+            assert!(
+                plan(&after, goal).reassignments.is_empty(),
+                "{seed} {goal:?}"
+            );
+            let counted = first
+                .load_changes
+                .iter()
+                .map(|it| (it.broker, it.replica_counts[1]));
             assert_eq!(loads(&after, 3), counted.collect(), "{seed} {goal:?}");
             let is_left = loads(&after, 3)[&1] + loads(&after, 3)[&2] > 0;
             let is_drain = matches!(goal, Goal::Drain(_));
-            assert_eq!(first.failures.is_empty(), !(is_drain && is_left));
+            assert_eq!(first.failure_messages.is_empty(), !(is_drain && is_left));
         }
     }
 }
@@ -186,7 +195,7 @@ fn each_obstacle_has_its_sentence() {
     cluster.set(configs::TOPIC, "single", MIN_ISR, "2");
     let drain = plan(&cluster.image, Goal::Drain(&[3]));
     assert_eq!(
-        [drain.failures, drain.warnings].concat(),
+        [drain.failure_messages, drain.warnings].concat(),
         [
             "1 partition (offline-0) cannot be reassigned without a leader.",
             "1 partition (moving-0) cannot be changed until the current reassignment ends.",
@@ -212,7 +221,7 @@ fn each_obstacle_has_its_sentence() {
     };
     let drain = Plan::new(&cluster.image, request(Goal::Drain(&[3]))).unwrap();
     assert_eq!(
-        Vec::from_iter(drain.moves.iter().map(|it| &it.replicas[..])),
+        Vec::from_iter(drain.reassignments.iter().map(|it| &it.replicas[..])),
         [[1, 2, 4]]
     );
     let narrower = "1 partition (spread-0) will use fewer racks with --disable-rack-aware";
@@ -232,14 +241,19 @@ fn plan_counts_running_moves_as_done_and_names_no_fenced_broker() {
     cluster.reassign("t", &[2, 1], 2);
     cluster.change("t", |it| it.removing_replicas = Some(vec![1]));
     let balance = plan(&cluster.image, Goal::Balance);
-    assert!(balance.loads.iter().all(|it| it.replicas == [1, 1]));
+    assert!(
+        balance
+            .load_changes
+            .iter()
+            .all(|it| it.replica_counts == [1, 1])
+    );
 
     // Only one of the two replicas could move, and the list would keep broker 2.
     let mut cluster = Cluster::new("---");
     cluster.topic("t", &[&[1, 2]]);
     cluster.change_broker(2, 1, 0);
     let drain = plan(&cluster.image, Goal::Drain(&[1, 2]));
-    assert!(drain.moves.is_empty() && drain.failures[0].contains("too few"));
+    assert!(drain.reassignments.is_empty() && drain.failure_messages[0].contains("too few"));
     assert!(drain.warnings[0].starts_with("Execute the plan without --throttle"));
     assert!(drain.warnings[1].ends_with("before you can roll the plan back."));
 }
@@ -256,7 +270,7 @@ fn silent_broker_gets_no_replica() {
         silent_brokers: &[2],
         quorum: &NO_QUORUM,
     };
-    let moves = Plan::new(&cluster.image, request).unwrap().moves;
+    let moves = Plan::new(&cluster.image, request).unwrap().reassignments;
     assert_eq!(
         Vec::from_iter(moves.iter().map(|it| it.replicas[0])),
         [3, 3]
@@ -285,7 +299,10 @@ fn first_topic_does_not_pay_for_the_others() {
     cluster.topic("b", &[&[1, 4][..], &[1, 4], &[2, 3], &[3, 2]].repeat(5));
     let balance = plan(&cluster.image, Goal::Balance);
     assert_eq!(
-        (balance.moves.len(), most(&balance, &cluster.image, 1)),
+        (
+            balance.reassignments.len(),
+            most(&balance, &cluster.image, 1)
+        ),
         (5, 5)
     );
 }
@@ -386,9 +403,17 @@ fn topics_end_as_even_as_the_fewest_copies_allow() {
                 Goal::Balance
             },
         );
-        let mut totals = Vec::from_iter(plan.loads[..usable.len()].iter().map(|it| it.replicas[1]));
+        let mut totals = Vec::from_iter(
+            plan.load_changes[..usable.len()]
+                .iter()
+                .map(|it| it.replica_counts[1]),
+        );
         totals.sort_unstable();
-        let copies = plan.moves.iter().map(|it| it.new_replica_count()).sum();
+        let copies = plan
+            .reassignments
+            .iter()
+            .map(|it| it.new_replica_count())
+            .sum();
         let least = best(
             &lists(&cluster.image),
             &mut Vec::new(),
@@ -409,8 +434,8 @@ fn new_factor_copies_least_and_keeps_replicas_in_sync() {
     let lists = |image: &Image, factor| {
         let plan = plan(image, Goal::ReplicationFactor(factor));
         (
-            Vec::from_iter(plan.moves.iter().map(|it| it.replicas.to_vec())),
-            plan.failures.len(),
+            Vec::from_iter(plan.reassignments.iter().map(|it| it.replicas.to_vec())),
+            plan.failure_messages.len(),
         )
     };
     assert_eq!(lists(&cluster.image, 1), (vec![vec![2]], 0));
@@ -431,7 +456,7 @@ fn only_a_lower_factor_has_the_cost_of_fewer_replicas() {
         let warnings = plan(&cluster.image, Goal::ReplicationFactor(factor))
             .warnings
             .concat();
-        let has_cost = warnings.contains(remedies::FEWER_REPLICAS_COST);
+        let has_cost = warnings.contains(remedies::FEWER_REPLICAS_WARNING);
         assert_eq!(has_cost, is_lower, "{warnings}");
     }
 }
@@ -479,7 +504,7 @@ fn drain_of_two_replicas_compares_racks_with_the_original_list() {
     cluster.topic("t", &[&[1, 2, 4]]);
     cluster.topic("other", &[&[3]]);
     let drain = plan(&cluster.image, Goal::Drain(&[1, 4]));
-    assert_eq!(drain.failures, [""; 0]);
+    assert_eq!(drain.failure_messages, [""; 0]);
     let after = loads(&executed(&cluster.image, &drain), 3);
     assert_eq!(Vec::from_iter(after.into_values()), [0, 1, 2, 0, 1]);
 }
@@ -545,7 +570,7 @@ fn plan_avoids_a_full_broker_or_says_that_it_must_fill_it() {
             Plan::with_disk_space(&cluster.image, request(Goal::Drain(&[1])), &space).unwrap();
         let must_fill = plan.warnings.iter().any(|text| text.contains("must fill"));
         (
-            Vec::from_iter(plan.loads.iter().map(|load| load.received_bytes)),
+            Vec::from_iter(plan.load_changes.iter().map(|load| load.received_bytes)),
             must_fill,
         )
     };
@@ -560,7 +585,7 @@ fn unregistered_broker_is_drained_within_a_single_rack() {
     cluster.topic("t", &[&[1, 2]]);
     cluster.unregister(2);
     assert_eq!(
-        plan(&cluster.image, Goal::Drain(&[2])).moves[0].replicas[..],
+        plan(&cluster.image, Goal::Drain(&[2])).reassignments[0].replicas[..],
         [1, 3]
     );
 }

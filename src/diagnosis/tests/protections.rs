@@ -159,7 +159,7 @@ fn without_access() -> Trial {
 fn opted_out(lines: &[(&str, &str)]) -> Cluster {
     let mut cluster = Cluster::new("--");
     let lines = lines.iter().chain(&[(PROTECTIONS, "false")]);
-    cluster.facts.quorum.notes =
+    cluster.facts.quorum.broker_notes =
         Vec::from_iter(lines.map(|(key, value)| BrokerNote::setting(key, value)));
     cluster
 }
@@ -273,11 +273,14 @@ fn exempt_brokers_are_named_without_a_gap() {
         ProtectionTable::for_one_voter(NodeId(11), standings(cluster, Some(passed())))
     };
     assert_eq!(table(&cluster).overall_state(), Force::On);
-    let reason = table(&cluster).limits()[0].example.reason.clone();
+    let reason = table(&cluster).limited_protections()[0]
+        .shared_state
+        .reason
+        .clone();
     assert!(
         reason.contains("brokers 1, 2,") && reason.contains(" logs "),
         "{reason}"
     );
     cluster.set(configs::BROKER, "", CRASH_DETECTION, "true");
-    assert!(table(&cluster).limits().is_empty());
+    assert!(table(&cluster).limited_protections().is_empty());
 }

@@ -59,12 +59,12 @@ fn case(cluster: &Cluster, logs: &[LogEnd], accepts_recommended: bool) -> Partit
 
 fn report(cluster: &Cluster, logs: &[LogEnd]) -> Report {
     Report {
-        cases: vec![case(cluster, logs, false)],
-        restored: RestoreResult::default(),
+        elections: vec![case(cluster, logs, false)],
+        restore_result: RestoreResult::default(),
         is_executed: false,
         topic: None,
         partition: None,
-        file: String::new(),
+        restore_file: String::new(),
     }
 }
 
@@ -75,7 +75,7 @@ fn expect(cluster: &Cluster, logs: &[LogEnd], recommended: Option<i32>, words: &
     let text = report.lines(true).join("\n");
     assert!(text.contains(words), "{text}");
     assert!(
-        matches!(report.cases[0].outcome, Outcome::Skipped(_)),
+        matches!(report.elections[0].outcome, Outcome::Skipped(_)),
         "{text}"
     );
     assert_eq!(
@@ -85,7 +85,7 @@ fn expect(cluster: &Cluster, logs: &[LogEnd], recommended: Option<i32>, words: &
     );
     assert_eq!(
         accepted
-            .choice
+            .chosen_broker
             .filter(|_| accepted.outcome == Outcome::Planned),
         recommended
     );
@@ -190,7 +190,10 @@ fn longest_in_sync_is_not_recommended_after_a_loss() {
     });
     cluster.change_broker(2, -1, 0);
     expect(&cluster, &in_flight(), None, "is in a new directory");
-    assert_eq!(case(&cluster, &[log(&[0]), log(&[])], true).choice, Some(1));
+    assert_eq!(
+        case(&cluster, &[log(&[0]), log(&[])], true).chosen_broker,
+        Some(1)
+    );
 }
 
 #[test]
@@ -198,7 +201,7 @@ fn nothing_is_recommended_while_a_replica_starts() {
     let mut cluster = outage(&[[2, 3]], 3);
     cluster.register(3, '-', 29);
     let case = case(&cluster, &in_flight(), true);
-    assert_eq!(case.recommended, None);
+    assert_eq!(case.recommended_broker, None);
     assert_eq!(case.outcome, Outcome::Skipped(Obstacle::Unanswered(3)));
 }
 
@@ -274,7 +277,7 @@ fn recommendation_keeps_the_committed_messages_of_short_histories() {
         {
             let mut logs: [&[i32]; 3] = [&[]; 3];
             (logs[first], logs[second]) = (&model.logs[first][..one], &model.logs[second][..other]);
-            let Some(id) = case(cluster, &logs.map(log), true).recommended else {
+            let Some(id) = case(cluster, &logs.map(log), true).recommended_broker else {
                 continue;
             };
             let kept = logs.map(|log| {

@@ -26,7 +26,8 @@ impl Node {
         let mut verdict = None;
         for _ in 0..seconds / 2 {
             self.cluster.wait(2);
-            self.cluster.facts.recurring = self.recurrences.recurring_problems(self.cluster.now);
+            self.cluster.facts.recurring_problems =
+                self.recurrences.recurring_problems(self.cluster.now);
             let subject = self.cluster.subject(Scope::Cluster);
             let present = verdict.insert(diagnose(&subject, &Default::default()));
             self.recurrences.record_verdict(&subject, present);
@@ -38,7 +39,7 @@ impl Node {
     fn stall(&mut self, id: i32) {
         let slow = SlowResponse {
             response_ms: 5_000,
-            peers_ms: 1,
+            peer_median_response_ms: 1,
         };
         let broker = self.cluster.facts.brokers.entry(id).or_default();
         broker.slow_response = Fact::Known(Some(slow));
@@ -135,7 +136,7 @@ fn present_problem_leads_the_summary_before_a_worse_absent_one() {
     // The absent problem is at another node, or at the same one.
     for id in [2, 3] {
         let mut cluster = Cluster::new("---");
-        cluster.facts.recurring = vec![PastProblem {
+        cluster.facts.recurring_problems = vec![PastProblem {
             check: Check::DiskFilling.name(),
             is_critical: true,
             text: "The disk is full.".to_owned(),

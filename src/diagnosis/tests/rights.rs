@@ -23,7 +23,7 @@ use crate::protections::rights::full_trial_sample;
 fn with_acls(entries: &str) -> Cluster {
     let mut cluster = Cluster::new("--");
     let login = BrokerNote::setting(BROKER_CLIENT_CONFIG, "file");
-    cluster.facts.quorum.notes.push(login);
+    cluster.facts.quorum.broker_notes.push(login);
     for (id, entry) in (1..).zip(entries.split_whitespace()) {
         let (user, name) = entry.split_once(['+', '-']).unwrap();
         let acl = Acl {
@@ -182,7 +182,7 @@ fn permissions_of_checks_are_advice_that_locks_no_client_out() {
         let table = table_after(&with_topics(acls, "t.a"), trial);
         assert_eq!(table.overall_state(), Force::On, "{acls}");
 
-        let remedy = &table.limits()[0].example.remedy;
+        let remedy = &table.limited_protections()[0].shared_state.remedy;
         let mut lines = remedy.lines();
         if let Some(expected) = for_topic {
             assert!(lines.next().unwrap().contains(expected), "{acls}: {remedy}");
@@ -211,7 +211,7 @@ fn expired_broker_certificate_is_not_blamed_on_the_client_config() {
     };
 
     let table = table_after(&with_acls(""), trial);
-    let remedy = &table.gaps()[0].example.remedy;
+    let remedy = &table.missing_protections()[0].shared_state.remedy;
     assert!(remedy.contains("of the broker a certificate"), "{remedy}");
     assert!(!remedy.contains(BROKER_CLIENT_CONFIG), "{remedy}");
 }
@@ -299,7 +299,7 @@ fn broker_without_super_user_is_named_until_the_cluster_has_an_acl() {
     for (acls, is_named) in [("x+a", true), ("x+kafka-cluster", false)] {
         let mut cluster = with_acls(acls);
         let note = BrokerNote::plain(NodeId(1), NoteKind::NoSuperUser, "User:b");
-        cluster.facts.quorum.notes.push(note);
+        cluster.facts.quorum.broker_notes.push(note);
         assert_eq!(cluster.checks().contains(&"super-user-missing"), is_named);
     }
 }
@@ -313,7 +313,7 @@ fn updated_doubts_equal_fresh_ones() {
     let (mut cluster, mut doubts) = (with_acls(""), AccessDoubts::default());
     let (mut rng, mut trials) = (SplitMix::new(1), BTreeMap::new());
     for step in 0..3_000 {
-        let before = BTreeSet::from_iter(doubts.all());
+        let before = BTreeSet::from_iter(doubts.all_hashes());
         for _ in 0..=rng.below(2) {
             let (name, (id, acl)) = (TOPICS[rng.below(5) as usize], acls[rng.below(9) as usize]);
             let topic = cluster.image.topic_by_name(name).map(|topic| topic.id());
@@ -340,10 +340,14 @@ fn updated_doubts_equal_fresh_ones() {
             }
         }
         let has_changed = doubts.update(&cluster.image, Some("k"), &mut trials);
-        let fresh = BTreeSet::from_iter(AccessDoubts::of(&cluster.image, Some("k")).all());
-        assert_eq!(BTreeSet::from_iter(doubts.all()), fresh, "step {step}");
+        let fresh = BTreeSet::from_iter(AccessDoubts::of(&cluster.image, Some("k")).all_hashes());
+        assert_eq!(
+            BTreeSet::from_iter(doubts.all_hashes()),
+            fresh,
+            "step {step}"
+        );
         assert_eq!(has_changed, fresh != before, "step {step}");
-        let examples = Vec::from_iter(doubts.untried(&trials).flatten());
+        let examples = Vec::from_iter(doubts.untested_access(&trials).flatten());
         assert_eq!(examples.len() + 1, fresh.len(), "step {step}");
         let exists = |name: &&str| cluster.image.topic_by_name(name).is_some();
         assert!(examples.iter().all(exists), "step {step}");

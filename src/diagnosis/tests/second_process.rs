@@ -6,7 +6,7 @@ use super::stop::{cluster, question};
 use super::*;
 
 fn claim(cluster: &mut Cluster, address: &str) {
-    cluster.facts.quorum.notes = vec![BrokerNote::plain(
+    cluster.facts.quorum.broker_notes = vec![BrokerNote::plain(
         NodeId(1),
         NoteKind::SecondProcess,
         address,
@@ -56,7 +56,7 @@ fn empty_process_that_has_won_the_id_may_stop() {
     let mut cluster = cluster("---");
     claim(&mut cluster, "b1:9092");
     let new_disk = BrokerNote::plain(NodeId(1), NoteKind::NewDisk, "");
-    cluster.facts.quorum.notes.push(new_disk);
+    cluster.facts.quorum.broker_notes.push(new_disk);
     let advice = cluster.finding("second-process").advice;
     assert!(advice.contains("may have the old disk"), "{advice}");
     assert_eq!(cluster.brief(question(&[1])), "yes []");

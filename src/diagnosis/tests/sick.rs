@@ -26,7 +26,7 @@ impl Cluster {
             illness,
             peers,
         };
-        self.facts.quorum.notes.push(it.note());
+        self.facts.quorum.broker_notes.push(it.note());
         assert_eq!(self.facts.quorum.diagnoses()[&id], it);
         self
     }

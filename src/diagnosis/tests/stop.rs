@@ -38,7 +38,7 @@ impl Cluster {
             image: &self.image,
             offset: self.end,
             facts: &self.facts,
-            doubt: None,
+            unreliable_reason: None,
         }
     }
 
@@ -228,7 +228,7 @@ fn missing_evidence_is_no_yes() {
     };
     assert_eq!(cluster.brief(stated), "yes noReserve []");
     let doubtful = Evidence {
-        doubt: Some("It lags."),
+        unreliable_reason: Some("It lags."),
         ..cluster.evidence()
     };
     let line = stated.answer(doubtful).unwrap().json().into_line();

@@ -241,7 +241,7 @@ fn time_of_an_acl_survives_a_gap() {
     };
     timeline.add(&acl.into(), Offset(3), Timestamp(5));
     timeline.add(&NoOpRecord::default().into(), Offset(9), Timestamp(8));
-    assert_eq!(timeline.acl_added(id), Some(Timestamp(5)));
+    assert_eq!(timeline.acl_added_at(id), Some(Timestamp(5)));
     assert_eq!(timeline.start(), Some((Offset(9), Timestamp(8))));
 }
 
@@ -255,7 +255,7 @@ fn crash_loop_and_notes_of_the_leader_are_findings() {
         cluster.register(3, '-', 29);
         cluster.change_broker(3, -1, 0);
     }
-    cluster.facts.quorum.notes = vec![
+    cluster.facts.quorum.broker_notes = vec![
         BrokerNote::setting("kraftd.max.partitions", "1"),
         BrokerNote::plain(NodeId(2), NoteKind::Unwatched, "b2:9092"),
     ];

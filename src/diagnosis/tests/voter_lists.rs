@@ -6,10 +6,10 @@ use kraftd_common::layers::{Layer, Place};
 use super::*;
 use crate::facts::broker::BrokerFacts;
 use crate::facts::report;
-use crate::facts::settings::{self, CONTROLLERS, VOTERS};
+use crate::facts::settings::{self, CONTROLLER_ADDRESS_KEYS, QUORUM_VOTERS_KEY};
 
 const CHECK: &str = "voter-list-incomplete";
-const SERVERS: &str = CONTROLLERS[0];
+const SERVERS: &str = CONTROLLER_ADDRESS_KEYS[0];
 const SHORT: &str = "11@c11:9093,12@c12:9093";
 const WHOLE: &str = "13@c13:9093, 11@c11:9093,12@c12:9093";
 
@@ -29,7 +29,7 @@ fn cluster(leader: i32, lines: &[(&str, &str)]) -> Cluster {
         };
         (key.to_owned(), vec![layer])
     });
-    let known = Fact::Known(settings::of_broker(&layers.collect()));
+    let known = Fact::Known(settings::broker_settings_from(&layers.collect()));
     cluster.facts.brokers = [(1, BrokerFacts::with_settings(known))].into();
     cluster
 }
@@ -48,7 +48,12 @@ fn advice_when_fenced(mut cluster: Cluster, line: &str) -> String {
         ..Default::default()
     });
     cluster.change_broker(1, 1, 0);
-    cluster.facts.brokers.get_mut(&1).unwrap().cut_off = Some(line.to_owned());
+    cluster
+        .facts
+        .brokers
+        .get_mut(&1)
+        .unwrap()
+        .controllers_property_if_cut_off = Some(line.to_owned());
 
     assert!(!cluster.checks().contains(&CHECK));
     cluster.finding("broker-cut-off").advice
@@ -60,13 +65,13 @@ fn only_a_missing_voter_of_a_static_quorum_gets_advice() {
     let long = format!("11@{host}:1,12@{host}:2,13@{host}:3");
     let longer = format!("{WHOLE},14@retired:9093");
     let cases: [(&[(&str, &str)], bool); 8] = [
-        (&[(VOTERS, SHORT)], true),
-        (&[(VOTERS, SHORT), (SERVERS, "c13:9093")], true),
-        (&[(VOTERS, WHOLE)], false),
-        (&[(VOTERS, WHOLE), (SERVERS, "c11:9093")], false),
-        (&[(VOTERS, &long)], false),
-        (&[(VOTERS, &longer)], false),
-        (&[(VOTERS, ""), (SERVERS, "c11:9093")], false),
+        (&[(QUORUM_VOTERS_KEY, SHORT)], true),
+        (&[(QUORUM_VOTERS_KEY, SHORT), (SERVERS, "c13:9093")], true),
+        (&[(QUORUM_VOTERS_KEY, WHOLE)], false),
+        (&[(QUORUM_VOTERS_KEY, WHOLE), (SERVERS, "c11:9093")], false),
+        (&[(QUORUM_VOTERS_KEY, &long)], false),
+        (&[(QUORUM_VOTERS_KEY, &longer)], false),
+        (&[(QUORUM_VOTERS_KEY, ""), (SERVERS, "c11:9093")], false),
         (&[], false),
     ];
     for (lines, is_reported) in cases {
@@ -83,8 +88,8 @@ fn only_a_missing_voter_of_a_static_quorum_gets_advice() {
 
 #[test]
 fn advice_names_the_broker_and_the_voter_also_from_a_report() {
-    let mut cluster = cluster(11, &[(VOTERS, SHORT)]);
-    cluster.facts.brokers.get_mut(&1).unwrap().watched_ms = 1;
+    let mut cluster = cluster(11, &[(QUORUM_VOTERS_KEY, SHORT)]);
+    cluster.facts.brokers.get_mut(&1).unwrap().measured_for_ms = 1;
     let bytes = report::encode(&cluster.facts.brokers, 90, None);
     cluster.facts.brokers = report::decode(&bytes, [1].into_iter());
 
@@ -96,8 +101,8 @@ fn advice_names_the_broker_and_the_voter_also_from_a_report() {
 #[test]
 fn fenced_broker_that_fetches_is_told_to_restart_only_if_its_list_is_right() {
     let advice = |leader, list: &str| {
-        let cluster = cluster(leader, &[(VOTERS, list)]);
-        advice_when_fenced(cluster, &format!("{VOTERS}={list}"))
+        let cluster = cluster(leader, &[(QUORUM_VOTERS_KEY, list)]);
+        advice_when_fenced(cluster, &format!("{QUORUM_VOTERS_KEY}={list}"))
     };
     let moved = format!("{SHORT},13@old:9093");
     assert!(advice(13, SHORT).contains("lacks the active controller, voter 13"));
@@ -105,21 +110,21 @@ fn fenced_broker_that_fetches_is_told_to_restart_only_if_its_list_is_right() {
     assert!(advice(13, WHOLE).contains("its heartbeats fail"));
     assert!(advice(11, SHORT).contains("its heartbeats fail"));
 
-    let mut dynamic = cluster(13, &[(VOTERS, SHORT)]);
+    let mut dynamic = cluster(13, &[(QUORUM_VOTERS_KEY, SHORT)]);
     dynamic.facts.quorum.is_dynamic = Some(true);
-    let advice = advice_when_fenced(dynamic, &format!("{VOTERS}={SHORT}"));
+    let advice = advice_when_fenced(dynamic, &format!("{QUORUM_VOTERS_KEY}={SHORT}"));
     assert!(advice.contains("its heartbeats fail"), "{advice}");
 }
 
 #[test]
 fn can_stop_warns_before_the_leader_stops() {
-    let cluster = cluster(11, &[(VOTERS, SHORT)]);
+    let cluster = cluster(11, &[(QUORUM_VOTERS_KEY, SHORT)]);
     for (id, warns) in [(11, true), (12, false)] {
         let evidence = crate::stop::Evidence {
             image: &cluster.image,
             offset: cluster.end,
             facts: &cluster.facts,
-            doubt: None,
+            unreliable_reason: None,
         };
         let answer = stop::question(&[id]).answer(evidence).unwrap();
         let text = answer.lines.join(" ");

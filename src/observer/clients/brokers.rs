@@ -228,7 +228,7 @@ impl Brokers {
         let all = self.settings.iter().map(|(id, result)| {
             let settings = result
                 .as_ref()
-                .map(settings::of_broker)
+                .map(settings::broker_settings_from)
                 .map_err(Reason::clone);
             (id.0, BrokerFacts::with_settings(settings.into()))
         });
@@ -365,7 +365,11 @@ async fn controllers(
     broker: &mut Connection,
     all: &BTreeMap<NodeId, Result<Layers, Reason>>,
 ) -> Option<String> {
-    if let Some(line) = all.values().flatten().find_map(settings::controllers) {
+    if let Some(line) = all
+        .values()
+        .flatten()
+        .find_map(settings::controller_address_config)
+    {
         return Some(line.value.clone());
     }
     let nodes = broker.describe_quorum().await.ok()?.nodes.into_iter();

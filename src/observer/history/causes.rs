@@ -115,7 +115,10 @@ pub fn is_noise(change: &Change) -> bool {
         // Every start of a broker reports that it has no cordoned directories.
         Change::Broker(_, it) => it.both().is_some_and(|(a, b)| {
             broker_fields(a, b) == [BrokerField::Cordoned]
-                && (a.cordoned.as_deref(), b.cordoned.as_deref()) == (None, Some(&[]))
+                && (
+                    a.cordoned_directories.as_deref(),
+                    b.cordoned_directories.as_deref(),
+                ) == (None, Some(&[]))
         }),
         Change::Partition(it) => {
             let is_minor = |it: &_| matches!(it, LeaderEpoch | PartitionEpoch | Directories);

@@ -270,7 +270,7 @@ impl Visitor for Collector<'_> {
     }
 
     fn skip(&mut self, bad: &BadRecord) -> String {
-        let reason = bad.without_offset();
+        let reason = bad.message_without_offset();
         self.add_unknown(bad.offset, reason.clone());
         reason
     }

@@ -112,7 +112,7 @@ impl ChangeScanner {
 
         // Before its first batch, the replay has the time of the snapshot.
         if log_start > Offset::ZERO {
-            scanner.log.missing_until = replay.newest().map(|(_, time)| time);
+            scanner.log.missing_until = replay.last_epoch_and_time().map(|(_, time)| time);
         }
         scanner
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use kraftd_core::types::format::{examples, form};
 use kraftd_core::types::quote;
-use kraftd_diagnosis::{THROTTLE_RATES, THROTTLED_REPLICAS_KEYS};
+use kraftd_diagnosis::{THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
 
 use super::change::{Change, ConfigKind};
 
@@ -25,7 +25,7 @@ impl Throttles {
             return None;
         };
 
-        let is_rate = THROTTLE_RATES.contains(&&*it.key);
+        let is_rate = THROTTLE_RATE_KEYS.contains(&&*it.key);
         let is_replica_list = THROTTLED_REPLICAS_KEYS.contains(&&*it.key);
         let broker = if is_rate { change.broker() } else { None };
         let topic = if is_replica_list {

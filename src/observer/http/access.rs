@@ -158,7 +158,7 @@ impl Access {
         let requester = Requester {
             principal: &principal,
             address: Some(client.address.ip().to_canonical()),
-            request: LISTENER,
+            api_name: LISTENER,
         };
         let needed = if level == Level::All {
             &PERMISSIONS[..]
@@ -166,7 +166,13 @@ impl Access {
             &PERMISSIONS[..1]
         };
         for &(operation, resource, name) in needed {
-            if !authorize::allows(rules, acls, requester, (operation, resource), Audit::Both) {
+            if !authorize::allows(
+                rules,
+                acls,
+                requester,
+                (operation, resource),
+                Audit::AllowedAndDenied,
+            ) {
                 let message = format!("{principal} needs the permission {name}.");
                 return Err(Error::new(denial, message));
             }

@@ -77,7 +77,7 @@ pub(super) fn status(
     let changes = facts.recent_changes(live, scope);
     let mut source = facts.seen.source_keys();
     source["nodeId"] = status.node_id.0.into();
-    source["started"] = iso_time(status.started).into();
+    source["started"] = iso_time(status.started_at).into();
     source["state"] = status.role.as_str().into();
     source["ready"] = facts.seen.why_not_ready().is_none().into();
     source["recentChanges"] = changes.as_ref().map(RecentChanges::json).into();
@@ -98,9 +98,9 @@ pub(super) fn status(
 /// The document of `/api/v1/quorum`.
 pub(super) fn quorum(status: &Status) -> Value {
     let replicas = |all: &[Replica]| Value::from_iter(all.iter().map(|it| replica(status, it)));
-    let election = status.last_election.map(
-        |it| json!({"epoch": it.epoch.0, "time": iso_time(it.ended), "durationMs": it.duration_ms}),
-    );
+    let election = status.last_election.map(|it| {
+        json!({"epoch": it.epoch.0, "time": iso_time(it.ended_at), "durationMs": it.duration_ms})
+    });
     json!({
         "clusterId": status.cluster_id,
         "nodeId": status.node_id.0,
@@ -112,8 +112,8 @@ pub(super) fn quorum(status: &Status) -> Value {
         "lastElection": election,
         "kraftVersion": status.kraft_version,
         "highWatermark": status.high_watermark.map(|it| it.0),
-        "logStartOffset": status.brokers.is_none().then_some(status.log_start.0),
-        "logEndOffset": status.brokers.is_none().then_some(status.log_end.0),
+        "logStartOffset": status.broker_access_state.is_none().then_some(status.log_start.0),
+        "logEndOffset": status.broker_access_state.is_none().then_some(status.log_end.0),
         "voters": replicas(&status.voters),
         "observers": replicas(&status.observers),
     })
@@ -128,7 +128,7 @@ fn replica(status: &Status, replica: &Replica) -> Value {
         "directoryId": base64url(replica.directory_id),
         "address": replica.address,
         "logEndOffset": replica.log_end.map(|it| it.0),
-        "lag": health::member_from_report(status, replica).lag,
+        "lag": health::reported_progress(status, replica).lag,
         "lagMs": health::lag_ms(status, replica),
         "lastFetch": replica.last_fetch.map(iso_time),
         "lastCaughtUp": replica.last_caught_up.map(iso_time),

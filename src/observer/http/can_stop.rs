@@ -65,7 +65,7 @@ pub(super) async fn prove(live: &Live, start: Instant, stops_voter: bool) -> Quo
             let elapsed_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
             let at_ms = elapsed_ms.checked_sub(age_ms(status.report_time(), now) + 1);
             let mut report = quorum_view(&status);
-            report.unproven = report.voter_ids().collect();
+            report.unproven_nodes = report.voter_ids().collect();
             if at_ms.is_some_and(|ms| proof.mark_unproven_nodes(&mut report, ms..=ms))
                 || elapsed_ms > PROOF_MS_MAX
             {
@@ -75,17 +75,17 @@ pub(super) async fn prove(live: &Live, start: Instant, stops_voter: bool) -> Quo
         }
     };
 
-    if live.status().brokers.is_some() {
+    if live.status().broker_access_state.is_some() {
         let (closed, mut report) = tokio::join!(closed, reports);
         // The metadata and the answers of the brokers must be newer than the proof.
         let renewal = timeout(RENEWAL_TIME, live.source().renew_after(Instant::now())).await;
         let last = live.quorum_facts(&live.status()).quorum;
-        report.unproven.extend(closed);
+        report.unproven_nodes.extend(closed);
         let is_confirmed = renewal.is_ok() && report.leader == last.leader;
         let leader = if is_confirmed { last.leader } else { None };
         return QuorumView {
             leader,
-            unproven: report.unproven,
+            unproven_nodes: report.unproven_nodes,
             ..last
         };
     }
@@ -104,15 +104,15 @@ pub(super) async fn prove(live: &Live, start: Instant, stops_voter: bool) -> Quo
     let is_outside = live.status().is_observer && facts.controllers().views.len() == 1;
     for voter in &mut report.voters {
         let has_answered = facts.answers.iter().any(|answer| {
-            answer.route == AnswerRoute::Watched(voter.key.id) && answer.view.is_ok()
+            answer.route == AnswerRoute::PeriodicQuery(voter.key.id) && answer.view.is_ok()
         });
-        voter.is_doubted = !facts.quorum.is_ready(voter.key.id);
+        voter.may_not_vote = !facts.quorum.is_reliable_voter(voter.key.id);
         if stops_voter && !(are_fresh && (has_answered || is_outside)) {
-            report.unproven.insert(voter.key.id);
+            report.unproven_nodes.insert(voter.key.id);
         }
     }
 
-    report.unproven.extend(closed);
+    report.unproven_nodes.extend(closed);
     report
 }
 

@@ -26,13 +26,13 @@ pub(super) struct Facts {
 impl Facts {
     /// What the controller `id` runs: `kraftd` or `Java`.
     pub(super) fn implementation(&self, id: NodeId) -> Option<&'static str> {
-        let is_kraftd = *self.status.is_kraftd.get(&id)?;
+        let is_kraftd = *self.status.is_kraftd_by_node.get(&id)?;
         Some(if is_kraftd { "kraftd" } else { "Java" })
     }
 
     /// The changes to show beside the verdict. `None` with broker access only.
     pub(super) fn recent_changes(&self, live: &Live, scope: Scope<'_>) -> Option<RecentChanges> {
-        ChangeLog::of_node(live.recent(), self.status.started).recent(&self.seen, scope)
+        ChangeLog::of_node(live.recent(), self.status.started_at).recent(&self.seen, scope)
     }
 
     /// Answers a question about access. What it leaves open comes from this node's authorizer.

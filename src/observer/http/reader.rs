@@ -157,7 +157,7 @@ impl Reader {
         now: Timestamp,
     ) -> Observation {
         let mut cluster = self.live.facts(status);
-        cluster.recurring = lock(&self.recurrences).recurring_problems(now);
+        cluster.recurring_problems = lock(&self.recurrences).recurring_problems(now);
 
         Observation {
             // The view from the brokers says itself whether all of them have told their values.

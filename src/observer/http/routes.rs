@@ -160,7 +160,7 @@ impl Service {
             .then_some(&self.access.settings.assumed_rules);
         let mut rules = reader.settings.authorizer.as_ref().or(assumed)?.clone();
         // The brokers may have hidden their ACLs.
-        rules.allow_everyone_if_no_acl_found &= status.brokers.is_none();
+        rules.allow_everyone_if_no_acl_found &= status.broker_access_state.is_none();
         Some(rules)
     }
 
@@ -253,7 +253,7 @@ impl Service {
         move |metadata| {
             let (status, now) = reader.live.status_now();
             let mut seen = reader.observe(metadata, &status, now);
-            if let Some(node) = &mut seen.cluster.node {
+            if let Some(node) = &mut seen.cluster.local_node {
                 // The status lacks the certificate of HTTP.
                 let overdue = certificates
                     .iter()

@@ -115,7 +115,7 @@ fn feed_after_checkpoint(
     let describe = |bad: BadRecord| {
         format!(
             "the checkpoint that ends at offset {first}: {}.",
-            bad.without_offset()
+            bad.message_without_offset()
         )
     };
     let image = load_checkpoint(replay, topic, describe, progress)?;
@@ -153,7 +153,7 @@ pub(super) fn load_checkpoint(
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Image, Failure> {
     let end = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
-    let mut replayer = Replayer::new(Image::empty(), end, OnFault::SkipLevels);
+    let mut replayer = Replayer::new(Image::empty(), end, OnFault::SkipUnknownFeatureLevels);
     let (total_bytes, _) = replay.progress();
     let decode = |decoded: &mut Decoded| {
         decoded.records.clear();
@@ -168,7 +168,7 @@ pub(super) fn load_checkpoint(
     };
     read_ahead(decode, |decoded| {
         progress(total_bytes, decoded.done_bytes);
-        let replayed = replayer.replay_in_runs(
+        let replayed = replayer.replay_in_bulk(
             &decoded.records,
             |read| Some((&read.as_ref().ok()?.record, end.prev())),
             |replayer, read| {

@@ -25,7 +25,7 @@ pub struct LogFollower {
     dir: PathBuf,
     cursor: Cursor,
     next: Offset,
-    /// [`PublishedState::replaced_end`] of the log that `cursor` reads.
+    /// [`PublishedState::replaced_log_end`] of the log that `cursor` reads.
     replaced_end: Offset,
 }
 
@@ -36,7 +36,7 @@ impl LogFollower {
             dir: dir.to_path_buf(),
             cursor: Cursor::new(dir),
             next,
-            replaced_end: log.replaced_end,
+            replaced_end: log.replaced_log_end,
         }
     }
 
@@ -47,17 +47,17 @@ impl LogFollower {
 
     /// The start of `log`, if that has passed this position. An open segment may still be readable.
     pub fn passed_by(&self, log: &PublishedState) -> Option<Offset> {
-        Some(log.log_start.max(log.replaced_end)).filter(|start| self.next < *start)
+        Some(log.log_start.max(log.replaced_log_end)).filter(|start| self.next < *start)
     }
 
     /// The next batches below the end of `log`.
     pub fn read(&mut self, log: &PublishedState) -> Result<Read, StorageFault> {
-        if self.replaced_end != log.replaced_end {
-            (self.cursor, self.replaced_end) = (Cursor::new(&self.dir), log.replaced_end);
+        if self.replaced_end != log.replaced_log_end {
+            (self.cursor, self.replaced_end) = (Cursor::new(&self.dir), log.replaced_log_end);
         }
-        if self.next < log.replaced_end {
+        if self.next < log.replaced_log_end {
             return Ok(Read::Missing {
-                until: log.replaced_end,
+                until: log.replaced_log_end,
             });
         }
         Ok(match (self.read_below(log.end)?, self.passed_by(log)) {
@@ -108,7 +108,7 @@ mod tests {
             ([5, 5, 7], "batch 5"),
             ([5, 5, 7], "nothing"),
         ] {
-            [log.replaced_end, log.log_start, log.end] = offsets.map(Offset);
+            [log.replaced_log_end, log.log_start, log.end] = offsets.map(Offset);
             let found = match follower.read(&log).unwrap() {
                 Read::Batches(batches) => format!("batch {}", batches[0].base_offset()),
                 Read::Missing { until } => {

@@ -15,12 +15,12 @@ use kraftd_core::node::{PublishedState, Status};
 use kraftd_core::types::protection::{Force, Protection, Standing};
 use kraftd_core::types::report::NodeReport;
 use kraftd_core::types::{BrokerNote, Diagnosis, NodeId, Offset, Timestamp};
-use kraftd_diagnosis::checks::quorum::mark_doubted_voters;
+use kraftd_diagnosis::checks::quorum::mark_voters_with_findings;
 use kraftd_diagnosis::facts::broker::Brokers;
-use kraftd_diagnosis::facts::node::{LocalNode, VoterQueryResult, answers};
+use kraftd_diagnosis::facts::node::{LocalNode, VoterQueryResult, controller_answers};
 use kraftd_diagnosis::facts::source::Source;
 use kraftd_diagnosis::health::LastApplied;
-use kraftd_diagnosis::{ClusterFacts, Fact, Suspects};
+use kraftd_diagnosis::{ClusterFacts, Fact, SuspectedBrokers};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -174,7 +174,10 @@ impl Live {
             brokers,
             report,
         })));
-        if let Some(highest) = self.facts(&self.status()).min_isr(&self.published().image) {
+        if let Some(highest) = self
+            .facts(&self.status())
+            .highest_broker_min_isr(&self.published().image)
+        {
             self.min_isr.store(Some(Arc::new(highest)));
         }
     }
@@ -191,7 +194,14 @@ impl Live {
     pub fn min_isr(&self, own: Option<usize>) -> Option<usize> {
         let stated = if self.status().is_observer { own } else { None };
         stated
-            .or_else(|| self.source.get().broker_view()?.min_isr.value().copied())
+            .or_else(|| {
+                self.source
+                    .get()
+                    .broker_view()?
+                    .highest_static_min_isr
+                    .value()
+                    .copied()
+            })
             .or_else(|| self.min_isr.load().as_deref().copied())
             .or(own)
     }
@@ -209,7 +219,7 @@ impl Live {
             .refusals
             .iter()
             .filter(|refusal| refusal.controller == status.node_id);
-        let implementations = status.is_kraftd.iter();
+        let implementations = status.is_kraftd_by_node.iter();
         let kraftd_voters = implementations
             .filter(|(id, is_kraftd)| **is_kraftd && **id != status.node_id)
             .map(|(id, _)| *id);
@@ -253,9 +263,9 @@ impl Live {
     pub fn quorum_facts(&self, status: &Arc<Status>) -> ClusterFacts {
         let source = self.source.get();
         if let Some(view) = source.broker_view() {
-            let mut facts = ClusterFacts::new(Vec::from_iter(view.leader()), None);
-            mark_doubted_voters(&mut facts);
-            facts.quorum.notes.extend(self.own_notes());
+            let mut facts = ClusterFacts::new(Vec::from_iter(view.leader_answer()), None);
+            mark_voters_with_findings(&mut facts);
+            facts.quorum.broker_notes.extend(self.own_notes());
             return ClusterFacts {
                 source: Source::clone(&source),
                 ..facts
@@ -263,7 +273,7 @@ impl Live {
         }
 
         let published = self.published();
-        let answers = answers(
+        let answers = controller_answers(
             status,
             &published.image,
             self.report(status),
@@ -271,7 +281,7 @@ impl Live {
         );
         let node = LocalNode {
             status: Arc::clone(status),
-            applied: LastApplied {
+            last_applied: LastApplied {
                 offset: published.end.prev(),
                 time: published.last_timestamp,
             },
@@ -279,25 +289,26 @@ impl Live {
         };
 
         let mut facts = ClusterFacts::new(answers, Some(node));
-        mark_doubted_voters(&mut facts);
+        mark_voters_with_findings(&mut facts);
         facts.source.offset = Some(published.end.prev());
         let levels = if status.lacks_content() {
             None
         } else {
-            status.incomplete.as_ref()
+            status.skipped_records.as_ref()
         };
-        facts.source.unknown_level = levels.and_then(|skipped| skipped.reasons.last().cloned());
+        facts.source.unknown_feature_level =
+            levels.and_then(|skipped| skipped.reasons.last().cloned());
         facts
     }
 
     /// The facts of [`Self::quorum_facts`], and this node's own measurements.
     pub fn facts(&self, status: &Arc<Status>) -> ClusterFacts {
         let mut facts = self.quorum_facts(status);
-        facts.sampling = self.sampled.load().map(|found| Suspects {
+        facts.suspected_brokers = self.sampled.load().map(|found| SuspectedBrokers {
             brokers: found.stalled.clone(),
-            has_ended: false,
+            has_sampling_ended: false,
         });
-        facts.merge(
+        facts.merge_broker_measurements(
             self.measured()
                 .map(|own| own.brokers.clone())
                 .unwrap_or_default(),
@@ -337,7 +348,7 @@ impl Live {
     }
 
     pub fn set_status(&self, mut status: Status) {
-        status.notes.extend(self.own_notes());
+        status.broker_notes.extend(self.own_notes());
         let own = self.protections();
         status
             .protections

@@ -9,7 +9,7 @@ use kraftd_core::node::Status;
 use kraftd_core::types::Timestamp;
 use kraftd_core::types::format::age_ms;
 use kraftd_core::types::silence::STOP_EVIDENCE_MS;
-use kraftd_diagnosis::checks::agreement::with_authorizer;
+use kraftd_diagnosis::checks::agreement::nodes_by_authorizer_presence;
 use kraftd_diagnosis::checks::quorum;
 use kraftd_diagnosis::facts::source::{SourceKind, describe_log_end};
 use kraftd_diagnosis::{
@@ -138,7 +138,7 @@ impl Observation {
 
     pub fn min_isr(&self) -> Option<usize> {
         self.stated_min_isr
-            .or_else(|| self.cluster.min_isr(self.image()))
+            .or_else(|| self.cluster.highest_broker_min_isr(self.image()))
     }
 
     /// Reads all partitions, which only [`Self::subject`] needs.
@@ -177,9 +177,10 @@ impl Observation {
 
         let lacks_records = source.lacks_records || status.is_some_and(Status::lacks_content);
         all.extend(lacks_records.then_some(Doubt::LacksRecords));
-        let is_too_new = source.unknown_level.is_some()
-            || status.is_some_and(|own| own.incomplete.is_some())
-            || (source.obstacle.as_ref()).is_some_and(|why| why.kind == FailureKind::TooNew);
+        let is_too_new = source.unknown_feature_level.is_some()
+            || status.is_some_and(|own| own.skipped_records.is_some())
+            || (source.log_read_failure.as_ref())
+                .is_some_and(|why| why.kind == FailureKind::TooNew);
         all.extend(is_too_new.then_some(Doubt::TooNew));
         all.extend(status.map_or_else(|| self.without_report(), |own| self.of_node(own)));
         all
@@ -197,7 +198,7 @@ impl Observation {
     fn of_node(&self, status: &Status) -> Option<Doubt> {
         let end = self.position().map(|end| end.offset);
         let is_late = end.is_some() && age_ms(status.report_time(), self.now) > STOP_EVIDENCE_MS;
-        if status.source.is_some() {
+        if status.followed_files.is_some() {
             Some(Doubt::Mirror)
         } else if self.cluster.quorum.leader.is_none() || is_late {
             let text = "This node has no current report from the quorum leader.";
@@ -264,7 +265,7 @@ impl Observation {
             image: self.image(),
             offset: self.metadata.provenance.offset,
             facts: &self.cluster,
-            doubt: self.why_no_stop().as_deref(),
+            unreliable_reason: self.why_no_stop().as_deref(),
         })
     }
 
@@ -272,11 +273,14 @@ impl Observation {
         let doubts = self.doubts();
         let mut answer = question.answer(access::Evidence {
             acls: self.image().acls(),
-            time_added: &|id| self.metadata.timeline.acl_added(id),
+            time_added: &|id| self.metadata.timeline.acl_added_at(id),
             now: self.now,
-            doubt: doubts.iter().rev().find_map(Doubt::against_acls),
+            unreliable_reason: doubts.iter().rev().find_map(Doubt::against_acls),
         });
-        answer.doubt_denial_without_authorizer(question, &with_authorizer(&self.cluster, false));
+        answer.mark_denial_unknown_if_unsecured(
+            question,
+            &nodes_by_authorizer_presence(&self.cluster, false),
+        );
         let assumption = self
             .staleness()
             .map(|why| format!("Assumed: the ACLs are current. {why}"));

@@ -137,7 +137,9 @@ impl Start {
     }
 
     pub(super) fn of(replay: &Replay<'_>) -> Option<Self> {
-        replay.oldest().map(|(offset, time)| Self { offset, time })
+        replay
+            .oldest_start()
+            .map(|(offset, time)| Self { offset, time })
     }
 
     /// Whether the history begins after `point`.
@@ -288,7 +290,7 @@ fn load_diagnosed(
     let past = load_with(path, reach, target, |replay| {
         let replayer = read(replay)?;
         unknown_level = replayer
-            .incomplete()
+            .skipped_records()
             .and_then(|skipped| skipped.reasons.last().cloned());
         Ok(replayer.into_image())
     })?;
@@ -318,18 +320,21 @@ pub(super) fn load_with(
         committed: committed(&source, mark),
         ..Provenance::NONE
     };
-    if let Some((epoch, time)) = replay.newest() {
+    if let Some((epoch, time)) = replay.last_epoch_and_time() {
         (provenance.epoch, provenance.time) = (epoch, time);
     }
 
     // If the user requested an offset and gets it, no records are missing.
     let is_open_end = !matches!(target, Target::Offset(_));
-    let mut lacks_records = is_open_end && !source.unusable.is_empty();
-    let ignored = replay.skipped().iter().chain(&source.unusable);
+    let mut lacks_records = is_open_end && !source.non_file_faults.is_empty();
+    let ignored = replay
+        .checkpoint_faults()
+        .iter()
+        .chain(&source.non_file_faults);
     let mut notes: Vec<String> = ignored.map(|fault| format!("ignored: {fault}")).collect();
     if let Some(damage) = replay.damage() {
         let is_torn = damage.kind == DamageKind::TornTail;
-        if replay.newest().is_none() && (!is_directory(&source) || !is_torn) {
+        if replay.last_epoch_and_time().is_none() && (!is_directory(&source) || !is_torn) {
             return Err(FailureKind::Unreadable
                 .with(format!("nothing can be read: {}.", damage.description)));
         }
@@ -405,7 +410,7 @@ fn replay_all(
     let begin = replay.checkpoint().map_or_else(String::new, |id| {
         format!(" (the replay started with {})", checkpoint_name(id))
     });
-    let mut replayer = Replayer::empty(OnFault::SkipLevels);
+    let mut replayer = Replayer::empty(OnFault::SkipUnknownFeatureLevels);
     let (total_bytes, _) = replay.progress();
 
     let decode = |decoded: &mut Decoded| -> Result<bool, Failure> {
@@ -415,7 +420,7 @@ fn replay_all(
         Ok(decoded.steps.len() == STEPS_MAX)
     };
     read_ahead(decode, |decoded| {
-        let replayed = replayer.replay_in_runs(
+        let replayed = replayer.replay_in_bulk(
             &decoded.steps,
             |step| Some((&step.record.record, step.offset)),
             |replayer, step| {

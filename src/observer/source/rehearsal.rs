@@ -41,7 +41,7 @@ pub fn read<'a>(
     let mut first = Offset::ZERO;
     let mut past = past::load_with(path, since, target, |replay| {
         first = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
-        let describe = |bad: BadRecord| format!("{}.", bad.without_offset());
+        let describe = |bad: BadRecord| format!("{}.", bad.message_without_offset());
         let image = events::load_checkpoint(replay, None, describe, progress)?;
         let rehearsal = rehearsal.insert(silently(|| Rehearsal::new(image, settings.clone())));
         while let Some(batch) = replay.batch()? {
@@ -65,7 +65,7 @@ pub fn read<'a>(
 /// Where a replay begins if no file is damaged.
 fn oldest_start(path: &Path) -> Option<Offset> {
     let files = listing::list(&Location::of(path).partition).ok()?;
-    let first = *files.logs.first()?;
+    let first = *files.segment_bases.first()?;
     let mut ends = files.checkpoints.iter().map(|it| it.offset);
     (first == Offset::ZERO)
         .then_some(first)
@@ -91,19 +91,19 @@ pub fn json(report: &Report) -> Value {
     });
     let counts = report.counts;
     json!({
-        "equal": counts.equal,
-        "different": counts.different,
-        "known": counts.known,
+        "equal": counts.equal_records,
+        "different": counts.different_records,
+        "known": counts.known_differences,
         "notCompared": counts.decisions_not_compared,
         "decisions": counts.decisions,
-        "kinds": Value::from_iter(report.kinds()),
+        "kinds": Value::from_iter(report.decision_counts_by_kind()),
         "partial": report.is_partial(),
-        "from": report.times.map(|it| iso_time(it.0)),
-        "until": report.times.map(|it| iso_time(it.1)),
-        "partitionChanges": counts.changes,
-        "uncleanElections": counts.unclean,
-        "unexplained": Value::from_iter(report.unexplained.iter().map(|it| it.0)),
-        "reasons": report.not_compared,
+        "from": report.time_range.map(|it| iso_time(it.0)),
+        "until": report.time_range.map(|it| iso_time(it.1)),
+        "partitionChanges": counts.partition_changes,
+        "uncleanElections": counts.unclean_elections,
+        "unexplained": Value::from_iter(report.unexplained_offsets.iter().map(|it| it.0)),
+        "reasons": report.not_compared_by_reason,
         "differences": Value::from_iter(differences),
     })
 }
@@ -140,12 +140,12 @@ pub fn doubt(report: &Report, is_complete: bool) -> Option<String> {
     match report.counts {
         _ if !is_complete => Some("a part of the log cannot be read".to_owned()),
         RehearsalCounts {
-            unexplained: number @ 1..,
+            unexplained_changes: number @ 1..,
             ..
         } => Some(format!(
             "kraftd cannot tell which request caused {}, at offset {}",
             count(number, "partition change"),
-            examples(&report.unexplained, number as usize)
+            examples(&report.unexplained_offsets, number as usize)
         )),
         RehearsalCounts { decisions: 0, .. } => {
             Some("the log has no controller decision to compare".to_owned())
@@ -157,9 +157,10 @@ pub fn doubt(report: &Report, is_complete: bool) -> Option<String> {
 /// The period and the kinds of decisions that the result is about.
 fn coverage(report: &Report) -> impl Iterator<Item = String> {
     let period = report
-        .times
+        .time_range
         .map(|(first, last)| format!("{} to {}", iso_time(first), iso_time(last)));
-    let (seen, unseen): (Vec<_>, Vec<_>) = report.kinds().partition(|it| it.1 > 0);
+    let (seen, unseen): (Vec<_>, Vec<_>) =
+        report.decision_counts_by_kind().partition(|it| it.1 > 0);
     let seen = seen
         .iter()
         .map(|(kind, total)| format!("{kind} ({})", number(total)));
@@ -175,18 +176,25 @@ fn coverage(report: &Report) -> impl Iterator<Item = String> {
 /// The result, what it leaves out, and the first differences without a known reason.
 pub fn text(report: &Report, doubt: Option<&str>) -> Vec<String> {
     let counts = report.counts;
-    let span = duration(report.times.map_or(0, |(first, last)| age_ms(first, last)));
+    let span = duration(
+        report
+            .time_range
+            .map_or(0, |(first, last)| age_ms(first, last)),
+    );
     let scope = format!("({span}, {} compared)", count(counts.decisions, "decision"));
-    let equal = count(counts.equal, "record");
+    let equal = count(counts.equal_records, "record");
     let mut text = Vec::from_iter(doubt.map(|why| format!("Unknown: {why}.")));
-    if doubt.is_none() && report.is_partial() && counts.different == counts.known {
+    if doubt.is_none()
+        && report.is_partial()
+        && counts.different_records == counts.known_differences
+    {
         text.push(
             "Partial: the metadata log has no restart of a broker with partitions, so the \
              rehearsal could not compare how kraftd handles one."
                 .to_owned(),
         );
     }
-    text.push(match (doubt, counts.different) {
+    text.push(match (doubt, counts.different_records) {
         (Some(_), 0) => format!("No difference in {equal} {scope}."),
         (None, 0) => format!(
             "kraftd would have written the same {equal} as this cluster's controllers {scope}."
@@ -203,13 +211,13 @@ pub fn text(report: &Report, doubt: Option<&str>) -> Vec<String> {
             count(*number, "difference")
         ));
     }
-    text.extend((counts.unclean > 0).then(|| {
-        let elections = count(counts.unclean, "unclean election");
+    text.extend((counts.unclean_elections > 0).then(|| {
+        let elections = count(counts.unclean_elections, "unclean election");
         format!(
             "  Before {elections}, kraftd compares the replicas and may elect a more complete one."
         )
     }));
-    for (why, number) in &report.not_compared {
+    for (why, number) in &report.not_compared_by_reason {
         text.push(format!(
             "  {} cannot be compared: {why}.",
             count(*number, "decision")
@@ -219,7 +227,8 @@ pub fn text(report: &Report, doubt: Option<&str>) -> Vec<String> {
         .differences
         .iter()
         .filter(|it| it.known_reason.is_none());
-    let left_out = counts.different - counts.known - unknown.clone().count() as u64;
+    let left_out =
+        counts.different_records - counts.known_differences - unknown.clone().count() as u64;
     text.extend(unknown.flat_map(lines));
     text.extend((left_out > 0).then(|| format!("and {left_out} more")));
     text

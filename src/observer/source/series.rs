@@ -71,7 +71,11 @@ impl SeriesFollower {
         let (initial, Ok(files)) = (self.initial.take(), listing::list(dir)) else {
             return;
         };
-        let oldest = files.logs.into_iter().min().unwrap_or(published.log_start);
+        let oldest = files
+            .segment_bases
+            .into_iter()
+            .min()
+            .unwrap_or(published.log_start);
         let usable = oldest..=published.end;
         let ends = files.checkpoints.into_iter().map(|it| it.offset);
         let mut ends = Vec::from_iter(ends.chain([Offset::ZERO]).filter(|it| usable.contains(it)));

@@ -40,7 +40,7 @@ pub fn read<'a>(path: impl Into<NamedPath<'a>>, until: Offset) -> Result<Timelin
         }
     }
 
-    if let Some(history_start) = timeline.wanted_baseline() {
+    if let Some(history_start) = timeline.wanted_baseline_offset() {
         let baseline = read_baseline(&source, history_start);
         timeline.set_baseline(baseline.unwrap_or_else(Baseline::unavailable));
     }
@@ -83,7 +83,7 @@ impl Follower {
     pub fn catch_up(&mut self, dir: &Path, published: &PublishedState) -> bool {
         let has_more = self.read_log(dir, published);
 
-        if let Some(history_start) = self.timeline.wanted_baseline() {
+        if let Some(history_start) = self.timeline.wanted_baseline_offset() {
             let source = Source::open_partition(dir).ok();
             let baseline = source.and_then(|source| read_baseline(&source, history_start));
             let baseline = baseline.unwrap_or_else(Baseline::unavailable);
@@ -94,7 +94,8 @@ impl Follower {
 
     fn read_log(&mut self, dir: &Path, published: &PublishedState) -> bool {
         let may_lack_older = self.log.is_none() || self.first > Offset::ZERO;
-        let oldest = may_lack_older.then(|| listing::list(dir).ok()?.logs.into_iter().min());
+        let oldest =
+            may_lack_older.then(|| listing::list(dir).ok()?.segment_bases.into_iter().min());
         let oldest = oldest.flatten();
         // An observer that copies the log again can get older segments.
         if oldest.is_some_and(|it| it < self.first) {
@@ -226,7 +227,7 @@ mod tests {
         let all = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("fixtures/4.4.0/full/cleaned/__cluster_metadata-0");
         let whole = read(&all, Offset(i64::MAX)).unwrap();
-        let bases = Vec::from_iter(listing::list(&all).unwrap().logs);
+        let bases = Vec::from_iter(listing::list(&all).unwrap().segment_bases);
         let (dir, mut follower) = (tempfile::tempdir().unwrap(), Follower::default());
         let published = PublishedState {
             end: whole.end(),

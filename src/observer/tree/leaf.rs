@@ -118,7 +118,7 @@ fn broker_json(broker: &Broker) -> Value {
         "inControlledShutdown": broker.in_controlled_shutdown,
         "isMigratingZkBroker": broker.is_migrating,
         "directories": uuids(&broker.directories),
-        "cordonedDirectories": broker.cordoned.as_deref().map(uuids),
+        "cordonedDirectories": broker.cordoned_directories.as_deref().map(uuids),
     })
 }
 
@@ -223,7 +223,7 @@ fn token_json(id: &str, token: &DelegationToken) -> Value {
         "tokenRequester": token.requester,
         "renewers": token.renewers,
         "issueTimestamp": token.issued_at.0,
-        "maxTimestamp": token.max_at.0,
+        "maxTimestamp": token.max_expires_at.0,
         "expiryTimestamp": token.expires_at.0,
     })
 }

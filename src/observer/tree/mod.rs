@@ -16,7 +16,8 @@
 //! | write a subtree as JSON | `json.rs` | `of` |
 //! | write a subtree as text | `text.rs` | `write` |
 //! | keep a user's name on one line | `names.rs` | `one_line` |
-//! | decide which config values are masked | `secrets.rs` | `is_secret_config` |
+//!
+//! [`secrets`] says which values are masked.
 
 pub mod json;
 pub(crate) mod leaf;

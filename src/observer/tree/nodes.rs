@@ -160,7 +160,7 @@ impl<'a> View<'a> {
             Directory::Features => self.features(),
             Directory::ProducerIds => {
                 // Java shows -1 until a record sets the value.
-                let next = Leaf::Number(image.recorded_producer_id().unwrap_or(-1));
+                let next = Leaf::Number(image.recorded_next_producer_id().unwrap_or(-1));
                 leaves(std::iter::once(("nextProducerId", next)))
             }
             Directory::Scram => {

@@ -164,7 +164,7 @@ fn broker_row(name: String, broker: &Broker) -> Vec<String> {
         BrokerPhase::ShuttingDown => "shutting down",
         BrokerPhase::Active => "active",
     };
-    let cordoned = broker.cordoned.as_ref().map_or(0, Vec::len);
+    let cordoned = broker.cordoned_directories.as_ref().map_or(0, Vec::len);
     let mut directories = broker.directories.len().to_string();
     if cordoned > 0 {
         let _ = write!(directories, ", {cordoned} cordoned");

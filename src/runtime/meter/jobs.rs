@@ -9,7 +9,8 @@ use kraftd_core::image::Image;
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
 use kraftd_core::types::{ErrorCode, NodeId};
 use kraftd_diagnosis::facts::meter::job::{
-    GroupProbe, Job, LATE_MS, Outcome, Probe, QueriedOffsets, Task, TransactionOffsets,
+    FOLLOWER_LATE_AFTER_MS, GroupProbe, Job, Outcome, PartitionProbe, QueriedOffsets, Task,
+    TransactionOffsets,
 };
 use kraftd_shell::server::brokers::{Edge, Pool, Target};
 use tokio::task::JoinSet;
@@ -29,7 +30,7 @@ pub(super) struct Runner {
 impl Runner {
     pub(super) fn new(pool: &Arc<Pool>, image: &Image, job: &Job) -> Self {
         let probes = match &job.task {
-            Task::Visit(probes) | Task::CatchUp(probes) => &probes[..],
+            Task::FindLateFollowers(probes) | Task::MeasureLag(probes) => &probes[..],
             _ => &[],
         };
         let ids = probes
@@ -45,26 +46,28 @@ impl Runner {
 
     pub(super) async fn run(self, job: Job) -> (Job, Outcome) {
         let outcome = match (self.brokers.get(&job.broker), &job.task) {
-            (None, _) => Outcome::Described(Err(Reason::Unanswered)),
-            (Some(broker), Task::Disks { with_sizes }) => {
+            (None, _) => Outcome::Configs(Err(Reason::Unanswered)),
+            (Some(broker), Task::DescribeLogDirs { with_sizes }) => {
                 Outcome::Disks(self.pool.directories(broker, *with_sizes).await)
             }
-            (Some(broker), Task::Describe(question)) => {
-                Outcome::Described(self.pool.describe(broker, question).await)
+            (Some(broker), Task::DescribeConfigs(question)) => {
+                Outcome::Configs(self.pool.describe(broker, question).await)
             }
             (Some(broker), Task::Connect) => Outcome::Connected(self.pool.connect(broker).await),
-            (Some(broker), Task::TimeResponse) => {
+            (Some(broker), Task::MeasureResponseTime) => {
                 let time = self.pool.response_time(broker).await;
                 Outcome::ResponseMs(time.map(|time| time.as_millis() as u64))
             }
-            (Some(broker), Task::Groups(probes)) => {
+            (Some(broker), Task::DescribeGroups(probes)) => {
                 Outcome::Groups(self.groups(broker, probes).await)
             }
-            (Some(broker), Task::Stability(probes)) => {
-                Outcome::Stability(Box::new(self.stability(broker, probes).await))
+            (Some(broker), Task::FindOpenTransactions(probes)) => {
+                Outcome::TransactionOffsets(Box::new(self.stability(broker, probes).await))
             }
-            (Some(broker), Task::Visit(probes)) => Outcome::Ends(self.visit(broker, probes).await),
-            (Some(broker), Task::CatchUp(probes)) => {
+            (Some(broker), Task::FindLateFollowers(probes)) => {
+                Outcome::LogEndOffsets(self.visit(broker, probes).await)
+            }
+            (Some(broker), Task::MeasureLag(probes)) => {
                 let mut ends = self.own_ends(broker, probes, Edge::End).await;
                 let known = Vec::from_iter(
                     probes
@@ -72,7 +75,7 @@ impl Runner {
                         .filter(|probe| ends.offset_at(probe, job.broker).is_some()),
                 );
                 self.add_peers(&mut ends, &known).await;
-                Outcome::Ends(ends)
+                Outcome::LogEndOffsets(ends)
             }
         };
         (job, outcome)
@@ -101,9 +104,9 @@ impl Runner {
         )))
     }
 
-    async fn stability(&self, broker: &Target, probes: &[Probe]) -> TransactionOffsets {
+    async fn stability(&self, broker: &Target, probes: &[PartitionProbe]) -> TransactionOffsets {
         let id = broker.id.0;
-        let select = |is_wanted: &dyn Fn(&&Probe) -> bool| {
+        let select = |is_wanted: &dyn Fn(&&PartitionProbe) -> bool| {
             Vec::from_iter(probes.iter().filter(is_wanted).cloned())
         };
         let watermarks = self.own_ends(broker, probes, Edge::HighWatermark).await;
@@ -117,13 +120,18 @@ impl Runner {
         });
         let starts = self.own_ends(broker, &blocked, Edge::Start).await;
         TransactionOffsets {
-            watermarks,
-            stable,
-            starts,
+            high_watermarks: watermarks,
+            last_stable_offsets: stable,
+            log_start_offsets: starts,
         }
     }
 
-    async fn own_ends(&self, broker: &Target, probes: &[Probe], edge: Edge) -> QueriedOffsets {
+    async fn own_ends(
+        &self,
+        broker: &Target,
+        probes: &[PartitionProbe],
+        edge: Edge,
+    ) -> QueriedOffsets {
         let mut ends = QueriedOffsets::default();
         let start = Instant::now();
         if probes.is_empty() {
@@ -139,14 +147,14 @@ impl Runner {
         ends
     }
 
-    async fn visit(&self, leader: &Target, probes: &[Probe]) -> QueriedOffsets {
+    async fn visit(&self, leader: &Target, probes: &[PartitionProbe]) -> QueriedOffsets {
         let mut ends = self.own_ends(leader, probes, Edge::End).await;
         let id = leader.id.0;
-        if !ends.denied.is_empty() || ends.offsets.values().all(|end| *end == 0) {
+        if !ends.denied_topics.is_empty() || ends.offsets.values().all(|end| *end == 0) {
             return ends;
         }
 
-        sleep(Duration::from_millis(LATE_MS)).await;
+        sleep(Duration::from_millis(FOLLOWER_LATE_AFTER_MS)).await;
         let committed = self.own_ends(leader, probes, Edge::HighWatermark).await;
         let mut delayed = Vec::new();
         for probe in probes {
@@ -171,7 +179,7 @@ impl Runner {
     }
 
     /// Queries all peers at the same time, which gives none an advantage.
-    async fn add_peers(&self, ends: &mut QueriedOffsets, probes: &[&Probe]) {
+    async fn add_peers(&self, ends: &mut QueriedOffsets, probes: &[&PartitionProbe]) {
         let mut queries = JoinSet::new();
         for (id, broker) in &self.brokers {
             let own = probes.iter().filter(|probe| probe.peers.contains(id));
@@ -195,16 +203,16 @@ impl Runner {
     }
 }
 
-async fn offsets(pool: &Pool, broker: &Target, probes: &[Probe], edge: Edge) -> LogEnds {
+async fn offsets(pool: &Pool, broker: &Target, probes: &[PartitionProbe], edge: Edge) -> LogEnds {
     let partitions = Vec::from_iter(probes.iter().map(|probe| probe.partition.clone()));
     pool.offsets(broker, &partitions, edge).await
 }
 
-fn add(ends: &mut QueriedOffsets, broker: NodeId, probes: &[Probe], result: LogEnds) {
+fn add(ends: &mut QueriedOffsets, broker: NodeId, probes: &[PartitionProbe], result: LogEnds) {
     for (probe, found) in probes.iter().zip(result.unwrap_or_default()) {
         match found {
             Ok(log) => ends.offsets.extend([((probe.key(), broker.0), log.end)]),
-            Err(NoLogEnd::Denied) => ends.denied.extend([probe.partition.topic_id]),
+            Err(NoLogEnd::Denied) => ends.denied_topics.extend([probe.partition.topic_id]),
             Err(_) => {}
         }
     }

@@ -16,7 +16,7 @@ use kraftd_core::controller::safeguards::{
 use kraftd_core::image::Image;
 use kraftd_core::types::{self, Offset};
 use kraftd_diagnosis::facts::broker::Brokers;
-use kraftd_diagnosis::facts::meter::job::{Job, Outcome, Plan, TICK_MS};
+use kraftd_diagnosis::facts::meter::job::{Job, MeterOptions, Outcome, TICK_MS};
 use kraftd_diagnosis::facts::meter::{Meter, MeterInput};
 use kraftd_diagnosis::facts::node::quorum_view;
 use kraftd_diagnosis::facts::{report, settings};
@@ -61,7 +61,7 @@ impl Measurement {
     ) -> MeterInput<'a> {
         MeterInput {
             image,
-            offset,
+            metadata_offset: offset,
             warn_percent,
             now: self.now(),
         }
@@ -149,7 +149,7 @@ impl Duty {
     pub(super) fn spawn(self, live: &Arc<Live>) {
         if let Some(own) = &self.controller {
             live.update_report(|report| {
-                report.settings = settings::of_controller(|key| own.value(key))
+                report.settings = settings::controller_settings_from(|key| own.value(key))
             });
         }
         let live = Arc::downgrade(live);
@@ -207,10 +207,10 @@ impl Duty {
                 .filter(|own| own.authorizer.is_none())
                 .map(|own| own.node_id);
             let running = running.get_or_insert_with(|| {
-                let plan = Plan {
+                let plan = MeterOptions {
                     uses_client_listener: self.is_at_entrance,
                     has_tls: self.settings.protocol().has_tls(),
-                    ..Plan::default()
+                    ..MeterOptions::default()
                 };
                 Measurement::new(Meter::new(plan, BTreeSet::new()), self.pool(&live))
             });

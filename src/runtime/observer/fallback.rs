@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::Settings;
-use kraftd_core::node::{BrokersState, PublishedState, Replica, Status};
+use kraftd_core::node::{BrokerAccessState, PublishedState, Replica, Status};
 use kraftd_core::raft::RoleName;
 use kraftd_core::types::format::{age_ms, duration};
 use kraftd_core::types::{HostPort, Offset, Timestamp};
@@ -95,7 +95,7 @@ impl Observer {
             servers: entrance.client.servers.clone(),
             settings: Arc::new(parts::settings(config, &cluster_id)),
             identity: Status {
-                started: clock.now().wall,
+                started_at: clock.now().wall,
                 node_id: config.node_id,
                 cluster_id,
                 ..Status::default()
@@ -321,7 +321,7 @@ impl Fallback {
             sleep(PERIOD).await;
             let mut source = Source::clone(&live.source().get());
             if let SourceKind::Brokers(limits) = &mut source.kind
-                && limits.error.is_none()
+                && limits.refresh_error.is_none()
                 && began.get().elapsed() > Duration::from_millis(READING_MS_MAX)
             {
                 limits.mark_outdated(format!(
@@ -337,8 +337,8 @@ impl Fallback {
     /// Publishes the brokers' view. `began` is the start of the reading, if it has renewed
     /// everything.
     fn publish(&self, live: &Live, view: &ClientView, journal: &Journal, began: Option<Instant>) {
-        let mut source = Source::of_brokers(view.limits.clone());
-        source.obstacle = self.why_needed();
+        let mut source = Source::from_broker_view(view.limits.clone());
+        source.log_read_failure = self.why_needed();
         let published = PublishedState {
             image: view.image.clone(),
             role: RoleName::Observer,
@@ -365,7 +365,7 @@ impl Fallback {
     fn status(&self, mut status: Status, source: &Source) -> Status {
         let now = self.clock.now();
         let limits = source.broker_view().cloned().unwrap_or_default();
-        let report = limits.report.as_deref();
+        let report = limits.quorum_response.as_deref();
         let leader = report.and_then(|report| report.hint.leader);
         if leader != status.leader || status.role == RoleName::Unreported {
             (status.leader, status.leader_since) = (leader, now.wall);
@@ -385,7 +385,7 @@ impl Fallback {
         Status {
             at: now.wall,
             uptime_ms: now.instant.0,
-            started: self.identity.started,
+            started_at: self.identity.started_at,
             node_id: self.identity.node_id,
             is_observer: true,
             role: RoleName::Observer,
@@ -399,7 +399,7 @@ impl Fallback {
                 .flat_map(|report| &report.observers)
                 .map(Replica::of)
                 .collect(),
-            brokers: Some(BrokersState {
+            broker_access_state: Some(BrokerAccessState {
                 staleness_reason: limits.why_outdated().map(|doubt| doubt.text),
             }),
             ..status

@@ -116,7 +116,7 @@ pub struct Mirror {
     failed_snapshot: Option<OffsetAndEpoch>,
     /// Since when the next bytes of the source have not formed a valid batch.
     blocked_at: Option<Instant>,
-    /// See [`PublishedState::replaced_end`].
+    /// See [`PublishedState::replaced_log_end`].
     replaced_end: Offset,
 }
 
@@ -153,7 +153,7 @@ impl Mirror {
     }
 
     pub(super) const fn incomplete(&self) -> Option<&SkippedRecords> {
-        self.image.0.incomplete()
+        self.image.0.skipped_records()
     }
 
     pub(super) const fn last_survey(&self) -> &Survey {
@@ -170,7 +170,7 @@ impl Mirror {
             last_epoch: extent.epoch_at(extent.end().prev()).unwrap_or_default(),
             last_timestamp: replayer.time(),
             has_open_transaction: replayer.image().open_transaction().is_some(),
-            replaced_end: self.replaced_end,
+            replaced_log_end: self.replaced_end,
             log_start: extent.start(),
             is_provisional: true,
             ..PublishedState::empty()
@@ -207,7 +207,9 @@ impl Mirror {
         }
 
         let now = now.instant;
-        self.blocked_at = tail.is_blocked.then_some(self.blocked_at.unwrap_or(now));
+        self.blocked_at = tail
+            .is_at_invalid_bytes
+            .then_some(self.blocked_at.unwrap_or(now));
         self.tail = Some((tail, comparison));
         if self.blocked_at.is_some_and(|at| now.since(at) > SURVEY_MS) {
             let dir = self.source.dir().display();
@@ -259,9 +261,11 @@ impl Mirror {
             return Ok(());
         }
         let RetentionRules {
-            bytes_max, ms_max, ..
+            bytes_max,
+            age_ms_max: ms_max,
+            ..
         } = self.retention;
-        while let Some(next) = self.copy.extent().next_start() {
+        while let Some(next) = self.copy.extent().next_start_snapshot() {
             let age = self.copy.copied_at(next).map_or(0, |at| age_ms(at, now));
             if bytes_max.is_none_or(|max| self.copy.bytes() <= max)
                 && ms_max.is_none_or(|max| age <= max)
@@ -289,7 +293,9 @@ impl Content for CopyImage {
         let loaded = snapshot::load_whole(dir, id, true)?;
         let time = loaded.stored.last_timestamp.unwrap_or_default();
         let replayer = Replayer::new(loaded.image, id.offset, OnFault::Skip);
-        Ok(Self(replayer.with_initial_state(time, loaded.incomplete)))
+        Ok(Self(
+            replayer.with_initial_state(time, loaded.skipped_records),
+        ))
     }
 
     fn add(&mut self, batch: &Batch) {
@@ -302,6 +308,6 @@ struct WithoutOffset;
 
 impl Visitor for WithoutOffset {
     fn skip(&mut self, bad: &BadRecord) -> String {
-        bad.without_offset()
+        bad.message_without_offset()
     }
 }

@@ -55,7 +55,7 @@ pub(super) fn spawn(
                     let lines = rehearsal::lines(&difference).join(";");
                     tracing::warn!("kraftd would have decided differently at {lines}");
                 }
-                for offset in report.unexplained.drain(..) {
+                for offset in report.unexplained_offsets.drain(..) {
                     tracing::warn!(
                         "The rehearsal cannot tell which request caused the partition change at \
                          offset {offset}"

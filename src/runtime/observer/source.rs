@@ -10,7 +10,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
-use kraftd_core::node::{PublishedState, SourceState, Status};
+use kraftd_core::node::{FollowedFilesState, PublishedState, Status};
 use kraftd_core::raft::RoleName;
 use kraftd_core::types::{Instant, Now, Offset};
 use kraftd_shell::net::kubernetes;
@@ -111,11 +111,11 @@ impl Publisher {
             self.live.publish(Arc::clone(&new));
         }
 
-        let known = status.source.take().and_then(|it| it.error);
+        let known = status.followed_files.take().and_then(|it| it.error);
         if let Some(why) = error.as_ref().filter(|it| Some(*it) != known.as_ref()) {
             tracing::warn!("{why}; trying again");
         }
-        status.source = Some(SourceState {
+        status.followed_files = Some(FollowedFilesState {
             idle_ms: self.grown_at.map(|at| now.instant.since(at)),
             newest_timestamp: new.last_timestamp,
             error,
@@ -124,7 +124,7 @@ impl Publisher {
         (status.at, status.uptime_ms) = (now.wall, now.instant.0);
         (status.log_start, status.log_end) = (new.log_start, new.end);
         status.log_end_epoch = new.last_epoch;
-        status.incomplete = self.mirror.incomplete().cloned();
+        status.skipped_records = self.mirror.incomplete().cloned();
         let survey = self.mirror.last_survey();
         status.log_bytes = survey.bytes;
         if let Some(quorum) = &survey.quorum {
@@ -190,7 +190,7 @@ impl Observer {
         tracing::info!("kraftd {version} observes cluster.id={cluster_id} in {shown}");
         let started = shell.clock.now().wall;
         let status = Status {
-            started,
+            started_at: started,
             leader_since: started,
             node_id,
             cluster_id,

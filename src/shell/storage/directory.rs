@@ -167,7 +167,7 @@ fn check_directories(options: &DirectoryOptions) -> Result<CheckedDirectories> {
         ));
     }
 
-    let cluster_id = check_agreement(options, &formatted_dirs)?;
+    let cluster_id = check_ids_consistent(options, &formatted_dirs)?;
     for (dir, _) in &formatted_dirs {
         if *dir != options.metadata_log_dir && fs::exists(&dir.join(PARTITION_DIR)) {
             let message = format!(
@@ -223,7 +223,7 @@ fn all_dirs(options: &DirectoryOptions) -> Vec<&Path> {
 
 /// Checks that all `meta.properties` have the same cluster id, this node's id, and distinct
 /// directory ids. Returns the cluster id.
-fn check_agreement(
+fn check_ids_consistent(
     options: &DirectoryOptions,
     formatted_dirs: &[(PathBuf, MetaProperties)],
 ) -> Result<String> {
@@ -371,7 +371,7 @@ fn assign_directory_ids(dirs: &mut [(PathBuf, MetaProperties)]) -> Result<Vec<(P
         let id = match meta.directory_id {
             Some(id) => id,
             None => {
-                let id = fs::mounted_id().unwrap_or_else(random_id);
+                let id = fs::simulated_directory_id().unwrap_or_else(random_id);
                 meta.directory_id = Some(id);
                 let path = dir.join(META_PROPERTIES_FILE);
                 info!(

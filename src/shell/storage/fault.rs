@@ -54,7 +54,7 @@ impl StorageFault {
 
     /// Creates an error from a `what` without a full stop, so that other messages can embed `what`.
     /// The full stop is added when this error is displayed.
-    pub(crate) fn from_clause(kind: FaultKind, path: &Path, what: &str) -> Self {
+    pub(crate) fn without_full_stop(kind: FaultKind, path: &Path, what: &str) -> Self {
         Self {
             punctuation: ".",
             ..Self::new(kind, path, what)
@@ -70,7 +70,7 @@ impl StorageFault {
 
     /// Appends the advice `help` as a new sentence, to a message that ends with a full stop.
     pub(crate) fn with_help_sentence(mut self, help: &str) -> Self {
-        // `what` normally includes its full stop. After `from_clause`, the full stop is in
+        // `what` normally includes its full stop. After `without_full_stop`, the full stop is in
         // `punctuation` instead, and must be kept.
         self.punctuation = if self.punctuation == "." { ". " } else { " " };
         self.help = Some(help.to_owned());

@@ -16,7 +16,7 @@ use super::snapshot::SnapshotWriter;
 pub struct FirstSnapshot<'a> {
     pub time: Timestamp,
     /// The control records with `kraft.version` and the initial voters of a dynamic quorum.
-    pub control: &'a [ControlRecord],
+    pub control_records: &'a [ControlRecord],
     pub records: &'a [VersionedRecord],
 }
 
@@ -39,7 +39,7 @@ pub fn write(
             OffsetAndEpoch::BOOTSTRAP,
             bootstrap.time,
             bootstrap.time,
-            bootstrap.control,
+            bootstrap.control_records,
         )?;
         for record in bootstrap.records {
             writer.push(record)?;

@@ -21,7 +21,7 @@ use super::fs;
 pub const PARTITION_DIR: &str = "__cluster_metadata-0";
 
 /// The small state files that the Java controller and kraftd keep in the partition's directory.
-const SMALL_FILES: [&str; 8] = [
+const STATE_FILES: [&str; 8] = [
     ORIGIN_FILE,
     GUARD_FILE,
     VOTE_FILE,
@@ -83,7 +83,7 @@ impl Location {
 #[derive(Debug, Default)]
 pub struct Listing {
     /// The base offsets of the log segments.
-    pub logs: BTreeSet<Offset>,
+    pub segment_bases: BTreeSet<Offset>,
     /// The ids of the finished snapshots, including the bootstrap snapshot.
     pub checkpoints: BTreeSet<OffsetAndEpoch>,
     /// The offsets in the names of the producer snapshots (`*.snapshot`). Such a file is written
@@ -100,7 +100,7 @@ pub struct Listing {
     /// Files that neither the Java controller nor kraftd creates. A start ignores them.
     pub(crate) unknown_files: Vec<PathBuf>,
     /// Whether `kraftd-commit` exists, and the Java controller has not run since it was written.
-    pub(crate) has_current_commit: bool,
+    pub(crate) has_current_commit_file: bool,
 }
 
 /// The names in `dir`, sorted. Names that are not UTF-8 are left out.
@@ -122,14 +122,14 @@ pub fn list(dir: &Path) -> Result<Listing> {
     // So if `kraftd-vote` exists without that file, `kraftd-commit` may be outdated.
     let names = sorted_names(dir)?;
     let has_file = |file: &str| names.iter().any(|name| name == file);
-    listing.has_current_commit =
+    listing.has_current_commit_file =
         has_file(COMMIT_FILE) && (has_file(GUARD_FILE) || !has_file(VOTE_FILE));
 
     let mut indexes = Vec::new();
     for name in names {
         let path = dir.join(&name);
         if let Some(base) = offset_in_name(&name, "log") {
-            listing.logs.insert(base);
+            listing.segment_bases.insert(base);
         } else if let Some(id) = checkpoint_id(&name) {
             listing.checkpoints.insert(id);
         } else if let Some(offset) = offset_in_name(&name, "snapshot") {
@@ -144,12 +144,12 @@ pub fn list(dir: &Path) -> Result<Listing> {
             listing.leftovers.push(path);
         } else if name.starts_with(DAMAGED_DIR_PREFIX) {
             listing.damaged_dirs.push(path);
-        } else if !SMALL_FILES.contains(&&*name) && !name.starts_with(REPLACED_DIR_PREFIX) {
+        } else if !STATE_FILES.contains(&&*name) && !name.starts_with(REPLACED_DIR_PREFIX) {
             listing.unknown_files.push(path);
         }
     }
 
-    indexes.retain(|(base, _)| !listing.logs.contains(base));
+    indexes.retain(|(base, _)| !listing.segment_bases.contains(base));
     let orphaned_indexes = indexes.into_iter().map(|(_, path)| path);
     listing.leftovers.extend(orphaned_indexes);
     Ok(listing)
@@ -187,7 +187,7 @@ fn is_leftover(name: &str) -> bool {
     (is_numbered && (name.ends_with(".checkpoint.part") || name.ends_with(".deleted")))
         || name
             .strip_suffix(".tmp")
-            .is_some_and(|name| SMALL_FILES.contains(&name))
+            .is_some_and(|name| STATE_FILES.contains(&name))
 }
 
 #[cfg(test)]
@@ -222,7 +222,7 @@ mod tests {
             std::fs::write(dir.path().join(name), b"").unwrap();
         }
         let listing = list(dir.path()).unwrap();
-        assert_eq!(Vec::from_iter(listing.logs), [Offset(0)]);
+        assert_eq!(Vec::from_iter(listing.segment_bases), [Offset(0)]);
         assert_eq!(
             Vec::from_iter(listing.producer_snapshot_offsets),
             [Offset(29)]
@@ -247,6 +247,11 @@ mod tests {
             checkpoint_name(newest),
             "00000000000000000773-0000000005.checkpoint"
         );
-        assert!(list(&dir.path().join("missing")).unwrap().logs.is_empty());
+        assert!(
+            list(&dir.path().join("missing"))
+                .unwrap()
+                .segment_bases
+                .is_empty()
+        );
     }
 }

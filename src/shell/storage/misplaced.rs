@@ -12,7 +12,7 @@ use super::named::NamedPath;
 
 /// How many levels below a directory are searched. A copy of the whole output of `kraftd move` or
 /// `kraftd recover` has its log directories on the second level.
-const DEPTH_MAX: usize = 2;
+const SEARCH_DEPTH_MAX: usize = 2;
 
 pub(super) fn is_formatted(dir: &Path) -> bool {
     fs::exists(&dir.join(META_PROPERTIES_FILE))
@@ -22,7 +22,7 @@ pub(super) fn is_formatted(dir: &Path) -> bool {
 /// node's `configured_dirs`.
 fn formatted_dirs_below(dir: &Path, configured_dirs: &[&Path]) -> Vec<PathBuf> {
     let mut dirs_on_level = vec![dir.to_path_buf()];
-    for _ in 0..DEPTH_MAX {
+    for _ in 0..SEARCH_DEPTH_MAX {
         let children = dirs_on_level.iter().flat_map(|parent| {
             // Skip an unreadable folder such as lost+found: it cannot be this user's log directory.
             let names = listing::sorted_names(parent).unwrap_or_default();

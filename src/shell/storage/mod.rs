@@ -30,11 +30,11 @@
 //!
 //! | job or rule | file | function |
 //! |---|---|---|
-//! | committed records are never truncated | `store/mod.rs` | `check_committed` |
-//! | marks beyond the new end are removed first | `log/mod.rs` | `remove_traces_after` |
+//! | committed records are never truncated | `store/mod.rs` | `check_keeps_committed_records` |
+//! | marks beyond the new end are removed first | `log/mod.rs` | `remove_offset_markers_after` |
 //! | segments are deleted from the last one on | `log/mod.rs` | `truncate` |
-//! | a snapshot lets the log start move | `log/clean.rs` | `move_start` |
-//! | a fetched snapshot replaces the log | `log/clean.rs` | `restart` |
+//! | a snapshot lets the log start move | `log/clean.rs` | `advance_start_offset` |
+//! | a fetched snapshot replaces the log | `log/clean.rs` | `restart_at_snapshot` |
 //! | renamed files are deleted after a delay | `store/retired.rs` | `delete_due` |
 //!
 //! **The vote and the commit offset**
@@ -78,8 +78,8 @@
 //! | scan the log | `recovery/log.rs` | `read` |
 //! | merge the two vote files, detect a lost vote | `recovery/vote.rs` | `read` |
 //! | choose the newest usable snapshot | `recovery/snapshots.rs` | `select` |
-//! | may a snapshot ahead of the log replace it? | `recovery/takeover.rs` | `contradiction` |
-//! | is a durable record missing? | `recovery/mod.rs` | `check_end` |
+//! | may a snapshot ahead of the log replace it? | `recovery/takeover.rs` | `reason_not_fetched` |
+//! | is a durable record missing? | `recovery/mod.rs` | `check_log_end` |
 //! | apply `--keep-history` | `recovery/choice.rs` | `apply_history_choice` |
 //! | can other voters replace damaged records? | `recovery/peers.rs` | `has_peers` |
 //! | record the loss, move damaged files aside | `recovery/repair.rs` | `repair` |

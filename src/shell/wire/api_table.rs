@@ -20,7 +20,7 @@ use super::{acls, hosts, shapes};
 const ENVELOPE_KEY: i16 = 58;
 /// The most items of a request that are decoded: twice the limit of every rule, so that the rule
 /// can reject slightly larger requests item by item.
-const ITEMS_MAX: usize = 2 * controller::ITEMS_MAX;
+const ITEMS_MAX: usize = 2 * controller::REQUEST_ITEMS_MAX;
 /// Like [`ITEMS_MAX`], for rules that accept as many items as one operation may write records. Each
 /// item may have a partition and a config.
 const RECORD_ITEMS_MAX: usize = 5 * controller::RECORDS_PER_OPERATION_MAX;

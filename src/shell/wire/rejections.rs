@@ -165,7 +165,7 @@ per_item! {
 impl Reject for m::CreateDelegationTokenRequest {
     type Response = m::CreateDelegationTokenResponse;
     fn rejected(self, error: &ApiError, version: i16) -> Self::Response {
-        tokens::refused_create(version, error.code)
+        tokens::create_error_response(version, error.code)
     }
 }
 

@@ -76,7 +76,7 @@ fn manual_has_each_check() {
                 let alert = check.alert().map_or(String::new(), |name| {
                     format!("[{name}](guide/alerts.md#{})", name.to_lowercase())
                 });
-                let topics = match check.has(CheckTrait::OfTopics) {
+                let topics = match check.has_trait(CheckTrait::OfTopics) {
                     true => " `--ignore` can name its topics.",
                     false => "",
                 };

@@ -223,7 +223,8 @@ fn check_directories(
     let reported = reported.filter(|_| model::level(it.before) >= model::CORDON_LEVEL);
     law!(
         (new.directories == left || (may_stay && new.directories == old.directories))
-            && set(new.cordoned.as_ref()) == set(reported.or(old.cordoned.as_ref())),
+            && set(new.cordoned_directories.as_ref())
+                == set(reported.or(old.cordoned_directories.as_ref())),
         "{request:?} turns {old:?} into {new:?}"
     );
 }

@@ -43,7 +43,7 @@ pub(super) fn is_online(broker: &Broker, directory: Uuid) -> bool {
 
 /// Whether the broker may get new replicas: one of its directories is not cordoned.
 pub(super) fn takes_replicas(broker: &Broker) -> bool {
-    let cordoned = broker.cordoned.as_deref().unwrap_or_default();
+    let cordoned = broker.cordoned_directories.as_deref().unwrap_or_default();
     broker.directories.is_empty() || broker.directories.iter().any(|it| !cordoned.contains(it))
 }
 

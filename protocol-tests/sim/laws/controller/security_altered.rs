@@ -83,9 +83,9 @@ fn token(it: &Decision<'_>, request: &Request, ms: i64) {
         let old = it.before.tokens().get(&new.token_id);
         let (last, wanted) = match (request, old) {
             (Request::RenewDelegationToken(_), Some(old)) => {
-                (old.max_at.0, within(limits.expiry_time_ms))
+                (old.max_expires_at.0, within(limits.expiry_time_ms))
             }
-            (_, Some(old)) => (old.max_at.0, now.saturating_add(ms)),
+            (_, Some(old)) => (old.max_expires_at.0, now.saturating_add(ms)),
             (_, None) => (within(limits.max_lifetime_ms), now + limits.expiry_time_ms),
         };
         law!(

@@ -100,7 +100,7 @@ impl World {
                 quorum,
                 ..ClusterFacts::default()
             },
-            doubt: None,
+            unreliable_reason: None,
         });
         answer.expect("the broker is registered").reply == Reply::Yes
     }

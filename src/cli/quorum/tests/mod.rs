@@ -71,14 +71,14 @@ impl Survey {
         };
         let answer = |id| Answer {
             address: address_of(&endpoint(id)),
-            route: AnswerRoute::Given,
-            returned_ms: None,
+            route: AnswerRoute::UserGiven,
+            since_return_ms: None,
             view: Ok(VoterFacts {
                 id: Some(NodeId(id)),
                 cluster_id: Some("c".to_owned()),
-                hint: Some(hint.clone()),
+                leader_hint: Some(hint.clone()),
                 voters: [0, 1, 2].map(voter).into(),
-                replication: (id == 0).then(|| replication.clone()),
+                leader_response: (id == 0).then(|| replication.clone()),
                 ..VoterFacts::default()
             }),
         };
@@ -90,7 +90,7 @@ impl Survey {
     }
 
     fn replication(&mut self) -> &mut DescribeQuorumResponse {
-        self.view(0).replication.as_mut().unwrap()
+        self.view(0).leader_response.as_mut().unwrap()
     }
 
     fn stop(&mut self, id: usize) {
@@ -127,7 +127,7 @@ NODE  KIND    DIRECTORY               LOG END  LAG  LAG TIME  LAST FETCH
 #[test]
 fn implementation_is_unknown_without_the_permission() {
     let mut survey = Survey::healthy();
-    survey.view(1).denied.push("DESCRIBE");
+    survey.view(1).denied_operations.push("DESCRIBE");
     survey.shows(&[], "leader    Java");
     survey.shows(&[], "follower  -  ");
 }
@@ -153,11 +153,11 @@ fn stopped_voter_differs_from_wrong_endpoint() {
 fn wrong_advertised_address_of_a_running_voter_is_named() {
     let mut survey = Survey::healthy();
     let address = address_of(&endpoint(9));
-    survey.view(0).registered = [(NodeId(1), address.clone())].into();
+    survey.view(0).registered_controllers = [(NodeId(1), address.clone())].into();
     survey.0.push(Answer {
         address,
         route: AnswerRoute::Advertised,
-        returned_ms: None,
+        since_return_ms: None,
         view: Err(refused()),
     });
     survey.shows(&["unreachable-endpoint"], "advertised address host9:9093");
@@ -195,15 +195,15 @@ fn behind_a_port_forward_only_the_reports_of_nodes_count() {
             .for_each(|it| it.route = AnswerRoute::Advertised);
         survey.0.push(Answer {
             address: address_of(&endpoint(9)),
-            route: AnswerRoute::Given,
-            returned_ms: None,
+            route: AnswerRoute::UserGiven,
+            since_return_ms: None,
             view,
         });
         survey
     };
     let mut survey = through(0);
     survey.shows(&[], "works from here (host0:9093, host1:9093, host2:9093)");
-    let voters = &mut survey.view(3).replication.as_mut().unwrap().voters;
+    let voters = &mut survey.view(3).leader_response.as_mut().unwrap().voters;
     voters[1].log_end = 60;
     voters[1].last_caught_up -= 6_000;
     voters[2] = replica(key(2, 7), 50, 12_000);
@@ -214,7 +214,7 @@ fn behind_a_port_forward_only_the_reports_of_nodes_count() {
         &["out-of-reach"],
         "cannot be reached at host0:9093: refused",
     );
-    survey.view(3).hint = Some(LeaderHint::default());
+    survey.view(3).leader_hint = Some(LeaderHint::default());
     survey.shows(&["no-leader"], "reached from here have no leader");
 }
 
@@ -224,14 +224,14 @@ fn voters_that_miss_each_other_are_not_behind_a_port_forward() {
         let mut survey = Survey::healthy();
         for id in 0..count {
             let mut view = survey.view(id).clone();
-            (view.hint, view.replication) = (Some(LeaderHint::default()), None);
+            (view.leader_hint, view.leader_response) = (Some(LeaderHint::default()), None);
             for (other, voter) in view.voters.iter_mut().enumerate() {
                 voter.silent_ms = (other != id).then_some(silent_ms);
             }
             survey.0.push(Answer {
                 address: address_of(&(format!("given{id}"), 9093)),
-                route: AnswerRoute::Given,
-                returned_ms: None,
+                route: AnswerRoute::UserGiven,
+                since_return_ms: None,
                 view: Ok(view),
             });
         }
@@ -301,7 +301,7 @@ fn contradicting_views_are_named() {
     let mut survey = Survey::healthy();
     survey.view(1).voters.pop();
     survey.shows(&["stale-voter-set"], "Node 1 has the voters 0 (");
-    survey.view(1).hint = Some(LeaderHint::default());
+    survey.view(1).leader_hint = Some(LeaderHint::default());
     survey.view(2).voters[1].silent_ms = Some(6_000);
     let checks = ["other-leader", "stale-voter-set", "broken-link"];
     survey.shows(
@@ -414,7 +414,7 @@ fn advice_does_not_change_the_exit_code() {
     let quorum = Quorum::new(&survey.0);
 
     let mut with_ghost = Survey::healthy();
-    with_ghost.view(0).registered = [(NodeId(4), address_of(&endpoint(4)))].into();
+    with_ghost.view(0).registered_controllers = [(NodeId(4), address_of(&endpoint(4)))].into();
     let mut findings = compare_controllers(&Quorum::new(&with_ghost.0), None);
     assert_eq!(findings[0].check, Check::GhostRegistration);
     assert_eq!(exit_code(&quorum, &findings), 0);
@@ -434,14 +434,14 @@ fn advice_does_not_change_the_exit_code() {
 #[test]
 fn ghost_gets_the_remedy_of_its_metadata_version() {
     let mut survey = Survey::healthy();
-    survey.view(0).registered = [(NodeId(4), address_of(&endpoint(4)))].into();
+    survey.view(0).registered_controllers = [(NodeId(4), address_of(&endpoint(4)))].into();
     survey.shows(&["ghost-registration"], "cannot be removed");
     survey.view(0).feature_levels = [("metadata.version".to_owned(), 33)].into();
     survey.shows(
         &["ghost-registration"],
         "kafka-cluster.sh unregister-controller",
     );
-    survey.view(0).replication = None;
+    survey.view(0).leader_response = None;
     survey.shows(
         &["no-leader", "ghost-registration"],
         "Run this command again once",
@@ -495,11 +495,11 @@ fn timeout_needs_a_unit_and_a_limit() {
 fn voter_that_leads_only_itself_is_not_the_quorum_unless_it_has_jumped() {
     for (epoch, leader) in [(9, 0), (20_000, 2)] {
         let mut survey = Survey::healthy();
-        let replication = survey.view(0).replication.clone();
+        let replication = survey.view(0).leader_response.clone();
         let alone = survey.view(2);
         alone.voters.drain(..2);
-        alone.replication = replication;
-        let hint = alone.hint.as_mut().unwrap();
+        alone.leader_response = replication;
+        let hint = alone.leader_hint.as_mut().unwrap();
         (hint.epoch.0, hint.leader) = (epoch, Some(NodeId(2)));
         assert_eq!(
             Quorum::new(&survey.0).leader().unwrap().id,
@@ -514,7 +514,7 @@ fn sole_voter_is_the_quorum_if_the_others_follow_it_or_have_no_broker() {
     survey.view(0).voters.truncate(1);
     let observers = std::mem::take(&mut survey.replication().observers);
     assert_eq!(Quorum::new(&survey.0).leader().unwrap().id, Some(NodeId(0)));
-    survey.view(1).replication = survey.view(0).replication.clone();
+    survey.view(1).leader_response = survey.view(0).leader_response.clone();
     assert_eq!(Quorum::new(&survey.0).leader().unwrap().id, Some(NodeId(1)));
     survey.replication().observers = observers;
     assert_eq!(Quorum::new(&survey.0).leader().unwrap().id, Some(NodeId(0)));
@@ -552,7 +552,7 @@ fn other_topics_count_only_at_one_offset() {
 #[test]
 fn voters_of_other_clusters_are_not_told_to_start() {
     let mut survey = Survey::healthy();
-    survey.view(0).replication = None;
+    survey.view(0).leader_response = None;
     for id in [1, 2] {
         survey.view(id).cluster_id = Some(format!("own{id}"));
     }

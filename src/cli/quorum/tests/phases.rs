@@ -3,7 +3,7 @@
 use kraftd_core::types::Timestamp;
 use kraftd_core::types::report::NodeReport;
 use kraftd_diagnosis::Severity;
-use kraftd_diagnosis::checks::quorum::{findings, mark_doubted_voters};
+use kraftd_diagnosis::checks::quorum::{findings, mark_voters_with_findings};
 
 use super::*;
 
@@ -21,7 +21,7 @@ impl Survey {
 
     fn facts(&self) -> ClusterFacts {
         let mut facts = ClusterFacts::new(self.0.clone(), None);
-        mark_doubted_voters(&mut facts);
+        mark_voters_with_findings(&mut facts);
         facts
     }
 }
@@ -41,7 +41,7 @@ fn silence_of_an_earlier_process_is_no_broken_link_but_forbids_a_stop() {
 
     survey.view(2).voters[1].silent_ms = Some(15_000);
     survey.shows(&["not-ready"], "Voter 1 has just started");
-    assert!(!survey.facts().quorum.is_ready(NodeId(1)));
+    assert!(!survey.facts().quorum.is_reliable_voter(NodeId(1)));
 
     survey.report(1, after(10_000));
     survey.shows(&["broken-link"], "from voter 1 for 15 s");
@@ -52,7 +52,7 @@ fn java_voter_is_starting_if_a_node_has_just_seen_it_down() {
     let mut survey = Survey::healthy();
     survey.view(2).voters[1].silent_ms = Some(15_000);
     for (returned_ms, check) in [(9_999, "not-ready"), (10_000, "broken-link")] {
-        survey.0[1].returned_ms = Some(returned_ms);
+        survey.0[1].since_return_ms = Some(returned_ms);
         survey.shows(&[check], "oter 1");
     }
 }
@@ -70,7 +70,7 @@ fn start_hides_no_loss_and_a_stop_cannot_rely_on_a_stopping_voter() {
     };
     survey.report(1, stopping);
     survey.shows(&["not-ready"], "Voter 1 is stopping");
-    assert!(!survey.facts().quorum.is_ready(NodeId(1)));
+    assert!(!survey.facts().quorum.is_reliable_voter(NodeId(1)));
 }
 
 #[test]

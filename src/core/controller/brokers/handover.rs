@@ -31,7 +31,9 @@ use std::collections::{BTreeSet, VecDeque};
 
 use super::sessions::Sessions;
 use crate::controller::View;
-use crate::controller::partitions::leaders::{self, BrokerChange, CHECKS_MAX, registration_change};
+use crate::controller::partitions::leaders::{
+    self, BrokerChange, PARTITION_CHECKS_PER_STEP_MAX, registration_change,
+};
 use crate::controller::safeguards::DecisionDraft;
 use crate::image::{Broker, Image, ScanPosition};
 use crate::records::{Record, VersionedRecord};
@@ -61,7 +63,7 @@ impl HandoverGoal {
 #[derive(Clone, Debug)]
 pub(super) struct HandoverTask {
     /// The id and epoch of the broker, or `None` for a task that elects leaders among all brokers.
-    broker: Option<(NodeId, BrokerEpoch)>,
+    incarnation: Option<(NodeId, BrokerEpoch)>,
     goal: HandoverGoal,
     position: ScanPosition,
     /// Whether the first pass over the partitions has ended. That pass covers the partitions that
@@ -209,19 +211,19 @@ impl Handovers {
         if let Some(task) =
             tasks.find(|task| task.is_for_broker(id) && task.goal == HandoverGoal::Fence)
         {
-            *task = HandoverTask::new(task.broker, HandoverGoal::Elect);
+            *task = HandoverTask::new(task.incarnation, HandoverGoal::Elect);
         }
     }
 
     /// Queues elections for all leaderless partitions. This is needed when a request fails after it
     /// has removed a broker from some ISRs: the broker is still unfenced, so no unfencing will
     /// elect it for the partitions that became leaderless.
-    pub(in crate::controller) fn elect_later(&mut self) {
+    pub(in crate::controller) fn queue_leaderless_elections(&mut self) {
         let task = HandoverTask::new(None, HandoverGoal::Elect);
         match self
             .tasks
             .iter_mut()
-            .find(|queued_task| queued_task.broker.is_none())
+            .find(|queued_task| queued_task.incarnation.is_none())
         {
             Some(queued_task) => *queued_task = task,
             None => self.tasks.push_back(task),
@@ -258,7 +260,7 @@ impl Handovers {
 
         let index = self.tasks.iter().position(is_replaced);
         match index.and_then(|index| self.tasks.remove(index)) {
-            Some(task) if task.broker == incarnation && task.goal == goal => task,
+            Some(task) if task.incarnation == incarnation && task.goal == goal => task,
             _ => HandoverTask::new(incarnation, goal),
         }
     }
@@ -270,12 +272,13 @@ impl Handovers {
         mut task: HandoverTask,
         records: &mut DecisionDraft<'_>,
     ) -> bool {
-        let next_position = match (task.broker, &task.goal) {
+        let next_position = match (task.incarnation, &task.goal) {
             (Some((id, _)), HandoverGoal::Fence | HandoverGoal::Shutdown) => {
                 leave_isrs_leaders_first(view, id, &mut task, records)
             }
             (Some((id, _)), HandoverGoal::RemoveDirectories(failed_directories)) => {
-                let next_position = leave_directories(view, id, failed_directories, &task, records);
+                let next_position =
+                    leave_isrs_in_failed_directories(view, id, failed_directories, &task, records);
                 // If the first pass took several steps, replicas may have joined ISRs again
                 // meanwhile, so a second pass follows.
                 if next_position.is_none()
@@ -303,7 +306,7 @@ impl Handovers {
         }
 
         // All partitions are updated, so the registration can change.
-        match (task.broker, task.goal) {
+        match (task.incarnation, task.goal) {
             (Some((id, epoch)), HandoverGoal::Fence) => {
                 records.push(registration_change(0, id, epoch, |record| {
                     record.fenced = FENCE;
@@ -325,7 +328,7 @@ impl Handovers {
 impl HandoverTask {
     fn new(broker: Option<(NodeId, BrokerEpoch)>, goal: HandoverGoal) -> Self {
         Self {
-            broker,
+            incarnation: broker,
             goal,
             position: ScanPosition::default(),
             is_first_pass_done: false,
@@ -334,13 +337,13 @@ impl HandoverTask {
     }
 
     fn is_for_broker(&self, id: NodeId) -> bool {
-        self.broker.is_some_and(|(broker, _)| broker == id)
+        self.incarnation.is_some_and(|(broker, _)| broker == id)
     }
 
     /// Whether the task's broker is still registered with the same epoch, and in the state that the
     /// task expects.
     fn is_still_needed(&self, image: &Image) -> bool {
-        let Some((id, epoch)) = self.broker else {
+        let Some((id, epoch)) = self.incarnation else {
             return true;
         };
         let is_valid = |broker: &Broker| {
@@ -372,7 +375,7 @@ pub(in crate::controller) fn step(
         return;
     }
 
-    let broker = task.broker;
+    let broker = task.incarnation;
     let goal = task.goal.clone();
     let is_done = handovers.run_step(view, task, records);
 
@@ -383,7 +386,7 @@ pub(in crate::controller) fn step(
                 let offset = view.last_offset_of(records).0;
                 sessions.set_shutdown_offset(id, offset);
             }
-            HandoverGoal::RemoveDirectories(_) => sessions.reset_offset(id),
+            HandoverGoal::RemoveDirectories(_) => sessions.reset_metadata_offset(id),
             HandoverGoal::Elect => {}
         }
     }
@@ -468,7 +471,7 @@ fn leave_isrs_leaders_first(
 /// Runs one step of removing the broker's replicas in failed directories from the ISRs. The first
 /// pass checks all partitions in these directories. The second pass checks only the partitions
 /// whose replica has rejoined the ISR; it is skipped if the first pass took a single step.
-fn leave_directories(
+fn leave_isrs_in_failed_directories(
     view: &View<'_>,
     id: NodeId,
     failed_directories: &[Uuid],
@@ -485,7 +488,13 @@ fn leave_directories(
         return leaders::update_slice(view, cause, in_sync_partitions, usize::MAX, records);
     }
     let partitions = image.partitions_in_directories_from(id, failed_directories, from);
-    leaders::update_slice(view, cause, partitions, CHECKS_MAX, records)
+    leaders::update_slice(
+        view,
+        cause,
+        partitions,
+        PARTITION_CHECKS_PER_STEP_MAX,
+        records,
+    )
 }
 
 /// The record that removes the failed directories from the broker's registration.
@@ -523,5 +532,11 @@ fn elect_leaderless(
 ) -> Option<ScanPosition> {
     let may_lead = |id| checks_all || view.image.broker(id).is_some_and(Broker::is_active);
     let leaderless_partitions = view.image.partitions_without_leader_from(may_lead, from);
-    leaders::update_slice(view, cause, leaderless_partitions, CHECKS_MAX, records)
+    leaders::update_slice(
+        view,
+        cause,
+        leaderless_partitions,
+        PARTITION_CHECKS_PER_STEP_MAX,
+        records,
+    )
 }

@@ -171,7 +171,7 @@ pub(in crate::controller) fn decide(
         soft.brokers.set_shutdown_offset(id, offset);
     }
     if records.iter().any(changes_registration) {
-        soft.brokers.reset_offset(id);
+        soft.brokers.reset_metadata_offset(id);
     }
 
     let reply = BrokerHeartbeatResponse::default()
@@ -292,7 +292,7 @@ fn cordoned_dirs_record(
 ) -> Option<VersionedRecord> {
     let reported_dirs = reported_dirs?;
     let as_set = |directories: &[Uuid]| directories.iter().copied().collect::<BTreeSet<_>>();
-    let registered_dirs = broker.cordoned.as_deref().map(as_set);
+    let registered_dirs = broker.cordoned_directories.as_deref().map(as_set);
     (registered_dirs != Some(as_set(&reported_dirs))).then(|| {
         leaders::registration_change(3, broker.id, broker.epoch, |record| {
             record.cordoned_log_dirs = Some(reported_dirs);

@@ -95,7 +95,7 @@ fn register(
     if same_incarnation_broker.is_none()
         && registered_broker.is_some_and(|broker| pending.previous_epoch != Some(broker.epoch))
     {
-        return Err(duplicate_registration());
+        return Err(duplicate_registration_error());
     }
     if metadata_version(view.image).directory_assignment() {
         check_directories(view, id, request)?;
@@ -157,7 +157,7 @@ fn register(
     ))
 }
 
-fn duplicate_registration() -> ApiError {
+fn duplicate_registration_error() -> ApiError {
     ApiError::new(
         ErrorCode::DuplicateBrokerRegistration,
         "Another broker is registered with that broker id. If the broker was recently restarted \
@@ -202,7 +202,7 @@ fn check_identity(
             registered_broker.fenced && registered_broker.epoch.0 == request.previous_broker_epoch;
         let is_id_free = has_stopped && metadata_version(view.image).is_of_kafka_3();
         if has_session && !is_id_free && registered_broker.incarnation != request.incarnation_id {
-            return Err(duplicate_registration());
+            return Err(duplicate_registration_error());
         }
     }
 

@@ -7,11 +7,11 @@ use crate::types::{ApiError, ErrorCode, Instant, NodeId, OneLine, Uuid};
 
 /// The interval in which the same rejection is logged only once. A broker repeats its request
 /// several times a second.
-const INTERVAL_MS: u64 = 60_000;
+const LOG_INTERVAL_MS: u64 = 60_000;
 
 /// The maximum number of rejections logged in one interval. Without it, a client could flood the
 /// log by changing the broker id or incarnation id in each request.
-const LINES_MAX: usize = 1_000;
+const LINES_PER_INTERVAL_MAX: usize = 1_000;
 
 /// The length at which the logged reason is truncated, because it may contain text from the
 /// request.
@@ -28,7 +28,7 @@ const UNSUPPORTED_VERSION_ADVICE: &str = " Upgrade the broker, or format a new c
 pub(in crate::controller) struct RejectionLog {
     interval_end: Instant,
     /// The broker id, incarnation id and error code of each logged rejection.
-    logged: BTreeSet<(NodeId, Uuid, i16)>,
+    logged_rejections: BTreeSet<(NodeId, Uuid, i16)>,
 }
 
 impl RejectionLog {
@@ -42,8 +42,8 @@ impl RejectionLog {
         now: Instant,
     ) -> Option<String> {
         if now >= self.interval_end {
-            self.interval_end = now.plus_ms(INTERVAL_MS);
-            self.logged.clear();
+            self.interval_end = now.plus_ms(LOG_INTERVAL_MS);
+            self.logged_rejections.clear();
         }
 
         let reason = error.message.as_deref().unwrap_or_default().chars();
@@ -56,10 +56,10 @@ impl RejectionLog {
         let line = format!("Rejected the registration of broker {broker}: {reason}{advice}");
 
         let key = (broker, incarnation, error.code.code());
-        if self.logged.len() >= LINES_MAX {
+        if self.logged_rejections.len() >= LINES_PER_INTERVAL_MAX {
             return None;
         }
-        let is_new = self.logged.insert(key);
+        let is_new = self.logged_rejections.insert(key);
         is_new.then_some(line)
     }
 }
@@ -78,9 +78,9 @@ mod tests {
         };
         let first = line(1, 0).unwrap();
         assert!(first.len() < 600 && !first.contains('\n'), "{first}");
-        assert_eq!(line(1, INTERVAL_MS - 1), None);
-        let lines = (1..5_000).filter_map(|id| line(id, INTERVAL_MS));
-        assert_eq!(lines.count(), LINES_MAX);
+        assert_eq!(line(1, LOG_INTERVAL_MS - 1), None);
+        let lines = (1..5_000).filter_map(|id| line(id, LOG_INTERVAL_MS));
+        assert_eq!(lines.count(), LINES_PER_INTERVAL_MAX);
     }
 
     #[test]

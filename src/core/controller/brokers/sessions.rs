@@ -21,7 +21,7 @@ pub(super) struct BrokerState {
     has_reported: bool,
 }
 
-const NO_REPORT: BrokerState = BrokerState {
+const STATE_BEFORE_FIRST_HEARTBEAT: BrokerState = BrokerState {
     metadata_offset: -1,
     shutdown_offset: None,
     has_reported: false,
@@ -115,7 +115,7 @@ impl Sessions {
 
     /// The time of the last heartbeat of this registration.
     #[must_use]
-    pub fn last_contact(&self, id: NodeId, epoch: BrokerEpoch) -> Option<Instant> {
+    pub fn last_heartbeat_time(&self, id: NodeId, epoch: BrokerEpoch) -> Option<Instant> {
         self.last_heartbeats.get(&(id, epoch)).copied()
     }
 
@@ -144,14 +144,17 @@ impl Sessions {
     /// `has_reported`, because a running broker may only be repeating its registration. For a new
     /// incarnation that does no harm, because it is fenced until its first heartbeat.
     pub fn register(&mut self, id: NodeId) {
-        let state = self.states.entry(id).or_insert(NO_REPORT);
-        state.metadata_offset = NO_REPORT.metadata_offset;
+        let state = self
+            .states
+            .entry(id)
+            .or_insert(STATE_BEFORE_FIRST_HEARTBEAT);
+        state.metadata_offset = STATE_BEFORE_FIRST_HEARTBEAT.metadata_offset;
         state.shutdown_offset = None;
     }
 
     /// Forgets the broker's reported metadata offset after a change of its registration, because
     /// the broker cannot have applied that change yet.
-    pub fn reset_offset(&mut self, id: NodeId) {
+    pub fn reset_metadata_offset(&mut self, id: NodeId) {
         if let Some(state) = self.states.get_mut(&id) {
             state.metadata_offset = -1;
         }
@@ -202,7 +205,10 @@ impl Sessions {
     /// Stores the metadata offset that a broker has reported. If the broker is `fenced`, its
     /// controlled shutdown is over.
     pub fn record_reported_state(&mut self, id: NodeId, fenced: bool, metadata_offset: i64) {
-        let state = self.states.entry(id).or_insert(NO_REPORT);
+        let state = self
+            .states
+            .entry(id)
+            .or_insert(STATE_BEFORE_FIRST_HEARTBEAT);
         state.metadata_offset = metadata_offset;
         state.has_reported = true;
         if fenced {

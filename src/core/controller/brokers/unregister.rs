@@ -26,7 +26,10 @@ pub(in crate::controller) fn broker(
     request: &UnregisterBrokerRequest,
 ) -> Result<Decision, ApiError> {
     let id = NodeId(request.broker_id.0);
-    let broker = view.image.broker(id).ok_or_else(|| not_registered(id))?;
+    let broker = view
+        .image
+        .broker(id)
+        .ok_or_else(|| not_registered_error(id))?;
     let mut records = soft.safeguards.draft(view);
 
     // If elections of this broker wait for a log comparison, they must be written before it leaves
@@ -65,7 +68,10 @@ pub(in crate::controller) fn step(
     mut pending: PendingUnregistration,
 ) -> Result<Decision, ApiError> {
     let id = pending.id;
-    let broker = view.image.broker(id).ok_or_else(|| not_registered(id))?;
+    let broker = view
+        .image
+        .broker(id)
+        .ok_or_else(|| not_registered_error(id))?;
     if broker.epoch != pending.epoch {
         // The broker has registered again since the first step, and its new registration stays.
         return Ok(Decision::reply_only(success_reply()));
@@ -139,7 +145,7 @@ fn success_reply() -> Reply {
     Reply::UnregisterBroker(UnregisterBrokerResponse::default())
 }
 
-fn not_registered(id: NodeId) -> ApiError {
+fn not_registered_error(id: NodeId) -> ApiError {
     ApiError::new(
         ErrorCode::BrokerIdNotRegistered,
         format!("Broker ID {id} is not currently registered"),

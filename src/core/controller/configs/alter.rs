@@ -7,7 +7,7 @@ use indexmap::IndexMap;
 
 use super::dynamic::{Level, why_ignored};
 use super::{client_metrics, group, places, releases, topic};
-use crate::controller::security::authorize::{Operation, Resource, denied};
+use crate::controller::security::authorize::{Operation, Resource, authorization_error};
 use crate::controller::topics::topic_names;
 use crate::controller::{
     Context, SoftState, View, check_batch_item_limit, check_record_limit, levels,
@@ -22,7 +22,7 @@ const VALUE_LENGTH_MAX: usize = 32_767;
 
 /// The maximum number of configs of one resource. A limit is needed because a broker resource
 /// accepts any config name, and each change validates all configs of the resource.
-const KEYS_MAX: usize = 2_000;
+const CONFIGS_PER_RESOURCE_MAX: usize = 2_000;
 
 const CORDONED_LOG_DIRS: &str = "cordoned.log.dirs";
 
@@ -103,13 +103,13 @@ pub(super) fn alter_each_resource<'a, C: 'a>(
         check_record_limit(&records)?;
     }
 
-    records.extend(clear_elr(view.image, &records));
+    records.extend(clear_elr_records(view.image, &records));
     check_record_limit(&records)?;
     Ok(AlterResults { records, outcomes })
 }
 
 /// A config's name and its new value. The value `None` deletes the config.
-pub(super) type Change = (String, Option<String>);
+pub(super) type ConfigChange = (String, Option<String>);
 
 /// Whether the controller accepts config changes for this resource.
 fn is_supported(image: &Image, (kind, name): ResourceKey<'_>) -> bool {
@@ -134,13 +134,13 @@ fn unknown_resource_type(kind: i8) -> ApiError {
 /// Checks the changes of one resource. `implicit_deletions` are the configs that AlterConfigs
 /// deletes because the request omits them. `is_new_topic` means that the same request creates the
 /// topic, so it does not exist yet.
-pub(super) fn check(
+pub(super) fn check_resource_changes(
     view: &View<'_>,
     context: &Context,
     resource: &ConfigResource,
     is_new_topic: bool,
-    changes: &[Change],
-    implicit_deletions: &[Change],
+    changes: &[ConfigChange],
+    implicit_deletions: &[ConfigChange],
 ) -> Result<(), ApiError> {
     let old_configs = if is_new_topic {
         None
@@ -155,7 +155,7 @@ pub(super) fn check(
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
         .collect();
     for (key, value) in changes {
-        check_change(view, context, resource, key, value.as_deref())?;
+        check_broker_config_change(view, context, resource, key, value.as_deref())?;
         match value {
             None => {
                 new_configs.remove(key);
@@ -167,14 +167,14 @@ pub(super) fn check(
         }
     }
     for (key, _) in implicit_deletions {
-        check_change(view, context, resource, key, None)?;
+        check_broker_config_change(view, context, resource, key, None)?;
         new_configs.remove(key);
     }
 
     // A resource that already exceeds the limit can still be changed, as long as it does not grow.
     let old_config_count = old_configs.map_or(0, ConfigMap::len);
-    if new_configs.len() > KEYS_MAX && new_configs.len() > old_config_count {
-        let message = format!("A resource can have at most {KEYS_MAX} configs.");
+    if new_configs.len() > CONFIGS_PER_RESOURCE_MAX && new_configs.len() > old_config_count {
+        let message = format!("A resource can have at most {CONFIGS_PER_RESOURCE_MAX} configs.");
         return Err(ApiError::new(ErrorCode::PolicyViolation, message));
     }
 
@@ -195,8 +195,9 @@ pub(super) fn check(
     // broker has already validated a request that it forwards, and a newer broker may accept more
     // values than kraftd knows.
     if resource.kind == configs::BROKER && !context.forwarded {
-        let why_unreadable =
-            |(key, value): &Change| releases::why_unreadable(view.image, key, value.as_ref()?);
+        let why_unreadable = |(key, value): &ConfigChange| {
+            releases::why_unreadable(view.image, key, value.as_ref()?)
+        };
         if let Some(message) = changes.iter().find_map(why_unreadable) {
             return Err(invalid_config(&message));
         }
@@ -217,10 +218,10 @@ pub(super) fn check_length(value: &str) -> Result<(), ApiError> {
 }
 
 /// Builds the config records for the changes of one resource.
-pub(super) fn records(
+pub(super) fn config_records(
     image: &Image,
     resource: &ConfigResource,
-    changes: Vec<Change>,
+    changes: Vec<ConfigChange>,
 ) -> Vec<VersionedRecord> {
     let config_record = |resource: &ConfigResource, name, value| {
         let record = ConfigRecord {
@@ -254,7 +255,10 @@ pub(super) fn records(
 
 /// The records that clear eligible leader replicas where `min.insync.replicas` changes (KIP-966):
 /// replicas that were eligible under the old value may not be under the new one.
-pub(super) fn clear_elr(image: &Image, records: &[VersionedRecord]) -> Vec<VersionedRecord> {
+pub(super) fn clear_elr_records(
+    image: &Image,
+    records: &[VersionedRecord],
+) -> Vec<VersionedRecord> {
     if !levels::elr_enabled(image) {
         return Vec::new();
     }
@@ -287,7 +291,7 @@ fn check_permission(
 ) -> Result<(), ApiError> {
     match acl_resource_of_config(kind, name) {
         Some((resource, code)) if !view.allows(context, Operation::AlterConfigs, resource) => {
-            Err(denied(code))
+            Err(authorization_error(code))
         }
         Some(_) | None => Ok(()),
     }
@@ -307,7 +311,7 @@ pub(super) fn acl_resource_of_config(kind: i8, name: &str) -> Option<(Resource<'
 
 /// Checks the new value of one broker config. Does nothing for other resource types, whose configs
 /// [`check_values`] checks together.
-fn check_change(
+fn check_broker_config_change(
     view: &View<'_>,
     context: &Context,
     resource: &ConfigResource,
@@ -334,7 +338,7 @@ fn check_change(
 
     // Brokers do not know kraftd's configs, so they forward them unchecked.
     if let Some(value) = value
-        && key.starts_with(places::PREFIX)
+        && key.starts_with(places::KRAFTD_CONFIG_PREFIX)
     {
         let level = if resource.name.is_empty() {
             Level::Cluster

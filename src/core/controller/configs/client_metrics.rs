@@ -8,10 +8,10 @@ use crate::keys::{CLIENT_METRICS_KEYS, Value, trim};
 use crate::types::{ApiError, ErrorCode};
 
 /// The minimum and the maximum of `interval.ms`, both inclusive.
-const INTERVAL_MS: (i64, i64) = (100, 3_600_000);
+const INTERVAL_MS_RANGE: (i64, i64) = (100, 3_600_000);
 
 /// The client attributes that an entry of the `match` config can select by.
-const MATCH_KEYS: &[&str] = &[
+const MATCHABLE_CLIENT_ATTRIBUTES: &[&str] = &[
     "client_id",
     "client_instance_id",
     "client_software_name",
@@ -48,7 +48,7 @@ pub(super) fn validate(name: &str, configs: &BTreeMap<String, String>) -> Result
         }
     }
 
-    let (min_ms, max_ms) = INTERVAL_MS;
+    let (min_ms, max_ms) = INTERVAL_MS_RANGE;
     if let Some(interval_ms) = interval_ms.filter(|ms| !(min_ms..=max_ms).contains(ms)) {
         return Err(invalid_request(format!(
             "Invalid value {interval_ms} for interval.ms, interval must be between {min_ms} \
@@ -56,7 +56,10 @@ pub(super) fn validate(name: &str, configs: &BTreeMap<String, String>) -> Result
         )));
     }
 
-    match patterns.iter().find(|pattern| !is_pattern(pattern)) {
+    match patterns
+        .iter()
+        .find(|pattern| !is_valid_match_entry(pattern))
+    {
         Some(invalid_pattern) => Err(invalid_config(format!(
             "Illegal client matching pattern: {invalid_pattern}"
         ))),
@@ -65,13 +68,13 @@ pub(super) fn validate(name: &str, configs: &BTreeMap<String, String>) -> Result
 }
 
 /// Whether the text has the form `attribute=regular expression`, with a known attribute.
-fn is_pattern(text: &str) -> bool {
+fn is_valid_match_entry(text: &str) -> bool {
     // Java's `split` drops empty parts at the end.
     let mut parts = text.trim_end_matches('=').split('=');
     let (Some(attribute), Some(pattern), None) = (parts.next(), parts.next(), parts.next()) else {
         return false;
     };
-    MATCH_KEYS.contains(&trim(attribute)) && java_regex::is_valid(trim(pattern))
+    MATCHABLE_CLIENT_ATTRIBUTES.contains(&trim(attribute)) && java_regex::is_valid(trim(pattern))
 }
 
 #[cfg(test)]
@@ -87,7 +90,7 @@ mod tests {
             "client_id=(a)\\1",
             "client_id=\\p{Lu}+",
         ] {
-            assert!(is_pattern(valid), "{valid}");
+            assert!(is_valid_match_entry(valid), "{valid}");
         }
         for malformed in [
             "",
@@ -97,7 +100,7 @@ mod tests {
             "client_id=[",
             "client_id=a=b",
         ] {
-            assert!(!is_pattern(malformed), "{malformed}");
+            assert!(!is_valid_match_entry(malformed), "{malformed}");
         }
     }
 
@@ -106,11 +109,11 @@ mod tests {
     fn heavy_patterns_are_parsed_and_not_compiled() {
         let nested = format!("{}a{}", "(".repeat(9_000), ")".repeat(9_000));
         let heavy = r"(?i)(\w{20}\W{20})".repeat(100);
-        assert!(is_pattern(&format!("client_id={nested}")));
+        assert!(is_valid_match_entry(&format!("client_id={nested}")));
         for number in 0..3_000 {
-            assert!(is_pattern(&format!("client_id={heavy}{number}")));
+            assert!(is_valid_match_entry(&format!("client_id={heavy}{number}")));
         }
-        assert!(!is_pattern(&format!("client_id={heavy}[")));
+        assert!(!is_valid_match_entry(&format!("client_id={heavy}[")));
     }
 
     #[test]

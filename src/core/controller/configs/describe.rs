@@ -15,7 +15,7 @@ use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use kafka_protocol::protocol::StrBytes;
 
 use super::alter::{BROKER_LOGGER, acl_resource_of_config};
-use super::dynamic::{Level, has_effect, kind_of};
+use super::dynamic::{Level, has_effect, value_type_of};
 use super::topic::{self, Layers, Source};
 use super::{group, places};
 use crate::controller::response_size::{self, ResponseSize};
@@ -29,9 +29,9 @@ use crate::types::{ApiError, ErrorCode};
 
 /// The `ConfigSource` ids for values that are set on a logger, a client metrics subscription or a
 /// group.
-const FROM_LOGGER: i8 = 6;
-const FROM_SUBSCRIPTION: i8 = 7;
-const FROM_GROUP: i8 = 8;
+const LOGGER_CONFIG_SOURCE: i8 = 6;
+const SUBSCRIPTION_CONFIG_SOURCE: i8 = 7;
+const GROUP_CONFIG_SOURCE: i8 = 8;
 
 /// The approximate size of an entry in memory and in the response.
 fn entry_bytes(entry: &Entry) -> usize {
@@ -77,7 +77,7 @@ pub fn describe(
         match denial_code(image, settings, requester, resource) {
             None => allowed_resources.push(resource),
             Some(code) => {
-                let error = authorize::denied(code);
+                let error = authorize::authorization_error(code);
                 unauthorized_results.push(
                     DescribeConfigsResult::default()
                         .with_resource_type(resource.resource_type)
@@ -122,7 +122,14 @@ fn denial_code(
         acl_resource_of_config(resource.resource_type, &resource.resource_name)?;
     let action = (Operation::DescribeConfigs, acl_resource);
     let rules = settings.authorizer.as_ref();
-    (!authorize::allows(rules, image.acls(), requester, action, Audit::Both)).then_some(code)
+    (!authorize::allows(
+        rules,
+        image.acls(),
+        requester,
+        action,
+        Audit::AllowedAndDenied,
+    ))
+    .then_some(code)
 }
 
 /// Builds the config entries for the resources of one request.
@@ -147,7 +154,7 @@ enum SharedBy {
     /// This node, if the request names it several times.
     Node,
     /// The cluster defaults, if the request names them several times.
-    Brokers,
+    ClusterDefaults,
 }
 
 fn invalid_request<T>(message: impl Into<String>) -> Result<T, ApiError> {
@@ -165,12 +172,14 @@ impl Describer<'_> {
         let keys = resource.configuration_keys.as_deref().unwrap_or_default();
         let requested_keys = RequestedKeys(keys);
         Ok(match resource.resource_type {
-            configs::TOPIC => self.topic(name, requested_keys),
-            configs::BROKER if name.is_empty() => Ok(self.all_brokers(requested_keys)),
-            configs::BROKER => self.local_node(name, requested_keys),
+            configs::TOPIC => self.describe_topic(name, requested_keys),
+            configs::BROKER if name.is_empty() => {
+                Ok(self.describe_cluster_defaults(requested_keys))
+            }
+            configs::BROKER => self.describe_local_node(name, requested_keys),
             BROKER_LOGGER => self.loggers(name, requested_keys),
-            configs::CLIENT_METRICS => self.client_metrics(name, requested_keys),
-            configs::GROUP => self.group(name, requested_keys),
+            configs::CLIENT_METRICS => self.describe_client_metrics(name, requested_keys),
+            configs::GROUP => self.describe_group(name, requested_keys),
             _ => invalid_request(
                 "This most likely occurs because of a request being malformed by the client \
                  library or the message was sent to an incompatible broker. See the broker logs \
@@ -179,7 +188,11 @@ impl Describer<'_> {
         })
     }
 
-    fn topic(&self, name: &str, requested_keys: RequestedKeys<'_>) -> Result<Vec<Entry>, ApiError> {
+    fn describe_topic(
+        &self,
+        name: &str,
+        requested_keys: RequestedKeys<'_>,
+    ) -> Result<Vec<Entry>, ApiError> {
         topic_names::check(name)?;
         if self.image.topic_by_name(name).is_none() {
             // The Java controller also returns this error without a message.
@@ -192,14 +205,19 @@ impl Describer<'_> {
         let shown_keys = shown_keys.filter(|key| requested_keys.has(key.name));
         let entry_for_key = |key: &'static Key| match topic_value(key.name) {
             Some(value) => self.topic_entry(key, Some(value)),
-            None => self.cached(SharedBy::Topics, key.name, || self.topic_entry(key, None)),
+            None => self.cached_entry(SharedBy::Topics, key.name, || self.topic_entry(key, None)),
         };
         Ok(shown_keys.map(entry_for_key).collect())
     }
 
     /// Returns the cached entry of the config `name` for the resources in `shared_by`. Calls
     /// `build` if it is not cached yet.
-    fn cached(&self, shared_by: SharedBy, name: &str, build: impl FnOnce() -> Entry) -> Entry {
+    fn cached_entry(
+        &self,
+        shared_by: SharedBy,
+        name: &str,
+        build: impl FnOnce() -> Entry,
+    ) -> Entry {
         let cache = self.cache.borrow();
         if let Some(entry) = cache.get(&shared_by).and_then(|entries| entries.get(name)) {
             return entry.clone();
@@ -216,38 +234,41 @@ impl Describer<'_> {
     fn topic_entry(&self, key: &'static Key, topic_value: Option<&str>) -> Entry {
         let mut synonyms = Vec::new();
         if let Some(value) = topic_value {
-            let value = normalized(key, value);
+            let value = normalized_value(key, value);
             synonyms.push(synonym(key.name, value, Source::Topic.id()));
         }
         if let Some(first_fallback) = key.fallbacks.first() {
-            synonyms.extend(self.server_synonyms(first_fallback, key.fallbacks));
+            synonyms.extend(self.broker_config_synonyms(first_fallback, key.fallbacks));
         }
 
-        let value = self.layers.effective(key, topic_value).parsed_value();
+        let value = self
+            .layers
+            .effective_config(key, topic_value)
+            .parsed_value();
         let value = value.ok().flatten().map(|value| value.to_string());
         self.entry(key, value, synonyms)
     }
 
     /// The entries of the dynamic cluster defaults, except for the values that nodes ignore.
-    fn all_brokers(&self, requested_keys: RequestedKeys<'_>) -> Vec<Entry> {
-        let defaults = places::defaults(self.image);
+    fn describe_cluster_defaults(&self, requested_keys: RequestedKeys<'_>) -> Vec<Entry> {
+        let defaults = places::cluster_defaults(self.image);
         defaults
             .filter(|(name, value)| {
                 requested_keys.has(name) && has_effect(name, value, Level::Cluster)
             })
             .map(|(name, value)| {
-                self.cached(SharedBy::Brokers, name, || {
+                self.cached_entry(SharedBy::ClusterDefaults, name, || {
                     let mut synonyms =
-                        self.server_synonyms(name, server_synonym_names(name).as_slice());
+                        self.broker_config_synonyms(name, broker_synonym_names(name).as_slice());
                     synonyms.retain(|synonym| synonym.source == Source::Cluster.id());
-                    self.server_entry(name, Some(value.to_owned()), synonyms)
+                    self.broker_config_entry(name, Some(value.to_owned()), synonyms)
                 })
             })
             .collect()
     }
 
     /// The entries of all configs of this node. A controller describes no other node.
-    fn local_node(
+    fn describe_local_node(
         &self,
         name: &str,
         requested_keys: RequestedKeys<'_>,
@@ -288,11 +309,15 @@ impl Describer<'_> {
         }
 
         let entry_for_name = |name: &str| {
-            self.cached(SharedBy::Node, name, || {
-                let value = self.server_value(name);
-                let mut synonym_names = server_synonym_names(name);
-                synonym_names.extend(without_listener(name));
-                self.server_entry(name, value, self.server_synonyms(name, &synonym_names))
+            self.cached_entry(SharedBy::Node, name, || {
+                let value = self.broker_config_value(name);
+                let mut synonym_names = broker_synonym_names(name);
+                synonym_names.extend(name_without_listener_prefix(name));
+                self.broker_config_entry(
+                    name,
+                    value,
+                    self.broker_config_synonyms(name, &synonym_names),
+                )
             })
         };
         Ok(names
@@ -316,24 +341,24 @@ impl Describer<'_> {
             Ok(id) if id != local_id.0 => invalid_request(format!(
                 "Unexpected broker id, expected {local_id} but received {name}"
             )),
-            Ok(_) => Ok(self.log_levels(requested_keys)),
+            Ok(_) => Ok(self.log_level_entries(requested_keys)),
         }
     }
 
-    fn log_levels(&self, requested_keys: RequestedKeys<'_>) -> Vec<Entry> {
+    fn log_level_entries(&self, requested_keys: RequestedKeys<'_>) -> Vec<Entry> {
         let levels = self.loggers.levels().into_iter();
         let levels = levels.filter(|(name, _)| requested_keys.has(name));
         let entry_for_logger = |(name, level): (String, LogLevel)| {
             Entry::default()
                 .with_name(StrBytes::from_string(name))
                 .with_value(Some(StrBytes::from_static_str(level.name())))
-                .with_config_source(FROM_LOGGER)
+                .with_config_source(LOGGER_CONFIG_SOURCE)
                 .with_documentation(Some(StrBytes::default()))
         };
         levels.map(entry_for_logger).collect()
     }
 
-    fn client_metrics(
+    fn describe_client_metrics(
         &self,
         name: &str,
         requested_keys: RequestedKeys<'_>,
@@ -348,15 +373,19 @@ impl Describer<'_> {
         let entry_for_key = |key: &Key| {
             let stored_value = stored_configs.and_then(|map| map.get(key.name));
             let value = stored_value.or(key.default);
-            let value = value.and_then(|value| normalized(key, value));
+            let value = value.and_then(|value| normalized_value(key, value));
             let synonyms =
-                stored_value.map(|_| synonym(key.name, value.clone(), FROM_SUBSCRIPTION));
+                stored_value.map(|_| synonym(key.name, value.clone(), SUBSCRIPTION_CONFIG_SOURCE));
             self.entry(key, value, synonyms.into_iter().collect())
         };
         Ok(shown_keys.map(entry_for_key).collect())
     }
 
-    fn group(&self, name: &str, requested_keys: RequestedKeys<'_>) -> Result<Vec<Entry>, ApiError> {
+    fn describe_group(
+        &self,
+        name: &str,
+        requested_keys: RequestedKeys<'_>,
+    ) -> Result<Vec<Entry>, ApiError> {
         if name.is_empty() {
             return invalid_request("Group name must not be empty");
         }
@@ -365,7 +394,7 @@ impl Describer<'_> {
         let stored_value = |key: &str| stored_configs.and_then(|map| map.get(key));
         let static_configs = &self.settings.static_configs;
         let has_static_default = |key: &Key| {
-            group::server_key(key.name)
+            group::broker_key_for_default(key.name)
                 .is_some_and(|server_key| static_configs.contains_key(server_key.name))
         };
         // An internal config is shown only if the group or `server.properties` sets it.
@@ -377,7 +406,7 @@ impl Describer<'_> {
 
         let entry_for_key = |key: &Key| match stored_value(key.name) {
             Some(value) => self.group_entry(key, Some(value)),
-            None => self.cached(SharedBy::Groups, key.name, || self.group_entry(key, None)),
+            None => self.cached_entry(SharedBy::Groups, key.name, || self.group_entry(key, None)),
         };
         let mut entries: Vec<Entry> = shown_keys.map(entry_for_key).collect();
         entries.sort_by(|left, right| left.name.as_str().cmp(right.name.as_str()));
@@ -385,8 +414,9 @@ impl Describer<'_> {
     }
 
     fn group_entry(&self, key: &Key, stored_value: Option<&str>) -> Entry {
-        let broker_config_name = group::server_key(key.name).map(|server_key| server_key.name);
-        let inherited_value = broker_config_name.and_then(|name| self.server_value(name));
+        let broker_config_name =
+            group::broker_key_for_default(key.name).map(|server_key| server_key.name);
+        let inherited_value = broker_config_name.and_then(|name| self.broker_config_value(name));
         // The assignor is the only group config without a default in its definition. Its broker
         // config is a list, of which the group inherits the first entry.
         let inherited_value = match key.default {
@@ -395,16 +425,15 @@ impl Describer<'_> {
         };
         let value = stored_value.map(str::to_owned).or(inherited_value);
         let value = value.or_else(|| key.default.map(str::to_owned));
-        let value = value.and_then(|value| normalized(key, &value));
+        let value = value.and_then(|value| normalized_value(key, &value));
 
         let mut synonyms = Vec::new();
         if stored_value.is_some() {
-            synonyms.push(synonym(key.name, value.clone(), FROM_GROUP));
+            synonyms.push(synonym(key.name, value.clone(), GROUP_CONFIG_SOURCE));
         }
         match (broker_config_name, key.default) {
-            (Some(broker_config_name), _) => {
-                synonyms.extend(self.server_synonyms(broker_config_name, &[broker_config_name]))
-            }
+            (Some(broker_config_name), _) => synonyms
+                .extend(self.broker_config_synonyms(broker_config_name, &[broker_config_name])),
             (None, Some(default)) => {
                 let default = Some(default.to_owned());
                 synonyms.push(synonym(key.name, default, Source::Default.id()));
@@ -422,14 +451,14 @@ impl Describer<'_> {
     /// The effective value of a broker config on this node. A value is ignored if a source with
     /// higher precedence sets a synonym in another unit. For example, a dynamic `log.retention.ms`
     /// hides `log.retention.hours` in `server.properties`.
-    fn server_value(&self, name: &str) -> Option<String> {
+    fn broker_config_value(&self, name: &str) -> Option<String> {
         let key = keys::find(name);
-        let top_source_and_value = self.lookup(name).next();
+        let top_source_and_value = self.values_by_source(name).next();
 
         // A lower source id has a higher precedence.
-        let top_source_id = server_synonym_names(name)
+        let top_source_id = broker_synonym_names(name)
             .into_iter()
-            .filter_map(|name| Some(self.lookup(name).next()?.0.id()))
+            .filter_map(|name| Some(self.values_by_source(name).next()?.0.id()))
             .min();
         let visible_source_and_value = top_source_and_value
             .filter(|(source, _)| top_source_id.is_none_or(|top_id| source.id() <= top_id));
@@ -443,7 +472,7 @@ impl Describer<'_> {
     }
 
     /// The value of a broker config in each source that sets it, highest precedence first.
-    fn lookup<'b>(&'b self, name: &'b str) -> impl Iterator<Item = (Source, &'b str)> {
+    fn values_by_source<'b>(&'b self, name: &'b str) -> impl Iterator<Item = (Source, &'b str)> {
         // In `server.properties`, `broker.id` and `node.id` are aliases of each other.
         let alias = match name {
             "broker.id" => "node.id",
@@ -464,8 +493,8 @@ impl Describer<'_> {
     /// The synonyms of the broker config `name` for the response. They are sorted by the precedence
     /// of their source, and within a source in the order of `names`. As in the Java controller, the
     /// list begins at the first synonym that is called `name`.
-    fn server_synonyms(&self, name: &str, names: &[&str]) -> Vec<Synonym> {
-        let is_secret = |key: &str| is_sensitive(kind_of(key));
+    fn broker_config_synonyms(&self, name: &str, names: &[&str]) -> Vec<Synonym> {
+        let is_secret = |key: &str| is_sensitive(value_type_of(key));
         let masked_synonym = |key: &str, value: &str, source: Source| {
             let value = (!is_secret(key)).then(|| value.to_owned());
             synonym(key, value, source.id())
@@ -474,7 +503,9 @@ impl Describer<'_> {
         let mut synonyms = Vec::new();
         for layer in [Source::Node, Source::Cluster, Source::File] {
             for key in names {
-                let values = self.lookup(key).filter(|(source, _)| *source == layer);
+                let values = self
+                    .values_by_source(key)
+                    .filter(|(source, _)| *source == layer);
                 synonyms.extend(values.map(|(source, value)| masked_synonym(key, value, source)));
             }
         }
@@ -492,13 +523,18 @@ impl Describer<'_> {
 
     /// The response entry of a broker config. A config whose definition Kafka does not describe is
     /// reported as read-only.
-    fn server_entry(&self, name: &str, value: Option<String>, synonyms: Vec<Synonym>) -> Entry {
+    fn broker_config_entry(
+        &self,
+        name: &str,
+        value: Option<String>,
+        synonyms: Vec<Synonym>,
+    ) -> Entry {
         match keys::find(name).filter(|key| key.is_described()) {
             Some(key) => self
                 .entry(key, value, synonyms)
                 .with_read_only(key.mode == Mode::ReadOnly),
             None => {
-                let kind = kind_of(name);
+                let kind = value_type_of(name);
                 let is_secret = is_sensitive(kind);
                 let value = if is_secret { None } else { value };
                 self.untyped_entry(name, value, synonyms)
@@ -551,7 +587,7 @@ fn is_sensitive(kind: Option<Kind>) -> bool {
 
 /// A value as Kafka prints it after parsing it: trimmed and in canonical form. An invalid value
 /// gives the default.
-fn normalized(key: &Key, value: &str) -> Option<String> {
+fn normalized_value(key: &Key, value: &str) -> Option<String> {
     let parsed_text = key.read(value).ok().map(|value| value.to_string());
     parsed_text.or_else(|| key.default.map(str::to_owned))
 }
@@ -565,7 +601,7 @@ fn synonym(name: &str, value: Option<String>, source: i8) -> Synonym {
 
 /// The broker config `name` and its synonyms in other units, such as `log.retention.ms` and
 /// `log.retention.hours`, in the order of precedence.
-fn server_synonym_names(name: &str) -> Vec<&str> {
+fn broker_synonym_names(name: &str) -> Vec<&str> {
     let mut fallback_lists = keys::TOPIC_KEYS.iter().map(|key| key.fallbacks);
     let synonym_names = fallback_lists.find(|names| names.len() > 1 && names.contains(&name));
     match synonym_names {
@@ -578,7 +614,7 @@ fn server_synonym_names(name: &str) -> Vec<&str> {
 
 /// The config that a listener-prefixed config overrides, such as `ssl.protocol` for
 /// `listener.name.internal.ssl.protocol`. `None` for a name without a listener prefix.
-fn without_listener(name: &str) -> Option<&str> {
+fn name_without_listener_prefix(name: &str) -> Option<&str> {
     let (_, unprefixed_name) = name.strip_prefix(keys::LISTENER_PREFIX)?.split_once('.')?;
     let mechanism_key = keys::find_prefixed(name).filter(|key| {
         key.reach() == keys::Reach::MechanismOnly || key.name == "connections.max.reauth.ms"

@@ -13,7 +13,7 @@ pub(super) enum Level {
 }
 
 /// The type of a config's values, or `None` for an unknown config.
-pub(super) fn kind_of(name: &str) -> Option<Kind> {
+pub(super) fn value_type_of(name: &str) -> Option<Kind> {
     let key = keys::find_prefixed(name).filter(|key| key.is_described());
     key.or_else(|| keys::find_former(BROKER, name))
         .map(|key| key.kind)
@@ -48,14 +48,14 @@ pub(super) fn why_ignored(name: &str, value: &str, level: Level) -> Option<Strin
     if level == Level::Cluster && is_per_node {
         return Some("it can only be set for a single node".to_owned());
     }
-    read(name, value).err()
+    parse_dynamic_value(name, value).err()
 }
 
 /// The number that a node uses for this value of a dynamic config. `None` if the value is invalid
 /// or not a number, or if the config is unknown or not dynamic.
 #[must_use]
-pub fn number(name: &str, value: &str) -> Option<i64> {
-    match read(name, value) {
+pub fn parse_dynamic_number(name: &str, value: &str) -> Option<i64> {
+    match parse_dynamic_value(name, value) {
         Ok(Some(Value::Number(number))) => Some(number),
         Ok(_) | Err(_) => None,
     }
@@ -63,7 +63,7 @@ pub fn number(name: &str, value: &str) -> Option<i64> {
 
 /// Parses the value of a dynamic config, or returns why it is invalid. Returns `Ok(None)` for a
 /// config that is unknown or not dynamic.
-fn read(name: &str, value: &str) -> Result<Option<Value>, String> {
+fn parse_dynamic_value(name: &str, value: &str) -> Result<Option<Value>, String> {
     let key = keys::find_prefixed(name).filter(|key| key.mode != Mode::ReadOnly);
     // Also accept a value that is valid by the definition of Kafka 3.9. DescribeConfigs omits
     // invalid values, and `kafka-configs.sh` of 3.9 would then delete them when it alters another
@@ -139,8 +139,8 @@ mod tests {
                 "{name}={value}"
             );
         }
-        assert_eq!(kind_of("no.such.key"), None);
-        let kind = |key: &str| kind_of(&format!("listener.name.x.{key}"));
+        assert_eq!(value_type_of("no.such.key"), None);
+        let kind = |key: &str| value_type_of(&format!("listener.name.x.{key}"));
         assert_eq!(kind("ssl.key.password"), Some(Kind::Password));
         assert_eq!(kind("plain.sasl.jaas.config"), Some(Kind::Password));
         assert_eq!(kind("max.connections"), Some(Kind::Int));

@@ -32,20 +32,21 @@ const BOUNDED_CONFIGS: [&str; 15] = [
 /// The level of `metadata.version` 4.4-IV2. From this level on, the error for an out-of-range group
 /// config gives the limit as a number. Below it, the error names the broker config that sets the
 /// limit, as in Kafka 4.3.
-const NUMERIC_BOUNDS_LEVEL: i16 = 33;
+const BOUND_VALUES_IN_ERRORS_LEVEL: i16 = 33;
 
 /// The short name of Kafka's only built-in Streams task assignor.
-const STICKY: &str = "sticky";
-const STICKY_CLASS: &str = "org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor";
+const STICKY_ASSIGNOR_NAME: &str = "sticky";
+const STICKY_ASSIGNOR_CLASS: &str =
+    "org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor";
 
 /// The broker config that gives a group config its default.
-pub(super) fn server_key(name: &str) -> Option<&'static Key> {
+pub(super) fn broker_key_for_default(name: &str) -> Option<&'static Key> {
     keys::find(&keys::group_default(name))
 }
 
 /// The broker config that sets the minimum or the maximum of a group config, if there is one.
 /// `min_or_max` is `"min"` or `"max"`.
-fn bound(name: &str, min_or_max: &str) -> Option<&'static Key> {
+fn broker_key_for_bound(name: &str, min_or_max: &str) -> Option<&'static Key> {
     keys::find(&keys::group_bound(name, min_or_max))
 }
 
@@ -65,11 +66,11 @@ pub(super) fn validate(
     settings: &Settings,
     configs: &BTreeMap<String, String>,
 ) -> Result<(), ApiError> {
-    let prints_bound_values = metadata_version(image).level() >= NUMERIC_BOUNDS_LEVEL;
+    let prints_bound_values = metadata_version(image).level() >= BOUND_VALUES_IN_ERRORS_LEVEL;
     check(settings, configs, prints_bound_values)
 }
 
-fn invalid(message: impl Into<String>) -> ApiError {
+fn invalid_config(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidConfig, message)
 }
 
@@ -80,7 +81,7 @@ fn check(
 ) -> Result<(), ApiError> {
     let is_known = |name: &str| GROUP_KEYS.iter().any(|key| key.name == name);
     if let Some(name) = unknown_key(configs, is_known) {
-        return Err(invalid(format!("Unknown group config name: {name}")));
+        return Err(invalid_config(format!("Unknown group config name: {name}")));
     }
 
     let tags = configs.get("streams.rack.aware.assignment.tags");
@@ -89,7 +90,7 @@ fn check(
     tags.sort_unstable();
     tags.dedup();
     if tags.len() != tag_count {
-        return Err(invalid(
+        return Err(invalid_config(
             "streams.rack.aware.assignment.tags must not contain duplicate tag keys.",
         ));
     }
@@ -108,11 +109,11 @@ fn check(
 
     check_assignor(settings, &values)?;
     for group_type in ["consumer", "share", "streams"] {
-        check_session(settings, &values, group_type)?;
+        check_session_timeout(settings, &values, group_type)?;
     }
 
     match values.get("errors.deadletterqueue.topic.name") {
-        Some(Value::Text(name)) if name.starts_with("__") => Err(invalid(
+        Some(Value::Text(name)) if name.starts_with("__") => Err(invalid_config(
             "errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'",
         )),
         _ => Ok(()),
@@ -125,8 +126,9 @@ fn check_bounds(
     value: i64,
     prints_bound_values: bool,
 ) -> Result<(), ApiError> {
-    let read_bound =
-        |min_or_max| bound(name, min_or_max).map(|key| (key.name, static_number(settings, key)));
+    let read_bound = |min_or_max| {
+        broker_key_for_bound(name, min_or_max).map(|key| (key.name, static_number(settings, key)))
+    };
     let min_bound = read_bound("min");
     let max_bound = read_bound("max");
     let is_below = min_bound.is_some_and(|(_, min)| value < min);
@@ -136,7 +138,7 @@ fn check_bounds(
         return Ok(());
     }
     if prints_bound_values && let (Some((_, min)), Some((_, max))) = (min_bound, max_bound) {
-        return Err(invalid(format!(
+        return Err(invalid_config(format!(
             "{name} must be in the range {min} to {max} inclusive."
         )));
     }
@@ -152,7 +154,7 @@ fn check_bounds(
     } else {
         bound_config_name.to_owned()
     };
-    Err(invalid(format!(
+    Err(invalid_config(format!(
         "{name} must be {relation} than or equal to {limit_text}"
     )))
 }
@@ -160,7 +162,11 @@ fn check_bounds(
 /// Maps the class name of Kafka's sticky assignor to its short name. Other entries of
 /// `group.streams.assignors` stay as they are.
 fn assignor_name(entry: &str) -> &str {
-    if entry == STICKY_CLASS { STICKY } else { entry }
+    if entry == STICKY_ASSIGNOR_CLASS {
+        STICKY_ASSIGNOR_NAME
+    } else {
+        entry
+    }
 }
 
 /// Rejects a `streams.assignor.name` that cannot be one of the assignors in
@@ -170,7 +176,8 @@ fn check_assignor(settings: &Settings, values: &BTreeMap<&str, Value>) -> Result
         return Ok(());
     };
     let registered_assignors = settings.static_configs.get("group.streams.assignors");
-    let registered_assignors = split_list(registered_assignors.map_or(STICKY, String::as_str));
+    let registered_assignors =
+        split_list(registered_assignors.map_or(STICKY_ASSIGNOR_NAME, String::as_str));
     let registered_assignors: Vec<&str> = registered_assignors
         .iter()
         .map(|entry| assignor_name(entry))
@@ -180,11 +187,11 @@ fn check_assignor(settings: &Settings, values: &BTreeMap<&str, Value>) -> Result
     // know. If there is such an entry, accept any name.
     if registered_assignors
         .iter()
-        .any(|entry| entry == name || *entry != STICKY)
+        .any(|entry| entry == name || *entry != STICKY_ASSIGNOR_NAME)
     {
         return Ok(());
     }
-    Err(invalid(format!(
+    Err(invalid_config(format!(
         "streams.assignor.name '{name}' is not a registered task assignor. Registered assignors \
          are: [{}].",
         registered_assignors.join(", ")
@@ -192,7 +199,7 @@ fn check_assignor(settings: &Settings, values: &BTreeMap<&str, Value>) -> Result
 }
 
 /// Checks that the session timeout of one group type is longer than its heartbeat interval.
-fn check_session(
+fn check_session_timeout(
     settings: &Settings,
     values: &BTreeMap<&str, Value>,
     group_type: &str,
@@ -207,12 +214,12 @@ fn check_session(
 
     let effective_ms = |name: &str| match values.get(name) {
         Some(Value::Number(number)) => *number,
-        _ => server_key(name).map_or(0, |key| static_number(settings, key)),
+        _ => broker_key_for_default(name).map_or(0, |key| static_number(settings, key)),
     };
     if effective_ms(&session_timeout_key) > effective_ms(&heartbeat_interval_key) {
         return Ok(());
     }
-    Err(invalid(format!(
+    Err(invalid_config(format!(
         "{session_timeout_key} must be greater than {heartbeat_interval_key}"
     )))
 }
@@ -276,7 +283,9 @@ mod tests {
         }
         for name in BOUNDED_CONFIGS {
             assert!(
-                bound(name, "min").or_else(|| bound(name, "max")).is_some(),
+                broker_key_for_bound(name, "min")
+                    .or_else(|| broker_key_for_bound(name, "max"))
+                    .is_some(),
                 "{name}"
             );
         }
@@ -305,7 +314,10 @@ mod tests {
             ),
         ] {
             let message = check(&settings(), &map(&[(key, value)]), false);
-            assert_eq!(message, Err(invalid(format!("{key} must be {bound}"))));
+            assert_eq!(
+                message,
+                Err(invalid_config(format!("{key} must be {bound}")))
+            );
         }
     }
 
@@ -313,8 +325,8 @@ mod tests {
     fn any_assignor_name_accepted_beside_a_custom_class() {
         for (assignors, name, is_valid) in [
             ("sticky,com.example.Mine", "mine", true),
-            (STICKY_CLASS, "sticky", true),
-            (STICKY_CLASS, "mine", false),
+            (STICKY_ASSIGNOR_CLASS, "sticky", true),
+            (STICKY_ASSIGNOR_CLASS, "mine", false),
         ] {
             let file = [("group.streams.assignors", assignors)];
             let found = error(&file, &[("streams.assignor.name", name)]);

@@ -105,7 +105,7 @@ pub(in crate::controller) fn alter_and_clear_elr(
     operations: &Operations,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
     let mut records = alter_resource(view, context, altered_resource, operations)?;
-    records.extend(alter::clear_elr(view.image, &records));
+    records.extend(alter::clear_elr_records(view.image, &records));
     Ok(records)
 }
 
@@ -140,8 +140,8 @@ fn alter_resource(
         }
     }
 
-    alter::check(view, context, resource, is_new_topic, &changes, &[])?;
-    Ok(alter::records(view.image, resource, changes))
+    alter::check_resource_changes(view, context, resource, is_new_topic, &changes, &[])?;
+    Ok(alter::config_records(view.image, resource, changes))
 }
 
 /// The value of a config after one operation. `None` means that it is deleted.

@@ -10,14 +10,14 @@ use std::collections::BTreeSet;
 /// Whether Java can compile the pattern.
 pub(super) fn is_valid(pattern: &str) -> bool {
     let mut reader = Reader {
-        rest: &without_quotes(pattern),
+        rest: &expand_quoted_sections(pattern),
         group_names: BTreeSet::new(),
     };
     reader.read_pattern().is_some()
 }
 
 /// Replaces each `\Q...\E` by single escapes, as Java does before it parses a pattern.
-fn without_quotes(pattern: &str) -> String {
+fn expand_quoted_sections(pattern: &str) -> String {
     let mut unquoted_pattern = String::with_capacity(pattern.len());
     let mut rest = pattern;
     while let Some((before, after_backslash)) = rest.split_once('\\') {
@@ -50,7 +50,7 @@ enum Escape {
     /// A predefined character class, such as `\d`.
     Class,
     /// A boundary such as `\b`, or a backreference. Neither is allowed in a character class.
-    Position,
+    BoundaryOrBackreference,
 }
 
 /// What a `(` begins.
@@ -59,7 +59,7 @@ enum Opening {
     /// Flags without a group, as in `(?i)`.
     Flags,
     /// The flag `x` (COMMENTS), after which whitespace and `#` comments are ignored.
-    Comments,
+    CommentsFlag,
 }
 
 /// A cursor in a pattern. Each `read_*` method returns `None` at a syntax error.
@@ -113,7 +113,7 @@ impl<'a> Reader<'a> {
                     match self.read_opening()? {
                         Opening::Group => open_group_count += 1,
                         Opening::Flags => {}
-                        Opening::Comments => return Some(()),
+                        Opening::CommentsFlag => return Some(()),
                     }
                     continue;
                 }
@@ -177,7 +177,7 @@ impl<'a> Reader<'a> {
             self.read_while(is_flag);
         }
         if enabled_flags.contains('x') {
-            return Some(Opening::Comments);
+            return Some(Opening::CommentsFlag);
         }
         match self.next()? {
             ')' => Some(Opening::Flags),
@@ -234,7 +234,7 @@ impl<'a> Reader<'a> {
     fn read_member(&mut self) -> Option<Escape> {
         match self.next()? {
             '\\' => match self.read_escape()? {
-                Escape::Position => None,
+                Escape::BoundaryOrBackreference => None,
                 member => Some(member),
             },
             letter => Some(Escape::Character(letter.into())),
@@ -253,18 +253,23 @@ impl<'a> Reader<'a> {
                 }
                 return Some(Escape::Class);
             }
-            '1'..='9' | 'A' | 'B' | 'G' | 'R' | 'X' | 'Z' | 'z' => return Some(Escape::Position),
+            '1'..='9' | 'A' | 'B' | 'G' | 'R' | 'X' | 'Z' | 'z' => {
+                return Some(Escape::BoundaryOrBackreference);
+            }
             'b' => {
                 self.skip("{g}");
-                return Some(Escape::Position);
+                return Some(Escape::BoundaryOrBackreference);
             }
             'k' if self.skip("<") => {
                 let name = self.read_group_name()?;
-                return self.group_names.contains(name).then_some(Escape::Position);
+                return self
+                    .group_names
+                    .contains(name)
+                    .then_some(Escape::BoundaryOrBackreference);
             }
             '0' => self.read_octal()?,
             'x' if self.skip("{") => {
-                let code_point = hexadecimal(self.read_until('}')?)?;
+                let code_point = parse_hexadecimal(self.read_until('}')?)?;
                 (code_point <= char::MAX.into()).then_some(code_point)?
             }
             'x' => self.read_hexadecimal(2)?,
@@ -298,11 +303,11 @@ impl<'a> Reader<'a> {
     fn read_hexadecimal(&mut self, length: usize) -> Option<u32> {
         let (digits, rest) = self.rest.split_at_checked(length)?;
         self.rest = rest;
-        hexadecimal(digits)
+        parse_hexadecimal(digits)
     }
 }
 
-fn hexadecimal(digits: &str) -> Option<u32> {
+fn parse_hexadecimal(digits: &str) -> Option<u32> {
     if !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return None;
     }

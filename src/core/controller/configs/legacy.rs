@@ -78,7 +78,7 @@ fn replace_configs(
     // defaults are stored under a placeholder broker id, and only a controller shows them as
     // defaults. So a request that a broker has forwarded does not delete those.
     let visible_configs = if *resource == ConfigResource::all_brokers() && !context.forwarded {
-        Vec::from_iter(places::defaults(view.image))
+        Vec::from_iter(places::cluster_defaults(view.image))
     } else {
         Vec::from_iter(old_configs.into_iter().flat_map(|map| map.iter()))
     };
@@ -91,11 +91,11 @@ fn replace_configs(
     let implicit_deletions: Vec<(String, Option<String>)> = visible_configs
         .into_iter()
         .filter(|(key, _)| !requested_configs.contains_key(key))
-        .filter(|(key, _)| !(keeps_kraftd_configs && key.starts_with(places::PREFIX)))
+        .filter(|(key, _)| !(keeps_kraftd_configs && key.starts_with(places::KRAFTD_CONFIG_PREFIX)))
         .map(|(key, _)| (key.to_owned(), None))
         .collect();
 
-    alter::check(
+    alter::check_resource_changes(
         view,
         context,
         resource,
@@ -104,7 +104,7 @@ fn replace_configs(
         &implicit_deletions,
     )?;
     changes.extend(implicit_deletions);
-    Ok(alter::records(view.image, resource, changes))
+    Ok(alter::config_records(view.image, resource, changes))
 }
 
 fn response(

@@ -10,7 +10,7 @@ use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsRe
 use super::alter::BROKER_LOGGER;
 use super::incremental::response;
 use crate::controller::check_batch_item_limit;
-use crate::controller::security::authorize::denied;
+use crate::controller::security::authorize::authorization_error;
 use crate::keys::loggers::{Change, Level, Loggers, ROOT};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
@@ -61,7 +61,7 @@ pub fn take_logger_changes(
         let changes = if is_allowed() {
             check_resource(loggers, local_id, name, &resource.configs)
         } else {
-            Err(denied(ErrorCode::ClusterAuthorizationFailed))
+            Err(authorization_error(ErrorCode::ClusterAuthorizationFailed))
         };
         let outcome = match changes {
             Ok(changes) => {

@@ -12,13 +12,13 @@ use crate::keys::MIN_ISR;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MinIsrDefaults {
     /// The dynamic default for all brokers.
-    cluster: Option<usize>,
+    cluster_default: Option<usize>,
     /// The dynamic values by broker id, only for brokers whose value differs from the cluster
     /// default.
-    brokers: BTreeMap<i32, usize>,
+    broker_overrides: BTreeMap<i32, usize>,
     /// The value that is assumed for the brokers' `server.properties`, which is not in the
     /// metadata.
-    assumed: usize,
+    assumed_static_value: usize,
     /// Whether the assumed value comes from a command-line flag, this node's config or the brokers.
     /// If not, it is only Kafka's default.
     is_static_value_known: bool,
@@ -53,9 +53,9 @@ impl MinIsrDefaults {
         });
 
         Self {
-            cluster: cluster_default,
-            brokers: broker_overrides.collect(),
-            assumed: static_value.unwrap_or(1),
+            cluster_default,
+            broker_overrides: broker_overrides.collect(),
+            assumed_static_value: static_value.unwrap_or(1),
             is_static_value_known: static_value.is_some(),
         }
     }
@@ -63,18 +63,21 @@ impl MinIsrDefaults {
     /// Whether the default is only a guess: the metadata has no cluster default, and the value in
     /// the brokers' `server.properties` is unknown.
     pub const fn is_guessed(&self) -> bool {
-        self.cluster.is_none() && !self.is_static_value_known
+        self.cluster_default.is_none() && !self.is_static_value_known
     }
 
     /// The value in the brokers' `server.properties`, if it is known.
     pub fn static_value(&self) -> Option<usize> {
-        self.is_static_value_known.then_some(self.assumed)
+        self.is_static_value_known
+            .then_some(self.assumed_static_value)
     }
 
     /// The value that is assumed for the brokers' `server.properties`. `None` if there is a cluster
     /// default, which overrides that value.
-    pub fn assumed(&self) -> Option<usize> {
-        self.cluster.is_none().then_some(self.assumed)
+    pub fn assumed_static_value(&self) -> Option<usize> {
+        self.cluster_default
+            .is_none()
+            .then_some(self.assumed_static_value)
     }
 
     /// The `min.insync.replicas` of the topic with this name.
@@ -95,36 +98,38 @@ impl MinIsrDefaults {
 impl MinIsr<'_> {
     /// The effective value while the broker `leader` leads the partition. `None` if it depends on
     /// the brokers' `server.properties`, and that value is unknown.
-    pub fn known_on_leader(self, leader: i32) -> Option<usize> {
+    pub fn known_value_with_leader(self, leader: i32) -> Option<usize> {
         let defaults = self.defaults;
         let topic_or_broker_value = self
             .topic_override
-            .or_else(|| defaults.brokers.get(&leader).copied());
+            .or_else(|| defaults.broker_overrides.get(&leader).copied());
         topic_or_broker_value
-            .or(defaults.cluster)
+            .or(defaults.cluster_default)
             .or_else(|| defaults.static_value())
     }
 
     /// How many replicas must be in sync for a write with `acks=all`.
-    pub fn needed(self, partition: Partition<'_>) -> usize {
-        self.needed_with(partition.leader(), partition.replicas().len())
+    pub fn required_isr_size(self, partition: Partition<'_>) -> usize {
+        self.required_isr_size_with(partition.leader(), partition.replicas().len())
     }
 
     /// How many in-sync replicas a write with `acks=all` would need with this leader. As on a
     /// broker, the value is capped at `replica_count`.
-    pub fn needed_with(self, leader: i32, replica_count: usize) -> usize {
-        let value = self.known_on_leader(leader);
-        value.unwrap_or(self.defaults.assumed).min(replica_count)
+    pub fn required_isr_size_with(self, leader: i32, replica_count: usize) -> usize {
+        let value = self.known_value_with_leader(leader);
+        value
+            .unwrap_or(self.defaults.assumed_static_value)
+            .min(replica_count)
     }
 
     /// Describes the value for an operator, and lists the brokers that override it.
     pub fn describe(self) -> String {
         let defaults = self.defaults;
-        let base_text = match self.topic_override.or(defaults.cluster) {
+        let base_text = match self.topic_override.or(defaults.cluster_default) {
             Some(value) => format!("min ISR {value}"),
             None => format!(
                 "min ISR is in the brokers' server.properties; assuming {}",
-                defaults.assumed
+                defaults.assumed_static_value
             ),
         };
         if self.topic_override.is_some() {
@@ -132,7 +137,7 @@ impl MinIsr<'_> {
         }
 
         let broker_override_texts = defaults
-            .brokers
+            .broker_overrides
             .iter()
             .map(|(id, value)| format!("; {value} where broker {id} leads"));
         base_text + &String::from_iter(broker_override_texts)

@@ -29,5 +29,5 @@ pub mod topic;
 mod unknown;
 mod unusable;
 
-pub use self::dynamic::number;
-pub use self::unusable::{IgnoredConfig, min_isr_below_one, unusable};
+pub use self::dynamic::parse_dynamic_number;
+pub use self::unusable::{IgnoredConfig, ignored_configs, min_isr_below_one};

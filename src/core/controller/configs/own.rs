@@ -3,7 +3,8 @@
 
 use super::places::cluster_default;
 pub use super::places::{
-    PLACEHOLDER_BROKER, PREFIX, records_for_default, resource_for_default, uses_placeholder_broker,
+    KRAFTD_CONFIG_PREFIX, PLACEHOLDER_BROKER, records_for_default, resource_for_default,
+    uses_placeholder_broker,
 };
 use super::topic::Layers;
 use crate::controller::Settings;

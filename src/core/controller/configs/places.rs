@@ -14,7 +14,7 @@ use crate::records::{ConfigRecord, Record, VersionedRecord};
 use crate::types::NodeId;
 
 /// The prefix of all kraftd-specific configs.
-pub const PREFIX: &str = "kraftd.";
+pub const KRAFTD_CONFIG_PREFIX: &str = "kraftd.";
 
 /// The config resource of a broker that does not exist, under which cluster defaults of kraftd's
 /// configs can be stored. The Java controller preserves these configs, as it does for any removed
@@ -34,21 +34,21 @@ pub(super) fn cluster_default<'a>(image: &'a Image, key: &str) -> Option<&'a str
 
 /// The value of a kraftd config that is stored under the placeholder broker.
 pub(super) fn placeholder_value<'a>(image: &'a Image, key: &str) -> Option<&'a str> {
-    if !key.starts_with(PREFIX) {
+    if !key.starts_with(KRAFTD_CONFIG_PREFIX) {
         return None;
     }
     image.config(&PLACEHOLDER_BROKER)?.get(key)
 }
 
 /// All cluster defaults, from both the default broker resource and the placeholder broker.
-pub(super) fn defaults(image: &Image) -> impl Iterator<Item = (&str, &str)> {
+pub(super) fn cluster_defaults(image: &Image) -> impl Iterator<Item = (&str, &str)> {
     let default_broker_configs = image.config(&ConfigResource::all_brokers());
     let placeholder_configs = image
         .config(&PLACEHOLDER_BROKER)
         .into_iter()
         .flat_map(|configs| configs.iter());
     let placeholder_configs = placeholder_configs.filter(move |(key, _)| {
-        key.starts_with(PREFIX)
+        key.starts_with(KRAFTD_CONFIG_PREFIX)
             && default_broker_configs.is_none_or(|configs| configs.get(key).is_none())
     });
     default_broker_configs
@@ -61,7 +61,7 @@ pub(super) fn defaults(image: &Image) -> impl Iterator<Item = (&str, &str)> {
 /// `kraftd.leadership` is never moved there: it also applies while a Java controller leads, and
 /// that controller cannot remove a config of the placeholder broker.
 pub fn uses_placeholder_broker(image: &Image, key: &str) -> bool {
-    let may_use_placeholder = key.starts_with(PREFIX)
+    let may_use_placeholder = key.starts_with(KRAFTD_CONFIG_PREFIX)
         && key != LEADERSHIP
         && keys::find(key).is_some_and(|definition| definition.mode != Mode::ReadOnly);
     placeholder_value(image, key).is_some() || (may_use_placeholder && has_kafka_3(image))

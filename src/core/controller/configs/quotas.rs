@@ -20,14 +20,14 @@ use crate::types::java_order::as_hashed_in;
 use crate::types::{ApiError, ErrorCode};
 
 /// The quota keys of users and client ids, each with the type of its value.
-const USER_KEYS: [(&str, ValueType); 4] = [
+const USER_AND_CLIENT_QUOTA_KEYS: [(&str, ValueType); 4] = [
     ("producer_byte_rate", ValueType::Long),
     ("consumer_byte_rate", ValueType::Long),
     ("request_percentage", ValueType::Double),
     (MUTATION_RATE, ValueType::Double),
 ];
 /// The quota keys of IP addresses, each with the type of its value.
-const IP_KEYS: [(&str, ValueType); 1] = [("connection_creation_rate", ValueType::Int)];
+const IP_QUOTA_KEYS: [(&str, ValueType); 1] = [("connection_creation_rate", ValueType::Int)];
 
 /// The largest fractional part with which the Java controller still accepts a value as an integer.
 const FRACTION_MAX: f64 = 1e-6;
@@ -58,7 +58,7 @@ pub(in crate::controller) fn decide(
         let to_owned_part =
             |(kind, name): (&str, Option<&str>)| (kind.into(), name.map(Into::into));
         let entity: QuotaEntity = entity_parts(entry).into_iter().map(to_owned_part).collect();
-        let records_or_error = match operations(entry) {
+        let records_or_error = match new_values_by_key(entry) {
             Some(operations) if !outcomes.contains_key(&entity) => {
                 check_names(entry).and_then(|()| alter_entity(view, request, &entity, &operations))
             }
@@ -105,7 +105,7 @@ fn entity_parts(entry: &EntryData) -> IndexMap<&str, Option<&str>> {
 
 /// The new quota values by key, in the order of a Java `HashMap`. The value `None` removes a quota.
 /// Returns `None` if a key occurs twice.
-fn operations(entry: &EntryData) -> Option<IndexMap<&str, Option<f64>>> {
+fn new_values_by_key(entry: &EntryData) -> Option<IndexMap<&str, Option<f64>>> {
     let operations = entry.ops.iter().map(|operation| {
         let value = (!operation.remove).then_some(operation.value);
         (operation.key.as_str(), value)
@@ -140,16 +140,16 @@ fn alter_entity(
 fn check_names(entry: &EntryData) -> Result<(), ApiError> {
     let parts = entity_parts(entry);
     if parts.is_empty() {
-        return Err(invalid("Invalid empty client quota entity"));
+        return Err(invalid_request("Invalid empty client quota entity"));
     }
     for (kind, name) in parts {
         if ![USER, CLIENT_ID, IP].contains(&kind) {
-            return Err(invalid(format!(
+            return Err(invalid_request(format!(
                 "Unhandled client quota entity type: {kind}"
             )));
         }
         if name == Some("") {
-            return Err(invalid(format!("Empty {kind} not supported")));
+            return Err(invalid_request(format!("Empty {kind} not supported")));
         }
     }
     Ok(())
@@ -162,31 +162,35 @@ fn allowed_keys(
     unknown_hosts: &BTreeSet<String>,
 ) -> Result<&'static [(&'static str, ValueType)], ApiError> {
     let Some(ip) = entity.get(IP) else {
-        return Ok(&USER_KEYS);
+        return Ok(&USER_AND_CLIENT_QUOTA_KEYS);
     };
     if entity.len() > 1 {
-        return Err(invalid(
+        return Err(invalid_request(
             "Invalid quota entity combination, IP entity shouldnot be combined with User or \
              ClientId",
         ));
     }
     match ip {
-        Some(host) if unknown_hosts.contains(host) => Err(invalid(format!(
+        Some(host) if unknown_hosts.contains(host) => Err(invalid_request(format!(
             "{host} is not a valid IP or resolvable host."
         ))),
-        _ => Ok(&IP_KEYS),
+        _ => Ok(&IP_QUOTA_KEYS),
     }
 }
 
 fn check_value(keys: &[(&str, ValueType)], key: &str, value: f64) -> Result<(), ApiError> {
     let Some((_, value_type)) = keys.iter().find(|(known_key, _)| *known_key == key) else {
-        return Err(invalid(format!("Invalid configuration key {key}")));
+        return Err(invalid_request(format!("Invalid configuration key {key}")));
     };
     if !value.is_finite() {
-        return Err(invalid(format!("Quota {key} must be a finite number")));
+        return Err(invalid_request(format!(
+            "Quota {key} must be a finite number"
+        )));
     }
     if value <= 0.0 {
-        return Err(invalid(format!("Quota {key} must be greater than 0")));
+        return Err(invalid_request(format!(
+            "Quota {key} must be greater than 0"
+        )));
     }
 
     // The protocol carries every quota as a double, but some must be integers.
@@ -197,24 +201,26 @@ fn check_value(keys: &[(&str, ValueType)], key: &str, value: f64) -> Result<(), 
         ValueType::Long => (9_223_372_036_854_775_807_f64, "a LONG"),
     };
     if value > max {
-        return Err(invalid(format!(
+        return Err(invalid_request(format!(
             "Proposed value for {key} is too large for {type_name}."
         )));
     }
     if value % 1.0 > FRACTION_MAX {
-        return Err(invalid(format!("{key} cannot be a fractional value.")));
+        return Err(invalid_request(format!(
+            "{key} cannot be a fractional value."
+        )));
     }
     Ok(())
 }
 
-fn invalid(message: impl Into<String>) -> ApiError {
+fn invalid_request(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
 fn duplicate_error(entry: &EntryData) -> ApiError {
     let format_part = |(kind, name): (_, Option<_>)| format!("{kind}={}", name.unwrap_or("null"));
     let parts = Vec::from_iter(entity_parts(entry).into_iter().map(format_part));
-    invalid(format!(
+    invalid_request(format!(
         "Ignoring duplicate entity ClientQuotaEntity(entries={{{}}})",
         parts.join(", ")
     ))
@@ -234,12 +240,12 @@ mod tests {
         let entry = EntryData::default()
             .with_ops(keys.map(|it| OpData::default().with_key(text(it))).into())
             .with_entity(parts.map(|it| it.with_entity_name(None)).into());
-        assert!(operations(&entry).unwrap().into_keys().eq(keys));
+        assert!(new_values_by_key(&entry).unwrap().into_keys().eq(keys));
         let message = "Ignoring duplicate entity ClientQuotaEntity(entries={user=null, ip=null})";
-        assert_eq!(duplicate_error(&entry), invalid(message));
+        assert_eq!(duplicate_error(&entry), invalid_request(message));
         let parts = [USER, CLIENT_ID].map(|it| EntityData::default().with_entity_type(text(it)));
         let empty = entry.with_entity(parts.map(|it| it.with_entity_name(Some(text("")))).into());
         let message = "Empty client-id not supported";
-        assert_eq!(check_names(&empty), Err(invalid(message)));
+        assert_eq!(check_names(&empty), Err(invalid_request(message)));
     }
 }

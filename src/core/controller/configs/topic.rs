@@ -79,9 +79,9 @@ impl EffectiveConfig {
 #[derive(Clone, Copy)]
 pub struct Layers<'a> {
     image: &'a Image,
-    node: Option<&'a ConfigMap>,
-    cluster: Option<&'a ConfigMap>,
-    file: &'a BTreeMap<String, String>,
+    node_configs: Option<&'a ConfigMap>,
+    cluster_defaults: Option<&'a ConfigMap>,
+    static_configs: &'a BTreeMap<String, String>,
     skips_invalid: bool,
 }
 
@@ -93,9 +93,9 @@ impl<'a> Layers<'a> {
     pub fn stored(image: &'a Image, settings: &'a Settings) -> Self {
         Self {
             image,
-            node: image.node_config(settings.node_id),
-            cluster: image.config(&ConfigResource::all_brokers()),
-            file: &settings.static_configs,
+            node_configs: image.node_config(settings.node_id),
+            cluster_defaults: image.config(&ConfigResource::all_brokers()),
+            static_configs: &settings.static_configs,
             skips_invalid: false,
         }
     }
@@ -118,9 +118,9 @@ impl<'a> Layers<'a> {
         static NO_FILE: BTreeMap<String, String> = BTreeMap::new();
         Self {
             image,
-            node: broker.and_then(|id| image.node_config(id)),
-            cluster: image.config(&ConfigResource::all_brokers()),
-            file: &NO_FILE,
+            node_configs: broker.and_then(|id| image.node_config(id)),
+            cluster_defaults: image.config(&ConfigResource::all_brokers()),
+            static_configs: &NO_FILE,
             skips_invalid: true,
         }
     }
@@ -131,9 +131,10 @@ impl<'a> Layers<'a> {
             value.filter(|value| !self.skips_invalid || has_effect(name, value, level))
         };
 
-        let [node_value, cluster_value] = [self.node, self.cluster].map(|map| map?.get(name));
+        let [node_value, cluster_value] =
+            [self.node_configs, self.cluster_defaults].map(|map| map?.get(name));
         let cluster_value = cluster_value.or_else(|| places::placeholder_value(self.image, name));
-        let static_value = self.file.get(name).map(String::as_str);
+        let static_value = self.static_configs.get(name).map(String::as_str);
 
         [
             (Source::Node, unless_ignored(node_value, Level::Node)),
@@ -148,7 +149,7 @@ impl<'a> Layers<'a> {
     }
 
     /// The effective value of a topic config, given the value that the topic itself sets.
-    pub(super) fn effective(
+    pub(super) fn effective_config(
         self,
         definition: &'static Key,
         topic_value: Option<&str>,
@@ -223,13 +224,13 @@ pub(super) fn described_keys<'a>(
 /// The effective value of every config of a topic, sorted by name. `topic_value` returns the value
 /// that the topic sets for a config.
 #[must_use]
-pub fn effective<'a>(
+pub fn effective_configs<'a>(
     layers: Layers<'_>,
     topic_value: impl Fn(&str) -> Option<&'a str>,
 ) -> Vec<EffectiveConfig> {
     let shown_keys = described_keys(&topic_value).into_iter();
     shown_keys
-        .map(|key| layers.effective(key, topic_value(key.name)))
+        .map(|key| layers.effective_config(key, topic_value(key.name)))
         .collect()
 }
 
@@ -243,7 +244,7 @@ pub fn effective_value(
 ) -> Option<String> {
     let topic_value = image.topic_config(topic).and_then(|map| map.get(name));
     Layers::stored(image, settings)
-        .effective(keys::find_in(TOPIC, name)?, topic_value)
+        .effective_config(keys::find_in(TOPIC, name)?, topic_value)
         .value
 }
 
@@ -251,7 +252,7 @@ pub fn effective_value(
 #[must_use]
 pub fn cluster_value(image: &Image, settings: &Settings, name: &str) -> Option<String> {
     Layers::stored(image, settings)
-        .effective(keys::find_in(TOPIC, name)?, None)
+        .effective_config(keys::find_in(TOPIC, name)?, None)
         .value
 }
 
@@ -269,12 +270,12 @@ pub(super) fn effective_min_isr<'a>(
     settings: &'a Settings,
 ) -> Option<(Source, &'a str, usize)> {
     let mut values = Layers::stored(image, settings).lookup(MIN_ISR);
-    values.find_map(|(source, value)| Some((source, value, stored_min_isr(value)?)))
+    values.find_map(|(source, value)| Some((source, value, parse_stored_min_isr(value)?)))
 }
 
 /// Parses a stored `min.insync.replicas`. A negative value counts as 0, which has the same effect
 /// in the Java controller.
-pub(super) fn stored_min_isr(value: &str) -> Option<usize> {
+pub(super) fn parse_stored_min_isr(value: &str) -> Option<usize> {
     let number = value.trim().parse::<i32>().ok()?;
     Some(usize::try_from(number).unwrap_or(0))
 }
@@ -310,7 +311,7 @@ pub(super) fn validate(
         key.is_some() && !is_too_new(image, TOPIC, name)
     };
     if let Some(name) = unknown_key(configs, is_known) {
-        return Err(invalid(format!("Unknown topic config name: {name}")));
+        return Err(invalid_config(format!("Unknown topic config name: {name}")));
     }
 
     // The checks that compare several configs use the effective values, including inherited ones.
@@ -321,7 +322,7 @@ pub(super) fn validate(
         .filter(|key| kafka_3_key(key.name).is_none());
     for key in current_keys.chain(configs.keys().filter_map(|name| kafka_3_key(name))) {
         let text = configs.get(key.name).map(String::as_str);
-        let value = layers.effective(key, text).parsed_value()?;
+        let value = layers.effective_config(key, text).parsed_value()?;
         values.extend(value.map(|value| (key.name, value)));
     }
 
@@ -335,7 +336,7 @@ pub(super) fn validate(
     ParsedConfigs(&values).check(was_remote_storage_enabled, is_tiering_enabled)
 }
 
-fn invalid(message: impl Into<String>) -> ApiError {
+fn invalid_config(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidConfig, message)
 }
 
@@ -350,7 +351,7 @@ impl ParsedConfigs<'_> {
         }
     }
 
-    fn flag(&self, name: &str) -> bool {
+    fn is_true(&self, name: &str) -> bool {
         self.0.get(name) == Some(&Value::Boolean(true))
     }
 
@@ -362,17 +363,17 @@ impl ParsedConfigs<'_> {
         let min_lag = self.number("min.compaction.lag.ms");
         let max_lag = self.number("max.compaction.lag.ms");
         if min_lag > max_lag {
-            return Err(invalid(format!(
+            return Err(invalid_config(format!(
                 "conflict topic config setting min.compaction.lag.ms ({min_lag}) > \
                  max.compaction.lag.ms ({max_lag})"
             )));
         }
 
-        if self.flag("remote.storage.enable") {
-            return self.check_remote(is_tiering_enabled);
+        if self.is_true("remote.storage.enable") {
+            return self.check_remote_storage(is_tiering_enabled);
         }
-        if was_remote_storage_enabled && !self.flag("remote.log.delete.on.disable") {
-            return Err(invalid(
+        if was_remote_storage_enabled && !self.is_true("remote.log.delete.on.disable") {
+            return Err(invalid_config(
                 "It is invalid to disable remote storage without deleting remote data. If \
                  you want to keep the remote data and turn to read only, please set \
                  `remote.storage.enable=true,remote.log.copy.disable=true`. If you want to \
@@ -384,7 +385,7 @@ impl ParsedConfigs<'_> {
     }
 
     /// Checks the rules of tiered storage (KIP-405).
-    fn check_remote(&self, is_tiering_enabled: bool) -> Result<(), ApiError> {
+    fn check_remote_storage(&self, is_tiering_enabled: bool) -> Result<(), ApiError> {
         if !is_tiering_enabled {
             // The response has Kafka's message, which blames the broker. So log that it is this
             // controller that lacks the config.
@@ -392,7 +393,7 @@ impl ParsedConfigs<'_> {
                 "This controller's server.properties does not set \
                  remote.log.storage.system.enable=true"
             );
-            return Err(invalid(
+            return Err(invalid_config(
                 "Tiered Storage functionality is disabled in the broker. Topic cannot be \
                  configured with remote log storage.",
             ));
@@ -403,7 +404,7 @@ impl ParsedConfigs<'_> {
             Some(Value::List(policies)) if policies.is_empty() || *policies == ["delete"]
         );
         if !is_delete_only {
-            return Err(invalid(
+            return Err(invalid_config(
                 "Remote log storage only supports topics with cleanup.policy=delete or \
                  cleanup.policy being an empty list.",
             ));
@@ -424,7 +425,7 @@ impl ParsedConfigs<'_> {
             retention_bytes,
         )?;
         self.check_copy_lag("remote.copy.lag.ms", "local.retention.ms", retention_ms)?;
-        if self.flag("remote.log.copy.disable") {
+        if self.is_true("remote.log.copy.disable") {
             self.check_copy_disabled("local.retention.bytes", "retention.bytes")?;
             self.check_copy_disabled("local.retention.ms", "retention.ms")?;
         }
@@ -446,13 +447,13 @@ impl ParsedConfigs<'_> {
         }
 
         if local_retention == -1 {
-            return Err(invalid(format!(
+            return Err(invalid_config(format!(
                 "Invalid value {local_retention} for configuration {local_key}: Value must not be \
                  -1 as {total_key} value is set as {total_retention}."
             )));
         }
         if local_retention > total_retention {
-            return Err(invalid(format!(
+            return Err(invalid_config(format!(
                 "Invalid value {local_retention} for configuration {local_key}: Value must not be \
                  more than {total_key} property value: {total_retention}"
             )));
@@ -474,7 +475,7 @@ impl ParsedConfigs<'_> {
         };
         let copy_lag = self.number(lag_key);
         if copy_lag > 0 && retention >= 0 && copy_lag > retention {
-            return Err(invalid(format!(
+            return Err(invalid_config(format!(
                 "Invalid value {copy_lag} for configuration {lag_key}: Value must not exceed \
                  {local_key} (effective value: {retention})"
             )));
@@ -489,7 +490,7 @@ impl ParsedConfigs<'_> {
         if retention == -2 || retention == self.number(total_key) {
             return Ok(());
         }
-        Err(invalid(format!(
+        Err(invalid_config(format!(
             "When `remote.log.copy.disable` is set to true, the `{local_key}` and `{total_key}` \
              must be set to the identical value because there will be no more logs copied to the \
              remote storage."

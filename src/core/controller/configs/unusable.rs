@@ -1,6 +1,6 @@
 //! Lists the dynamic broker configs that have no effect on this node, so that it can log a warning.
 
-use super::dynamic::{Level, kind_of, why_ignored};
+use super::dynamic::{Level, value_type_of, why_ignored};
 use super::topic;
 use crate::controller::settings::Settings;
 use crate::image::{ConfigResource, Image};
@@ -16,14 +16,14 @@ pub struct IgnoredConfig {
     /// Whether the config is a cluster default. If not, it is set for this node.
     pub is_cluster_default: bool,
     /// Why the value is ignored, as text for the user such as "it needs a listener prefix".
-    pub why: String,
+    pub reason: String,
     /// The value that applies in place of the stored one, if there is any.
     pub effective_value: Option<String>,
 }
 
 /// All dynamic configs that have no effect on this node: first those of the node, then the cluster
 /// defaults, each sorted by name.
-pub fn unusable<'a>(
+pub fn ignored_configs<'a>(
     image: &'a Image,
     settings: &'a Settings,
 ) -> impl Iterator<Item = IgnoredConfig> + use<'a> {
@@ -41,16 +41,17 @@ pub fn unusable<'a>(
 
             // An out-of-range min.insync.replicas is not reported if it is the value in use: as in
             // the Java controller, elections use it anyway.
-            let stored_min_isr = || topic::stored_min_isr(value).map(|count| count.to_string());
+            let stored_min_isr =
+                || topic::parse_stored_min_isr(value).map(|count| count.to_string());
             if key == MIN_ISR && effective_value == stored_min_isr() {
                 return None;
             }
 
             Some(IgnoredConfig {
-                why,
+                reason: why,
                 effective_value,
                 key: key.to_owned(),
-                value: masked(key, value).to_owned(),
+                value: masked_value(key, value).to_owned(),
                 is_cluster_default: level == Level::Cluster,
             })
         })
@@ -86,12 +87,12 @@ fn used_value(image: &Image, settings: &Settings, key: &str) -> Option<String> {
     let value = first_usable_value
         .map(|(_, value)| value)
         .or_else(default_value);
-    value.map(|value| masked(key, value).to_owned())
+    value.map(|value| masked_value(key, value).to_owned())
 }
 
 /// Hides secrets, and values of unknown keys, which may be secrets.
-fn masked<'a>(key: &str, value: &'a str) -> &'a str {
-    match kind_of(key) {
+fn masked_value<'a>(key: &str, value: &'a str) -> &'a str {
+    match value_type_of(key) {
         None | Some(Kind::Password) => "[hidden]",
         Some(_) => value,
     }
@@ -126,7 +127,7 @@ mod tests {
         ] {
             world.config(configs::BROKER, name, key, value);
         }
-        let found = unusable(&world.image, &world.settings);
+        let found = ignored_configs(&world.image, &world.settings);
         let found: Vec<_> = found
             .map(|it| (it.key, it.value, it.is_cluster_default, it.effective_value))
             .collect();
@@ -158,7 +159,7 @@ mod tests {
         let file = (MIN_ISR.to_owned(), "2".to_owned());
         world.settings.static_configs.extend([file]);
         let listed = |world: &World| {
-            let found = unusable(&world.image, &world.settings);
+            let found = ignored_configs(&world.image, &world.settings);
             found
                 .map(|it| (it.value, it.effective_value.unwrap_or_default()))
                 .collect::<Vec<_>>()

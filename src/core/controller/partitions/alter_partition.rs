@@ -63,7 +63,7 @@ pub(in crate::controller) fn decide(
     };
 
     // An earlier request of the same broker must finish first, so this one is only queued.
-    if soft.unfinished_requests.has_isr_changes_of(sender) {
+    if soft.unfinished_requests.has_alter_partition_from(sender) {
         return Ok(unfinished_decision(Vec::new(), pending));
     }
     Ok(step(view, soft, pending))
@@ -86,7 +86,7 @@ pub(in crate::controller) fn step(
         rules: ElectionRules::new(SafeguardPolicy::of(view)),
         changed_partitions: BTreeSet::new(),
     };
-    changes.add_slice(&mut pending);
+    changes.decide_next_partitions(&mut pending);
 
     let draft = changes.records;
     soft.safeguards.on_isr_changes_decided(view, &draft);
@@ -145,7 +145,7 @@ struct IsrChanges<'a, 's> {
 
 impl IsrChanges<'_, '_> {
     /// Decides the next partitions of the `pending` request, up to the limit for one step.
-    fn add_slice(&mut self, pending: &mut PendingAlterPartition) {
+    fn decide_next_partitions(&mut self, pending: &mut PendingAlterPartition) {
         let configs = ElectionConfigs::new(self.view);
         // The reported partitions are scattered over the image, so changing one takes twice the
         // usual time. A step therefore decides half the usual number.

@@ -69,7 +69,7 @@ pub(in crate::controller) fn decide(
     let mut directory_changes = DirectoryChanges {
         rules,
         broker,
-        offline_replicas: in_offline_directories(&request, broker, &foreign_directories),
+        offline_replicas: replicas_in_offline_directories(&request, broker, &foreign_directories),
         foreign_directories,
         replaced_disk_rule: ReplacedDiskRule::new(view, &soft.brokers),
         refusals: Vec::new(),
@@ -124,7 +124,7 @@ pub(in crate::controller) fn decide(
 /// record for the replica.
 type OfflineReplicas = BTreeMap<(Uuid, PartitionId), Option<Uuid>>;
 
-fn in_offline_directories(
+fn replicas_in_offline_directories(
     request: &AssignReplicasToDirsRequest,
     broker: &Broker,
     foreign_directories: &BTreeSet<Uuid>,

@@ -19,7 +19,7 @@ use crate::types::{ApiError, ErrorCode, PartitionId};
 
 /// The longest time that a request waits for the comparison of the replicas' logs before an unclean
 /// election. Clients and forwarding brokers abandon a request after 30 s, whatever its timeout.
-const WAIT_MS_MAX: u64 = 15_000;
+const COMPARISON_WAIT_MS_MAX: u64 = 15_000;
 /// The provisional result of a partition whose election waits for a log comparison.
 const WAITING_FOR_COMPARISON: ErrorCode = ErrorCode::RequestTimedOut;
 
@@ -59,8 +59,11 @@ pub(in crate::controller) fn decide(
     let wait_ms = u64::try_from(request.timeout_ms / 2).unwrap_or(0);
     let mut results = ElectionResults {
         topics: Vec::new(),
-        waiting: Vec::new(),
-        deadline: view.now.instant.plus_ms(wait_ms.min(WAIT_MS_MAX)),
+        waiting_partitions: Vec::new(),
+        deadline: view
+            .now
+            .instant
+            .plus_ms(wait_ms.min(COMPARISON_WAIT_MS_MAX)),
     };
 
     let Some(topics) = request.topic_partitions else {
@@ -90,7 +93,7 @@ pub(in crate::controller) fn decide(
                     partition_result(index, ErrorCode::UnknownTopicOrPartition, Some(message))
                 }
             });
-            check_batch_item_limit(records.len() + results.waiting.len())?;
+            check_batch_item_limit(records.len() + results.waiting_partitions.len())?;
         }
         let topic_result = ReplicaElectionResult::default()
             .with_topic(requested_topic.topic)
@@ -109,7 +112,7 @@ fn find_topic<'a>(view: &View<'a>, name: &str) -> Result<TopicRef<'a>, StrBytes>
     topic.ok_or_else(|| {
         text(&format!(
             "No such topic as {}",
-            topic_names::for_message(name)
+            topic_names::truncated_for_error(name)
         ))
     })
 }
@@ -144,15 +147,15 @@ impl ElectionResults {
         records: &mut DecisionDraft<'_>,
     ) -> PartitionResult {
         let id = partition.index;
-        let mut change_result = records.compute(elector.elect(partition));
-        let result = match &mut change_result.deferred {
+        let mut change_result = records.compute(elector.election_change(partition));
+        let result = match &mut change_result.deferred_election {
             Some(deferred) if elector.kind == ElectionType::Unclean => {
                 deferred.requested_by = Some(self.deadline);
-                self.waiting.push(deferred.key);
+                self.waiting_partitions.push(deferred.key);
                 partition_result(id.0, WAITING_FOR_COMPARISON, None)
             }
             _ if change_result.record.is_some() => partition_result(id.0, ErrorCode::None, None),
-            _ => not_available(elector.kind, id),
+            _ => leader_not_available_result(elector.kind, id),
         };
 
         records.keep(change_result);
@@ -162,7 +165,7 @@ impl ElectionResults {
     /// Builds the request's decision after all of its elections were tried. The decision is
     /// unfinished while an election waits for a log comparison.
     fn into_decision(self, records: Vec<VersionedRecord>) -> Decision {
-        if self.waiting.is_empty() {
+        if self.waiting_partitions.is_empty() {
             Decision::non_atomic(records, reply(self.topics))
         } else {
             Decision::unfinished(records, reply(Vec::new()), self)
@@ -182,7 +185,7 @@ pub(in crate::controller) fn resume_after_comparison(
         &mut results,
         soft.handovers.has_tasks(),
     );
-    if !records.is_empty() || !results.waiting.is_empty() {
+    if !records.is_empty() || !results.waiting_partitions.is_empty() {
         return Decision::unfinished(records, reply(Vec::new()), results);
     }
 
@@ -199,7 +202,9 @@ pub(in crate::controller) fn resume_after_comparison(
                 Ok(partition) if partition.state.leader() >= 0 => {
                     partition_result(index, ErrorCode::None, None)
                 }
-                Ok(partition) => not_available(ElectionType::Unclean, partition.index),
+                Ok(partition) => {
+                    leader_not_available_result(ElectionType::Unclean, partition.index)
+                }
                 Err(message) => {
                     partition_result(index, ErrorCode::UnknownTopicOrPartition, Some(message))
                 }
@@ -209,7 +214,7 @@ pub(in crate::controller) fn resume_after_comparison(
     results.into_decision(records)
 }
 
-fn not_available(kind: ElectionType, id: PartitionId) -> PartitionResult {
+fn leader_not_available_result(kind: ElectionType, id: PartitionId) -> PartitionResult {
     let (code, message) = match kind {
         ElectionType::Preferred => (
             ErrorCode::PreferredLeaderNotAvailable,
@@ -238,14 +243,14 @@ impl PendingElectLeaders {
             counted_changes: may_exceed_record_limit.then_some(0),
             position: ScanPosition::default(),
             results,
-            last_topic: None,
+            last_topic_id: None,
         }
     }
 
     /// Lists `topic` in the response, and adds the result of one of its partitions if there is one.
     fn add_result(&mut self, topic: TopicRef<'_>, result: Option<PartitionResult>) {
-        if self.last_topic != Some(topic.id()) {
-            self.last_topic = Some(topic.id());
+        if self.last_topic_id != Some(topic.id()) {
+            self.last_topic_id = Some(topic.id());
             let name = TopicName(text(topic.name()));
             let topic = ReplicaElectionResult::default().with_topic(name);
             self.results.topics.push(topic);
@@ -258,9 +263,9 @@ impl PendingElectLeaders {
 }
 
 /// The maximum number of partitions that one step of a request for all partitions checks.
-const CHECKS_MAX: usize = 50_000;
+const PARTITION_CHECKS_PER_STEP_MAX: usize = 50_000;
 /// The maximum number of elections that one step attempts, whether or not they change the leader.
-pub(in crate::controller) const ATTEMPTS_MAX: usize = 2_000;
+pub(in crate::controller) const ELECTION_ATTEMPTS_PER_STEP_MAX: usize = 2_000;
 
 /// Runs one step of an ElectLeaders request for all partitions.
 ///
@@ -287,13 +292,15 @@ pub(in crate::controller) fn step(
     // The response lists every topic, so only the counting pass can skip partitions.
     let should_visit = |partition: Partition<'_>| !is_counting || kind.is_needed(partition);
     let mut attempt_count = 0;
-    let next_position = view
-        .image
-        .walk(start_position, CHECKS_MAX, should_visit, |partition| {
+    let next_position = view.image.walk(
+        start_position,
+        PARTITION_CHECKS_PER_STEP_MAX,
+        should_visit,
+        |partition| {
             let result = if !kind.is_needed(partition.state) {
                 None
             } else if elector.is_futile(partition.state) {
-                Some(not_available(kind, partition.index))
+                Some(leader_not_available_result(kind, partition.index))
             } else {
                 attempt_count += 1;
                 Some(pending.results.elect(&elector, partition, &mut records))
@@ -301,8 +308,10 @@ pub(in crate::controller) fn step(
             if !is_counting {
                 pending.add_result(partition.topic, result);
             }
-            records.len() < view.settings.changes_per_step && attempt_count < ATTEMPTS_MAX
-        });
+            records.len() < view.settings.changes_per_step
+                && attempt_count < ELECTION_ATTEMPTS_PER_STEP_MAX
+        },
+    );
     let mut records = soft.safeguards.finish(view, records);
 
     if let Some(change_count) = pending.counted_changes {

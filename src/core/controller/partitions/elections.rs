@@ -15,11 +15,11 @@ use crate::image::{Partition, ScanPosition};
 use crate::types::{Instant, counted};
 
 /// The maximum number of leader changes in one step, the same as in the Java controller.
-const CHANGES_MAX: usize = 1_000;
+const LEADER_CHANGES_PER_STEP_MAX: usize = 1_000;
 /// The maximum number of elections that one step attempts, whether or not they change the leader.
-const ATTEMPTS_MAX: usize = 5_000;
+const ELECTION_ATTEMPTS_PER_STEP_MAX: usize = 5_000;
 /// The maximum number of partitions that one step checks.
-const CHECKS_MAX: usize = 100_000;
+const PARTITION_CHECKS_PER_STEP_MAX: usize = 100_000;
 /// The interval between two steps of one scan of the partitions, as in the Java controller.
 const STEP_INTERVAL_MS: u64 = 10;
 
@@ -79,12 +79,16 @@ impl ElectionRound {
 
         // `leader.imbalance.election.max.per.run` limits only preferred elections. A round ends
         // early when it reaches that limit.
-        let changes_left = match view.settings.elections_per_run {
+        let changes_left = match view.settings.elections_per_run_max {
             Some(limit) if is_preferred => limit.saturating_sub(self.change_count),
             _ => usize::MAX,
         };
-        let mut next_position =
-            self.elect(view, safeguards, changes_left.min(CHANGES_MAX), records);
+        let mut next_position = self.elect(
+            view,
+            safeguards,
+            changes_left.min(LEADER_CHANGES_PER_STEP_MAX),
+            records,
+        );
         if records.len() >= changes_left {
             next_position = None;
         }
@@ -124,7 +128,7 @@ impl ElectionRound {
         // With `wait-for-sync`, leadership does not return to a preferred replica while its broker
         // is catching up (KIP-1358).
         let must_wait = |partition: Partition<'_>| {
-            let preferred_replica = || rules.best_ranked(partition.replicas(), |_| true);
+            let preferred_replica = || rules.best_ranked_replica(partition.replicas(), |_| true);
             partition.leader() >= 0
                 && preferred_replica().is_some_and(|id| safeguards.is_catching_up(view, id))
         };
@@ -134,13 +138,18 @@ impl ElectionRound {
 
         let mut attempt_count = 0;
         let image = view.image;
-        image.walk(self.position, CHECKS_MAX, is_candidate, |partition| {
-            attempt_count += 1;
-            if self.kind == ElectionType::Preferred || elector.allows_unclean(partition.topic) {
-                records.add(elector.elect(partition));
-            }
-            records.len() < changes_max && attempt_count < ATTEMPTS_MAX
-        })
+        image.walk(
+            self.position,
+            PARTITION_CHECKS_PER_STEP_MAX,
+            is_candidate,
+            |partition| {
+                attempt_count += 1;
+                if self.kind == ElectionType::Preferred || elector.allows_unclean(partition.topic) {
+                    records.add(elector.election_change(partition));
+                }
+                records.len() < changes_max && attempt_count < ELECTION_ATTEMPTS_PER_STEP_MAX
+            },
+        )
     }
 }
 
@@ -229,12 +238,15 @@ mod tests {
 
     #[test]
     fn large_round_is_split_into_steps() {
-        let mut world = world(vec![on_three(2, &[1, 2, 3]); 2 * CHANGES_MAX + 3]);
+        let mut world = world(vec![
+            on_three(2, &[1, 2, 3]);
+            2 * LEADER_CHANGES_PER_STEP_MAX + 3
+        ]);
         let steps = until(&mut world, 2 * INTERVAL_MS);
         let sizes: Vec<_> = steps.iter().map(|(at, it)| (*at, it.len())).collect();
         let expected = [
-            (INTERVAL_MS, CHANGES_MAX),
-            (INTERVAL_MS + STEP_INTERVAL_MS, CHANGES_MAX),
+            (INTERVAL_MS, LEADER_CHANGES_PER_STEP_MAX),
+            (INTERVAL_MS + STEP_INTERVAL_MS, LEADER_CHANGES_PER_STEP_MAX),
             (INTERVAL_MS + 2 * STEP_INTERVAL_MS, 3),
         ];
         assert_eq!(sizes, expected);
@@ -243,7 +255,7 @@ mod tests {
 
     #[test]
     fn step_without_electable_replicas_is_limited() {
-        let mut world = world(vec![on_three(-1, &[]); ATTEMPTS_MAX + 1]);
+        let mut world = world(vec![on_three(-1, &[]); ELECTION_ATTEMPTS_PER_STEP_MAX + 1]);
         world.config(2, "t", "unclean.leader.election.enable", "true");
         for id in 1..=3 {
             world.change(id, |it| it.fenced = 1);
@@ -348,7 +360,7 @@ mod tests {
                             return 0;
                         }
                         assert_eq!(
-                            elections.elect(found).record_without_comparison(),
+                            elections.election_change(found).record_without_comparison(),
                             None,
                             "{leader} {isr:?} {fenced:?}"
                         );

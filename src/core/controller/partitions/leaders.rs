@@ -63,7 +63,7 @@ pub(in crate::controller) fn update_slice<'a>(
 
 /// The maximum number of partitions that one step checks. It bounds the time of a scan in which
 /// most partitions need no change.
-pub(in crate::controller) const CHECKS_MAX: usize = 4 * CHANGES_PER_STEP;
+pub(in crate::controller) const PARTITION_CHECKS_PER_STEP_MAX: usize = 4 * CHANGES_PER_STEP;
 
 /// Computes the leader and ISR changes of many partitions for one [`BrokerChange`].
 struct PartitionUpdater<'a> {
@@ -72,7 +72,7 @@ struct PartitionUpdater<'a> {
     cause: BrokerChange,
     /// The id and config of the previous partition's topic. This saves lookups, because the
     /// partitions of a topic are updated one after another.
-    last_topic: Option<(Uuid, ElectionConfig)>,
+    last_topic_config: Option<(Uuid, ElectionConfig)>,
 }
 
 impl<'a> PartitionUpdater<'a> {
@@ -81,18 +81,18 @@ impl<'a> PartitionUpdater<'a> {
             rules: ElectionRules::new(SafeguardPolicy::of(view)),
             configs: ElectionConfigs::new(view),
             cause,
-            last_topic: None,
+            last_topic_config: None,
         }
     }
 
     /// Adds a PartitionChangeRecord if the broker change affects the partition.
     fn update(&mut self, partition: FoundPartition<'a>, records: &mut DecisionDraft<'_>) {
         let topic = partition.topic;
-        let config = match self.last_topic {
+        let config = match self.last_topic_config {
             Some((id, config)) if id == topic.id() => config,
             _ => self.configs.of_topic(topic),
         };
-        self.last_topic = Some((topic.id(), config));
+        self.last_topic_config = Some((topic.id(), config));
         if !self.is_unchanged(partition.state, config.election) {
             self.add_change(partition, config, records);
         }
@@ -194,7 +194,7 @@ impl<'a> LeaderElector<'a> {
 
     /// Returns a builder for the partition's leader election. It yields no record if nothing
     /// changes.
-    pub(in crate::controller) fn elect(
+    pub(in crate::controller) fn election_change(
         &self,
         partition: FoundPartition<'a>,
     ) -> PartitionChangeBuilder<'a> {
@@ -214,12 +214,14 @@ impl<'a> LeaderElector<'a> {
         let can_lead = |broker: i32| {
             partition.isr().contains(&broker) && self.rules.image.may_lead(partition, broker)
         };
-        let preferred_replica = self.rules.best_ranked(partition.replicas(), |_| true);
+        let preferred_replica = self
+            .rules
+            .best_ranked_replica(partition.replicas(), |_| true);
 
         self.kind == ElectionType::Preferred
             && partition.has_no_reassignment_or_elr()
             && !preferred_replica.is_some_and(|id| can_lead(id) && id != partition.leader())
-            && !self.rules.demoted.contains(partition.leader())
+            && !self.rules.demoted_brokers.contains(partition.leader())
             && can_lead(partition.leader())
     }
 }
@@ -237,7 +239,7 @@ pub(in crate::controller) struct ElectionConfig {
 pub(in crate::controller) struct ElectionConfigs<'a> {
     image: &'a Image,
     settings: &'a Settings,
-    default: ElectionConfig,
+    cluster_default: ElectionConfig,
 }
 
 impl<'a> ElectionConfigs<'a> {
@@ -249,7 +251,7 @@ impl<'a> ElectionConfigs<'a> {
         Self {
             image,
             settings,
-            default: ElectionConfig {
+            cluster_default: ElectionConfig {
                 election: election_for_unclean_config(cluster_value(
                     image,
                     settings,
@@ -278,7 +280,7 @@ impl<'a> ElectionConfigs<'a> {
             .and_then(|topic_configs| topic_configs.get(UNCLEAN_ELECTION_CONFIG))
         {
             Some(_) => election_for_unclean_config(value()),
-            None => self.default.election,
+            None => self.cluster_default.election,
         }
     }
 
@@ -288,7 +290,7 @@ impl<'a> ElectionConfigs<'a> {
             |key| topic_configs.is_some_and(|topic_configs| topic_configs.get(key).is_some());
         let value = |key| effective_value(self.image, self.settings, topic.name(), key);
 
-        let mut config = self.default;
+        let mut config = self.cluster_default;
         config.election = self.election(topic);
         if is_set(MIN_ISR) {
             let min_isr = value(MIN_ISR).and_then(|value| value.trim().parse().ok());
@@ -325,7 +327,9 @@ pub(in crate::controller) fn remove_incarnation(
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     if levels::elr_enabled(view.image) && !was_clean_shutdown {
-        let partitions = view.image.partitions_with_member_around(id, from);
+        let partitions = view
+            .image
+            .partitions_with_isr_or_elr_member_around(id, from);
         update_slice(
             view,
             BrokerChange::LostRecords(id),
@@ -347,12 +351,12 @@ pub(in crate::controller) fn leave_all_partitions(
     from: ScanPosition,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
-    let partitions = view.image.partitions_with_member_from(id, from);
+    let partitions = view.image.partitions_with_isr_or_elr_member_from(id, from);
     update_slice(
         view,
         BrokerChange::LeavesIsrs(id),
         partitions,
-        CHECKS_MAX,
+        PARTITION_CHECKS_PER_STEP_MAX,
         records,
     )
 }

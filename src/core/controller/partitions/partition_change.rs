@@ -34,7 +34,7 @@ pub(in crate::controller) struct PartitionChangeResult {
     /// The PartitionChangeRecord, or `None` if nothing changes.
     pub record: Option<VersionedRecord>,
     /// The election that was postponed until the logs of the replicas have been compared.
-    pub deferred: Option<DeferredElection>,
+    pub deferred_election: Option<DeferredElection>,
 }
 
 /// A builder for the change of one partition, like Kafka's `PartitionChangeBuilder`.
@@ -200,7 +200,7 @@ impl<'a> PartitionChangeBuilder<'a> {
 
         PartitionChangeResult {
             record: self.finish(record),
-            deferred,
+            deferred_election: deferred,
         }
     }
 
@@ -358,7 +358,7 @@ impl<'a> PartitionChangeBuilder<'a> {
             self.elr = Cow::default();
         }
 
-        if differ(&self.elr, self.old.elr()) {
+        if lists_differ(&self.elr, self.old.elr()) {
             record.eligible_leader_replicas = Some(self.elr.to_vec());
         }
     }
@@ -413,10 +413,10 @@ impl<'a> PartitionChangeBuilder<'a> {
             }
         }
 
-        if differ(&self.removing, self.old.removing()) {
+        if lists_differ(&self.removing, self.old.removing()) {
             record.removing_replicas = Some(self.removing.to_vec());
         }
-        if differ(&self.adding, self.old.adding()) {
+        if lists_differ(&self.adding, self.old.adding()) {
             record.adding_replicas = Some(self.adding.to_vec());
         }
     }
@@ -435,7 +435,7 @@ pub fn keep_directory(record: &mut PartitionChangeRecord, broker: i32, directory
 
 /// Whether two lists differ. They are usually empty, so this avoids `!=`, which calls `memcmp`: on
 /// some processors, `memcmp` is slow for the dangling pointer of an empty slice.
-fn differ(new: &[i32], old: &[i32]) -> bool {
+fn lists_differ(new: &[i32], old: &[i32]) -> bool {
     !new.iter().eq(old)
 }
 

@@ -55,7 +55,7 @@ pub(in crate::controller) fn decide(
         .sum();
     check_item_limit(item_count)?;
 
-    let deferred_elections = erased_claims(view, soft, &request);
+    let deferred_elections = endangered_deferred_elections(view, soft, &request);
     let elections = soft
         .safeguards
         .end_waits(view, &deferred_elections, item_count)?;
@@ -79,7 +79,7 @@ pub(in crate::controller) fn decide(
 /// Finds the elections that wait for a log comparison, and that the request would make impossible.
 /// That happens if the request changes the partition's ISR, or removes the replica that Kafka would
 /// elect.
-fn erased_claims<'a>(
+fn endangered_deferred_elections<'a>(
     view: &View<'a>,
     soft: &SoftState,
     request: &AlterPartitionReassignmentsRequest,
@@ -91,7 +91,8 @@ fn erased_claims<'a>(
     let rules = ElectionRules::new(SafeguardPolicy::of(view));
     let allows_factor_change = request.allow_replication_factor_change;
     let mut partition_limits = PartitionLimits::new(view);
-    let drained_brokers = partition_limits.drained_brokers(view, targets(view, request));
+    let drained_brokers =
+        partition_limits.drained_brokers(view, reassignment_targets(view, request));
 
     // A map keeps one entry per partition, even if the request names a partition twice.
     let mut deferred_elections = BTreeMap::new();
@@ -137,7 +138,8 @@ fn reassign(
     let configs = ElectionConfigs::new(view);
     let rules = ElectionRules::new(SafeguardPolicy::of(view));
     let mut partition_limits = PartitionLimits::new(view);
-    let drained_brokers = partition_limits.drained_brokers(view, targets(view, &request));
+    let drained_brokers =
+        partition_limits.drained_brokers(view, reassignment_targets(view, &request));
 
     let mut responses = Vec::with_capacity(request.topics.len());
     for requested_topic in request.topics {
@@ -164,7 +166,7 @@ fn reassign(
                     ErrorCode::UnknownTopicOrPartition,
                     format!(
                         "Unable to find a topic named {}.",
-                        topic_names::for_message(&requested_topic.name)
+                        topic_names::truncated_for_error(&requested_topic.name)
                     ),
                 )),
             };
@@ -204,7 +206,7 @@ fn reassign(
 
 /// The current state and the target replicas of each partition that the request reassigns. Unknown
 /// partitions and cancellations are left out.
-fn targets<'a>(
+fn reassignment_targets<'a>(
     view: &View<'a>,
     request: &AlterPartitionReassignmentsRequest,
 ) -> impl Iterator<Item = (Partition<'a>, Vec<i32>)> {

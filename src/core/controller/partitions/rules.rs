@@ -16,9 +16,9 @@ pub struct ElectionRules<'a> {
     /// The image with the brokers and their directories.
     pub image: &'a Image,
     /// The brokers that the operator has demoted. Elections rank them after the other brokers.
-    pub demoted: BrokerList<'a>,
+    pub demoted_brokers: BrokerList<'a>,
     /// The brokers that are listed as sick. Elections avoid them even more than demoted brokers.
-    pub sick: BrokerList<'a>,
+    pub sick_brokers: BrokerList<'a>,
 }
 
 impl<'a> ElectionRules<'a> {
@@ -29,8 +29,8 @@ impl<'a> ElectionRules<'a> {
             metadata_version: levels::metadata_version(image),
             elr_enabled: levels::elr_enabled(image),
             image,
-            demoted: policy.demoted(),
-            sick: SafeguardPolicy::sick_brokers(image),
+            demoted_brokers: policy.demoted(),
+            sick_brokers: SafeguardPolicy::sick_brokers(image),
         }
     }
 
@@ -38,17 +38,21 @@ impl<'a> ElectionRules<'a> {
     #[must_use]
     pub const fn without_rankings(self) -> Self {
         Self {
-            demoted: BrokerList(None),
-            sick: BrokerList(None),
+            demoted_brokers: BrokerList(None),
+            sick_brokers: BrokerList(None),
             ..self
         }
     }
 
     /// The first of `replicas` that satisfies `is_candidate`. A demoted or sick broker is chosen
     /// only if there is no other candidate.
-    pub fn best_ranked(self, replicas: &[i32], is_candidate: impl Fn(i32) -> bool) -> Option<i32> {
+    pub fn best_ranked_replica(
+        self,
+        replicas: &[i32],
+        is_candidate: impl Fn(i32) -> bool,
+    ) -> Option<i32> {
         let mut candidates = replicas.iter().copied().filter(|id| is_candidate(*id));
-        match self.demoted.0.or(self.sick.0) {
+        match self.demoted_brokers.0.or(self.sick_brokers.0) {
             None => candidates.next(),
             Some(_) => candidates.min_by_key(|id| self.rank(*id)),
         }
@@ -58,6 +62,9 @@ impl<'a> ElectionRules<'a> {
     /// broker with the lowest key is preferred.
     #[must_use]
     pub fn rank(self, broker: i32) -> (bool, bool) {
-        (self.sick.contains(broker), self.demoted.contains(broker))
+        (
+            self.sick_brokers.contains(broker),
+            self.demoted_brokers.contains(broker),
+        )
     }
 }

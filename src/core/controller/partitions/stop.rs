@@ -34,7 +34,7 @@ pub fn allows_unclean(image: &Image) -> impl Fn(Option<&ConfigMap>) -> bool + us
 /// `acks=all`. The broker must have a replica of the partition.
 pub fn blocks_writes(diagnosis: &Diagnosis, partition: Partition<'_>, min_isr: MinIsr<'_>) -> bool {
     let id = diagnosis.broker.0;
-    let is_below_min_isr = partition.isr().len() < min_isr.needed(partition);
+    let is_below_min_isr = partition.isr().len() < min_isr.required_isr_size(partition);
     match diagnosis.illness {
         _ if partition.leader() < 0 => false,
         Illness::Outdated => false,
@@ -90,7 +90,7 @@ pub struct StopEffect {
     /// `None` if the partition stays writable with a spare replica above its min ISR.
     pub outcome: Option<StopOutcome>,
     /// The leader and ISR after the stop.
-    pub after: ForecastState,
+    pub state_after: ForecastState,
     /// The replicas to wait for, because they are down or not in the ISR. `None` unless the outcome
     /// is harmful and would be different with all replicas in sync.
     pub out_of_sync_replicas: Option<SmallVec<[i32; 4]>>,
@@ -108,7 +108,7 @@ pub struct StopForecast<'a> {
     pub is_silent: &'a dyn Fn(i32) -> bool,
     /// Whether a broker is starting up: its process runs, but it is still fenced.
     pub is_starting: &'a dyn Fn(i32) -> bool,
-    pub sick: &'a [Diagnosis],
+    pub sick_diagnoses: &'a [Diagnosis],
     pub min_isr: MinIsr<'a>,
     pub allows_unclean: bool,
 }
@@ -129,8 +129,11 @@ impl StopForecast<'_> {
 
         // Forecast the partition without and with the stop. Both forecasts leave out the replicas
         // that are unusable already, even if the ISR still lists them.
-        let is_down =
-            |id| (self.is_silent)(id) || !can_lead(id) || self.is_left_behind(partition, id);
+        let is_down = |id| {
+            (self.is_silent)(id)
+                || !can_lead(id)
+                || self.may_miss_acknowledged_writes(partition, id)
+        };
         let state_before = self.state_without(found_partition, &is_down);
         let state_after =
             self.state_without(found_partition, &|id| is_down(id) || (self.is_stopping)(id));
@@ -145,7 +148,7 @@ impl StopForecast<'_> {
 
         // Stopping brokers that are too sick for the partition to use does no further harm. This
         // exemption does not apply if the stop could lose data.
-        let is_useless_replica = |id| self.is_useless(partition, id, &is_down);
+        let is_useless_replica = |id| self.is_too_sick_to_use(partition, id, &is_down);
         let stops_only_sick_brokers = outcome != Some(StopOutcome::LosesData)
             && !may_lack_successor
             && replicas
@@ -161,7 +164,7 @@ impl StopForecast<'_> {
         // sync.
         let is_avoidable = !stops_only_sick_brokers
             && !matches!(outcome, None | Some(StopOutcome::AtMinIsr))
-            && outcome != self.outcome_in_sync(partition, &state_after);
+            && outcome != self.outcome_if_all_in_sync(partition, &state_after);
 
         // Wait for the replicas that are down or outside the ISR. A broker that is to stop and is
         // down already is not expected to return.
@@ -173,7 +176,7 @@ impl StopForecast<'_> {
         Some(StopEffect {
             out_of_sync_replicas: is_avoidable.then(|| replicas.filter(should_wait_for).collect()),
             outcome,
-            after: state_after,
+            state_after,
             stops_only_sick_brokers,
         })
     }
@@ -181,22 +184,30 @@ impl StopForecast<'_> {
     /// Whether follower `id` may miss acknowledged writes before the stop. That is so if the leader
     /// is unreachable and about to be stopped, and the min ISR is 1: the leader can drop the
     /// follower from the ISR at any moment, and then acknowledge writes alone.
-    fn is_left_behind(&self, partition: Partition<'_>, id: i32) -> bool {
+    fn may_miss_acknowledged_writes(&self, partition: Partition<'_>, id: i32) -> bool {
         let is_unreachable_leader = |diagnosis: &Diagnosis| {
             (diagnosis.broker.0, diagnosis.illness) == (partition.leader(), Illness::Unreachable)
         };
-        self.sick.iter().any(is_unreachable_leader)
+        self.sick_diagnoses.iter().any(is_unreachable_leader)
             && id != partition.leader()
             && (self.is_stopping)(partition.leader())
-            && self.min_isr.needed(partition) < 2
+            && self.min_isr.required_isr_size(partition) < 2
     }
 
     /// Whether broker `id` is so sick that the partition cannot use it. A hung broker always is. An
     /// unreachable broker is only if it is a leader that blocks writes, and another replica remains
     /// after the stop.
-    fn is_useless(&self, partition: Partition<'_>, id: i32, is_down: &dyn Fn(i32) -> bool) -> bool {
+    fn is_too_sick_to_use(
+        &self,
+        partition: Partition<'_>,
+        id: i32,
+        is_down: &dyn Fn(i32) -> bool,
+    ) -> bool {
         let remains_up = |id: &i32| !is_down(*id) && !(self.is_stopping)(*id);
-        let diagnosis = self.sick.iter().find(|diagnosis| diagnosis.broker.0 == id);
+        let diagnosis = self
+            .sick_diagnoses
+            .iter()
+            .find(|diagnosis| diagnosis.broker.0 == id);
         diagnosis.is_some_and(|diagnosis| match diagnosis.illness {
             Illness::Unreachable => {
                 blocks_writes(diagnosis, partition, self.min_isr)
@@ -220,11 +231,14 @@ impl StopForecast<'_> {
         } else {
             Election::Online
         };
-        let change =
-            PartitionChangeBuilder::new(self.rules, found_partition, self.min_isr.needed(old))
-                .may_lead(&may_lead)
-                .election(election)
-                .isr(isr.collect());
+        let change = PartitionChangeBuilder::new(
+            self.rules,
+            found_partition,
+            self.min_isr.required_isr_size(old),
+        )
+        .may_lead(&may_lead)
+        .election(election)
+        .isr(isr.collect());
 
         // The controller changes the partition only if it is leaderless or loses an ISR member.
         // Building a record in any other case could complete a reassignment that the controller
@@ -246,7 +260,7 @@ impl StopForecast<'_> {
         let replicas = record.replicas.as_deref().unwrap_or_else(|| old.replicas());
         ForecastState {
             leader,
-            min_isr: self.min_isr.needed_with(leader, replicas.len()),
+            min_isr: self.min_isr.required_isr_size_with(leader, replicas.len()),
             isr: record.isr.unwrap_or_else(|| old.isr().to_vec()),
             is_unclean: record.leader_recovery_state == RECOVERING
                 || (leader >= 0 && !old.isr().contains(&leader) && !old.elr().contains(&leader)),
@@ -282,7 +296,7 @@ impl StopForecast<'_> {
 
     /// The outcome that the stop would have with all replicas in sync and no reassignment under
     /// way.
-    fn outcome_in_sync(
+    fn outcome_if_all_in_sync(
         &self,
         partition: Partition<'_>,
         after: &ForecastState,
@@ -294,7 +308,8 @@ impl StopForecast<'_> {
             0 => Some(self.leaderless_outcome(replica_count)),
             remaining_count => outcome_for_writes(
                 remaining_count,
-                self.min_isr.needed_with(after.leader, replica_count),
+                self.min_isr
+                    .required_isr_size_with(after.leader, replica_count),
             ),
         }
     }

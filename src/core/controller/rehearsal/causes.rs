@@ -19,12 +19,13 @@ use crate::records::{
 use crate::types::{NodeId, Offset, Uuid};
 
 // The reasons that the report gives for decisions that cannot be compared.
-pub(super) const CUT_SHORT: &str =
+pub(super) const CUT_SHORT_REASON: &str =
     "the decision's records are cut off by a leader change or by the end of the log";
-pub(super) const RANDOM_PLACEMENT: &str = "replica placement is random";
-pub(super) const UNKNOWN_CAUSE: &str = "the log does not show the cause";
-const SICK_BROKER: &str = "the log does not contain the evidence that a broker was sick";
-const NOT_REHEARSED: &str = "ACLs, quotas, credentials, features and controllers are not rehearsed";
+pub(super) const RANDOM_PLACEMENT_REASON: &str = "replica placement is random";
+pub(super) const UNKNOWN_CAUSE_REASON: &str = "the log does not show the cause";
+const SICK_BROKER_REASON: &str = "the log does not contain the evidence that a broker was sick";
+const NOT_REHEARSED_REASON: &str =
+    "ACLs, quotas, credentials, features and controllers are not rehearsed";
 
 /// A request with its API version.
 pub(super) type VersionedRequest = (i16, Request);
@@ -192,17 +193,17 @@ impl DecisionCause {
             _ if leftovers::is_config_removal(image, first) => Err(None),
             _ if image.open_transaction().is_some() => Err(Some("they are inside a transaction")),
             Record::PartitionChange(change) if moves_sick_leader(image, change) => {
-                Err(Some(SICK_BROKER))
+                Err(Some(SICK_BROKER_REASON))
             }
-            Record::Config(config) if config.name == SICK_BROKERS => Err(Some(SICK_BROKER)),
+            Record::Config(config) if config.name == SICK_BROKERS => Err(Some(SICK_BROKER_REASON)),
             Record::PartitionChange(change) => {
                 let old = changed_partition(image, change);
                 old.and_then(|old| Self::of_partition_change(old, change))
-                    .ok_or(Some(UNKNOWN_CAUSE))
+                    .ok_or(Some(UNKNOWN_CAUSE_REASON))
             }
-            Record::Topic(_) if records.len() == 1 => Err(Some(CUT_SHORT)),
+            Record::Topic(_) if records.len() == 1 => Err(Some(CUT_SHORT_REASON)),
             Record::Topic(_) => Ok(Self::CreateTopic),
-            Record::Partition(_) => Err(Some(RANDOM_PLACEMENT)),
+            Record::Partition(_) => Err(Some(RANDOM_PLACEMENT_REASON)),
             Record::RemoveTopic(_) => Ok(Self::DeleteTopic),
             Record::Config(_)
                 if configs_in(records)
@@ -211,7 +212,7 @@ impl DecisionCause {
                 Err(Some("kraftd stores kraftd-specific configs separately"))
             }
             Record::Config(_) => Ok(Self::Configure),
-            _ => Err(Some(NOT_REHEARSED)),
+            _ => Err(Some(NOT_REHEARSED_REASON)),
         }
     }
 
@@ -254,7 +255,7 @@ impl DecisionCause {
 
     /// Whether this decision can include a partition change that the log has before the record that
     /// changes the broker's registration.
-    pub(super) fn may_precede(self, change: &PartitionChangeRecord) -> bool {
+    pub(super) fn may_include_earlier_change(self, change: &PartitionChangeRecord) -> bool {
         match self {
             Self::Register(id) if change.leader == id => true,
             Self::Fence(id)
@@ -268,7 +269,7 @@ impl DecisionCause {
     /// Whether a partition change must have been caused by a separate request. That is so if it
     /// moves a replica to another directory, or changes the ISR in another way than by removing
     /// this decision's broker.
-    pub(super) fn excludes(self, image: &Image, change: &PartitionChangeRecord) -> bool {
+    pub(super) fn excludes_change(self, image: &Image, change: &PartitionChangeRecord) -> bool {
         let Some(old) = changed_partition(image, change) else {
             return false;
         };
@@ -300,7 +301,11 @@ impl DecisionCause {
     /// Whether a partition change belongs to this decision about a broker, even if kraftd would not
     /// make the change. It does if it takes the leadership, ISR or ELR membership from a leaving
     /// broker, or elects a returning broker for a leaderless partition.
-    pub(super) fn concerns(self, old: Partition<'_>, change: &PartitionChangeRecord) -> bool {
+    pub(super) fn explains_change(
+        self,
+        old: Partition<'_>,
+        change: &PartitionChangeRecord,
+    ) -> bool {
         let is_removed = |id| {
             let isr_and_elr = [
                 (old.isr(), &change.isr),
@@ -320,7 +325,11 @@ impl DecisionCause {
     }
 
     /// The requests that can have caused the records, the most likely one first.
-    pub(super) fn requests(self, image: &Image, records: &[LoggedRecord]) -> Vec<VersionedRequest> {
+    pub(super) fn candidate_requests(
+        self,
+        image: &Image,
+        records: &[LoggedRecord],
+    ) -> Vec<VersionedRequest> {
         match (self, records[0].record()) {
             (_, Record::BrokerRegistrationChange(change)) => vec![heartbeat_request(image, change)],
             // The log does not say whether the last shutdown was clean, so both cases are tried.

@@ -49,9 +49,9 @@ struct OpenBrokerDecision {
     cause: DecisionCause,
     /// The partition changes that kraftd makes in this decision, and that have not appeared in the
     /// log yet.
-    expected: IndexMap<TopicIdPartition, VersionedRecord>,
+    expected_changes: IndexMap<TopicIdPartition, VersionedRecord>,
     /// The offset of the record that changes the broker's registration.
-    offset: Offset,
+    broker_record_offset: Offset,
     /// Whether the log has had a NoOpRecord, or the end of a batch smaller than a full step, since
     /// the broker's record. After that, a partition change that kraftd does not expect is
     /// attributed to another cause.
@@ -93,16 +93,16 @@ pub struct Rehearsal {
     settings: Settings,
     soft: SoftState,
     /// The last records of the log, whose decision may not be complete yet.
-    pending: Vec<LoggedRecord>,
+    pending_records: Vec<LoggedRecord>,
     /// The length of `pending` at the last NoOpRecord.
-    pending_at_last_no_op: usize,
+    pending_count_at_last_no_op: usize,
     /// The first offset of the current batch.
     batch_start: Offset,
     open_decision: Option<OpenBrokerDecision>,
     /// The partition changes that kraftd makes in an earlier decision, and that may still appear
     /// later in the log. For example, a replica in an offline directory leaves the ISR only after
     /// all directory assignments of its request.
-    awaited: IndexMap<TopicIdPartition, AwaitedChange>,
+    awaited_changes: IndexMap<TopicIdPartition, AwaitedChange>,
     pub report: Report,
 }
 
@@ -123,11 +123,11 @@ impl Rehearsal {
             soft: SoftState::new(&settings, &image, Now::default(), 1),
             replayer: Replayer::new(image, Offset::ZERO, OnFault::Stop),
             settings,
-            pending: Vec::new(),
-            pending_at_last_no_op: 0,
+            pending_records: Vec::new(),
+            pending_count_at_last_no_op: 0,
             batch_start: Offset::ZERO,
             open_decision: None,
-            awaited: IndexMap::new(),
+            awaited_changes: IndexMap::new(),
             report: Report::default(),
         }
     }
@@ -172,11 +172,11 @@ impl Rehearsal {
     /// the last decision may be incomplete.
     pub fn finish(&mut self) -> Result<(), BadRecord> {
         let open_decision = self.open_decision.take();
-        if open_decision.is_some_and(|open_decision| !open_decision.expected.is_empty()) {
-            self.report.skip(causes::CUT_SHORT);
+        if open_decision.is_some_and(|open_decision| !open_decision.expected_changes.is_empty()) {
+            self.report.count_skipped_decision(causes::CUT_SHORT_REASON);
         }
 
-        let is_complete = self.pending.len() < STEP_RECORDS_MIN;
+        let is_complete = self.pending_records.len() < STEP_RECORDS_MIN;
         self.end_all_decisions(is_complete)
     }
 
@@ -186,7 +186,7 @@ impl Rehearsal {
         self.compare_pending(is_complete)?;
 
         let image = self.replayer.image();
-        for (_, awaited_change) in self.awaited.drain(..) {
+        for (_, awaited_change) in self.awaited_changes.drain(..) {
             self.report.compare(
                 image,
                 &awaited_change.cause,
@@ -224,22 +224,23 @@ impl Rehearsal {
             return self.compare_broker_decision(cause, next_record);
         }
 
-        if !causes::continues_decision(&self.pending, record, self.batch_start) {
+        if !causes::continues_decision(&self.pending_records, record, self.batch_start) {
             self.compare_pending(true)?;
         }
-        self.pending.push(next_record);
+        self.pending_records.push(next_record);
         Ok(())
     }
 
     /// Handles a NoOpRecord. It ends all decisions in progress, unless it can lie between two steps
     /// of a large decision.
     fn handle_no_op(&mut self) -> Result<(), BadRecord> {
-        let follows_full_step = self.pending.len() >= self.pending_at_last_no_op + STEP_RECORDS_MIN;
-        self.pending_at_last_no_op = self.pending.len();
+        let follows_full_step =
+            self.pending_records.len() >= self.pending_count_at_last_no_op + STEP_RECORDS_MIN;
+        self.pending_count_at_last_no_op = self.pending_records.len();
 
         if let Some(open_decision) = &mut self.open_decision {
             open_decision.has_paused = true;
-            if open_decision.expected.len() < STEP_RECORDS_MIN {
+            if open_decision.expected_changes.len() < STEP_RECORDS_MIN {
                 self.close_open_decision();
             }
         }
@@ -291,8 +292,8 @@ impl Rehearsal {
     /// Compares and replays the pending records. If `is_complete` is false, partition changes are
     /// not compared, because the broker record that explains them may be missing.
     fn compare_pending(&mut self, is_complete: bool) -> Result<(), BadRecord> {
-        let pending = std::mem::take(&mut self.pending);
-        self.pending_at_last_no_op = 0;
+        let pending = std::mem::take(&mut self.pending_records);
+        self.pending_count_at_last_no_op = 0;
 
         // Each partition change is a decision by itself. Other records form one decision together.
         let are_partition_changes = pending
@@ -310,10 +311,14 @@ impl Rehearsal {
             let was_awaited = self.compare_with_awaited(&records[0]);
             match cause {
                 _ if was_awaited => {}
-                _ if !is_complete && are_partition_changes => self.report.skip(causes::CUT_SHORT),
+                _ if !is_complete && are_partition_changes => {
+                    self.report.count_skipped_decision(causes::CUT_SHORT_REASON)
+                }
                 Ok(cause) => self.compare_decision(&cause, records),
-                Err(Some(causes::UNKNOWN_CAUSE)) => self.report.skip_unexplained(records[0].offset),
-                Err(Some(reason)) => self.report.skip(reason),
+                Err(Some(causes::UNKNOWN_CAUSE_REASON)) => {
+                    self.report.skip_unexplained(records[0].offset)
+                }
+                Err(Some(reason)) => self.report.count_skipped_decision(reason),
                 Err(None) => {}
             }
 
@@ -330,7 +335,7 @@ impl Rehearsal {
         let Some(change) = logged.partition_change() else {
             return false;
         };
-        let Some(awaited_change) = self.awaited.swap_remove(&partition_key(change)) else {
+        let Some(awaited_change) = self.awaited_changes.swap_remove(&partition_key(change)) else {
             return false;
         };
 
@@ -373,7 +378,8 @@ impl Rehearsal {
                     decision_offset,
                     record: record.clone(),
                 };
-                self.awaited.insert(partition_key(change), awaited_change);
+                self.awaited_changes
+                    .insert(partition_key(change), awaited_change);
             } else {
                 self.report
                     .compare(image, cause, decision_offset, None, Ok(Some(record)));
@@ -386,7 +392,7 @@ impl Rehearsal {
     fn best_result(&mut self, cause: DecisionCause, records: &[LoggedRecord]) -> KraftdResult {
         let logged_records = || records.iter().map(|logged| &logged.versioned);
         let mut first_result = None;
-        for request in cause.requests(self.replayer.image(), records) {
+        for request in cause.candidate_requests(self.replayer.image(), records) {
             let result = self.decide(request, records[0].offset);
             let result = result.map(|kraftd_records| causes::normalize(kraftd_records, records));
             if result
@@ -412,17 +418,21 @@ impl Rehearsal {
         let mut seen_partitions = IndexSet::new();
         let mut change_count = 0;
         for change in self
-            .pending
+            .pending_records
             .iter()
             .rev()
             .map_while(LoggedRecord::partition_change)
         {
-            if !cause.may_precede(change) || !seen_partitions.insert(partition_key(change)) {
+            if !cause.may_include_earlier_change(change)
+                || !seen_partitions.insert(partition_key(change))
+            {
                 break;
             }
             change_count += 1;
         }
-        let changes = self.pending.split_off(self.pending.len() - change_count);
+        let changes = self
+            .pending_records
+            .split_off(self.pending_records.len() - change_count);
         self.compare_pending(true)?;
 
         // The image now has the state before these changes, so it can show which of them have
@@ -430,8 +440,8 @@ impl Rehearsal {
         // changes in earlier batches do not belong to it.
         let is_one_batch = changes.len() < STEP_RECORDS_MIN;
         let has_other_cause = |change| {
-            self.awaited.contains_key(&partition_key(change))
-                || cause.excludes(self.replayer.image(), change)
+            self.awaited_changes.contains_key(&partition_key(change))
+                || cause.excludes_change(self.replayer.image(), change)
         };
         let last_unrelated_index = changes.iter().rposition(|logged| {
             (is_one_batch && logged.offset < self.batch_start)
@@ -441,8 +451,8 @@ impl Rehearsal {
             return Ok(changes);
         };
 
-        self.pending = changes;
-        let changes = self.pending.split_off(last_unrelated_index + 1);
+        self.pending_records = changes;
+        let changes = self.pending_records.split_off(last_unrelated_index + 1);
         self.compare_pending(true)?;
         Ok(changes)
     }
@@ -473,8 +483,8 @@ impl Rehearsal {
 
         self.open_decision = Some(OpenBrokerDecision {
             cause,
-            expected: best_candidate.partition_changes,
-            offset: broker_record.offset,
+            expected_changes: best_candidate.partition_changes,
+            broker_record_offset: broker_record.offset,
             has_paused: false,
             batch_start: self.batch_start,
         });
@@ -482,7 +492,7 @@ impl Rehearsal {
             if self.compare_with_open_decision(&change) {
                 self.replay(&change)?;
             } else {
-                self.pending.push(change);
+                self.pending_records.push(change);
                 self.compare_pending(true)?;
             }
         }
@@ -503,7 +513,9 @@ impl Rehearsal {
     ) -> BrokerDecisionCandidate {
         let first_offset = changes.first().unwrap_or(broker_record).offset;
         let mut best_candidate: Option<BrokerDecisionCandidate> = None;
-        for request in cause.requests(self.replayer.image(), std::slice::from_ref(broker_record)) {
+        for request in
+            cause.candidate_requests(self.replayer.image(), std::slice::from_ref(broker_record))
+        {
             let mut result = self.decide(request, first_offset);
             let mut partition_changes = IndexMap::new();
             if let Ok(kraftd_records) = &mut result {
@@ -551,17 +563,17 @@ impl Rehearsal {
             open_decision.has_paused && matches!(open_decision.cause, DecisionCause::Unfence(_));
         if is_after_unfencing
             && change.leader >= 0
-            && open_decision.expected.get(&key) != Some(&logged.versioned)
+            && open_decision.expected_changes.get(&key) != Some(&logged.versioned)
         {
             return false;
         }
 
         let image = self.replayer.image();
-        let expected_change = open_decision.expected.swap_remove(&key);
+        let expected_change = open_decision.expected_changes.swap_remove(&key);
         let concerns_broker = |old| {
             !open_decision.has_paused
                 && logged.offset >= open_decision.batch_start
-                && open_decision.cause.concerns(old, change)
+                && open_decision.cause.explains_change(old, change)
         };
         if expected_change.is_none()
             && !changed_partition(image, change).is_some_and(concerns_broker)
@@ -587,11 +599,11 @@ impl Rehearsal {
         };
 
         let image = self.replayer.image();
-        for expected_change in open_decision.expected.values() {
+        for expected_change in open_decision.expected_changes.values() {
             self.report.compare(
                 image,
                 &open_decision.cause,
-                open_decision.offset,
+                open_decision.broker_record_offset,
                 None,
                 Ok(Some(expected_change)),
             );

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::causes::{DecisionCause, RANDOM_PLACEMENT, UNKNOWN_CAUSE};
+use super::causes::{DecisionCause, RANDOM_PLACEMENT_REASON, UNKNOWN_CAUSE_REASON};
 use super::logged::{TopicIdPartition, as_partition_change, changed_partition, partition_key};
 use crate::controller::levels::metadata_version;
 use crate::image::Image;
@@ -15,21 +15,21 @@ use crate::types::{ErrorCode, NodeId, Offset, PartitionId, Timestamp};
 const EXAMPLES_MAX: u64 = 100;
 
 /// The newest metadata.version of Kafka 4.0.
-const LEVEL_OF_4_0: i16 = 25;
+const KAFKA_4_0_METADATA_LEVEL: i16 = 25;
 /// The newest metadata.version of Kafka 4.2.
-const LEVEL_OF_4_2: i16 = 29;
+const KAFKA_4_2_METADATA_LEVEL: i16 = 29;
 
 // The known reasons for a difference, as the report shows them.
-const REASSIGNMENT_END: &str = "Kafka up to 4.2 ends a reassignment when all target replicas are \
-    in sync (KAFKA-19975)";
+const REASSIGNMENT_END_REASON: &str = "Kafka up to 4.2 ends a reassignment when all target \
+    replicas are in sync (KAFKA-19975)";
 const KAFKA_4_0_ELR_BUGS: &str = "Kafka 4.0 elects a last known leader that is fenced, and \
     clears the ELR when a replica is assigned to a directory";
-const NEW_DISK: &str = "kraftd does not elect a replica on a new disk while another replica has \
-    the data";
-const LOG_COMPARISON: &str = "after an unclean shutdown, kraftd compares the replicas first, so \
-    the election comes later. It elects a different replica than Kafka if that replica is proven \
-    more complete. If Java controllers wrote the log, check unclean.leader.election.enable in \
-    their server.properties instead";
+const NEW_DISK_REASON: &str = "kraftd does not elect a replica on a new disk while another replica \
+    has the data";
+const LOG_COMPARISON_REASON: &str = "after an unclean shutdown, kraftd compares the replicas \
+    first, so the election comes later. It elects a different replica than Kafka if that replica \
+    is proven more complete. If Java controllers wrote the log, check \
+    unclean.leader.election.enable in their server.properties instead";
 
 /// The kinds of decisions that a rehearsal can compare.
 const DECISION_KINDS: [&str; 13] = [
@@ -70,19 +70,19 @@ const fn kind_index(cause: DecisionCause) -> usize {
 /// The totals of a rehearsal. They count records, except for the fields about decisions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RehearsalCounts {
-    pub equal: u64,
-    pub different: u64,
+    pub equal_records: u64,
+    pub different_records: u64,
     /// How many of the `different` records have a known reason.
-    pub known: u64,
+    pub known_differences: u64,
     pub decisions: u64,
     pub decisions_not_compared: u64,
     /// How many of the `decisions_not_compared` are partition changes without a known cause.
-    pub unexplained: u64,
+    pub unexplained_changes: u64,
     /// How many partition changes in the log were compared.
-    pub changes: u64,
+    pub partition_changes: u64,
     /// How many of the compared partition changes are unclean elections among several replicas. The
     /// log does not show which replica was the most complete.
-    pub unclean: u64,
+    pub unclean_elections: u64,
 }
 
 /// A record that only one of the controllers wrote, or that they wrote differently.
@@ -110,14 +110,15 @@ pub struct Report {
     /// Example differences: the first few for each known reason, and the first few without a known
     /// reason.
     pub differences: Vec<Difference>,
-    /// The offsets of the first partition changes that [`RehearsalCounts::unexplained`] counts.
-    pub unexplained: Vec<Offset>,
+    /// The offsets of the first partition changes that [`RehearsalCounts::unexplained_changes`]
+    /// counts.
+    pub unexplained_offsets: Vec<Offset>,
     /// The number of differences for each known reason.
     pub known_reasons: BTreeMap<&'static str, u64>,
     /// The number of decisions that were not compared, for each reason.
-    pub not_compared: BTreeMap<&'static str, u64>,
+    pub not_compared_by_reason: BTreeMap<&'static str, u64>,
     /// The timestamps of the first and the last batch.
-    pub times: Option<(Timestamp, Timestamp)>,
+    pub time_range: Option<(Timestamp, Timestamp)>,
     /// The number of compared decisions for each of [`DECISION_KINDS`].
     decisions_by_kind: [u64; DECISION_KINDS.len()],
     /// The brokers whose fencing or controlled shutdown has changed partitions.
@@ -217,7 +218,7 @@ fn log_ends_replaced_reassignment(image: &Image, logged_change: &PartitionChange
     let is_cancellation =
         original_replicas.eq(replicas) && isr.iter().all(|id| old.isr().contains(id));
 
-    metadata_version(image).level() <= LEVEL_OF_4_2
+    metadata_version(image).level() <= KAFKA_4_2_METADATA_LEVEL
         && drops_added_replica
         && !is_cancellation
         && replicas.iter().all(|id| isr.contains(id))
@@ -256,7 +257,7 @@ fn has_kafka_4_0_elr_bug(
         && clears_elr
         && kraftd_change == Some(&change_without_elr);
 
-    metadata_version(image).level() <= LEVEL_OF_4_0
+    metadata_version(image).level() <= KAFKA_4_0_METADATA_LEVEL
         && (elects_fenced_last_leader || clears_elr_on_assignment)
 }
 
@@ -319,7 +320,7 @@ fn without_secrets(record: &VersionedRecord) -> VersionedRecord {
 
 impl Report {
     /// Each kind of decision, and how many of them were compared.
-    pub fn kinds(&self) -> impl Iterator<Item = (&'static str, u64)> {
+    pub fn decision_counts_by_kind(&self) -> impl Iterator<Item = (&'static str, u64)> {
         DECISION_KINDS.into_iter().zip(self.decisions_by_kind)
     }
 
@@ -332,21 +333,21 @@ impl Report {
     /// Records that the next batch of the log begins, whose timestamp is `time`.
     pub(super) fn start_batch(&mut self, time: Timestamp) {
         self.partitions_with_elr_bug.clear();
-        let (_, last_time) = self.times.get_or_insert((time, time));
+        let (_, last_time) = self.time_range.get_or_insert((time, time));
         *last_time = time;
     }
 
     /// Counts a decision that cannot be compared for this `reason`.
-    pub(super) fn skip(&mut self, reason: &'static str) {
+    pub(super) fn count_skipped_decision(&mut self, reason: &'static str) {
         self.counts.decisions_not_compared += 1;
-        *self.not_compared.entry(reason).or_default() += 1;
+        *self.not_compared_by_reason.entry(reason).or_default() += 1;
     }
 
     pub(super) fn skip_unexplained(&mut self, offset: Offset) {
-        self.skip(UNKNOWN_CAUSE);
-        self.counts.unexplained += 1;
-        if self.counts.unexplained <= EXAMPLES_MAX {
-            self.unexplained.push(offset);
+        self.count_skipped_decision(UNKNOWN_CAUSE_REASON);
+        self.counts.unexplained_changes += 1;
+        if self.counts.unexplained_changes <= EXAMPLES_MAX {
+            self.unexplained_offsets.push(offset);
         }
     }
 
@@ -359,7 +360,7 @@ impl Report {
 
         // The placement of a new topic's replicas is copied from the log, so it is not compared.
         if *cause == DecisionCause::CreateTopic {
-            self.skip(RANDOM_PLACEMENT);
+            self.count_skipped_decision(RANDOM_PLACEMENT_REASON);
         }
     }
 
@@ -379,11 +380,11 @@ impl Report {
             if let DecisionCause::Fence(id) | DecisionCause::ShutDown(id) = cause {
                 self.stopped_brokers.insert(*id);
             }
-            self.counts.changes += 1;
-            self.counts.unclean += u64::from(is_unclean_election(image, change));
+            self.counts.partition_changes += 1;
+            self.counts.unclean_elections += u64::from(is_unclean_election(image, change));
         }
         if kraftd_result == Ok(logged_record) {
-            self.counts.equal += 1;
+            self.counts.equal_records += 1;
             return;
         }
 
@@ -443,7 +444,7 @@ impl Report {
             && kraftd_change
                 .is_some_and(|change| change.directories.is_some() && change.replicas.is_none());
         if refuses_assignment || changes_directories_on_registration {
-            return Some(NEW_DISK);
+            return Some(NEW_DISK_REASON);
         }
 
         if let Some(change) = logged_change {
@@ -454,7 +455,7 @@ impl Report {
                 return Some(KAFKA_4_0_ELR_BUGS);
             }
             if log_ends_replaced_reassignment(image, change) {
-                return Some(REASSIGNMENT_END);
+                return Some(REASSIGNMENT_END_REASON);
             }
         }
 
@@ -463,21 +464,21 @@ impl Report {
             && logged_change
                 .is_some_and(|change| log_elects_other_replica(image, change, kraftd_change));
         if elects_other_replica || log_defers_election(image, logged_change, kraftd_change) {
-            return Some(LOG_COMPARISON);
+            return Some(LOG_COMPARISON_REASON);
         }
         kraftd_ends_reassignment_earlier(image, logged_change, kraftd_change)
-            .then_some(REASSIGNMENT_END)
+            .then_some(REASSIGNMENT_END_REASON)
     }
 
     /// Counts a difference. Returns the number of differences so far with the same `known_reason`,
     /// where `None` counts as one reason.
     fn count_difference(&mut self, known_reason: Option<&'static str>) -> u64 {
-        self.counts.different += 1;
+        self.counts.different_records += 1;
         let Some(reason) = known_reason else {
-            return self.counts.different - self.counts.known;
+            return self.counts.different_records - self.counts.known_differences;
         };
 
-        self.counts.known += 1;
+        self.counts.known_differences += 1;
         let count = self.known_reasons.entry(reason).or_default();
         *count += 1;
         *count

@@ -50,7 +50,7 @@ impl BrokerDemotion {
         let rules = ElectionRules::new(SafeguardPolicy::of(view));
         let elections = LeaderElector::new(view, ElectionType::Preferred);
 
-        let configured = Vec::from_iter(rules.demoted.ids());
+        let configured = Vec::from_iter(rules.demoted_brokers.ids());
         let has_demotion_ended = self.demoted.iter().any(|id| !configured.contains(id));
         if configured != self.demoted {
             tracing::info!("Demoted brokers: [{}]", list(&configured));
@@ -75,10 +75,11 @@ impl BrokerDemotion {
             }
 
             let can_take_over = |member: &i32| {
-                !rules.demoted.contains(*member) && rules.image.may_lead(found.state, *member)
+                !rules.demoted_brokers.contains(*member)
+                    && rules.image.may_lead(found.state, *member)
             };
             if found.state.isr().iter().any(can_take_over) {
-                draft.add(elections.elect(found));
+                draft.add(elections.election_change(found));
             }
         }
 

@@ -33,7 +33,7 @@ impl DecisionDraft<'_> {
     /// Adds a result of [`Self::compute`] to this draft.
     pub(in crate::controller) fn keep(&mut self, changed: PartitionChangeResult) {
         self.records.extend(changed.record);
-        self.deferred.extend(changed.deferred);
+        self.deferred.extend(changed.deferred_election);
     }
 
     /// Computes `change` and adds the result. Returns the new record, or `None` if there is none.
@@ -54,10 +54,13 @@ impl DecisionDraft<'_> {
             _ => false,
         };
 
-        let PartitionChangeResult { record, deferred } = self.compute(change);
+        let PartitionChangeResult {
+            record,
+            deferred_election: deferred,
+        } = self.compute(change);
         self.keep(PartitionChangeResult {
             record: record.filter(elects_leader),
-            deferred,
+            deferred_election: deferred,
         });
     }
 

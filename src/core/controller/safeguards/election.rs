@@ -30,7 +30,7 @@ pub(in crate::controller) fn choose_leader(
     may_lead: impl Fn(i32) -> bool,
 ) -> Option<LeaderChoice> {
     let mut order = Cow::Borrowed(partition.replicas);
-    if rules.demoted.is_set() || rules.sick.is_set() {
+    if rules.demoted_brokers.is_set() || rules.sick_brokers.is_set() {
         order.to_mut().sort_by_key(|id| rules.rank(*id));
     }
     if kind != Election::Preferred {
@@ -38,14 +38,14 @@ pub(in crate::controller) fn choose_leader(
     }
 
     // A demoted leader yields to any in-sync or eligible replica, not only to the preferred one.
-    if rules.demoted.contains(partition.leader) {
+    if rules.demoted_brokers.contains(partition.leader) {
         let leaderless = ProposedPartition {
             leader: NodeId::NONE.0,
             ..*partition
         };
         if let Some(successor) = kafka_choice(&leaderless, &order, kind, &may_lead)
             && successor.basis == ElectionBasis::InIsrOrElr
-            && !rules.demoted.contains(successor.broker)
+            && !rules.demoted_brokers.contains(successor.broker)
         {
             return Some(successor);
         }
@@ -53,7 +53,7 @@ pub(in crate::controller) fn choose_leader(
 
     // A broker in `kraftd.sick.brokers` leads only to show that it has recovered, or for lack of a
     // healthy successor. A preferred election must not take that partition away.
-    let kind = if rules.sick.contains(partition.leader) {
+    let kind = if rules.sick_brokers.contains(partition.leader) {
         Election::Online
     } else {
         kind

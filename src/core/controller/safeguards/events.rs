@@ -376,7 +376,7 @@ impl Safeguards {
         let comparator = LogComparator::new(view, &self.directory_assignments);
         let mut draft = self.draft(view);
 
-        results.waiting.retain(|key| {
+        results.waiting_partitions.retain(|key| {
             if draft.len() < view.settings.changes_per_step && !has_handover {
                 self.comparisons.advance_election(
                     &comparator,

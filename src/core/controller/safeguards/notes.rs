@@ -41,7 +41,7 @@ impl Safeguards {
 
         let principals = &mut self.non_super_principals;
         principals.retain(|id, _| *id != broker && view.image.broker(*id).is_some());
-        if !authorizer.is_super(&context.principal) && principals.len() < TEXT_NOTES_MAX {
+        if !authorizer.is_super_user(&context.principal) && principals.len() < TEXT_NOTES_MAX {
             principals.insert(broker, quote(&context.principal.to_string()));
         }
     }

@@ -35,7 +35,7 @@ impl Safeguards {
         let mut preview = None;
         for written in records {
             if let Record::Config(config) = &written.record
-                && config.name.starts_with(own::PREFIX)
+                && config.name.starts_with(own::KRAFTD_CONFIG_PREFIX)
             {
                 let replayer = preview.get_or_insert_with(|| {
                     Replayer::new(view.image.clone(), view.next_offset, OnFault::Stop)

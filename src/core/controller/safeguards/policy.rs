@@ -2,8 +2,8 @@
 //! diagnostic commands both use this code, so they come to the same result.
 
 use crate::controller::configs::topic::Layers;
-use crate::controller::configs::{number, own};
-use crate::controller::settings::DEFAULT_COMPARE_MS;
+use crate::controller::configs::{own, parse_dynamic_number};
+use crate::controller::settings::DEFAULT_LOG_COMPARISON_MS;
 use crate::controller::{Settings, View};
 use crate::image::Image;
 use crate::keys::{
@@ -22,7 +22,7 @@ pub trait StaticConfigSource {
 
     /// How long an election waits for a log comparison if `kraftd.election.compare.ms` is not set.
     fn compare_ms(&self) -> u64 {
-        DEFAULT_COMPARE_MS
+        DEFAULT_LOG_COMPARISON_MS
     }
 }
 
@@ -175,19 +175,19 @@ impl<'a> SafeguardPolicy<'a> {
     pub fn shutdown_guard_ms(self) -> u64 {
         let value = self
             .value(SHUTDOWN_GUARD)
-            .and_then(|text| number(SHUTDOWN_GUARD, text));
+            .and_then(|text| parse_dynamic_number(SHUTDOWN_GUARD, text));
         value.map_or(0, i64::unsigned_abs)
     }
 
     pub fn disk_warn_percent(self) -> i64 {
         self.value(DISK_WARN)
-            .and_then(|text| number(DISK_WARN, text))
+            .and_then(|text| parse_dynamic_number(DISK_WARN, text))
             .unwrap_or(90)
     }
 
     pub fn producers_warn_rate(self) -> u64 {
         self.value(PRODUCERS_WARN)
-            .and_then(|text| number(PRODUCERS_WARN, text))
+            .and_then(|text| parse_dynamic_number(PRODUCERS_WARN, text))
             .map_or(100, i64::unsigned_abs)
     }
 

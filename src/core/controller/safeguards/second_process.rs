@@ -179,6 +179,6 @@ fn has_missed_no_heartbeat(view: &View<'_>, sessions: &Sessions, broker: &Broker
     let session_ms = view.settings.session_timeout_ms;
     let limit_ms = (view.settings.heartbeat_interval_ms * 3 / 2).clamp(session_ms / 3, session_ms);
 
-    let last_contact = sessions.last_contact(broker.id, broker.epoch);
+    let last_contact = sessions.last_heartbeat_time(broker.id, broker.epoch);
     !broker.fenced && last_contact.is_some_and(|at| view.now.instant.since(at) < limit_ms)
 }

@@ -183,7 +183,8 @@ impl<'a> ShutdownForecast<'a> {
     ) -> Self {
         let rules = ElectionRules::new(SafeguardPolicy::of(view));
         let is_sick = |id: NodeId| {
-            rules.sick.contains(id.0) || diagnoses.iter().any(|diagnosis| diagnosis.broker == id)
+            rules.sick_brokers.contains(id.0)
+                || diagnoses.iter().any(|diagnosis| diagnosis.broker == id)
         };
         let unavailable_brokers = view
             .image
@@ -305,7 +306,7 @@ impl<'a> ShutdownForecast<'a> {
         let mut remaining = available.filter(|member| **member != id);
         let remaining_count = remaining.clone().count();
         let could_take_writes = |leader: &i32| {
-            remaining_count >= min_isr.needed_with(*leader, replica_count)
+            remaining_count >= min_isr.required_isr_size_with(*leader, replica_count)
                 && image.has_online_replica(partition, *leader)
         };
         if remaining_count > 0 && !partition.reassigning() && remaining.all(could_take_writes) {
@@ -317,7 +318,7 @@ impl<'a> ShutdownForecast<'a> {
             is_stopping: &|other| other == id,
             is_silent: &|other| self.unavailable_brokers.contains(&other),
             is_starting: &|_| false,
-            sick: self.diagnoses,
+            sick_diagnoses: self.diagnoses,
             min_isr,
             allows_unclean: allows_unclean(image)(config),
         };

@@ -35,7 +35,8 @@ pub(in crate::controller) fn decide(
     let is_scram_supported = levels::metadata_version(view.image).supports_scram();
 
     // Deletions are checked before upsertions.
-    let mut changes_by_user: IndexMap<&str, Result<Change<'_>, ApiError>> = IndexMap::new();
+    let mut changes_by_user: IndexMap<&str, Result<CredentialChange<'_>, ApiError>> =
+        IndexMap::new();
     let deletions = request.deletions.iter();
     let deletions = deletions.map(|deletion| (deletion.name.as_str(), deletion.mechanism, None));
     let upsertions = request.upsertions.iter();
@@ -55,7 +56,7 @@ pub(in crate::controller) fn decide(
                 "A user credential cannot be altered twice in the same request",
             )),
             None => check_user(name, mechanism, is_scram_supported).and_then(|mechanism| {
-                let change = Change {
+                let change = CredentialChange {
                     mechanism,
                     upsertion,
                 };
@@ -118,12 +119,12 @@ fn check_user(
 }
 
 /// A change of one SCRAM credential: its new value, or its deletion if there is no upsertion.
-struct Change<'a> {
+struct CredentialChange<'a> {
     mechanism: ScramMechanism,
     upsertion: Option<&'a ScramCredentialUpsertion>,
 }
 
-impl Change<'_> {
+impl CredentialChange<'_> {
     fn check(&self, image: &Image, name: &str) -> Result<(), ApiError> {
         let key: ScramKey = (name.to_owned(), self.mechanism.id());
         let (code, message) = match self.upsertion {

@@ -9,7 +9,7 @@ use super::{World, partition, partition_changes, reply};
 use crate::controller::configs::quotas::AlterClientQuotas;
 use crate::controller::partitions::leaders;
 use crate::controller::safeguards::DecisionDraft;
-use crate::controller::{ITEMS_MAX, RECORDS_PER_OPERATION_MAX, Request, text};
+use crate::controller::{RECORDS_PER_OPERATION_MAX, REQUEST_ITEMS_MAX, Request, text};
 use crate::image::ScanPosition;
 use crate::records::PartitionRecord;
 use crate::records::rpc::BrokerHeartbeatRequest;
@@ -92,9 +92,12 @@ fn listed(partitions: usize) -> Request {
 #[test]
 fn requests_with_too_many_items_are_rejected() {
     let mut world = world(1);
-    let too_many = ITEMS_MAX + 1;
+    let too_many = REQUEST_ITEMS_MAX + 1;
     let policy = ErrorCode::PolicyViolation;
-    assert_eq!(code(&mut world, 1, quotas(ITEMS_MAX / 2 + 1, 1)), policy);
+    assert_eq!(
+        code(&mut world, 1, quotas(REQUEST_ITEMS_MAX / 2 + 1, 1)),
+        policy
+    );
     assert_eq!(code(&mut world, 1, quotas(1, too_many)), policy);
     assert_eq!(code(&mut world, 1, quotas(1, 1_000)), ErrorCode::None);
     assert_eq!(code(&mut world, 2, elections("t", too_many)), policy);
@@ -107,9 +110,15 @@ fn requests_with_too_many_items_are_rejected() {
 fn topic_counts_as_an_item_beside_its_partitions() {
     let mut world = world(1);
     let policy = ErrorCode::PolicyViolation;
-    assert_eq!(code(&mut world, 2, elections("t", ITEMS_MAX)), policy);
-    assert_eq!(code(&mut world, 1, moves("t", ITEMS_MAX, &[1])), policy);
-    assert_eq!(code(&mut world, 0, listed(ITEMS_MAX)), policy);
+    assert_eq!(
+        code(&mut world, 2, elections("t", REQUEST_ITEMS_MAX)),
+        policy
+    );
+    assert_eq!(
+        code(&mut world, 1, moves("t", REQUEST_ITEMS_MAX, &[1])),
+        policy
+    );
+    assert_eq!(code(&mut world, 0, listed(REQUEST_ITEMS_MAX)), policy);
 }
 
 #[test]

@@ -125,7 +125,7 @@ fn leadership_waits_for_sync_up_to_its_limits() {
         world.topic("t", ID, lists.map(|isr| partition(&[1, 2], isr, 2)).into());
         world.settings = Settings {
             wait_for_sync,
-            elections_per_run,
+            elections_per_run_max: elections_per_run,
             rebalance_interval_ms: Some(4_000),
             ..world.settings
         };

@@ -226,7 +226,10 @@ fn large_broker_is_unregistered_in_slices() {
 
 #[test]
 fn eligible_partitions_are_checked_in_slices() {
-    let mut world = topics_of(&on_both(&[2], &[1]), 2 * leaders::CHECKS_MAX / TOPICS + 1);
+    let mut world = topics_of(
+        &on_both(&[2], &[1]),
+        2 * leaders::PARTITION_CHECKS_PER_STEP_MAX / TOPICS + 1,
+    );
     let (steps, answer) = world.steps_of(0, unregister());
     answer.unwrap();
     // Three steps count the changes, three write them, and the last one checks the ISRs again.
@@ -341,7 +344,10 @@ fn partitions_without_electable_replicas_are_listed() {
     }
     let (steps, answer) = world.steps_of(2, elect(1));
     let all = TOPICS * CHANGES_PER_STEP;
-    assert_eq!(steps, vec![0; all / elect_leaders::ATTEMPTS_MAX + 1]);
+    assert_eq!(
+        steps,
+        vec![0; all / elect_leaders::ELECTION_ATTEMPTS_PER_STEP_MAX + 1]
+    );
     assert_eq!(codes(answer), (vec![(83, all)], TOPICS));
 }
 
@@ -361,7 +367,7 @@ fn number_of_unfinished_requests_is_limited() {
     let mut world = large();
     let request = registration(&world, -1);
     let left = world.take(4, request.clone()).unwrap().unfinished.unwrap();
-    for ticket in 2..WorkQueue::COUNT_MAX as u64 {
+    for ticket in 2..WorkQueue::REQUESTS_MAX as u64 {
         assert!(works.has_room_for(&request) && works.has_room_for(&unregister()));
         works.add(Ticket(ticket), left.clone());
     }
@@ -371,7 +377,7 @@ fn number_of_unfinished_requests_is_limited() {
         works.has_room_for(&Request::ElectLeaders(named)),
         "a single step"
     );
-    assert_eq!(works.drain().count(), WorkQueue::COUNT_MAX);
+    assert_eq!(works.drain().count(), WorkQueue::REQUESTS_MAX);
 }
 
 #[test]

@@ -45,7 +45,7 @@ pub(in crate::controller) fn decide(
         .filter(|(name, _)| !denied_names.contains(*name));
     check_partition_total(view, allowed_topics.filter_map(|(_, topic)| topic.as_ref()))?;
 
-    let first_strict_version = mutation_quota::CREATE_PARTITIONS_STRICT_SINCE;
+    let first_strict_version = mutation_quota::CREATE_PARTITIONS_FIRST_STRICT_VERSION;
     let mut quota_meter = QuotaMeter::new(
         view,
         &mut soft.mutation_buckets,

@@ -36,10 +36,10 @@ pub(in crate::controller) fn decide(
     request: CreateTopicsRequest,
 ) -> Result<Decision, ApiError> {
     if request.topics.len() > RECORDS_PER_OPERATION_MAX {
-        return Err(too_many_partitions());
+        return Err(too_many_partitions_error());
     }
 
-    let first_strict_version = mutation_quota::CREATE_TOPICS_STRICT_SINCE;
+    let first_strict_version = mutation_quota::CREATE_TOPICS_FIRST_STRICT_VERSION;
     let mut quota_meter = QuotaMeter::new(
         view,
         &mut soft.mutation_buckets,
@@ -126,7 +126,12 @@ fn keep_authorized(
     rejected_topics: &mut RejectedTopics,
 ) {
     let create_operation = authorize::Operation::Create;
-    if view.allows_with(context, create_operation, Resource::Cluster, Audit::Allowed) {
+    if view.allows_with(
+        context,
+        create_operation,
+        Resource::Cluster,
+        Audit::AllowedOnly,
+    ) {
         return;
     }
 
@@ -175,12 +180,12 @@ fn check_partition_total(view: &View<'_>, topics: &[CreatableTopic]) -> Result<(
         }
     };
     if topics.iter().map(partition_count).sum::<u64>() > RECORDS_PER_OPERATION_MAX as u64 {
-        return Err(too_many_partitions());
+        return Err(too_many_partitions_error());
     }
     Ok(())
 }
 
-fn too_many_partitions() -> ApiError {
+fn too_many_partitions_error() -> ApiError {
     ApiError::new(
         ErrorCode::PolicyViolation,
         "Excessively large number of partitions per request.",
@@ -230,7 +235,7 @@ fn create_topic(
         context,
         describe_operation,
         Resource::Topic(name),
-        Audit::Allowed,
+        Audit::AllowedOnly,
     ) {
         result.num_partitions = i32::try_from(partitions.len()).unwrap_or(i32::MAX);
         result.replication_factor = i16::try_from(replication_factor).unwrap_or(i16::MAX);

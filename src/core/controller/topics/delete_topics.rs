@@ -57,7 +57,7 @@ pub(in crate::controller) fn decide(
 
     let mut records = Vec::with_capacity(names_by_id.len());
     let mut config_removals = Vec::new();
-    let first_strict_version = mutation_quota::DELETE_TOPICS_STRICT_SINCE;
+    let first_strict_version = mutation_quota::DELETE_TOPICS_FIRST_STRICT_VERSION;
     let mut quota_meter = QuotaMeter::new(
         view,
         &mut soft.mutation_buckets,
@@ -107,7 +107,10 @@ fn delete_topic(
     quota_meter: &mut QuotaMeter,
     id: Uuid,
 ) -> Result<VersionedRecord, ApiError> {
-    let topic = view.image.topic_by_id(id).ok_or_else(unknown_id)?;
+    let topic = view
+        .image
+        .topic_by_id(id)
+        .ok_or_else(unknown_topic_id_error)?;
     quota_meter.charge(view, &mut soft.mutation_buckets, topic.partition_count())?;
     let record = RemoveTopicRecord {
         topic_id: id,
@@ -188,7 +191,11 @@ fn resolve_topics(
 ) -> BTreeMap<Uuid, TopicName> {
     let mut names = BTreeMap::new();
     let permissions = TopicPermissions::of(view, context);
-    let authorization_error = || Some(authorize::denied(ErrorCode::TopicAuthorizationFailed));
+    let authorization_error = || {
+        Some(authorize::authorization_error(
+            ErrorCode::TopicAuthorizationFailed,
+        ))
+    };
 
     for id in requested.ids {
         match view.committed.topic_by_id(id) {
@@ -203,7 +210,7 @@ fn resolve_topics(
                     results.push(topic_result(name, id, authorization_error()));
                 }
             }
-            None => results.push(topic_result(None, id, Some(unknown_id()))),
+            None => results.push(topic_result(None, id, Some(unknown_topic_id_error()))),
         }
     }
 
@@ -257,7 +264,7 @@ impl<'a> TopicPermissions<'a> {
                 context,
                 Operation::Delete,
                 Resource::Cluster,
-                Audit::Allowed,
+                Audit::AllowedOnly,
             ),
         }
     }
@@ -276,7 +283,7 @@ impl<'a> TopicPermissions<'a> {
     }
 }
 
-fn unknown_id() -> ApiError {
+fn unknown_topic_id_error() -> ApiError {
     ApiError::new(
         ErrorCode::UnknownTopicId,
         "This server does not host this topic ID.",

@@ -14,28 +14,28 @@ struct BrokerLoads {
     counts: BTreeMap<i32, usize>,
     /// The brokers that may receive more leaders or replicas, as (count, tie-breaking rank, id).
     /// The least loaded broker comes first.
-    targets: BTreeSet<(usize, u32, i32)>,
-    salt: u32,
+    targets_by_load: BTreeSet<(usize, u32, i32)>,
+    tie_break_salt: u32,
 }
 
 impl BrokerLoads {
     fn new(ids: impl Iterator<Item = i32>, targets: &[i32], salt: u32) -> Self {
         let mut loads = Self {
             counts: BTreeMap::new(),
-            targets: BTreeSet::new(),
-            salt,
+            targets_by_load: BTreeSet::new(),
+            tie_break_salt: salt,
         };
         for id in ids {
             *loads.counts.entry(id).or_default() += 1;
         }
-        loads.targets = targets.iter().map(|id| loads.sort_key(*id)).collect();
+        loads.targets_by_load = targets.iter().map(|id| loads.sort_key(*id)).collect();
         loads
     }
 
     /// The count, tie-breaking rank and id of a broker. Each topic ranks equally loaded brokers
     /// differently, because otherwise the lowest ids would get the most.
     fn sort_key(&self, id: i32) -> (usize, u32, i32) {
-        let seed = u64::from(self.salt) << 32 | u64::from(id.cast_unsigned());
+        let seed = u64::from(self.tie_break_salt) << 32 | u64::from(id.cast_unsigned());
         let rank = crate::types::SplitMix::new(seed).below(1 << 32) as u32;
         (self.counts.get(&id).copied().unwrap_or(0), rank, id)
     }
@@ -44,7 +44,7 @@ impl BrokerLoads {
     /// first.
     fn less_loaded_than(&self, id: i32) -> impl Iterator<Item = i32> {
         let (source_count, ..) = self.sort_key(id);
-        self.targets
+        self.targets_by_load
             .iter()
             .take_while(move |(count, ..)| count + 2 <= source_count)
             .map(|(.., id)| *id)
@@ -53,10 +53,11 @@ impl BrokerLoads {
     /// Moves one leader or replica from the count of broker `from` to the count of broker `to`.
     fn transfer(&mut self, from: i32, to: i32) {
         for (id, delta) in [(from, -1), (to, 1)] {
-            let is_target = self.targets.remove(&self.sort_key(id));
+            let is_target = self.targets_by_load.remove(&self.sort_key(id));
             let count = self.counts.entry(id).or_default();
             *count = count.saturating_add_signed(delta);
-            self.targets.extend(is_target.then_some(self.sort_key(id)));
+            self.targets_by_load
+                .extend(is_target.then_some(self.sort_key(id)));
         }
     }
 }
@@ -65,11 +66,11 @@ impl BrokerLoads {
 pub(super) struct TopicGrowth<'a> {
     pub(super) brokers: BTreeMap<i32, UsableBroker<'a>>,
     /// The unfenced brokers to which the balancing may move leaders and replicas.
-    pub(super) targets: Vec<i32>,
+    pub(super) target_broker_ids: Vec<i32>,
     /// The replicas of the existing partitions.
-    pub(super) existing: Vec<&'a [i32]>,
+    pub(super) existing_replica_lists: Vec<&'a [i32]>,
     /// A number that differs between topics, to break ties between equally loaded brokers.
-    pub(super) salt: u32,
+    pub(super) tie_break_salt: u32,
 }
 
 impl TopicGrowth<'_> {
@@ -97,12 +98,12 @@ impl TopicGrowth<'_> {
     /// first `replicas_max` replicas of each partition count, so 1 counts the preferred leaders.
     fn count_loads(&self, added_partitions: &[Vec<i32>], replicas_max: usize) -> BrokerLoads {
         let replica_lists = self
-            .existing
+            .existing_replica_lists
             .iter()
             .copied()
             .chain(added_partitions.iter().map(Vec::as_slice));
         let ids = replica_lists.flat_map(|replicas| replicas.iter().copied().take(replicas_max));
-        BrokerLoads::new(ids, &self.targets, self.salt)
+        BrokerLoads::new(ids, &self.target_broker_ids, self.tie_break_salt)
     }
 
     /// Balances the preferred leaders of the added partitions. They are handled in rounds of one
@@ -185,13 +186,13 @@ mod tests {
             let [old, drawn] = [old, new].map(|it| place(rng, &brokers, it, factor).unwrap());
             let growth = TopicGrowth {
                 brokers: brokers.iter().map(|it| (it.id, *it)).collect(),
-                targets: brokers
+                target_broker_ids: brokers
                     .iter()
                     .filter(|it| !it.fenced)
                     .map(|it| it.id)
                     .collect(),
-                existing: old.iter().map(Vec::as_slice).collect(),
-                salt,
+                existing_replica_lists: old.iter().map(Vec::as_slice).collect(),
+                tie_break_salt: salt,
             };
             let mut fitted = drawn.clone();
             growth.balance(&mut fitted);

@@ -15,11 +15,11 @@ use crate::types::{ApiError, ErrorCode, Instant};
 
 /// The first version of CreateTopics that has the error THROTTLING_QUOTA_EXCEEDED. Clients of older
 /// versions are delayed instead.
-pub(super) const CREATE_TOPICS_STRICT_SINCE: i16 = 6;
+pub(super) const CREATE_TOPICS_FIRST_STRICT_VERSION: i16 = 6;
 /// The first version of DeleteTopics that has the error THROTTLING_QUOTA_EXCEEDED.
-pub(super) const DELETE_TOPICS_STRICT_SINCE: i16 = 5;
+pub(super) const DELETE_TOPICS_FIRST_STRICT_VERSION: i16 = 5;
 /// The first version of CreatePartitions that has the error THROTTLING_QUOTA_EXCEEDED.
-pub(super) const CREATE_PARTITIONS_STRICT_SINCE: i16 = 3;
+pub(super) const CREATE_PARTITIONS_FIRST_STRICT_VERSION: i16 = 3;
 
 /// The maximum number of token buckets. At this limit the fuller half is removed, because their
 /// owners gain least from a new, full bucket.
@@ -85,7 +85,7 @@ impl Bucket {
 struct EntityCounts {
     users: isize,
     client_ids: isize,
-    pairs: isize,
+    user_client_pairs: isize,
 }
 
 impl EntityCounts {
@@ -96,7 +96,7 @@ impl EntityCounts {
             for (entity, values) in quotas.unshared(other_quotas) {
                 if values.contains_key(MUTATION_RATE) && !entity.contains_key(IP) {
                     match (entity.contains_key(USER), entity.contains_key(CLIENT_ID)) {
-                        (true, true) => self.pairs += sign,
+                        (true, true) => self.user_client_pairs += sign,
                         (true, false) => self.users += sign,
                         (false, true) => self.client_ids += sign,
                         (false, false) => {}
@@ -108,7 +108,7 @@ impl EntityCounts {
 
     /// The owner of the bucket that a request of `user` with `client_id` uses, or `None` if there
     /// are no mutation quotas.
-    fn owner<'a>(
+    fn bucket_owner<'a>(
         self,
         quotas: &Quotas,
         user: &'a str,
@@ -125,7 +125,11 @@ impl EntityCounts {
         };
 
         // If all mutation quotas have the same entity type, the bucket's owner has that type too.
-        match (self.users > 0, self.client_ids > 0, self.pairs > 0) {
+        match (
+            self.users > 0,
+            self.client_ids > 0,
+            self.user_client_pairs > 0,
+        ) {
             (false, false, false) => return None,
             (true, false, false) => return Some(user_only_owner),
             (false, true, false) => return Some(client_only_owner),
@@ -268,7 +272,8 @@ impl AppliedQuota {
         // As in the Java controller, a quota applies only once it is committed.
         let entity_counts = buckets.refresh_entity_counts(view.committed);
         let quotas = view.committed.quotas();
-        let owner = entity_counts.owner(quotas, &context.principal.name, &context.client_id)?;
+        let owner =
+            entity_counts.bucket_owner(quotas, &context.principal.name, &context.client_id)?;
         let rate = effective_rate(quotas, owner);
         let owner = owner.hash();
         let Some(rate) = rate else {
@@ -281,7 +286,7 @@ impl AppliedQuota {
         Some(Self {
             owner,
             rate,
-            burst: f64::from(settings.quota_windows)
+            burst: f64::from(settings.quota_window_count)
                 * f64::from(settings.quota_window_seconds)
                 * rate,
         })
@@ -431,7 +436,7 @@ mod tests {
             match cells[..] {
                 ["start", windows, seconds] => {
                     world = World::at_level(33);
-                    world.settings.quota_windows = windows.parse().unwrap();
+                    world.settings.quota_window_count = windows.parse().unwrap();
                     world.settings.quota_window_seconds = seconds.parse().unwrap();
                 }
                 [ms, "quota", user, client_id, rate] => {

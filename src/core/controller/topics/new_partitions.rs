@@ -162,7 +162,9 @@ fn growth_of_topic<'a>(
     usable_brokers: &[UsableBroker<'a>],
 ) -> TopicGrowth<'a> {
     let is_target = |id: &i32| {
-        rules.image.is_active(*id) && !rules.demoted.contains(*id) && !rules.sick.contains(*id)
+        rules.image.is_active(*id)
+            && !rules.demoted_brokers.contains(*id)
+            && !rules.sick_brokers.contains(*id)
     };
     // During a reassignment, a partition lists its target replicas first, and then the replicas to
     // be removed. Only the target replicas count as load.
@@ -179,13 +181,13 @@ fn growth_of_topic<'a>(
             .iter()
             .map(|broker| (broker.id, *broker))
             .collect(),
-        targets: usable_brokers
+        target_broker_ids: usable_brokers
             .iter()
             .map(|broker| broker.id)
             .filter(is_target)
             .collect(),
-        existing: existing_replica_lists.collect(),
-        salt: topic.id().as_u128() as u32,
+        existing_replica_lists: existing_replica_lists.collect(),
+        tie_break_salt: topic.id().as_u128() as u32,
     }
 }
 

@@ -55,7 +55,7 @@ pub(crate) fn place(
     }
 
     let mut racks = Racks::new(rng, brokers);
-    if racks.unfenced_count == 0 {
+    if racks.unfenced_broker_count == 0 {
         return Err(PlacementError::NoUnfencedBroker);
     }
     if replication_factor > brokers.len() {
@@ -76,17 +76,17 @@ pub(crate) fn place(
 struct BrokerRotation {
     ids: Vec<i32>,
     /// The index in `ids` of the first broker for the current partition.
-    start: usize,
+    start_index: usize,
     /// The number of brokers taken for the current partition.
-    taken: usize,
+    taken_count: usize,
     /// The number of the last round (the placement of one partition) that took a broker.
-    round: usize,
+    last_round: usize,
 }
 
 impl BrokerRotation {
     fn initialize(&mut self, rng: &mut SplitMix) {
         self.ids.sort_unstable();
-        self.start = rng.below(self.ids.len() as u64) as usize;
+        self.start_index = rng.below(self.ids.len() as u64) as usize;
     }
 
     /// Takes the next broker for this round, or returns `None` if the round has taken them all.
@@ -95,25 +95,25 @@ impl BrokerRotation {
             return None;
         }
 
-        if self.round != round {
-            self.round = round;
-            self.taken = 0;
-            self.start = (self.start + 1) % self.ids.len();
+        if self.last_round != round {
+            self.last_round = round;
+            self.taken_count = 0;
+            self.start_index = (self.start_index + 1) % self.ids.len();
         }
 
-        if self.taken == self.ids.len() {
+        if self.taken_count == self.ids.len() {
             return None;
         }
-        let id = self.ids[(self.start + self.taken) % self.ids.len()];
-        self.taken += 1;
+        let id = self.ids[(self.start_index + self.taken_count) % self.ids.len()];
+        self.taken_count += 1;
         Some(id)
     }
 }
 
 #[derive(Default)]
 struct Rack {
-    unfenced: BrokerRotation,
-    fenced: BrokerRotation,
+    unfenced_brokers: BrokerRotation,
+    fenced_brokers: BrokerRotation,
 }
 
 struct Racks {
@@ -121,10 +121,10 @@ struct Racks {
     /// The indexes into `racks`, in the order in which the racks get replicas.
     order: Vec<usize>,
     /// The index in `order` of the next partition's first rack; may be one past the end.
-    start: usize,
+    start_index: usize,
     /// The number of partitions that were placed since the last shuffle.
     round: usize,
-    unfenced_count: usize,
+    unfenced_broker_count: usize,
 }
 
 impl Racks {
@@ -133,9 +133,9 @@ impl Racks {
         for broker in brokers {
             let rack = racks_by_name.entry(broker.rack).or_default();
             let rotation = if broker.fenced {
-                &mut rack.fenced
+                &mut rack.fenced_brokers
             } else {
-                &mut rack.unfenced
+                &mut rack.unfenced_brokers
             };
             if rotation.ids.is_empty() {
                 rotation
@@ -147,15 +147,15 @@ impl Racks {
 
         let mut racks: Vec<Rack> = racks_by_name.into_values().collect();
         for rack in &mut racks {
-            rack.fenced.initialize(rng);
-            rack.unfenced.initialize(rng);
+            rack.fenced_brokers.initialize(rng);
+            rack.unfenced_brokers.initialize(rng);
         }
 
         Self {
             order: (0..racks.len()).collect(),
-            start: rng.below(racks.len() as u64) as usize,
+            start_index: rng.below(racks.len() as u64) as usize,
             round: 0,
-            unfenced_count: brokers.iter().filter(|broker| !broker.fenced).count(),
+            unfenced_broker_count: brokers.iter().filter(|broker| !broker.fenced).count(),
             racks,
         }
     }
@@ -163,12 +163,12 @@ impl Racks {
     /// Places the replicas of the next partition. There must be an unfenced broker, and at least
     /// `replication_factor` brokers.
     fn place_partition(&mut self, rng: &mut SplitMix, replication_factor: usize) -> Vec<i32> {
-        if self.round == self.unfenced_count && self.unfenced_count > 1 {
+        if self.round == self.unfenced_broker_count && self.unfenced_broker_count > 1 {
             self.shuffle(rng);
             self.round = 0;
         }
-        if self.start == self.order.len() {
-            self.start = 0;
+        if self.start_index == self.order.len() {
+            self.start_index = 0;
         }
 
         let mut replica_ids = Vec::with_capacity(replication_factor.min(self.racks.len()));
@@ -176,28 +176,31 @@ impl Racks {
 
         // The leader's rack has a replica already, so the followers skip that rack once.
         let mut rack_to_skip = Some(leader_rack);
-        let mut rack_index = self.start;
+        let mut rack_index = self.start_index;
         while replica_ids.len() < replication_factor {
             if rack_to_skip == Some(rack_index) {
                 rack_to_skip = None;
             } else {
                 let rack = &mut self.racks[self.order[rack_index]];
-                let id = rack.unfenced.take(self.round);
-                replica_ids.extend(id.or_else(|| rack.fenced.take(self.round)));
+                let id = rack.unfenced_brokers.take(self.round);
+                replica_ids.extend(id.or_else(|| rack.fenced_brokers.take(self.round)));
             }
             rack_index = (rack_index + 1) % self.order.len();
         }
 
         self.round += 1;
-        self.start += 1;
+        self.start_index += 1;
         replica_ids
     }
 
     /// Places the leader on the next unfenced broker. Returns the index of its rack in `order`.
     fn place_leader(&mut self, replica_ids: &mut Vec<i32>) -> usize {
-        let mut rack_index = self.start;
+        let mut rack_index = self.start_index;
         loop {
-            if let Some(id) = self.racks[self.order[rack_index]].unfenced.take(self.round) {
+            if let Some(id) = self.racks[self.order[rack_index]]
+                .unfenced_brokers
+                .take(self.round)
+            {
                 replica_ids.push(id);
                 return rack_index;
             }
@@ -208,8 +211,8 @@ impl Racks {
     fn shuffle(&mut self, rng: &mut SplitMix) {
         rng.shuffle(&mut self.order);
         for rack in &mut self.racks {
-            rng.shuffle(&mut rack.fenced.ids);
-            rng.shuffle(&mut rack.unfenced.ids);
+            rng.shuffle(&mut rack.fenced_brokers.ids);
+            rng.shuffle(&mut rack.unfenced_brokers.ids);
         }
     }
 }

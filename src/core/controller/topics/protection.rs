@@ -158,7 +158,7 @@ impl<'a> PartitionLimits<'a> {
         removed_counts.retain(|id, removed_count| {
             *removed_count >= self.replica_count(*id)
                 || !takes_replicas(*id)
-                || rules.demoted.contains(*id)
+                || rules.demoted_brokers.contains(*id)
         });
         removed_counts.into_keys().collect()
     }

@@ -19,7 +19,7 @@ type DynamicConfigs = [Option<ConfigMap>; 2];
 /// Caches the effective configs of a new topic that sets no config of its own.
 #[derive(Clone, Debug, Default)]
 pub struct TopicConfigCache {
-    cached: Option<(DynamicConfigs, Vec<CreatableTopicConfigs>)>,
+    cached_entry: Option<(DynamicConfigs, Vec<CreatableTopicConfigs>)>,
 }
 
 impl TopicConfigCache {
@@ -36,13 +36,13 @@ impl TopicConfigCache {
         let node_configs = view.image.node_config(view.settings.node_id);
         let cluster_configs = view.image.config(&ConfigResource::all_brokers());
         let dynamic_configs = [node_configs.cloned(), cluster_configs.cloned()];
-        match &self.cached {
+        match &self.cached_entry {
             Some((cached_configs, entries)) if *cached_configs == dynamic_configs => {
                 entries.clone()
             }
             _ => {
                 let entries = effective_configs(view, overrides);
-                self.cached = Some((dynamic_configs, entries.clone()));
+                self.cached_entry = Some((dynamic_configs, entries.clone()));
                 entries
             }
         }
@@ -54,7 +54,7 @@ fn effective_configs(
     overrides: &BTreeMap<&str, &str>,
 ) -> Vec<CreatableTopicConfigs> {
     let layers = topic::Layers::stored(view.image, view.settings);
-    let configs = topic::effective(layers, |key| overrides.get(key).copied());
+    let configs = topic::effective_configs(layers, |key| overrides.get(key).copied());
     configs.into_iter().map(response_entry).collect()
 }
 

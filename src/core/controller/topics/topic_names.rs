@@ -10,7 +10,7 @@ const SHOWN_LENGTH_MAX: usize = 1_000;
 
 /// Truncates a requested topic name to the longest legal length, for use in an error message. A
 /// response may repeat the message for every partition, so an overlong name would inflate it.
-pub(in crate::controller) fn for_message(name: &str) -> Cow<'_, str> {
+pub(in crate::controller) fn truncated_for_error(name: &str) -> Cow<'_, str> {
     truncated(name, LENGTH_MAX)
 }
 

@@ -82,7 +82,7 @@ pub enum BrokerField {
     IsMigrating,
     /// The online log directories ([`Broker::directories`]).
     Directories,
-    /// The cordoned log directories ([`Broker::cordoned`]).
+    /// The cordoned log directories ([`Broker::cordoned_directories`]).
     Cordoned,
 }
 
@@ -103,7 +103,10 @@ impl BrokerField {
             ),
             (Self::IsMigrating, before.is_migrating != after.is_migrating),
             (Self::Directories, before.directories != after.directories),
-            (Self::Cordoned, before.cordoned != after.cordoned),
+            (
+                Self::Cordoned,
+                before.cordoned_directories != after.cordoned_directories,
+            ),
         ])
     }
 }

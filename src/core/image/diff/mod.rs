@@ -21,7 +21,7 @@ use uuid::Uuid;
 pub use fields::{BrokerField, PartitionField};
 pub use topics::{TopicChange, TopicChangeKind};
 
-use super::merge::{merge, merge_unshared};
+use super::merge::{diff_maps, diff_unshared_chunks};
 use super::{
     Acl, Broker, Controller, DelegationToken, Image, QuotaEntity, ScramCredential, ScramKey,
     ZkMigration,
@@ -41,7 +41,7 @@ pub struct QuotaKey<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenTransaction<'a> {
     /// The offset of the record that began the transaction.
-    pub begin: Offset,
+    pub begin_offset: Offset,
     /// The name of the transaction, if it has one.
     pub name: Option<&'a str>,
 }
@@ -101,18 +101,18 @@ impl Image {
             features: self.diff_features(after),
             zk_migration: value_change(Some(self.zk_migration), Some(after.zk_migration)),
             brokers: self.diff_brokers(after),
-            controllers: merge(&self.controllers, &after.controllers, |a, b| a == b)
+            controllers: diff_maps(&self.controllers, &after.controllers, |a, b| a == b)
                 .map(|change| change.map_key(|id| *id))
                 .collect(),
             topics: topics::diff(self, after),
             configs: self.configs.diff(&after.configs),
             quotas: self.diff_quotas(after),
             next_producer_id: value_change(self.next_producer_id, after.next_producer_id),
-            acls: merge_unshared(self.acls.by_id(), after.acls.by_id(), |a, b| a == b)
+            acls: diff_unshared_chunks(self.acls.by_id(), after.acls.by_id(), |a, b| a == b)
                 .map(|change| change.map_key(|id| *id).map_values(|acl| &**acl))
                 .collect(),
-            scram: merge_unshared(&self.scram, &after.scram, |a, b| a == b).collect(),
-            tokens: merge_unshared(&self.tokens, &after.tokens, |a, b| a == b)
+            scram: diff_unshared_chunks(&self.scram, &after.scram, |a, b| a == b).collect(),
+            tokens: diff_unshared_chunks(&self.tokens, &after.tokens, |a, b| a == b)
                 .map(|change| change.map_key(String::as_str).map_values(|token| &**token))
                 .collect(),
             transaction: self.diff_transaction(after),
@@ -129,8 +129,12 @@ impl Image {
             metadata_version_level(new_features),
         )
         .map(|change| change.map_key(|()| crate::types::features::METADATA_VERSION));
-        let other_changes = merge(&old_features.others, &new_features.others, |a, b| a == b)
-            .map(|change| change.map_key(String::as_str).map_values(|level| *level));
+        let other_changes = diff_maps(
+            &old_features.other_levels,
+            &new_features.other_levels,
+            |a, b| a == b,
+        )
+        .map(|change| change.map_key(String::as_str).map_values(|level| *level));
 
         let mut changes: Vec<_> = metadata_version_change
             .into_iter()
@@ -145,7 +149,7 @@ impl Image {
             return Vec::new();
         }
         let is_same = |a: &Arc<Broker>, b: &Arc<Broker>| Arc::ptr_eq(a, b) || a == b;
-        merge(&self.brokers, &after.brokers, is_same)
+        diff_maps(&self.brokers, &after.brokers, is_same)
             .map(|change| change.map_key(|id| *id).map_values(|broker| &**broker))
             .collect()
     }
@@ -153,12 +157,12 @@ impl Image {
     fn diff_quotas<'a>(&'a self, after: &'a Self) -> Vec<Change<QuotaKey<'a>, f64>> {
         let no_values = super::quotas::NO_VALUES;
         let changed_entities =
-            merge_unshared(&self.quotas, &after.quotas, super::quotas::same_values);
+            diff_unshared_chunks(&self.quotas, &after.quotas, super::quotas::same_values);
         changed_entities
             .flat_map(|Change { key, before, after }| {
                 let before = before.unwrap_or(no_values);
                 let after = after.unwrap_or(no_values);
-                merge(before, after, super::quotas::same_value).map(move |change| {
+                diff_maps(before, after, super::quotas::same_value).map(move |change| {
                     let quota_key = |name: &'a String| QuotaKey {
                         entity: key,
                         key: name,
@@ -174,9 +178,9 @@ impl Image {
             (None, None) => true,
             (Some(old), Some(new)) => {
                 Arc::ptr_eq(old, new)
-                    || (old.begin == new.begin
+                    || (old.begin_offset == new.begin_offset
                         && old.name == new.name
-                        && old.before.diff(&new.before).is_empty())
+                        && old.image_before.diff(&new.image_before).is_empty())
             }
             (Some(_), None) | (None, Some(_)) => false,
         };
@@ -190,7 +194,10 @@ impl Image {
     fn transaction_summary(&self) -> Option<OpenTransaction<'_>> {
         let begin = self.open_transaction()?;
         let name = self.open_transaction_name();
-        Some(OpenTransaction { begin, name })
+        Some(OpenTransaction {
+            begin_offset: begin,
+            name,
+        })
     }
 }
 

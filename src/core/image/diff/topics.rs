@@ -53,7 +53,7 @@ impl TopicChange<'_> {
 pub(super) fn diff<'a>(old: &'a Image, new: &'a Image) -> Vec<TopicChange<'a>> {
     let mut changes = Vec::new();
     let has_same_pool_ids = old.topics.pools.is_prefix_of(&new.topics.pools);
-    for (before, after) in old.topics.differing(&new.topics) {
+    for (before, after) in old.topics.unshared_topic_pairs(&new.topics) {
         if let Some(before) = before {
             let same_name_topic = match after {
                 // Usually the topic is still in the same slot.
@@ -78,7 +78,7 @@ pub(super) fn diff<'a>(old: &'a Image, new: &'a Image) -> Vec<TopicChange<'a>> {
             changes.push(TopicChange {
                 name: &after.name,
                 before: None,
-                after: Some(new.view(after)),
+                after: Some(new.topic_ref(after)),
                 partitions: Vec::new(),
             });
         }
@@ -108,8 +108,8 @@ fn compare_topic<'a>(
     };
     Some(TopicChange {
         name: &before.name,
-        before: Some(old.view(before)),
-        after: after.map(|topic| new.view(topic)),
+        before: Some(old.topic_ref(before)),
+        after: after.map(|topic| new.topic_ref(topic)),
         partitions,
     })
 }
@@ -125,9 +125,9 @@ fn compare_partitions<'a>(
     after: &'a Topic,
     has_same_pool_ids: bool,
 ) -> Vec<Change<PartitionId, Partition<'a>>> {
-    let old_topic = old.view(before);
-    let new_topic = new.view(after);
-    let mut indexes: SmallVec<[i32; 32]> = before.differing(after).collect();
+    let old_topic = old.topic_ref(before);
+    let new_topic = new.topic_ref(after);
+    let mut indexes: SmallVec<[i32; 32]> = before.unshared_indexes(after).collect();
     indexes.sort_unstable();
     indexes.dedup();
 

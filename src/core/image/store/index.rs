@@ -140,7 +140,7 @@ struct Entry {
 #[derive(Clone, Debug, Default)]
 struct Shard {
     slots: Vec<Entry>,
-    used: usize,
+    used_count: usize,
 }
 
 /// The slot at which the probe for a tag begins.
@@ -168,7 +168,7 @@ impl Shard {
 
     fn insert(&mut self, entry: Entry) {
         let slot_count = self.slots.len();
-        if (self.used + 1) * 5 > slot_count * 4 {
+        if (self.used_count + 1) * 5 > slot_count * 4 {
             let larger_slots = vec![Entry::default(); (slot_count * 5 / 4).max(slot_count + 4)];
             let old_slots = std::mem::replace(&mut self.slots, larger_slots);
             for entry in old_slots.into_iter().filter(|entry| entry.position != 0) {
@@ -177,7 +177,7 @@ impl Shard {
         }
 
         self.place(entry);
-        self.used += 1;
+        self.used_count += 1;
     }
 
     /// Stores an entry in the first free slot from its home slot on.
@@ -210,7 +210,7 @@ impl Shard {
             }
             hole = self.next_slot(hole);
         }
-        self.used -= 1;
+        self.used_count -= 1;
 
         // Move each following entry back into the hole, unless the hole is before the slot at which
         // that entry's probe begins. If the hole stayed, a probe would stop there and miss these
@@ -324,7 +324,7 @@ mod tests {
             let tags = [0, 2, 4, 6].map(|shift| HOMES[(case >> shift) % 4] << 29);
             let mut full = Shard {
                 slots: vec![Entry::default(); 8],
-                used: 0,
+                used_count: 0,
             };
             for (position, tag) in (1..).zip(tags) {
                 full.insert(Entry { tag, position });

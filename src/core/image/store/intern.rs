@@ -22,15 +22,15 @@ pub(in crate::image) struct Pool<T> {
     values: Table<T>,
     index: Index,
     /// The ids of dropped values, which are reused from the end of the list.
-    free: Arc<Vec<u32>>,
+    free_ids: Arc<Vec<u32>>,
     /// The number of values that were left after the last sweep (garbage collection).
     len_after_sweep: usize,
     /// During a sweep, whether each id is marked as used.
-    live: Option<Arc<Vec<bool>>>,
+    live_marks: Option<Arc<Vec<bool>>>,
     /// While a sweep drops values, the lowest id that it has checked. Otherwise 0.
     swept_from: usize,
     /// The id that [`Self::intern`] returned last, or 0 after a value was dropped.
-    last_interned: u32,
+    last_interned_id: u32,
 }
 
 impl<T> Pool<T> {
@@ -42,11 +42,11 @@ impl<T> Pool<T> {
         let mut pool = Self {
             values: Table::default(),
             index: Index::default(),
-            free: Arc::default(),
+            free_ids: Arc::default(),
             len_after_sweep: 1,
-            live: None,
+            live_marks: None,
             swept_from: 0,
-            last_interned: 0,
+            last_interned_id: 0,
         };
         let hash = hash_of(empty_value.borrow());
         pool.add(hash, empty_value);
@@ -67,9 +67,9 @@ impl<T> Pool<T> {
         Q: Hash + Eq + ?Sized,
     {
         // Fast path: if the pool is small, most calls pass the same value as the previous call.
-        if self.value(self.last_interned).borrow() == value {
-            self.mark_live(self.last_interned);
-            return self.last_interned;
+        if self.value(self.last_interned_id).borrow() == value {
+            self.mark_live(self.last_interned_id);
+            return self.last_interned_id;
         }
 
         let hash = hash_of(value);
@@ -84,7 +84,7 @@ impl<T> Pool<T> {
             None => self.add(hash, T::from(value)),
         };
         self.mark_live(id);
-        self.last_interned = id;
+        self.last_interned_id = id;
         id
     }
 
@@ -92,10 +92,10 @@ impl<T> Pool<T> {
     where
         T: Clone,
     {
-        let position = if self.free.is_empty() {
+        let position = if self.free_ids.is_empty() {
             self.values.push(value)
         } else {
-            let free_id = Arc::make_mut(&mut self.free).pop();
+            let free_id = Arc::make_mut(&mut self.free_ids).pop();
             let position = free_id.expect("the list is not empty") as usize;
             *self.values.get_mut(position).expect("free ids are ids") = value;
             position
@@ -117,7 +117,7 @@ impl<T> Pool<T> {
             ours.get(position)
                 .is_none_or(|value| theirs.get(position) == Some(value))
         };
-        ours.is_same(theirs) || ours.differing(theirs).all(has_same_value)
+        ours.is_same(theirs) || ours.unshared_positions(theirs).all(has_same_value)
     }
 
     /// All values by id, with the empty value for unused ids.
@@ -127,11 +127,11 @@ impl<T> Pool<T> {
 
     /// The number of values.
     pub(in crate::image) fn len(&self) -> usize {
-        self.values.len() - self.free.len()
+        self.values.len() - self.free_ids.len()
     }
 
     /// A list with `false` for each id of this pool, in which the caller can mark the used ids.
-    pub(in crate::image) fn unmarked(&self) -> Vec<bool> {
+    pub(in crate::image) fn empty_marks(&self) -> Vec<bool> {
         vec![false; self.values.len()]
     }
 
@@ -144,13 +144,13 @@ impl<T> Pool<T> {
 
     /// Starts a sweep (garbage collection). At first only id 0, the empty value, is marked as used.
     pub(in crate::image) fn begin_sweep(&mut self) {
-        self.live = Some(Arc::new(self.unmarked()));
+        self.live_marks = Some(Arc::new(self.empty_marks()));
         self.mark_live(0);
     }
 
     /// Marks a value as used, if a sweep is running.
     pub(in crate::image) fn mark_live(&mut self, id: u32) {
-        let Some(live_marks) = &mut self.live else {
+        let Some(live_marks) = &mut self.live_marks else {
             return;
         };
         let position = id as usize;
@@ -168,18 +168,18 @@ impl<T> Pool<T> {
 
     /// Whether the current sweep has marked the value with this id as used.
     pub(in crate::image) fn is_live(&self, id: usize) -> bool {
-        let live_marks = self.live.as_ref();
+        let live_marks = self.live_marks.as_ref();
         live_marks.is_some_and(|marks| marks.get(id).is_some_and(|is_live| *is_live))
     }
 
-    /// Ends the marking, so that [`Self::drop_some`] can drop the unmarked values.
+    /// Ends the marking, so that [`Self::drop_next_unmarked`] can drop the unmarked values.
     pub(in crate::image) fn begin_drops(&mut self) {
         self.swept_from = self.values.len();
     }
 
     /// Checks up to `count` values, highest id first, and drops those that are not marked as used.
     /// Returns whether the sweep is finished.
-    pub(in crate::image) fn drop_some<Q>(&mut self, count: usize) -> bool
+    pub(in crate::image) fn drop_next_unmarked<Q>(&mut self, count: usize) -> bool
     where
         T: Borrow<Q> + Clone,
         Q: Hash + Eq + ?Sized,
@@ -193,7 +193,7 @@ impl<T> Pool<T> {
         }
 
         let is_done = self.swept_from == 0;
-        if is_done && self.live.take().is_some() {
+        if is_done && self.live_marks.take().is_some() {
             self.len_after_sweep = self.len();
         }
         is_done
@@ -217,19 +217,19 @@ impl<T> Pool<T> {
         }
 
         self.index.remove(hash_of(value.borrow()), position);
-        self.last_interned = 0;
+        self.last_interned_id = 0;
         if position + 1 == self.values.len() {
             self.values.truncate(position);
             return;
         }
         let value = self.values.get_mut(position);
         *value.expect("the walk began at the end") = empty_value;
-        Arc::make_mut(&mut self.free).push(position as u32);
+        Arc::make_mut(&mut self.free_ids).push(position as u32);
     }
 
     /// Whether the pool still has the value of every id that is true in `is_used_by_id`.
     pub(in crate::image) fn has_all(&self, is_used_by_id: &[bool]) -> bool {
-        let mut free_ids = self.free.iter();
+        let mut free_ids = self.free_ids.iter();
         free_ids.all(|id| {
             !is_used_by_id
                 .get(*id as usize)

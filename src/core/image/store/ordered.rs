@@ -1,10 +1,12 @@
 //! A copy-on-write map in the order of its keys.
 //!
-//! Entries are in chunks of at most [`CHUNK`], and chunks in a list, all behind `Arc`. A clone
-//! copies one pointer. Changing a clone copies the list and one chunk. With a hundred thousand
-//! entries that takes some microseconds, where copying the whole map would take milliseconds.
+//! Entries are in chunks of at most [`CHUNK_LEN_MAX`], and chunks in a list, all behind `Arc`. A
+//! clone copies one pointer. Changing a clone copies the list and one chunk. With a hundred
+//! thousand entries that takes some microseconds, where copying the whole map would take
+//! milliseconds.
 //!
-//! Invariants: no chunk is empty or has more than [`CHUNK`] entries, and all keys are ascending.
+//! Invariants: no chunk is empty or has more than [`CHUNK_LEN_MAX`] entries, and all keys are
+//! ascending.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -12,12 +14,12 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 /// The maximum number of entries in a chunk.
-const CHUNK: usize = 128;
+const CHUNK_LEN_MAX: usize = 128;
 /// A chunk with fewer entries is merged with a neighbour if possible.
-const SMALL_CHUNK: usize = CHUNK / 4;
+const SMALL_CHUNK_LEN: usize = CHUNK_LEN_MAX / 4;
 /// The capacity of a chunk grows by this many entries, because doubling would leave half of the
 /// memory unused.
-const GROWTH: usize = 16;
+const CHUNK_CAPACITY_INCREMENT: usize = 16;
 
 type Chunk<K, V> = Arc<Vec<(K, V)>>;
 
@@ -235,7 +237,7 @@ impl<K: Ord + Clone, V: Clone> OrderedMap<K, V> {
         }
 
         if entries.len() == entries.capacity() {
-            entries.reserve_exact(GROWTH);
+            entries.reserve_exact(CHUNK_CAPACITY_INCREMENT);
         }
         // Push the entry and swap it into place. `Vec::insert` is several times slower with musl,
         // which moves the entries byte by byte.
@@ -244,10 +246,14 @@ impl<K: Ord + Clone, V: Clone> OrderedMap<K, V> {
             entries.swap(position, position - 1);
         }
 
-        if entries.len() > CHUNK {
+        if entries.len() > CHUNK_LEN_MAX {
             // If the new entry is the last one, only that entry is split off, and the old chunk
             // stays full. So ascending keys, as from a snapshot, waste no space.
-            let split_index = if index == CHUNK { CHUNK } else { CHUNK / 2 };
+            let split_index = if index == CHUNK_LEN_MAX {
+                CHUNK_LEN_MAX
+            } else {
+                CHUNK_LEN_MAX / 2
+            };
             let split_off_entries = entries.split_off(split_index);
             entries.shrink_to_fit();
             chunks.insert(chunk + 1, Arc::new(split_off_entries));
@@ -279,7 +285,7 @@ impl<K: Ord + Clone, V: Clone> OrderedMap<K, V> {
 
         if entries.is_empty() {
             chunks.remove(chunk);
-        } else if entries.len() < SMALL_CHUNK {
+        } else if entries.len() < SMALL_CHUNK_LEN {
             merge_small_chunk(chunks, chunk);
         }
         Some(value)
@@ -295,7 +301,7 @@ fn merge_small_chunk<K: Clone, V: Clone>(chunks: &mut Vec<Chunk<K, V>>, small_in
         let Some([left, right]) = chunks.get(left_index..left_index + 2) else {
             continue;
         };
-        if left.len() + right.len() <= CHUNK / 2 {
+        if left.len() + right.len() <= CHUNK_LEN_MAX / 2 {
             let right_chunk = chunks.remove(left_index + 1);
             Arc::make_mut(&mut chunks[left_index]).extend(right_chunk.iter().cloned());
             return;
@@ -316,7 +322,7 @@ mod tests {
         fn check(&self) {
             let sizes: Vec<usize> = self.chunks.iter().map(|chunk| chunk.len()).collect();
             assert!(
-                sizes.iter().all(|size| (1..=CHUNK).contains(size)),
+                sizes.iter().all(|size| (1..=CHUNK_LEN_MAX).contains(size)),
                 "{sizes:?}"
             );
             assert_eq!(sizes.iter().sum::<usize>(), self.len);
@@ -377,13 +383,13 @@ mod tests {
         let mut map: OrderedMap<u32, u32> = (0..10_000).map(|key| (2 * key, key)).collect();
         map.check();
         // All chunks but the last one are full.
-        assert_eq!(map.chunks.len(), 10_000_usize.div_ceil(CHUNK));
+        assert_eq!(map.chunks.len(), 10_000_usize.div_ceil(CHUNK_LEN_MAX));
         let fork = map.clone();
         map.insert(7_001, 1);
         assert_eq!(map.remove(&9_000), Some(4_500));
         assert_eq!(map.remove(&9_001), None);
-        assert!(map.unshared(&fork).count() <= 3 * CHUNK);
-        assert!(fork.unshared(&map).count() <= 2 * CHUNK);
+        assert!(map.unshared(&fork).count() <= 3 * CHUNK_LEN_MAX);
+        assert!(fork.unshared(&map).count() <= 2 * CHUNK_LEN_MAX);
         assert_eq!((fork.len(), map.len()), (10_000, 10_000));
         assert_eq!(fork.unshared(&fork.clone()).count(), 0);
         assert_ne!(map, fork);

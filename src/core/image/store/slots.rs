@@ -5,22 +5,22 @@ use std::sync::Arc;
 use super::table::Table;
 
 /// The number of slots in a chunk. Changing one value in a shared chunk clones this many values.
-const CHUNK: usize = 8;
+const SLOTS_PER_CHUNK: usize = 8;
 
 /// A copy-on-write collection of values in numbered slots. A clone copies two pointers.
 #[derive(Clone, Debug)]
 pub(in crate::image) struct Slots<T> {
     /// The value of each slot, or `None` after it was removed.
-    table: Table<Option<T>, CHUNK>,
+    table: Table<Option<T>, SLOTS_PER_CHUNK>,
     /// The slots whose value was removed, for reuse.
-    free: Arc<Vec<u32>>,
+    free_slots: Arc<Vec<u32>>,
 }
 
 impl<T> Default for Slots<T> {
     fn default() -> Self {
         Self {
             table: Table::default(),
-            free: Arc::default(),
+            free_slots: Arc::default(),
         }
     }
 }
@@ -28,7 +28,7 @@ impl<T> Default for Slots<T> {
 impl<T> Slots<T> {
     /// The number of values.
     pub(in crate::image) fn len(&self) -> usize {
-        self.table.len() - self.free.len()
+        self.table.len() - self.free_slots.len()
     }
 
     /// The numbers of all slots, used or not.
@@ -47,11 +47,11 @@ impl<T> Slots<T> {
 
     /// The values that may differ between `self` and `other`: for each slot whose memory the two do
     /// not share, the value in `self` and the value in `other`.
-    pub(in crate::image) fn differing<'a>(
+    pub(in crate::image) fn unshared_value_pairs<'a>(
         &'a self,
         other: &'a Self,
     ) -> impl Iterator<Item = (Option<&'a T>, Option<&'a T>)> {
-        let positions = self.table.differing(&other.table);
+        let positions = self.table.unshared_positions(&other.table);
         positions.map(|slot| (self.get(slot), other.get(slot)))
     }
 
@@ -68,11 +68,11 @@ impl<T: Clone> Slots<T> {
 
     /// Adds a value and returns its slot.
     pub(in crate::image) fn add(&mut self, value: T) -> usize {
-        if self.free.is_empty() {
+        if self.free_slots.is_empty() {
             return self.table.push(Some(value));
         }
 
-        let free_slot = Arc::make_mut(&mut self.free).pop();
+        let free_slot = Arc::make_mut(&mut self.free_slots).pop();
         let slot = free_slot.expect("the list is not empty") as usize;
         *self.table.get_mut(slot).expect("free slots are slots") = Some(value);
         slot
@@ -84,7 +84,7 @@ impl<T: Clone> Slots<T> {
         self.get(slot)?;
         let value = self.table.get_mut(slot)?.take()?;
         let free_slot = u32::try_from(slot).expect("tables hold fewer than 2^32 rows");
-        Arc::make_mut(&mut self.free).push(free_slot);
+        Arc::make_mut(&mut self.free_slots).push(free_slot);
         Some(value)
     }
 }

@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 /// The default number of values in a chunk.
-pub(super) const ROWS: usize = 64;
+pub(super) const DEFAULT_CHUNK_LEN: usize = 64;
 /// The number of chunks in a branch.
 const CHUNKS_PER_BRANCH: usize = 64;
 
@@ -21,7 +21,7 @@ type Branch<T> = Arc<Vec<Chunk<T>>>;
 /// A copy-on-write array with `CHUNK` values per chunk. Values that are expensive to clone need
 /// small chunks.
 #[derive(Clone, Debug)]
-pub(in crate::image) struct Table<T, const CHUNK: usize = ROWS> {
+pub(in crate::image) struct Table<T, const CHUNK: usize = DEFAULT_CHUNK_LEN> {
     chunks: Chunks<T>,
 }
 
@@ -66,7 +66,7 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
     /// The values from a position to the end of its chunk. `None` if there is no value at the
     /// position.
     #[inline]
-    pub(in crate::image) fn run_from(&self, position: usize) -> Option<&[T]> {
+    pub(in crate::image) fn chunk_tail_from(&self, position: usize) -> Option<&[T]> {
         let chunk_tail = self.chunk(position / CHUNK)?.get(position % CHUNK..);
         chunk_tail.filter(|values| !values.is_empty())
     }
@@ -85,7 +85,7 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
 
     /// The positions, in ascending order, at which `self` and `other` may differ because they do
     /// not share the chunk.
-    pub(in crate::image) fn differing(&self, other: &Self) -> impl Iterator<Item = usize> {
+    pub(in crate::image) fn unshared_positions(&self, other: &Self) -> impl Iterator<Item = usize> {
         let chunk_count = self.chunk_count().max(other.chunk_count());
         let our_branches = self.branches();
         let their_branches = other.branches();
@@ -183,9 +183,11 @@ impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
                 let branch = Arc::make_mut(branch);
                 match branch.last_mut() {
                     Some(last_chunk) if last_chunk.len() < CHUNK => {
-                        push_tight(Arc::make_mut(last_chunk), value, CHUNK);
+                        push_with_small_growth(Arc::make_mut(last_chunk), value, CHUNK);
                     }
-                    Some(_) | None => push_tight(branch, Arc::new(vec![value]), CHUNKS_PER_BRANCH),
+                    Some(_) | None => {
+                        push_with_small_growth(branch, Arc::new(vec![value]), CHUNKS_PER_BRANCH)
+                    }
                 }
             }
         }
@@ -238,7 +240,7 @@ impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
 
 /// Appends a value, and grows the capacity in small steps up to `capacity_max`. Doubling would
 /// leave much of the memory unused.
-fn push_tight<T>(chunk: &mut Vec<T>, value: T, capacity_max: usize) {
+fn push_with_small_growth<T>(chunk: &mut Vec<T>, value: T, capacity_max: usize) {
     if chunk.len() == chunk.capacity() {
         let growth = (chunk.len() / 4).max(2);
         chunk.reserve_exact(growth.min(capacity_max - chunk.len()));
@@ -352,7 +354,7 @@ mod tests {
         assert_eq!([0, 1, 2].map(shared), [true, false, true]);
         let shared = |at: usize| Arc::ptr_eq(&new[1][at], &old[1][at]);
         assert!(!shared(0) && (1..CHUNKS_PER_BRANCH).all(shared));
-        let differing: Vec<usize> = table.differing(&before).collect();
+        let differing: Vec<usize> = table.unshared_positions(&before).collect();
         assert_eq!(
             differing,
             (CHUNKS_PER_BRANCH * CHUNK..CHUNKS_PER_BRANCH * CHUNK + CHUNK).collect::<Vec<_>>()

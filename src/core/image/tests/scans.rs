@@ -69,7 +69,10 @@ fn scans_keep_the_order_from_any_position() {
         let members = each(&image, |it| it.isr().contains(&id.0));
         let scan = |from| image.partitions_with_leader_from(id, from);
         assert_eq!(keys(scan(start)), led);
-        assert_eq!(keys(image.partitions_with_member_from(id, start)), members);
+        assert_eq!(
+            keys(image.partitions_with_isr_or_elr_member_from(id, start)),
+            members
+        );
         for (done, (from, found)) in scan(start).enumerate().step_by(5) {
             assert_eq!(keys(scan(from)), led[done..]);
             let mut around = keys(image.partitions_with_isr_member_around(id, from));

@@ -23,7 +23,7 @@ fn row(index: i32, rng: &mut SplitMix) -> PartitionRecord {
 fn sizes(image: &Image) -> [usize; 3] {
     let pools = &image.topics.pools;
     [
-        pools.lists.len(),
+        pools.broker_lists.len(),
         pools.directories.len(),
         pools.rare_fields.len(),
     ]
@@ -152,9 +152,9 @@ fn sweep_keeps_ids_of_used_values() {
     }
     assert_eq!(pool.intern(&[105][..]), 105, "marked when it is interned");
     pool.begin_drops();
-    assert!(!pool.drop_some::<[i32]>(200));
+    assert!(!pool.drop_next_unmarked::<[i32]>(200));
     assert_eq!(pool.intern(&[5][..]), 5, "marked before it is dropped");
-    assert!(pool.drop_some::<[i32]>(200));
+    assert!(pool.drop_next_unmarked::<[i32]>(200));
     assert_eq!((pool.len(), pool.values().count()), (6, 208));
     assert_eq!(pool.value(207), &Arc::from([207]));
     assert_eq!(pool.intern(&[107][..]), 107, "kept");

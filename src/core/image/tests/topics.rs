@@ -339,7 +339,7 @@ fn partitions_in_a_run_give_the_same_image_as_one_by_one() {
             single.replay_record(record, *offset).unwrap();
         }
         appended += numbered.len();
-        let replayed = runs.replay_in_runs(
+        let replayed = runs.replay_in_bulk(
             &numbered,
             |item| Some(*item),
             |runs, (record, offset)| {
@@ -351,8 +351,8 @@ fn partitions_in_a_run_give_the_same_image_as_one_by_one() {
         runs.image().check().unwrap();
         assert_eq!(runs.image(), single.image());
         assert_eq!(
-            (runs.end(), runs.incomplete()),
-            (single.end(), single.incomplete())
+            (runs.end(), runs.skipped_records()),
+            (single.end(), single.skipped_records())
         );
     }
     assert!(appended > 2_000, "{appended}");

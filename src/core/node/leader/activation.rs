@@ -17,24 +17,27 @@ use crate::types::{Epoch, SplitMix};
 
 /// The fixed inputs that this node needs each time it becomes the active controller.
 pub(in crate::node) struct Activation {
-    bootstrap: Vec<VersionedRecord>,
+    bootstrap_records: Vec<VersionedRecord>,
     /// The seed for the random decisions of the controller.
     seed: u64,
 }
 
 impl Activation {
     pub(in crate::node) const fn new(bootstrap: Vec<VersionedRecord>, seed: u64) -> Self {
-        Self { bootstrap, seed }
+        Self {
+            bootstrap_records: bootstrap,
+            seed,
+        }
     }
 
     /// The records that the first active controller of an empty log writes.
-    pub(in crate::node) fn bootstrap(&self) -> &[VersionedRecord] {
-        &self.bootstrap
+    pub(in crate::node) fn bootstrap_records(&self) -> &[VersionedRecord] {
+        &self.bootstrap_records
     }
 
     /// Creates the unreplicated state, such as broker sessions, with which this node starts as the
     /// active controller of `epoch`.
-    pub(super) fn soft_state(&self, view: &View<'_>, epoch: Epoch) -> Box<SoftState> {
+    pub(super) fn new_soft_state(&self, view: &View<'_>, epoch: Epoch) -> Box<SoftState> {
         // Mix the epoch into the seed, so that each leadership gets different but reproducible
         // random numbers.
         let seed = SplitMix::new(self.seed ^ u64::from(epoch.0.cast_unsigned())).next_u64();

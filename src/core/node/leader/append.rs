@@ -34,7 +34,7 @@ impl Node {
 
         let voters = self.raft.voter_ids();
         let view = self.view(now, &voters);
-        let bootstrap = self.activation.bootstrap();
+        let bootstrap = self.activation.bootstrap_records();
         let (records, is_atomic) =
             match controller::activation::activation_records(&view, bootstrap) {
                 Ok(activation) => activation,
@@ -43,7 +43,7 @@ impl Node {
 
         let needs_epoch_bump =
             check_epoch_bump_needed(self.metadata.working(), self.raft.leads_unproven());
-        if !self.write_activation(now, records, is_atomic, effects) {
+        if !self.append_activation_records(now, records, is_atomic, effects) {
             return;
         }
 
@@ -52,8 +52,9 @@ impl Node {
         if !needs_epoch_bump {
             return self.activate(now, epoch, effects);
         }
-        let begin_records = Vec::from_iter(gap::begin(self.metadata.working().image(), epoch));
-        if self.write_activation(now, begin_records, true, effects) {
+        let begin_records =
+            Vec::from_iter(gap::begin_record(self.metadata.working().image(), epoch));
+        if self.append_activation_records(now, begin_records, true, effects) {
             self.continue_epoch_bump(now, effects);
         }
     }
@@ -77,7 +78,7 @@ impl Node {
             position,
             self.settings.changes_per_step,
         );
-        if !self.write_activation(now, records, false, effects) {
+        if !self.append_activation_records(now, records, false, effects) {
             return;
         }
 
@@ -95,15 +96,17 @@ impl Node {
     /// Writes the last activation records and makes this node the active controller.
     fn activate(&mut self, now: Now, epoch: Epoch, effects: &mut Vec<Effect>) {
         let image = self.metadata.working().image();
-        let last_records = Vec::from_iter(gap::skip_producer_ids(image, epoch));
-        if !self.write_activation(now, last_records, true, effects) {
+        let last_records = Vec::from_iter(gap::producer_id_skip_record(image, epoch));
+        if !self.append_activation_records(now, last_records, true, effects) {
             return;
         }
 
         // The sessions of the brokers begin only here, because their heartbeats were rejected
         // during the activation.
         let voters = self.raft.voter_ids();
-        let mut soft = self.activation.soft_state(&self.view(now, &voters), epoch);
+        let mut soft = self
+            .activation
+            .new_soft_state(&self.view(now, &voters), epoch);
         hand_over_prober(
             std::mem::take(&mut self.standby_prober),
             &mut soft,
@@ -121,7 +124,7 @@ impl Node {
 
     /// Appends records of the activation. Returns false if this node has lost its leadership, or
     /// halts because it cannot write them.
-    fn write_activation(
+    fn append_activation_records(
         &mut self,
         now: Now,
         records: Vec<VersionedRecord>,
@@ -140,7 +143,7 @@ impl Node {
 
     /// The offset that the next appended record gets.
     pub fn next_offset(&self) -> Offset {
-        let open_batch_end = self.leader_stage.writer().and_then(Writer::open_end);
+        let open_batch_end = self.leader_stage.writer().and_then(Writer::open_batch_end);
         open_batch_end.unwrap_or_else(|| self.raft.log_end())
     }
 
@@ -206,7 +209,7 @@ impl Node {
 
             // The proposal above runs raft, which can end the leadership.
             let Some(writer) = self.leader_stage.writer_mut() else {
-                return Err(self.not_controller());
+                return Err(self.not_controller_error());
             };
             let log_end = self.raft.log_end();
             if let Some(value) = part_audit_record.as_ref().or(whole_audit_record.as_ref()) {
@@ -214,7 +217,7 @@ impl Node {
             }
 
             // The summary for the audit log needs the image from before the records.
-            let first_offset = writer.open_end().unwrap_or(log_end);
+            let first_offset = writer.open_batch_end().unwrap_or(log_end);
             let audit_line = match origin {
                 Some(origin) if is_enabled() => Some((
                     origin,
@@ -280,15 +283,18 @@ impl Node {
     fn check_still_leader(&self) -> Result<(), ApiError> {
         match self.leader_stage.writer() {
             Some(_) => Ok(()),
-            None => Err(self.not_controller()),
+            None => Err(self.not_controller_error()),
         }
     }
 
     /// Handles the loss of the leadership: discards the uncommitted state, and responds to all
     /// waiting requests.
     pub(in crate::node) fn lose_leadership(&mut self, effects: &mut Vec<Effect>) {
-        self.audit
-            .abandon(self.leader_stage.writer().and_then(Writer::open_start));
+        self.audit.abandon(
+            self.leader_stage
+                .writer()
+                .and_then(Writer::open_batch_start),
+        );
 
         let mut deferred_tickets = Vec::new();
         let mut unfinished_tickets = Vec::new();
@@ -298,7 +304,7 @@ impl Node {
         }
         if let Some(writer) = self.leader_stage.take_writer() {
             deferred_tickets = writer.abandon(&mut self.metadata);
-            self.skipped_periodic_tasks = None;
+            self.skipped_periodic_task_count = None;
         }
 
         // Committed writes that only waited for the brokers get their normal response. All other
@@ -306,7 +312,10 @@ impl Node {
         self.propagation.release_all(effects);
         self.disk.cancel_fetches(effects);
         for ticket in deferred_tickets.into_iter().chain(unfinished_tickets) {
-            effects.push(Effect::controller_reply(ticket, Err(self.not_controller())));
+            effects.push(Effect::controller_reply(
+                ticket,
+                Err(self.not_controller_error()),
+            ));
         }
         self.publish_again(effects);
     }

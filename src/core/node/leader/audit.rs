@@ -22,7 +22,7 @@ pub(in crate::node) struct AuditLog {
     /// The lines that wait for their commit, by ascending offset.
     lines: VecDeque<AuditLine>,
     /// Who sent each large request that is processed in several steps and has steps left.
-    pub(super) unfinished_origins: BTreeMap<Ticket, RequestOrigin>,
+    pub(super) unfinished_request_origins: BTreeMap<Ticket, RequestOrigin>,
     /// The requests to add or remove a voter that have no response yet.
     voter_requests: BTreeMap<Ticket, (RequestOrigin, ReplicaKey)>,
 }
@@ -50,7 +50,7 @@ impl AuditLog {
     /// leadership. The next leader may still commit their records, but does not know who requested
     /// them. Records from `proposed_end` on never reached raft, so their lines are dropped.
     pub(super) fn abandon(&mut self, proposed_end: Option<Offset>) {
-        self.unfinished_origins.clear();
+        self.unfinished_request_origins.clear();
 
         let lines = self.lines.drain(..);
         for line in lines.filter(|line| proposed_end.is_none_or(|end| line.offset < end)) {

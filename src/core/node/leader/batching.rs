@@ -28,9 +28,9 @@ impl OpenBatch {
     }
 
     /// Whether the batch has space for all of `records` from the index `from` on.
-    pub(super) fn fits(&self, records: &EncodedRecords, from: usize) -> bool {
+    pub(super) fn has_space_for(&self, records: &EncodedRecords, from: usize) -> bool {
         let count = records.count_fitting_after(self.builder.count(), self.builder.size(), from);
-        from + count == records.ends.len()
+        from + count == records.record_end_positions.len()
     }
 }
 
@@ -38,9 +38,9 @@ impl OpenBatch {
 pub(super) struct EncodedRecords {
     bytes: Vec<u8>,
     /// The position in `bytes` at which each record ends.
-    ends: Vec<usize>,
+    record_end_positions: Vec<usize>,
     /// The size of the audit record that precedes the records in each batch, if there is one.
-    audit_bytes: Option<usize>,
+    audit_record_size: Option<usize>,
 }
 
 impl EncodedRecords {
@@ -56,12 +56,12 @@ impl EncodedRecords {
     ) -> Result<Self, ApiError> {
         let mut encoded = Self {
             bytes: Vec::new(),
-            ends: Vec::with_capacity(records.len()),
-            audit_bytes,
+            record_end_positions: Vec::with_capacity(records.len()),
+            audit_record_size: audit_bytes,
         };
         for record in records {
             encode_into(record, &mut encoded.bytes)?;
-            encoded.ends.push(encoded.bytes.len());
+            encoded.record_end_positions.push(encoded.bytes.len());
         }
 
         // Count how many records can be written. Atomic records must fit into one batch. Other
@@ -84,11 +84,11 @@ impl EncodedRecords {
 
     /// The encoded records from the index `from` on.
     pub(super) fn values(&self, from: usize) -> impl Iterator<Item = &[u8]> {
-        (from..self.ends.len()).map(|index| {
+        (from..self.record_end_positions.len()).map(|index| {
             let start = index
                 .checked_sub(1)
-                .map_or(0, |previous| self.ends[previous]);
-            &self.bytes[start..self.ends[index]]
+                .map_or(0, |previous| self.record_end_positions[previous]);
+            &self.bytes[start..self.record_end_positions[index]]
         })
     }
 
@@ -108,7 +108,7 @@ impl EncodedRecords {
             size <= BATCH_BYTES_MAX
         };
 
-        if !self.audit_bytes.is_none_or(&mut try_add) {
+        if !self.audit_record_size.is_none_or(&mut try_add) {
             return 0;
         }
         let values = self.values(from).take(free_record_slots);

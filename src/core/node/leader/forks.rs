@@ -24,23 +24,23 @@ pub(in crate::node) struct Fork {
 pub(crate) struct Forks {
     queue: VecDeque<Fork>,
     /// The total size of the uncommitted batches.
-    bytes: usize,
+    uncommitted_bytes: usize,
 }
 
 impl Forks {
     /// The limit of uncommitted batches. At this limit, requests fail with a retriable error.
-    pub(crate) const COUNT_MAX: usize = 1_000;
-    /// The limit of uncommitted bytes, with the same effect as [`Self::COUNT_MAX`].
-    pub(crate) const BYTES_MAX: usize = 64 << 20;
+    pub(crate) const UNCOMMITTED_BATCHES_MAX: usize = 1_000;
+    /// The limit of uncommitted bytes, with the same effect as [`Self::UNCOMMITTED_BATCHES_MAX`].
+    pub(crate) const UNCOMMITTED_BYTES_MAX: usize = 64 << 20;
 
     /// Periodic work waits while this many bytes are uncommitted, because each change is in memory
     /// twice until its commit.
-    const BUSY_BYTES: usize = 4 << 20;
+    const PAUSE_PERIODIC_WORK_BYTES: usize = 4 << 20;
 
     /// Adds `image`, the image after a newly proposed batch of `bytes` bytes.
     pub(super) fn push(&mut self, bytes: usize, image: NodeImage, appended_at: Instant) {
         debug_assert!(self.end().is_none_or(|last| last < image.end()));
-        self.bytes += bytes;
+        self.uncommitted_bytes += bytes;
         self.queue.push_back(Fork {
             bytes,
             image,
@@ -62,7 +62,7 @@ impl Forks {
             .queue
             .pop_front_if(|fork| fork.image.end() <= high_watermark)
         {
-            self.bytes -= fork.bytes;
+            self.uncommitted_bytes -= fork.bytes;
             latency_ms.add(now.since(fork.appended_at));
             let bytes = fork.bytes + newest.map_or(0, |older| older.bytes);
             newest = Some(Fork { bytes, ..fork });
@@ -82,12 +82,13 @@ impl Forks {
 
     /// Whether so much is uncommitted that new requests must fail.
     pub(crate) fn is_full(&self) -> bool {
-        self.queue.len() >= Self::COUNT_MAX || self.bytes >= Self::BYTES_MAX
+        self.queue.len() >= Self::UNCOMMITTED_BATCHES_MAX
+            || self.uncommitted_bytes >= Self::UNCOMMITTED_BYTES_MAX
     }
 
     /// Whether so much is uncommitted that periodic work must wait.
     pub(crate) fn is_busy(&self) -> bool {
-        self.is_full() || self.bytes >= Self::BUSY_BYTES
+        self.is_full() || self.uncommitted_bytes >= Self::PAUSE_PERIODIC_WORK_BYTES
     }
 }
 

@@ -75,7 +75,7 @@ impl LeaderStage {
 
         let brokers = image.brokers().iter();
         let ages = brokers.filter_map(|(id, broker)| {
-            let last_contact = soft.brokers.last_contact(*id, broker.epoch)?;
+            let last_contact = soft.brokers.last_heartbeat_time(*id, broker.epoch)?;
             Some((*id, now.instant.since(last_contact)))
         });
         ages.collect()

@@ -85,12 +85,13 @@ impl Node {
         effects: &mut Vec<Effect>,
     ) {
         let ticket = meta.ticket;
-        if let Err(error) = self.check_load(now, &meta, &request) {
+        if let Err(error) = self.check_admission(now, &meta, &request) {
             return effects.push(Effect::controller_reply(ticket, Err(error)));
         }
         self.propagation.on_request(ticket, &meta.context, &request);
 
-        // A large request has no result yet. `continue_work` processes the rest of it and replies.
+        // A large request has no result yet. `continue_unfinished_request` processes the rest of it
+        // and replies.
         if let Some(result) = self.decide(now, meta, request, effects).transpose() {
             self.reply(now, ticket, result, effects);
         }
@@ -101,7 +102,11 @@ impl Node {
     pub(super) fn register_self(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let image = &self.metadata.published().image;
         let is_running_controller = !self.is_stopping && !self.is_halted && !self.is_observer();
-        if !is_running_controller || !self.registrar.is_missing_in(image, self.settings.node_id) {
+        if !is_running_controller
+            || !self
+                .registrar
+                .needs_registration(image, self.settings.node_id)
+        {
             return self.registrar.reset();
         }
 
@@ -124,16 +129,16 @@ impl Node {
         let request = Request::ControllerRegistration(self.registrar.registration().clone());
         let meta = RequestMeta {
             ticket: Ticket::default(),
-            arrived: now.instant,
-            version: 0,
+            arrived_at: now.instant,
+            api_version: 0,
             context: Box::new(Context {
-                request: "ControllerRegistration",
+                api_name: "ControllerRegistration",
                 ..Context::default()
             }),
         };
 
         let result = self
-            .check_load(now, &meta, &request)
+            .check_admission(now, &meta, &request)
             .and_then(|()| self.decide(now, meta, request, effects));
         if let Err(error) = result {
             self.registrar.on_local_failure(&error, now.instant);
@@ -142,7 +147,7 @@ impl Node {
 
     /// The NOT_CONTROLLER error, with Kafka's messages, for a request to a node that is not the
     /// active controller.
-    fn not_controller(&self) -> ApiError {
+    fn not_controller_error(&self) -> ApiError {
         let leader = self.raft.leader().filter(|&id| id != self.settings.node_id);
         ApiError::new(
             ErrorCode::NotController,
@@ -155,17 +160,17 @@ impl Node {
 
     /// Rejects a request if this node is not the active controller, if the request was queued for
     /// too long, or if too much work is uncommitted.
-    fn check_load(
+    fn check_admission(
         &mut self,
         now: Now,
         meta: &RequestMeta,
         request: &Request,
     ) -> Result<(), ApiError> {
         let LeaderStage::Active { writer, soft } = &self.leader_stage else {
-            return Err(self.not_controller());
+            return Err(self.not_controller_error());
         };
 
-        let queued_ms = now.instant.since(meta.arrived);
+        let queued_ms = now.instant.since(meta.arrived_at);
         self.counters.queue_ms.add(queued_ms);
 
         // A request with a timeout of 0 always times out. But the Java controller rejects some
@@ -215,7 +220,7 @@ impl Node {
         let begin = self.next_offset();
         let result = self.decide_and_append(now, &meta, request, effects);
 
-        let request_name = meta.context.request;
+        let request_name = meta.context.api_name;
         let principal = &meta.context.principal;
         let end = self.next_offset();
         match &result {
@@ -254,7 +259,7 @@ impl Node {
             kraft_version,
             unfinished,
         } = self.with_soft_state(now, |view, soft| {
-            controller::decide(view, soft, meta.version, &meta.context, request)
+            controller::decide(view, soft, meta.api_version, &meta.context, request)
         })?;
 
         // kraft.version is stored by raft, not in the image. So the handler only asks for the
@@ -278,7 +283,8 @@ impl Node {
         let append_result = self.append(now, records, atomic, origin.as_ref(), effects);
         self.restore_on_error(append_result, rollback)?;
 
-        // `continue_work` runs the remaining steps of a large request, between other events.
+        // `continue_unfinished_request` runs the remaining steps of a large request, between other
+        // events.
         let Some(work) = unfinished else {
             return Ok(Some(reply));
         };
@@ -286,7 +292,9 @@ impl Node {
             soft.unfinished_requests.add(meta.ticket, work)
         });
         if let Some(origin) = origin {
-            self.audit.unfinished_origins.insert(meta.ticket, origin);
+            self.audit
+                .unfinished_request_origins
+                .insert(meta.ticket, origin);
         }
         Ok(None)
     }
@@ -384,7 +392,7 @@ impl Node {
 
     /// Runs one due periodic task. Only one runs per call, so that other events are handled between
     /// two tasks.
-    pub(super) fn run_periodic(&mut self, now: Now, effects: &mut Vec<Effect>) {
+    pub(super) fn run_periodic_task(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let LeaderStage::Active { soft, .. } = &self.leader_stage else {
             return;
         };
@@ -395,12 +403,12 @@ impl Node {
         // Unfinished large requests alternate with periodic tasks, so that neither starves the
         // other.
         if self.with_soft_state(now, |_, soft| soft.unfinished_requests.take_turn()) {
-            return self.continue_work(now, effects);
+            return self.continue_unfinished_request(now, effects);
         }
 
         let records = self.with_soft_state(now, controller::periodic::run);
         self.send_requested_probes(now, effects);
-        self.write_periodic(now, records, effects);
+        self.append_periodic_records(now, records, effects);
     }
 
     /// Passes evidence for or against a broker's crash to crash detection, and writes the records
@@ -432,7 +440,7 @@ impl Node {
         let records = self.with_soft_state(now, |view, soft| signs::observe(view, soft, signal));
         self.counters.crashed_brokers += u64::from(!records.is_empty());
         self.send_requested_probes(now, effects);
-        self.write_periodic(now, records, effects);
+        self.append_periodic_records(now, records, effects);
     }
 
     /// Passes a broker's response about the log ends of its replicas to the safeguards.
@@ -452,14 +460,14 @@ impl Node {
 
     /// Whether this node is a standby controller with current metadata. Only such a standby probes
     /// brokers, because old metadata can name addresses that no longer belong to a broker.
-    pub(super) fn is_current_standby(&self) -> bool {
+    pub(super) fn is_caught_up_standby(&self) -> bool {
         let is_active = self.leader_stage.is_active();
         self.metadata.published().is_current && !is_active && !self.is_observer()
     }
 
     /// On a standby controller, sends the probes of broker listeners that are due.
     pub(super) fn probe_as_standby(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if self.standby_prober.has_standby_work(now.instant) && self.is_current_standby() {
+        if self.standby_prober.has_standby_work(now.instant) && self.is_caught_up_standby() {
             self.with_standby_prober(now, PortProber::run_as_standby);
             send_probes(&mut self.standby_prober, effects);
         }
@@ -481,7 +489,7 @@ impl Node {
     /// All voters run the same logic. So if this node's last leadership ended for the same reason,
     /// the next leader would fail too, and the cluster would be without a controller for a long
     /// time. In that case this node skips the task and stays active.
-    pub(super) fn write_periodic(
+    pub(super) fn append_periodic_records(
         &mut self,
         now: Now,
         records: Vec<VersionedRecord>,
@@ -495,7 +503,7 @@ impl Node {
         }
 
         let text = error_text(error);
-        if let Some(count) = &mut self.skipped_periodic_tasks {
+        if let Some(count) = &mut self.skipped_periodic_task_count {
             *count += 1;
             let count = *count;
             // The failure can repeat for as long as this node leads, so log only the 1st, 2nd, 4th,
@@ -515,7 +523,7 @@ impl Node {
         );
         self.resign(now, effects);
         // This must follow the resignation, because the loss of leadership resets the count.
-        self.skipped_periodic_tasks = Some(0);
+        self.skipped_periodic_task_count = Some(0);
     }
 
     /// Ends the leadership of this node, if it leads, without naming a successor.
@@ -525,7 +533,7 @@ impl Node {
 
     /// Processes the next part of a large request that is split into steps, and replies if the
     /// request has ended.
-    fn continue_work(&mut self, now: Now, effects: &mut Vec<Effect>) {
+    fn continue_unfinished_request(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let Some(step) = self.with_soft_state(now, works::step) else {
             return;
         };
@@ -533,7 +541,7 @@ impl Node {
         if !step.records.is_empty() {
             self.propagation.on_records(step.ticket);
         }
-        let origin = self.audit.unfinished_origins.remove(&step.ticket);
+        let origin = self.audit.unfinished_request_origins.remove(&step.ticket);
         let append_result = self.append(now, step.records, false, origin.as_ref(), effects);
         let result = self.restore_on_error(append_result, step.rollback);
 
@@ -542,14 +550,16 @@ impl Node {
             && step.answer.is_none()
             && result.is_ok()
         {
-            self.audit.unfinished_origins.insert(step.ticket, origin);
+            self.audit
+                .unfinished_request_origins
+                .insert(step.ticket, origin);
         }
-        self.reply_if_work_ended(now, step.ticket, step.answer, result, effects);
+        self.reply_if_request_ended(now, step.ticket, step.answer, result, effects);
     }
 
     /// Replies to a large request that is processed in steps, if it has ended. It ends with its
     /// last step, which supplies `reply`, or with a step whose records could not be appended.
-    pub(super) fn reply_if_work_ended(
+    pub(super) fn reply_if_request_ended(
         &mut self,
         now: Now,
         ticket: Ticket,

@@ -5,7 +5,8 @@
 //!
 //! 1. It waits until the next fetch of each active broker shows that the broker has received the
 //!    commit.
-//! 2. It waits [`apply_ms`] more. Another thread of the broker applies the records, and no request
+//! 2. It waits [`apply_wait_ms`] more. Another thread of the broker applies the records, and no
+//! request
 //!    shows when it is done.
 //!
 //! `kraftd.broker.propagation.wait.ms` limits both stages together, which also bounds the number of
@@ -24,7 +25,7 @@ use crate::types::{Instant, NodeId, Offset, Ticket};
 
 /// The longest wait for the brokers to apply a commit that they have received. In measurements with
 /// this wait, brokers served no stale read even on a fully loaded machine.
-const APPLY_MS_MAX: u64 = 20;
+const APPLY_WAIT_MS_MAX: u64 = 20;
 
 /// Responses wait for a late broker again after it has received this many commits in a row within
 /// the wait limit. With a lower number, a broker that is often slow would delay many writes.
@@ -33,20 +34,20 @@ pub(in crate::node) const TIMELY_COMMITS_MIN: u32 = 3;
 /// How long to wait for the brokers to apply records that they have received. The time grows with
 /// the configured wait limit, because an operator raises that limit for busy brokers, which are
 /// slow both to fetch and to apply.
-fn apply_ms(limit_ms: u64) -> u64 {
-    (limit_ms / 3).min(APPLY_MS_MAX)
+fn apply_wait_ms(limit_ms: u64) -> u64 {
+    (limit_ms / 3).min(APPLY_WAIT_MS_MAX)
 }
 
 /// The responses to the admin writes of one commit, which are held until the brokers have that
 /// commit.
 struct HeldResponses {
     /// The high watermark after the commit.
-    end: Offset,
+    commit_end: Offset,
     /// When the responses are sent at the latest.
     deadline: Instant,
     /// The brokers that may still lack the commit. Only the last broker in the list is checked, and
     /// removed once it has the commit, so that a fetch costs the same in a cluster of any size.
-    brokers: Vec<NodeId>,
+    awaited_brokers: Vec<NodeId>,
     responses: Vec<DecidedReply>,
 }
 
@@ -62,7 +63,7 @@ impl HeldResponses {
 #[derive(Default)]
 struct LateBroker {
     /// The next commit that the broker must receive to count as timely, and the deadline for that.
-    expected: Option<(Offset, Instant)>,
+    expected_commit: Option<(Offset, Instant)>,
     /// How many commits in a row the broker has received within the wait limit.
     timely_commits: u32,
 }
@@ -71,23 +72,23 @@ struct LateBroker {
 /// brokers that are too slow to wait for.
 pub(in crate::node) struct Propagation {
     /// The longest wait of a response for the brokers: `kraftd.broker.propagation.wait.ms`.
-    limit_ms: u64,
+    wait_limit_ms: u64,
     /// The forwarded admin requests without a result, each with whether it has written records.
     open_requests: BTreeMap<Ticket, bool>,
     /// The responses that wait for the brokers to receive their commit, oldest first.
-    receiving: VecDeque<HeldResponses>,
+    responses_awaiting_fetch: VecDeque<HeldResponses>,
     /// The responses that wait for the brokers to apply their commit, oldest first.
-    applying: VecDeque<HeldResponses>,
+    responses_awaiting_apply: VecDeque<HeldResponses>,
     late_brokers: BTreeMap<NodeId, LateBroker>,
 }
 
 impl Propagation {
     pub(in crate::node) const fn new(limit_ms: u64) -> Self {
         Self {
-            limit_ms,
+            wait_limit_ms: limit_ms,
             open_requests: BTreeMap::new(),
-            receiving: VecDeque::new(),
-            applying: VecDeque::new(),
+            responses_awaiting_fetch: VecDeque::new(),
+            responses_awaiting_apply: VecDeque::new(),
             late_brokers: BTreeMap::new(),
         }
     }
@@ -98,7 +99,7 @@ impl Propagation {
         // A client that sends its write directly to the controller also reads from the controller,
         // so it need not wait for the brokers.
         let is_forwarded_write = context.forwarded && request.is_administrative();
-        if self.limit_ms > 0 && is_forwarded_write && !creates_only_internal_topics(request) {
+        if self.wait_limit_ms > 0 && is_forwarded_write && !creates_only_internal_topics(request) {
             self.open_requests.insert(ticket, false);
         }
     }
@@ -125,12 +126,12 @@ impl Propagation {
             return effects.push(Effect::controller_reply(ticket, result));
         }
 
-        match self.receiving.back_mut() {
-            Some(held) if held.end == published.end => held.responses.push((ticket, result)),
-            _ => self.receiving.push_back(HeldResponses {
-                end: published.end,
-                deadline: now.plus_ms(self.limit_ms),
-                brokers: published.image.brokers().keys().copied().collect(),
+        match self.responses_awaiting_fetch.back_mut() {
+            Some(held) if held.commit_end == published.end => held.responses.push((ticket, result)),
+            _ => self.responses_awaiting_fetch.push_back(HeldResponses {
+                commit_end: published.end,
+                deadline: now.plus_ms(self.wait_limit_ms),
+                awaited_brokers: published.image.brokers().keys().copied().collect(),
                 responses: vec![(ticket, result)],
             }),
         }
@@ -140,13 +141,13 @@ impl Propagation {
     /// still owes an earlier commit. Commits of NoOpRecords count too. So a broker that was slow
     /// only once soon stops being late, even without admin writes.
     pub(super) fn on_commit(&mut self, now: Instant, published: &PublishedState) {
-        let expected_commit = (published.end, now.plus_ms(self.limit_ms));
+        let expected_commit = (published.end, now.plus_ms(self.wait_limit_ms));
 
         // A fenced broker usually returns as a new process, so it no longer counts as late.
         self.late_brokers
             .retain(|id, _| published.image.is_active(id.0));
         for broker in self.late_brokers.values_mut() {
-            broker.expected.get_or_insert(expected_commit);
+            broker.expected_commit.get_or_insert(expected_commit);
         }
     }
 
@@ -157,7 +158,10 @@ impl Propagation {
             return;
         };
         let received_end = raft.received_commit(id);
-        let Some((_, deadline)) = broker.expected.take_if(|(end, _)| *end <= received_end) else {
+        let Some((_, deadline)) = broker
+            .expected_commit
+            .take_if(|(end, _)| *end <= received_end)
+        else {
             return;
         };
 
@@ -185,31 +189,35 @@ impl Propagation {
 
         // A broker that lacks one commit also lacks the later ones, so the loop stops at the oldest
         // commit that must keep waiting.
-        while let Some(mut held_commit) = self.receiving.pop_front() {
+        while let Some(mut held_commit) = self.responses_awaiting_fetch.pop_front() {
             let lacks_commit = |id: &NodeId| {
                 let is_awaited = image.is_active(id.0) && !self.late_brokers.contains_key(id);
-                is_awaited && raft.received_commit(*id) < held_commit.end
+                is_awaited && raft.received_commit(*id) < held_commit.commit_end
             };
-            while held_commit.brokers.pop_if(|id| !lacks_commit(id)).is_some() {}
+            while held_commit
+                .awaited_brokers
+                .pop_if(|id| !lacks_commit(id))
+                .is_some()
+            {}
 
-            if !held_commit.brokers.is_empty() {
+            if !held_commit.awaited_brokers.is_empty() {
                 if now < held_commit.deadline {
-                    self.receiving.push_front(held_commit);
+                    self.responses_awaiting_fetch.push_front(held_commit);
                     break;
                 }
-                held_commit.brokers.retain(lacks_commit);
-                self.mark_late(&held_commit.brokers);
+                held_commit.awaited_brokers.retain(lacks_commit);
+                self.mark_late(&held_commit.awaited_brokers);
                 timeout_count += held_commit.responses.len() as u64;
             }
 
             held_commit.deadline = held_commit
                 .deadline
-                .min(now.plus_ms(apply_ms(self.limit_ms)));
-            self.applying.push_back(held_commit);
+                .min(now.plus_ms(apply_wait_ms(self.wait_limit_ms)));
+            self.responses_awaiting_apply.push_back(held_commit);
         }
 
         while let Some(held_commit) = self
-            .applying
+            .responses_awaiting_apply
             .pop_front_if(|held_commit| held_commit.deadline <= now)
         {
             held_commit.release(effects);
@@ -223,27 +231,37 @@ impl Propagation {
             tracing::debug!(
                 "Broker {id} has not fetched a commit within {} ms, so responses to admin requests \
                  no longer wait for it",
-                self.limit_ms
+                self.wait_limit_ms
             );
         }
     }
 
     /// All held responses, oldest first.
     pub(super) fn held_responses(&self) -> impl Iterator<Item = &DecidedReply> {
-        let stages = self.applying.iter().chain(&self.receiving);
+        let stages = self
+            .responses_awaiting_apply
+            .iter()
+            .chain(&self.responses_awaiting_fetch);
         stages.flat_map(|held| &held.responses)
     }
 
     /// When the oldest held response is sent at the latest.
     pub(in crate::node) fn deadline(&self) -> Instant {
-        let oldest = self.applying.front().or_else(|| self.receiving.front());
+        let oldest = self
+            .responses_awaiting_apply
+            .front()
+            .or_else(|| self.responses_awaiting_fetch.front());
         oldest.map_or(Instant::NEVER, |held| held.deadline)
     }
 
     /// Sends all held responses unchanged and resets the state, because the leadership has ended.
     pub(super) fn release_all(&mut self, effects: &mut Vec<Effect>) {
-        let old_state = std::mem::replace(self, Self::new(self.limit_ms));
-        for held in old_state.applying.into_iter().chain(old_state.receiving) {
+        let old_state = std::mem::replace(self, Self::new(self.wait_limit_ms));
+        for held in old_state
+            .responses_awaiting_apply
+            .into_iter()
+            .chain(old_state.responses_awaiting_fetch)
+        {
             held.release(effects);
         }
     }

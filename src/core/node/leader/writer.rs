@@ -55,7 +55,7 @@ impl Writer {
     }
 
     /// The end offset of the open batch, exclusive.
-    pub(super) fn open_end(&self) -> Option<Offset> {
+    pub(super) fn open_batch_end(&self) -> Option<Offset> {
         self.open_batch
             .as_ref()
             .map(|batch| batch.builder.next_offset())
@@ -93,8 +93,8 @@ impl Writer {
         if self.forks.is_full() {
             return Some(format!(
                 "More than {} batches or {} bytes are waiting to be written to disk.",
-                Forks::COUNT_MAX,
-                Forks::BYTES_MAX
+                Forks::UNCOMMITTED_BATCHES_MAX,
+                Forks::UNCOMMITTED_BYTES_MAX
             ));
         }
         self.deferred_replies
@@ -106,7 +106,7 @@ impl Writer {
     pub(super) fn lacks_space(&self, records: &EncodedRecords, from: usize) -> bool {
         self.open_batch
             .iter()
-            .any(|batch| !batch.fits(records, from))
+            .any(|batch| !batch.has_space_for(records, from))
     }
 
     /// Whether the open batch is too large to wait for further decisions.
@@ -143,7 +143,7 @@ impl Writer {
 
         let committed = metadata.committed();
         let mut image = self.forks.newest().unwrap_or(committed).clone();
-        self.open_batch = rebuild_until(log_end, begin, open_batch, &mut image)?;
+        self.open_batch = rebuild_batch_until(log_end, begin, open_batch, &mut image)?;
         if self.open_batch.is_some() {
             image.keep_features_end(features_end);
         }
@@ -176,7 +176,7 @@ impl Writer {
     /// Defers a reply until all records that are uncommitted now are committed, because any result,
     /// even an error, may depend on them. Returns the reply if nothing is uncommitted.
     pub(super) fn defer(&mut self, reply: DecidedReply) -> Option<DecidedReply> {
-        let Some(end) = self.open_end().or_else(|| self.forks.end()) else {
+        let Some(end) = self.open_batch_end().or_else(|| self.forks.end()) else {
             return Some(reply);
         };
         let (ticket, result) = reply;
@@ -201,7 +201,7 @@ impl Writer {
     }
 
     /// The base offset of the open batch, if there is one. Raft has only the records below it.
-    pub(super) fn open_start(&self) -> Option<Offset> {
+    pub(super) fn open_batch_start(&self) -> Option<Offset> {
         self.open_batch.as_ref().map(OpenBatch::first_offset)
     }
 
@@ -225,7 +225,7 @@ pub(super) enum UndoError {
 
 /// Builds a batch with only the records of `open_batch` below `end_offset`, and replays them on
 /// `image`. `base_offset` is the first offset of `open_batch`. Returns `None` if no record remains.
-fn rebuild_until(
+fn rebuild_batch_until(
     base_offset: Offset,
     end_offset: Offset,
     open_batch: OpenBatch,

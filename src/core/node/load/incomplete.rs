@@ -5,7 +5,7 @@ use crate::types::OneLine;
 
 /// Logs a warning for each new reason for skipping records: each that is in `current` but not in
 /// `previous`.
-pub(in crate::node) fn log_skipped(
+pub(in crate::node) fn log_skipped_records(
     current: Option<&SkippedRecords>,
     previous: Option<&SkippedRecords>,
 ) {

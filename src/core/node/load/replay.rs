@@ -22,12 +22,12 @@ impl Node {
     ///
     /// # Errors
     /// Fails if this controller does not support their `metadata.version`. It must then not start.
-    pub fn check_first_image(&self) -> Result<(), UnsupportedVersion> {
+    pub fn check_initial_image(&self) -> Result<(), UnsupportedVersion> {
         let policy = self.metadata.working().policy();
         policy.check_image(self.metadata.working().image())?;
 
         if self.raft.log_end() == Offset::ZERO {
-            for bootstrap_record in self.activation.bootstrap() {
+            for bootstrap_record in self.activation.bootstrap_records() {
                 policy.check_record(&bootstrap_record.record)?;
             }
         }
@@ -45,7 +45,7 @@ impl Node {
         let log_end = self.raft.log_end();
         match self
             .start_check
-            .check(batches, log_end, &mut self.disk, effects)
+            .check_batches(batches, log_end, &mut self.disk, effects)
         {
             Ok(deferred_events) => {
                 for event in deferred_events {
@@ -104,7 +104,7 @@ impl Node {
         // Only a node with a writer replays records before their commit. Any other node replays
         // them now.
         let Some(writer) = self.leader_stage.writer_mut() else {
-            return self.replay_more(now, effects);
+            return self.continue_replay(now, effects);
         };
 
         // The leader has saved a copy of the image for each of its metadata batches. Control
@@ -112,9 +112,9 @@ impl Node {
         let mut committed_image = self.metadata.committed().clone();
         if let Some(fork) = writer.commit(end, now.instant, &mut self.counters.commit_ms) {
             committed_image = fork.image;
-            self.snapshots.add_committed(fork.bytes);
+            self.snapshots.add_committed_bytes(fork.bytes);
         }
-        committed_image.pass_control_batches(end);
+        committed_image.skip_control_batches(end);
 
         self.publish(committed_image, effects);
         self.snapshot_if_due(now, effects);
@@ -125,7 +125,7 @@ impl Node {
     /// Replays committed batches: from memory as far as possible, then from the disk. After about
     /// `changes_per_step` records from memory it pauses until the next wake-up, so that this node
     /// keeps fetching and voting.
-    pub(in crate::node) fn replay_more(&mut self, now: Now, effects: &mut Vec<Effect>) {
+    pub(in crate::node) fn continue_replay(&mut self, now: Now, effects: &mut Vec<Effect>) {
         self.is_replay_paused = false;
         if self.disk.is_reading_for_replay()
             || self.is_halted
@@ -139,15 +139,15 @@ impl Node {
         let start_offset = self.metadata.working().end();
         let high_watermark = self.metadata.high_watermark();
         if let Some((image, bytes)) = self.start_check.take_committed(high_watermark)
-            && self.metadata.skip_to(image)
+            && self.metadata.adopt_image_if_ahead(image)
         {
-            self.snapshots.add_committed(bytes);
+            self.snapshots.add_committed_bytes(bytes);
         }
 
         let pause_offset = self
             .replayed_end()
             .plus(self.settings.changes_per_step as i64);
-        while !self.metadata.is_replayed()
+        while !self.metadata.has_replayed_all_committed()
             && let Some(batch) = self.disk.cached_batch(self.metadata.working().end())
         {
             if self.replayed_end() >= pause_offset {
@@ -158,7 +158,7 @@ impl Node {
             let bytes = batch.len();
             match self.metadata.replay_batches(batch) {
                 Ok(ReplayStop::NotCommitted) => break,
-                Ok(ReplayStop::AtEnd) => self.snapshots.add_committed(bytes),
+                Ok(ReplayStop::AtEnd) => self.snapshots.add_committed_bytes(bytes),
                 Err(error) => return self.halt_for_record(error, effects),
             }
         }
@@ -167,7 +167,7 @@ impl Node {
             self.publish_if_complete(now, effects);
         }
 
-        if self.metadata.is_replayed() {
+        if self.metadata.has_replayed_all_committed() {
             self.activate_if_ready(now, effects);
         } else if self
             .disk
@@ -189,7 +189,7 @@ impl Node {
     /// the replay: a published image shares its data with the working image, so later changes would
     /// have to copy that data.
     fn publish_if_complete(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if self.metadata.is_replayed() {
+        if self.metadata.has_replayed_all_committed() {
             self.publish(self.metadata.working().clone(), effects);
             self.snapshot_if_due(now, effects);
             self.register_self(now, effects);
@@ -206,17 +206,17 @@ impl Node {
     ) {
         if from != self.metadata.working().end() {
             // The working image was replaced during the read, so these batches do not continue it.
-            return self.replay_more(now, effects);
+            return self.continue_replay(now, effects);
         }
 
-        self.snapshots.add_committed(batches.len());
+        self.snapshots.add_committed_bytes(batches.len());
         let result = self.metadata.replay_batches(batches);
         let has_replayed = self.metadata.working().end() > from;
         match result {
             Err(error) => self.halt_for_record(error, effects),
             Ok(_) if has_replayed => {
                 self.publish_if_complete(now, effects);
-                self.replay_more(now, effects);
+                self.continue_replay(now, effects);
             }
             Ok(ReplayStop::NotCommitted) => {}
             Ok(ReplayStop::AtEnd) => {
@@ -252,7 +252,7 @@ impl Node {
     /// The epoch of the last record below `end`. The newest snapshot is checked first, because the
     /// image of a leader's snapshot is published before raft learns of that snapshot.
     fn epoch_below(&self, end: Offset) -> Epoch {
-        match self.snapshots.stored.snapshots.last() {
+        match self.snapshots.stored_files.snapshots.last() {
             Some(newest) if newest.id.offset == end => newest.id.epoch,
             _ => self.raft.epoch_of(end.prev()),
         }

@@ -108,8 +108,8 @@ impl NodeImage {
         self.policy
     }
 
-    pub(in crate::node) const fn incomplete(&self) -> Option<&SkippedRecords> {
-        self.replayer.incomplete()
+    pub(in crate::node) const fn skipped_records(&self) -> Option<&SkippedRecords> {
+        self.replayer.skipped_records()
     }
 
     /// Replays a record that this node has created as the leader.
@@ -138,7 +138,7 @@ impl NodeImage {
 
     /// Advances the end offset of the image to `end` without changing the metadata. The caller
     /// guarantees that only control batches lie in between.
-    pub(in crate::node) const fn pass_control_batches(&mut self, end: Offset) {
+    pub(in crate::node) const fn skip_control_batches(&mut self, end: Offset) {
         self.replayer.advance(end, self.timestamp());
     }
 
@@ -181,7 +181,7 @@ struct NodeVisitor<'a> {
     features_before: Option<Features>,
     features_end: &'a mut Offset,
     /// Collects the elections of partition leaders, if the caller wants them.
-    elected: Option<&'a mut Vec<ReplayedElection>>,
+    elections: Option<&'a mut Vec<ReplayedElection>>,
 }
 
 impl<'a> NodeVisitor<'a> {
@@ -194,14 +194,14 @@ impl<'a> NodeVisitor<'a> {
             policy,
             features_before: None,
             features_end,
-            elected,
+            elections: elected,
         }
     }
 }
 
 impl Visitor for NodeVisitor<'_> {
     fn before(&mut self, image: &Image, record: &Record, offset: Offset) -> Admission {
-        if let Some(elections) = &mut self.elected {
+        if let Some(elections) = &mut self.elections {
             elections.extend(ReplayedElection::from_record(record, offset, image));
         }
 
@@ -254,7 +254,7 @@ mod tests {
 
         let mut observer = image(ReplayPolicy::Skip);
         observer.replay_batch(&batch).unwrap();
-        assert_eq!(observer.incomplete().unwrap().reasons, [expected]);
+        assert_eq!(observer.skipped_records().unwrap().reasons, [expected]);
     }
 
     #[test]

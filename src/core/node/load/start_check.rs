@@ -99,7 +99,7 @@ impl StartCheck {
 
     /// Replays the next batches that the disk has read. After the last ones, returns the events
     /// that have waited. The error has the offset of a record that cannot be replayed.
-    pub(in crate::node) fn check(
+    pub(in crate::node) fn check_batches(
         &mut self,
         batches: Bytes,
         log_end: Offset,

@@ -15,7 +15,7 @@ pub(super) mod snapshot_state;
 use std::sync::Arc;
 
 use self::retention::Deletion;
-use self::snapshot_state::CHECK_INTERVAL_MS;
+use self::snapshot_state::RETENTION_CHECK_INTERVAL_MS;
 use super::core::Node;
 use super::interface::{Effect, FailedSnapshotLoad, ReplayedSnapshot};
 use super::leader::leading::LeaderStage;
@@ -61,7 +61,7 @@ impl Node {
         self.snapshots.is_requested = true;
         if self.snapshots.is_writing {
             tracing::info!("A snapshot is being written; the requested one will follow it");
-        } else if committed.incomplete().is_some() {
+        } else if committed.skipped_records().is_some() {
             tracing::info!("Snapshot skipped: this node's view of the metadata is incomplete");
         } else if committed.image().open_transaction().is_some() {
             tracing::info!("The snapshot is delayed until the open metadata transaction ends");
@@ -85,7 +85,7 @@ impl Node {
         }
         // An observer that has skipped records writes no snapshot. The snapshot would lack those
         // records, and a restart or a newer release must still find them in the log.
-        if committed.incomplete().is_some() {
+        if committed.skipped_records().is_some() {
             return;
         }
 
@@ -105,7 +105,7 @@ impl Node {
             timestamp: now.wall,
             control: self.control_records(end),
             content: Arc::new(ImageContent(image.clone())),
-            bytes_expected: self.snapshots.stored.newest_bytes(),
+            bytes_expected: self.snapshots.stored_files.newest_snapshot_bytes(),
         })));
     }
 
@@ -139,7 +139,7 @@ impl Node {
         // log during the write. It is ignored here, and the next start deletes its file.
         if id.offset >= self.raft.log_start() {
             self.snapshots.newest_end = self.snapshots.newest_end.max(id.offset);
-            self.snapshots.stored.add(stored);
+            self.snapshots.stored_files.add(stored);
             if self.raft.newest_snapshot().is_none_or(|newest| newest < id) {
                 self.drive_raft(now, Input::SnapshotWritten(id), effects);
             }
@@ -156,7 +156,7 @@ impl Node {
     /// Runs the periodic retention check if it is due: deletes old snapshots and log segments, and
     /// retries a snapshot whose write has failed.
     pub(super) fn check_retention(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let next_check_at = now.instant.plus_ms(CHECK_INTERVAL_MS);
+        let next_check_at = now.instant.plus_ms(RETENTION_CHECK_INTERVAL_MS);
         if now.instant
             < *self
                 .snapshots
@@ -180,17 +180,18 @@ impl Node {
         }
 
         let rules = self.snapshots.rules.retention;
-        while let Some((deletion, why)) = self.snapshots.stored.next_deletion(rules, now.wall) {
+        while let Some((deletion, why)) = self.snapshots.stored_files.next_deletion(rules, now.wall)
+        {
             match deletion {
-                Deletion::Before(new_start) => {
+                Deletion::AllBefore(new_start) => {
                     return self.move_log_start(now, new_start, &why, effects);
                 }
-                Deletion::Only(id) => {
+                Deletion::SingleSnapshot(id) => {
                     tracing::info!(
                         "Deleting the snapshot {id}, but not the log before it: {why}, and the \
                          last hour stays replayable because metadata.max.retention.* is not set"
                     );
-                    self.snapshots.stored.forget(id);
+                    self.snapshots.stored_files.forget(id);
                     effects.push(Effect::Disk(Command::DeleteSnapshot(id)));
                 }
             }
@@ -225,7 +226,7 @@ impl Node {
     ) {
         if let Some(new_start) = self.snapshots.pending_log_start.take() {
             self.snapshots
-                .stored
+                .stored_files
                 .remove_before(new_start, removed_bytes);
         }
         self.delete_old_snapshots(now, effects);
@@ -249,7 +250,10 @@ impl Node {
                 effects.push(Effect::LoadSnapshot(id));
             }
             Err(ReceiveError::Invalid(reason)) => {
-                tracing::warn!(target: super::LOAD, "A fetched snapshot is invalid: {reason}");
+                tracing::warn!(
+                    target: super::LOAD_LOG_TARGET,
+                    "A fetched snapshot is invalid: {reason}"
+                );
                 self.drive_raft(now, Input::SnapshotFailed(id), effects);
             }
             Err(ReceiveError::NoSpace(reason)) => {
@@ -284,15 +288,18 @@ impl Node {
         let is_needed =
             id.offset > self.metadata.committed().end() && self.raft.accepts_snapshot(id);
         if self.is_stopping || !is_needed {
-            tracing::warn!(target: super::LOAD, "Ignored the loaded snapshot {id}: not needed");
+            tracing::warn!(
+                target: super::LOAD_LOG_TARGET,
+                "Ignored the loaded snapshot {id}: not needed"
+            );
             return self.drive_raft(now, Input::SnapshotFailed(id), effects);
         }
 
         let ReplayedSnapshot {
             stored,
             image,
-            control,
-            incomplete,
+            control_records: control,
+            skipped_records: incomplete,
         } = match load_result {
             Ok(loaded) => *loaded,
             Err(failure) => return self.halt(failure.reason, None, effects),
@@ -303,7 +310,7 @@ impl Node {
         }
 
         self.counters.snapshots_loaded += 1;
-        tracing::info!(target: super::LOAD, "Adopting the leader's snapshot {id}");
+        tracing::info!(target: super::LOAD_LOG_TARGET, "Adopting the leader's snapshot {id}");
         let replaces_log = self.raft.log_ends_before(id);
         let timestamp = stored.last_timestamp.unwrap_or(Timestamp(0));
         let image = NodeImage::new(image, id.offset, timestamp, incomplete, policy);

@@ -15,7 +15,7 @@ use crate::types::{OffsetAndEpoch, Timestamp};
 
 /// With the default retention, kraftd keeps enough log and an old enough snapshot to replay this
 /// much of the recent past.
-pub const REPLAYABLE_MS: u64 = 3_600_000;
+pub const REPLAYABLE_PERIOD_MS: u64 = 3_600_000;
 
 /// The free disk space, on top of the size of two snapshots, that kraftd needs to keep more log
 /// than Kafka would. It is the size of a log segment. With less free space, Kafka's retention
@@ -29,19 +29,19 @@ pub struct RetentionRules {
     /// limit.
     pub bytes_max: Option<u64>,
     /// `metadata.max.retention.ms`. `None` means no limit.
-    pub ms_max: Option<u64>,
+    pub age_ms_max: Option<u64>,
     /// How much of the recent past must stay replayable, even if that exceeds the size or age
     /// limit. `None` if the operator has configured one of those limits.
-    pub replayable_ms: Option<u64>,
+    pub replayable_period_ms: Option<u64>,
 }
 
 /// What the retention deletes next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Deletion {
     /// Delete the log and the snapshots before this snapshot.
-    Before(OffsetAndEpoch),
+    AllBefore(OffsetAndEpoch),
     /// Delete only this snapshot, which is neither the oldest nor the newest one.
-    Only(OffsetAndEpoch),
+    SingleSnapshot(OffsetAndEpoch),
 }
 
 /// The snapshots and the size of the log on disk.
@@ -71,7 +71,7 @@ impl StoredFiles {
     }
 
     /// The size of the newest snapshot, or 0 if there is none.
-    pub(super) fn newest_bytes(&self) -> u64 {
+    pub(super) fn newest_snapshot_bytes(&self) -> u64 {
         self.snapshots.last().map_or(0, |stored| stored.bytes)
     }
 
@@ -88,9 +88,10 @@ impl StoredFiles {
         rules: RetentionRules,
         now: Timestamp,
     ) -> Option<(Deletion, String)> {
-        let (next_snapshot_id, why) = self.next_start(rules, now)?;
+        let (next_snapshot_id, why) = self.next_log_start(rules, now)?;
 
-        let needed_bytes = FREE_BYTES_MIN.saturating_add(self.newest_bytes().saturating_mul(2));
+        let needed_bytes =
+            FREE_BYTES_MIN.saturating_add(self.newest_snapshot_bytes().saturating_mul(2));
         let has_space = self
             .free_bytes
             .is_some_and(|free_bytes| free_bytes > needed_bytes);
@@ -102,11 +103,12 @@ impl StoredFiles {
             time.is_some_and(|time| time.0.abs_diff(now.0) < period_ms)
         };
 
-        match rules.replayable_ms {
-            Some(period_ms) if has_space && is_next_snapshot_within(period_ms) => {
-                Some((Deletion::Only(self.needless_snapshot(period_ms)?), why))
-            }
-            _ => Some((Deletion::Before(next_snapshot_id), why)),
+        match rules.replayable_period_ms {
+            Some(period_ms) if has_space && is_next_snapshot_within(period_ms) => Some((
+                Deletion::SingleSnapshot(self.needless_snapshot(period_ms)?),
+                why,
+            )),
+            _ => Some((Deletion::AllBefore(next_snapshot_id), why)),
         }
     }
 
@@ -134,7 +136,7 @@ impl StoredFiles {
     }
 
     /// If Kafka's rule deletes the oldest snapshot, returns the snapshot after it and the reason.
-    fn next_start(
+    fn next_log_start(
         &self,
         rules: RetentionRules,
         now: Timestamp,
@@ -149,14 +151,14 @@ impl StoredFiles {
         if let Some(bytes_max) = rules.bytes_max.filter(|bytes_max| total_bytes > *bytes_max) {
             let why = format!(
                 "the log ({log_bytes} bytes) and the snapshots ({snapshot_bytes} bytes) exceed \
-         {bytes_max} bytes"
+                 {bytes_max} bytes"
             );
             return Some((next.id, why));
         }
 
         let last_timestamp = oldest.last_timestamp?;
         let age_ms = u64::try_from(now.0.saturating_sub(last_timestamp.0)).unwrap_or(0);
-        let limit_ms = rules.ms_max.filter(|limit_ms| age_ms > *limit_ms)?;
+        let limit_ms = rules.age_ms_max.filter(|limit_ms| age_ms > *limit_ms)?;
         let why =
             format!("its newest record is {age_ms} ms old, more than the allowed {limit_ms} ms");
         Some((next.id, why))
@@ -194,8 +196,8 @@ mod tests {
     fn rules(bytes: i64, ms: i64) -> RetentionRules {
         RetentionRules {
             bytes_max: u64::try_from(bytes).ok(),
-            ms_max: u64::try_from(ms).ok(),
-            replayable_ms: None,
+            age_ms_max: u64::try_from(ms).ok(),
+            replayable_period_ms: None,
         }
     }
 
@@ -203,19 +205,24 @@ mod tests {
     #[test]
     fn oldest_snapshot_is_deleted_above_the_size_limit() {
         let mut stored = stored(21_742, &[(0, 494, 1), (51, 754, 2), (93, 754, 3)]);
-        let (next, why) = stored.next_start(rules(9_000, -1), Timestamp(5)).unwrap();
+        let (next, why) = stored
+            .next_log_start(rules(9_000, -1), Timestamp(5))
+            .unwrap();
         assert_eq!(next, id(51));
         let text = "the log (21742 bytes) and the snapshots (2002 bytes) exceed 9000 bytes";
         assert_eq!(why, text);
         stored.remove_before(next, 0);
         assert_eq!(
-            stored.next_start(rules(9_000, -1), Timestamp(5)).unwrap().0,
+            stored
+                .next_log_start(rules(9_000, -1), Timestamp(5))
+                .unwrap()
+                .0,
             id(93)
         );
         stored.remove_before(id(93), 4_030);
         assert_eq!(stored.log_bytes, 17_712);
         assert_eq!(
-            stored.next_start(rules(0, 0), Timestamp(99)),
+            stored.next_log_start(rules(0, 0), Timestamp(99)),
             None,
             "the newest snapshot"
         );
@@ -224,23 +231,32 @@ mod tests {
     #[test]
     fn size_equal_to_the_limit_is_allowed() {
         let stored = stored(100, &[(10, 30, 1), (20, 30, 2)]);
-        assert_eq!(stored.next_start(rules(160, -1), Timestamp(5)), None);
-        assert!(stored.next_start(rules(159, -1), Timestamp(5)).is_some());
-        assert_eq!(stored.next_start(rules(-1, -1), Timestamp(5)), None);
+        assert_eq!(stored.next_log_start(rules(160, -1), Timestamp(5)), None);
+        assert!(
+            stored
+                .next_log_start(rules(159, -1), Timestamp(5))
+                .is_some()
+        );
+        assert_eq!(stored.next_log_start(rules(-1, -1), Timestamp(5)), None);
     }
 
     #[test]
     fn oldest_snapshot_is_deleted_above_the_age_limit() {
         let stored = stored(100, &[(10, 30, 1_000), (20, 30, 2_000)]);
-        assert_eq!(stored.next_start(rules(-1, 500), Timestamp(1_500)), None);
-        let (next, why) = stored.next_start(rules(-1, 500), Timestamp(1_501)).unwrap();
+        assert_eq!(
+            stored.next_log_start(rules(-1, 500), Timestamp(1_500)),
+            None
+        );
+        let (next, why) = stored
+            .next_log_start(rules(-1, 500), Timestamp(1_501))
+            .unwrap();
         assert_eq!(next, id(20));
         assert_eq!(
             why,
             "its newest record is 501 ms old, more than the allowed 500 ms"
         );
         assert_eq!(
-            stored.next_start(rules(-1, 500), Timestamp(0)),
+            stored.next_log_start(rules(-1, 500), Timestamp(0)),
             None,
             "the clock went back"
         );
@@ -250,8 +266,12 @@ mod tests {
     fn snapshot_of_unknown_age_is_deleted_for_size_only() {
         let mut stored = stored(100, &[(10, 30, 0), (20, 30, 2_000)]);
         stored.snapshots[0].last_timestamp = None;
-        assert_eq!(stored.next_start(rules(-1, 0), Timestamp(9_000)), None);
-        assert!(stored.next_start(rules(10, 0), Timestamp(9_000)).is_some());
+        assert_eq!(stored.next_log_start(rules(-1, 0), Timestamp(9_000)), None);
+        assert!(
+            stored
+                .next_log_start(rules(10, 0), Timestamp(9_000))
+                .is_some()
+        );
     }
 
     const MINUTE_MS: i64 = 60_000;
@@ -261,7 +281,7 @@ mod tests {
     /// default retention. Returns the minutes of the snapshots that are left after each.
     fn left_after(minutes: impl Iterator<Item = i64>, free_bytes: Option<u64>) -> Vec<Vec<i64>> {
         let rules = RetentionRules {
-            replayable_ms: Some(REPLAYABLE_MS),
+            replayable_period_ms: Some(REPLAYABLE_PERIOD_MS),
             ..rules(100 << 20, 7 * 24 * 60 * MINUTE_MS)
         };
         let mut files = StoredFiles {
@@ -279,8 +299,8 @@ mod tests {
             });
             while let Some((deletion, _)) = files.next_deletion(rules, now) {
                 match deletion {
-                    Deletion::Before(id) => files.remove_before(id, 0),
-                    Deletion::Only(id) => files.forget(id),
+                    Deletion::AllBefore(id) => files.remove_before(id, 0),
+                    Deletion::SingleSnapshot(id) => files.forget(id),
                 }
             }
             left.push(
@@ -332,11 +352,11 @@ mod tests {
         let mut files = stored(100, &[(10, 30, 0), (20, 30, 100 * MINUTE_MS)]);
         files.free_bytes = Some(u64::MAX);
         let rules = RetentionRules {
-            replayable_ms: Some(REPLAYABLE_MS),
+            replayable_period_ms: Some(REPLAYABLE_PERIOD_MS),
             ..rules(10, -1)
         };
         let deletion = files.next_deletion(rules, Timestamp(MINUTE_MS));
-        assert_eq!(deletion.unwrap().0, Deletion::Before(id(20)));
+        assert_eq!(deletion.unwrap().0, Deletion::AllBefore(id(20)));
     }
 
     #[test]
@@ -356,7 +376,10 @@ mod tests {
             .collect();
         assert_eq!(offsets, [(0, 1), (20, 7), (30, 1)]);
         assert_eq!(
-            (stored.newest_bytes(), StoredFiles::default().newest_bytes()),
+            (
+                stored.newest_snapshot_bytes(),
+                StoredFiles::default().newest_snapshot_bytes()
+            ),
             (1, 0)
         );
     }

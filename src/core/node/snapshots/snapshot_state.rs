@@ -8,20 +8,20 @@ use crate::types::{Instant, Now, Offset, OffsetAndEpoch};
 /// The interval between two checks of the retention, as in Kafka. It is also the backoff after a
 /// failed snapshot, unless the operator requests a snapshot. The backoff is long because each
 /// attempt reads the whole image, and may briefly fill the disk.
-pub(super) const CHECK_INTERVAL_MS: u64 = 60_000;
+pub(super) const RETENTION_CHECK_INTERVAL_MS: u64 = 60_000;
 
 /// A commit of at least this size counts as part of a burst of writes, such as the restart of a
 /// broker with many partitions causes.
-const BURST_BYTES: u64 = 32 << 10;
-/// A burst has ended after this long without a commit of [`BURST_BYTES`].
-const BURST_END_MS: u64 = 700;
+const BURST_COMMIT_BYTES_MIN: u64 = 32 << 10;
+/// A burst has ended after this long without a commit of [`BURST_COMMIT_BYTES_MIN`].
+const BURST_ENDS_AFTER_MS: u64 = 700;
 
 /// The configs that determine when snapshots are written and deleted.
 #[derive(Clone, Copy, Debug)]
 pub struct SnapshotRules {
     /// A snapshot is due after this many committed bytes:
     /// `metadata.log.max.record.bytes.between.snapshots`.
-    pub bytes_between: u64,
+    pub bytes_between_snapshots: u64,
     /// A snapshot is due after this time: `metadata.log.max.snapshot.interval.ms`. `None` means no
     /// limit.
     pub interval_ms: Option<u64>,
@@ -35,7 +35,7 @@ pub(in crate::node) struct Snapshots {
     bytes_since_snapshot: u64,
     /// The value of `bytes_since_snapshot` when it was last checked whether a snapshot is due. That
     /// check follows each commit, so the difference is the size of the latest commit.
-    checked_bytes: u64,
+    bytes_at_last_check: u64,
     /// When the current burst of large commits counts as ended, unless another large commit
     /// follows.
     burst_ends_at: Instant,
@@ -50,7 +50,7 @@ pub(in crate::node) struct Snapshots {
     pub(super) is_writing: bool,
     /// When to try again, if the last snapshot could not be written.
     pub(super) retry_at: Option<Instant>,
-    pub(in crate::node) stored: StoredFiles,
+    pub(in crate::node) stored_files: StoredFiles,
     /// The snapshot that becomes the new log start, while the disk is deleting the log before it.
     pub(super) pending_log_start: Option<OffsetAndEpoch>,
     /// When to check the retention next. `None` before the first check.
@@ -75,14 +75,14 @@ impl Snapshots {
         Self {
             rules,
             bytes_since_snapshot: 0,
-            checked_bytes: 0,
+            bytes_at_last_check: 0,
             burst_ends_at: Instant(0),
             newest_end,
             last_snapshot_at: None,
             is_requested: false,
             is_writing: false,
             retry_at: None,
-            stored,
+            stored_files: stored,
             pending_log_start: None,
             retention_check_at: None,
             fetched_at: None,
@@ -93,16 +93,16 @@ impl Snapshots {
     }
 
     /// Counts the size of committed batches towards the next snapshot.
-    pub(in crate::node) fn add_committed(&mut self, bytes: usize) {
+    pub(in crate::node) fn add_committed_bytes(&mut self, bytes: usize) {
         self.bytes_since_snapshot = self.bytes_since_snapshot.saturating_add(bytes as u64);
     }
 
     pub(in crate::node) const fn on_log_append(&mut self, bytes: usize) {
-        self.stored.log_bytes += bytes as u64;
+        self.stored_files.log_bytes += bytes as u64;
     }
 
     pub(in crate::node) const fn on_log_truncation(&mut self, bytes: u64) {
-        self.stored.log_bytes = self.stored.log_bytes.saturating_sub(bytes);
+        self.stored_files.log_bytes = self.stored_files.log_bytes.saturating_sub(bytes);
     }
 
     /// Records that a replica has fetched a part of a snapshot.
@@ -116,14 +116,14 @@ impl Snapshots {
 
     /// Adds the snapshots and the size of the log to `status`.
     pub(in crate::node) fn fill_status(&self, now: Now, status: &mut Status) {
-        let snapshots = self.stored.snapshots.iter().copied();
+        let snapshots = self.stored_files.snapshots.iter().copied();
         status.snapshots = snapshots
             .filter(|snapshot| snapshot.id.offset > Offset::ZERO)
             .collect();
-        status.snapshot_written = self
+        status.last_written_snapshot = self
             .last_written
             .map(|(written_at, bytes)| (now.wall_at(written_at), bytes));
-        status.log_bytes = self.stored.log_bytes;
+        status.log_bytes = self.stored_files.log_bytes;
     }
 
     /// Records that the write of a snapshot begins.
@@ -142,20 +142,20 @@ impl Snapshots {
         self.newest_end = stored.id.offset;
         self.last_snapshot_at = Some(now);
         self.retry_at = None;
-        self.stored.add(stored);
+        self.stored_files.add(stored);
         if replaces_log {
-            self.stored.remove_before(stored.id, u64::MAX);
+            self.stored_files.remove_before(stored.id, u64::MAX);
         }
     }
 
     /// Whether a replica is probably fetching a snapshot.
     pub(super) fn is_being_fetched(&self, now: Instant) -> bool {
         let fetched_at = self.fetched_at;
-        fetched_at.is_some_and(|fetched_at| now.since(fetched_at) < CHECK_INTERVAL_MS)
+        fetched_at.is_some_and(|fetched_at| now.since(fetched_at) < RETENTION_CHECK_INTERVAL_MS)
     }
 
     /// When to check the retention next.
-    pub(in crate::node) fn next_check(&self) -> Instant {
+    pub(in crate::node) fn next_retention_check_at(&self) -> Instant {
         self.retention_check_at.unwrap_or(Instant::NEVER)
     }
 
@@ -169,40 +169,40 @@ impl Snapshots {
     ) {
         self.is_writing = false;
         // The disk may be full, so the retention must not rely on the last measured free space.
-        self.stored.free_bytes = None;
+        self.stored_files.free_bytes = None;
         if id.offset <= self.newest_end {
             return tracing::warn!(
                 "Snapshot {id} was not written: {reason} A newer one replaced it"
             );
         }
 
-        let retry_at = now.plus_ms(CHECK_INTERVAL_MS);
+        let retry_at = now.plus_ms(RETENTION_CHECK_INTERVAL_MS);
         self.retry_at = Some(retry_at);
         // Schedule the retry, because there may be no further commit to trigger it.
         self.retention_check_at = Some(retry_at);
         tracing::warn!(
             "Snapshot {id} was not written: {reason} The log grows until the next one is \
              written: after {} s, or on request (SIGUSR1)",
-            CHECK_INTERVAL_MS / 1_000
+            RETENTION_CHECK_INTERVAL_MS / 1_000
         );
     }
 
     /// Tracks bursts of large commits, and returns whether a due snapshot should wait for the
     /// current burst to end. A snapshot holds on to its image while it is written, and a burst soon
     /// changes so much that this image is a whole second copy in memory. The snapshot stops waiting
-    /// once twice the configured `bytes_between` are committed.
+    /// once twice the configured `bytes_between_snapshots` are committed.
     fn waits_for_burst_end(&mut self, now: Instant) -> bool {
         let previously_checked_bytes =
-            std::mem::replace(&mut self.checked_bytes, self.bytes_since_snapshot);
+            std::mem::replace(&mut self.bytes_at_last_check, self.bytes_since_snapshot);
         if self
             .bytes_since_snapshot
             .saturating_sub(previously_checked_bytes)
-            >= BURST_BYTES
+            >= BURST_COMMIT_BYTES_MIN
         {
-            self.burst_ends_at = now.plus_ms(BURST_END_MS);
+            self.burst_ends_at = now.plus_ms(BURST_ENDS_AFTER_MS);
         }
         now < self.burst_ends_at
-            && self.bytes_since_snapshot < self.rules.bytes_between.saturating_mul(2)
+            && self.bytes_since_snapshot < self.rules.bytes_between_snapshots.saturating_mul(2)
     }
 
     /// If a snapshot of the records below `end` is due, returns the reason for the log message.
@@ -220,7 +220,7 @@ impl Snapshots {
             return (now >= retry_at).then(|| "the last attempt failed".to_owned());
         }
 
-        if self.bytes_since_snapshot >= self.rules.bytes_between && !waits_for_burst_end {
+        if self.bytes_since_snapshot >= self.rules.bytes_between_snapshots && !waits_for_burst_end {
             return Some(format!(
                 "{} bytes were committed since the last snapshot",
                 self.bytes_since_snapshot
@@ -243,7 +243,7 @@ mod tests {
 
     fn snapshots() -> Snapshots {
         let rules = SnapshotRules {
-            bytes_between: 100,
+            bytes_between_snapshots: 100,
             interval_ms: Some(1_000),
             retention: RetentionRules::default(),
         };
@@ -266,14 +266,14 @@ mod tests {
     fn snapshot_is_due_for_bytes_age_or_request_if_records_are_new() {
         let mut snapshots = snapshots();
         assert_eq!(why(&mut snapshots, 5_000, 11), "not due");
-        snapshots.add_committed(99);
+        snapshots.add_committed_bytes(99);
         assert_eq!(why(&mut snapshots, 5_999, 11), "not due");
         assert_eq!(
             why(&mut snapshots, 6_000, 11),
             "the last snapshot is 1000 ms old"
         );
         assert_eq!(why(&mut snapshots, 6_000, 10), "not due");
-        snapshots.add_committed(1);
+        snapshots.add_committed_bytes(1);
         assert!(why(&mut snapshots, 5_001, 11).starts_with("100 bytes"));
         snapshots.is_requested = true;
         assert!(why(&mut snapshots, 5_001, 11).starts_with("requested"));
@@ -285,11 +285,11 @@ mod tests {
     fn snapshot_waits_for_the_end_of_a_burst_up_to_twice_the_bytes() {
         for (commits, first_due_ms) in [(10, 800), (30, 200)] {
             let mut snapshots = snapshots();
-            snapshots.rules.bytes_between = 1_000_000;
+            snapshots.rules.bytes_between_snapshots = 1_000_000;
 
             let is_due = |ms: &u64| {
                 if ms / 10 <= commits {
-                    snapshots.add_committed(100_000);
+                    snapshots.add_committed_bytes(100_000);
                 }
                 snapshots.check_due(Instant(*ms), Offset(11)).is_some()
             };
@@ -300,11 +300,11 @@ mod tests {
     #[test]
     fn failed_snapshot_is_repeated_after_a_pause_or_on_request() {
         let mut snapshots = snapshots();
-        snapshots.add_committed(500);
+        snapshots.add_committed_bytes(500);
         snapshots.is_writing = true;
         snapshots.on_write_failure(Instant(1_000), id(11), "No space.");
         assert_eq!(why(&mut snapshots, 60_999, 11), "not due");
-        assert_eq!(snapshots.next_check(), Instant(61_000));
+        assert_eq!(snapshots.next_retention_check_at(), Instant(61_000));
         assert_eq!(why(&mut snapshots, 61_000, 11), "the last attempt failed");
         snapshots.is_requested = true;
         assert!(why(&mut snapshots, 1_001, 11).starts_with("requested"));

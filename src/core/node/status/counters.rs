@@ -8,7 +8,7 @@ use crate::types::statistics::{Rates, Series};
 #[derive(Clone, Debug, Default)]
 pub struct Counters {
     /// How many leaders this node has seen.
-    pub new_leaders: u64,
+    pub seen_leader_count: u64,
     /// The time without a leader before each election.
     pub election_ms: Series,
     /// On the leader, the time from the append of a batch to its commit.
@@ -31,7 +31,7 @@ pub struct Counters {
     /// lacked the write.
     pub propagation_timeouts: u64,
     /// Partition leaders that this node has elected after comparing the log ends of the replicas.
-    pub comparisons: ComparisonCounts,
+    pub log_comparison_counts: ComparisonCounts,
     /// Partition leaders that any controller elected from outside of ISR and ELR.
     pub unclean_elections: u64,
     /// Partition leaders that any controller elected from the ELR.

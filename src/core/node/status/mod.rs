@@ -28,7 +28,7 @@ pub struct Status {
     /// When this status was taken. An old status means that the core thread is blocked.
     pub at: Timestamp,
     /// The wall-clock time at the start of the process, only for display.
-    pub started: Timestamp,
+    pub started_at: Timestamp,
     pub uptime_ms: u64,
     pub node_id: NodeId,
     pub directory_id: Uuid,
@@ -78,7 +78,7 @@ pub struct Status {
     /// The snapshots on disk, oldest first, without the bootstrap snapshot.
     pub snapshots: Vec<StoredSnapshot>,
     /// The time and size of the last snapshot that this process wrote.
-    pub snapshot_written: Option<(Timestamp, u64)>,
+    pub last_written_snapshot: Option<(Timestamp, u64)>,
     pub download: Option<DownloadProgress>,
     /// For how long this node's disk has completed none of its pending writes, if that is at least
     /// a fetch timeout; see [`crate::raft::Raft::disk_overdue_ms`].
@@ -90,7 +90,7 @@ pub struct Status {
     pub heartbeat_ages_ms: BTreeMap<NodeId, u64>,
     /// The notes of the active controller's safeguards about individual brokers. Empty unless the
     /// active controller runs kraftd.
-    pub notes: Vec<BrokerNote>,
+    pub broker_notes: Vec<BrokerNote>,
     /// What this node would respond to DescribeQuorum.
     pub local_quorum_description: Option<DescribeQuorumResponse>,
     /// The leader's last response to DescribeQuorum, if it is recent and the leader is another
@@ -105,11 +105,11 @@ pub struct Status {
     /// expires.
     pub expiring_certificates: Vec<(String, Timestamp)>,
     /// For each controller that has responded, whether it is kraftd.
-    pub is_kraftd: BTreeMap<NodeId, bool>,
+    pub is_kraftd_by_node: BTreeMap<NodeId, bool>,
     /// The configured `broker.session.timeout.ms`.
     pub session_timeout_ms: u64,
     /// The records that an observer has skipped.
-    pub incomplete: Option<SkippedRecords>,
+    pub skipped_records: Option<SkippedRecords>,
     /// The loss of votes or records from which this node is recovering.
     pub loss: Option<Loss>,
     pub proven_loss: Option<ProvenLoss>,
@@ -120,10 +120,10 @@ pub struct Status {
     pub counters: Counters,
     /// The state of the followed files, on an observer that reads the files of another node. Of the
     /// quorum, such an observer knows only `leader`, `epoch` and `kraft_version`.
-    pub source: Option<SourceState>,
+    pub followed_files: Option<FollowedFilesState>,
     /// The state of the metadata, on an observer that can reach only the brokers. Such an
     /// observer's log is a local journal, not the quorum's log.
-    pub brokers: Option<BrokersState>,
+    pub broker_access_state: Option<BrokerAccessState>,
     /// The totals of an observer that rehearses the controller: it computes what kraftd would
     /// decide, without writing anything to the quorum.
     pub rehearsal_counts: Option<crate::controller::rehearsal::RehearsalCounts>,
@@ -131,14 +131,14 @@ pub struct Status {
 
 /// The state of the metadata of an observer that can reach only the brokers, not the controllers.
 #[derive(Clone, Debug)]
-pub struct BrokersState {
+pub struct BrokerAccessState {
     /// Why the metadata may be outdated, as text for the user.
     pub staleness_reason: Option<String>,
 }
 
 /// The state of another node's log files, on an observer that follows those files.
 #[derive(Clone, Debug)]
-pub struct SourceState {
+pub struct FollowedFilesState {
     /// For how long the files have not grown. `None` if they never grew while the observer watched.
     pub idle_ms: Option<u64>,
     /// The timestamp of the newest record in the files.
@@ -150,7 +150,7 @@ pub struct SourceState {
 impl Status {
     /// Whether an observer has skipped records other than unknown feature levels.
     pub fn lacks_content(&self) -> bool {
-        self.incomplete
+        self.skipped_records
             .as_ref()
             .is_some_and(SkippedRecords::lacks_content)
     }
@@ -199,7 +199,7 @@ pub enum Reachability {
 pub struct Election {
     pub epoch: Epoch,
     pub leader: NodeId,
-    pub ended: Timestamp,
+    pub ended_at: Timestamp,
     /// The time from the last response of the previous leader to the first response of this leader.
     pub duration_ms: u64,
 }

@@ -23,7 +23,7 @@ struct LeaderContact {
 /// The last time that this node saw the quorum able to commit, with the epoch and the high
 /// watermark at that time.
 #[derive(Clone, Copy)]
-struct Progress {
+struct CommitProgress {
     epoch: Epoch,
     at: Instant,
     committed: Offset,
@@ -35,7 +35,7 @@ struct Freshness {
     /// The published metadata has all records that this node knew to be committed at this time.
     complete_at: Instant,
     /// The next high watermark for the metadata to reach, and when this node learned of it.
-    awaited: (Offset, Instant),
+    awaited_high_watermark: (Offset, Instant),
 }
 
 /// What this node has seen of the leader and of commits, for its status.
@@ -43,7 +43,7 @@ struct Freshness {
 pub(in crate::node) struct Vitals {
     leader_contact: Option<LeaderContact>,
     last_election: Option<Election>,
-    progress: Option<Progress>,
+    progress: Option<CommitProgress>,
     freshness: Freshness,
     /// Whether this process has received a Vote or BeginQuorumEpoch request.
     has_election_request: bool,
@@ -52,7 +52,7 @@ pub(in crate::node) struct Vitals {
 impl Vitals {
     /// Updates the progress of commits and the age of the metadata. Then adds both to `status`,
     /// with the leader and the last election.
-    pub(in crate::node) fn sample(
+    pub(in crate::node) fn update_and_fill_status(
         &mut self,
         raft: &Raft,
         metadata: &Metadata,
@@ -115,7 +115,7 @@ impl Vitals {
     /// Returns evidence that the quorum can commit right now, if there is any. The leader must have
     /// committed a record of its own epoch, and either the high watermark has advanced or no record
     /// is uncommitted. So an idle quorum needs no writes to show progress.
-    fn new_progress(&self, raft: &Raft, metadata: &Metadata, now: Now) -> Option<Progress> {
+    fn new_progress(&self, raft: &Raft, metadata: &Metadata, now: Now) -> Option<CommitProgress> {
         let epoch = raft.epoch();
         let committed = raft.high_watermark()?;
         let has_advanced = self
@@ -134,7 +134,7 @@ impl Vitals {
         };
 
         let has_committed_in_epoch = raft.epoch_of(committed.prev()) == epoch;
-        (has_committed_in_epoch && (has_advanced || is_idle)).then_some(Progress {
+        (has_committed_in_epoch && (has_advanced || is_idle)).then_some(CommitProgress {
             epoch,
             at,
             committed,
@@ -143,7 +143,7 @@ impl Vitals {
 
     /// Updates the time at which the published metadata was last complete.
     fn update_freshness(&mut self, raft: &Raft, metadata: &Metadata, now: Now) {
-        let (awaited_offset, learned_at) = self.freshness.awaited;
+        let (awaited_offset, learned_at) = self.freshness.awaited_high_watermark;
         let high_watermark = raft
             .high_watermark()
             .max(metadata.reported_high_watermark());
@@ -158,7 +158,7 @@ impl Vitals {
         } else {
             return;
         }
-        self.freshness.awaited = (high_watermark, now.instant);
+        self.freshness.awaited_high_watermark = (high_watermark, now.instant);
     }
 
     /// Records a contact with the leader: this node leads, or the leader has sent a valid response.
@@ -185,14 +185,14 @@ impl Vitals {
                 self.last_election = Some(Election {
                     epoch,
                     leader,
-                    ended: now.wall,
+                    ended_at: now.wall,
                     duration_ms,
                 });
             }
             None => {}
         }
 
-        counters.new_leaders += 1;
+        counters.seen_leader_count += 1;
         self.leader_contact = Some(LeaderContact {
             epoch,
             first_at: now.instant,

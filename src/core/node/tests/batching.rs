@@ -243,7 +243,7 @@ fn request_with_a_failed_step_gets_an_error() {
     let now = bench.now();
     bench
         .node
-        .reply_if_work_ended(now, ticket, None, Err(fault.clone()), &mut effects);
+        .reply_if_request_ended(now, ticket, None, Err(fault.clone()), &mut effects);
     bench.take(effects);
     assert_eq!(bench.reply(ticket).as_ref().unwrap_err(), &fault);
     for _ in 0..20 {

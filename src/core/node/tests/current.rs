@@ -108,8 +108,8 @@ fn adopted_snapshot_is_current_only_after_the_next_fetch() {
     let loaded = ReplayedSnapshot {
         stored,
         image: bench.published.image.clone(),
-        control: Vec::new(),
-        incomplete: None,
+        control_records: Vec::new(),
+        skipped_records: None,
     };
     bench.step(Event::SnapshotLoaded(Ok(Box::new(loaded))));
     bench.settle();

@@ -132,7 +132,7 @@ fn truncated_batches_leave_memory_and_log_size() {
         bench.step(Event::Disk(completion));
     }
     assert!(end > from);
-    let stored = bench.node.snapshots.stored.log_bytes;
+    let stored = bench.node.snapshots.stored_files.log_bytes;
     assert_eq!(stored, bytes - truncated.len() as u64 + other.len() as u64);
     bench.output(Output::Committed(from.next()));
     assert_eq!(bench.published.end, from.next());

@@ -8,7 +8,8 @@ impl Bench {
     fn run_periodic_work(&mut self, records: Vec<VersionedRecord>) {
         let now = self.now();
         let mut effects = Vec::new();
-        self.node.write_periodic(now, records, &mut effects);
+        self.node
+            .append_periodic_records(now, records, &mut effects);
         self.take(effects);
     }
 
@@ -62,7 +63,7 @@ fn repeated_invalid_periodic_work_is_skipped() {
     }
     assert!(bench.published.is_active && bench.published.epoch == term);
     assert_eq!(bench.node.next_offset(), end);
-    assert_eq!(bench.node.skipped_periodic_tasks, Some(3));
+    assert_eq!(bench.node.skipped_periodic_task_count, Some(3));
     // Requests and other periodic work continue.
     let ticket = bench.heartbeat(2, epoch, epoch, false);
     bench.settle();

@@ -26,8 +26,8 @@ pub(super) fn loaded(id: OffsetAndEpoch, brokers: &[i32]) -> Box<ReplayedSnapsho
             last_timestamp: Some(Timestamp(77)),
         },
         image: bench.published.image.clone(),
-        control: Vec::new(),
-        incomplete: None,
+        control_records: Vec::new(),
+        skipped_records: None,
     })
 }
 
@@ -168,7 +168,7 @@ fn voters_of_a_snapshot_replace_only_older_ones() {
     };
     let of_seven = |id| {
         let mut loaded = loaded(id, &[2]);
-        loaded.control = vec![raft::ControlRecord::Voters(vec![voter(7)])];
+        loaded.control_records = vec![raft::ControlRecord::Voters(vec![voter(7)])];
         loaded
     };
     let inside = bench.node.raft().log_end().prev();
@@ -265,7 +265,7 @@ fn own_snapshot_older_than_the_new_log_is_ignored() {
     }));
     bench.settle();
     assert_eq!(bench.node.raft().newest_snapshot(), Some(id(500, 4)));
-    let stored = &bench.node.snapshots.stored.snapshots;
+    let stored = &bench.node.snapshots.stored_files.snapshots;
     assert_eq!(
         stored.iter().map(|it| it.id).collect::<Vec<_>>(),
         [id(500, 4)]

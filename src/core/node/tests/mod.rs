@@ -196,13 +196,13 @@ fn parts(
         image_end: Offset::ZERO,
         local_log_image: None,
         snapshot_rules: SnapshotRules {
-            bytes_between: 800,
+            bytes_between_snapshots: 800,
             interval_ms: None,
             retention,
         },
         stored_files: StoredFiles::default(),
         settings: settings(),
-        bootstrap: vec![feature("metadata.version", 33), feature("group.version", 1)],
+        bootstrap_records: vec![feature("metadata.version", 33), feature("group.version", 1)],
         registration,
         seed: 42,
     }

@@ -1,7 +1,7 @@
 //! Which requests a network thread may handle itself.
 
 use super::*;
-use crate::node::disk::BACKLOG_WRITES;
+use crate::node::disk::BACKLOG_WRITE_COUNT;
 use crate::node::leader::writer::BATCH_WAIT_MS_MAX;
 
 impl Bench {
@@ -28,7 +28,7 @@ fn only_a_heartbeat_that_changes_nothing_is_routine() {
 #[test]
 fn no_request_is_routine_while_the_disk_falls_behind() {
     let (mut bench, epoch) = Bench::with_broker();
-    for id in (10..).take(BACKLOG_WRITES) {
+    for id in (10..).take(BACKLOG_WRITE_COUNT) {
         assert!(bench.is_routine(heartbeat(2, epoch, epoch, false)));
         bench.register(id, id as u128);
         bench.ms += BATCH_WAIT_MS_MAX;

@@ -286,7 +286,7 @@ fn fetch_of_a_deleted_snapshot_is_not_found() {
 #[test]
 fn old_snapshots_are_deleted_without_new_records() {
     let retention = RetentionRules {
-        ms_max: Some(100_000),
+        age_ms_max: Some(100_000),
         ..RetentionRules::default()
     };
     let mut bench = Bench::keeping(Vec::new(), None, retention);

@@ -61,7 +61,7 @@ fn snapshot_above_the_supported_level_is_rejected() {
     own.node.metadata.set_policy(policy);
     assert!(
         own.node
-            .check_first_image()
+            .check_initial_image()
             .unwrap_err()
             .to_string()
             .contains("at most 32")

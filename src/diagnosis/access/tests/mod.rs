@@ -33,7 +33,7 @@ fn evidence(image: &Image) -> Evidence<'_> {
         acls: image.acls(),
         time_added: &|id| (id.as_u128() == 2).then_some(Timestamp(61_000)),
         now: Timestamp(99_000),
-        doubt: None,
+        unreliable_reason: None,
     }
 }
 
@@ -274,7 +274,7 @@ fn answer_names_the_nodes_whose_static_config_decides() {
             controllers: vec![1],
             ..NodeIdsByRole::default()
         };
-        denied.doubt_denial_without_authorizer(&question, &open_controller);
+        denied.mark_denial_unknown_if_unsecured(&question, &open_controller);
         assert_eq!(denied.allowed.is_none(), is_forwarded, "{denied:?}");
 
         question.allows_without_acl = Some(true);

@@ -12,7 +12,7 @@ use crate::checks::table::Check;
 use crate::facts::broker::BrokerFacts;
 use crate::facts::condition::Condition;
 use crate::facts::fact::Fact;
-use crate::facts::layout::TRANSACTIONS;
+use crate::facts::layout::TRANSACTIONS_TOPIC;
 use crate::facts::listed::PartitionName;
 use crate::facts::settings::OFFSETS_PARTITIONS;
 use crate::facts::subject::Subject;
@@ -161,13 +161,12 @@ pub(super) fn coordinator_findings(subject: &Subject<'_>) -> Vec<Finding> {
 pub(super) fn hanging_transaction_findings(subject: &Subject<'_>) -> Vec<Finding> {
     // A transaction coordinator that cannot write to `__transaction_state` cannot complete any
     // transaction, even one that it has decided to commit.
-    let coordinators_are_blocked =
-        subject
-            .counts
-            .of_topic_named(TRANSACTIONS)
-            .is_some_and(|counts| {
-                counts[Condition::Offline as usize] + counts[Condition::UnderMinIsr as usize] > 0
-            });
+    let coordinators_are_blocked = subject
+        .counts
+        .topic_counts_by_name(TRANSACTIONS_TOPIC)
+        .is_some_and(|counts| {
+            counts[Condition::Offline as usize] + counts[Condition::UnderMinIsr as usize] > 0
+        });
     let abort_advice = if coordinators_are_blocked {
         "Do not abort the transaction yet: its coordinator may be waiting for a partition of \
          __transaction_state that rejects writes. Repair that topic first."
@@ -201,7 +200,7 @@ pub(super) fn hanging_transaction_findings(subject: &Subject<'_>) -> Vec<Finding
     let rejects_writes = |name: &str| {
         subject
             .counts
-            .of_topic_named(name)
+            .topic_counts_by_name(name)
             .is_some_and(|counts| counts[Condition::UnderMinIsr as usize] > 0)
     };
     findings.retain(|finding| !finding.topics.iter().all(|name| rejects_writes(name)));

@@ -18,10 +18,10 @@ use crate::finding::{Finding, Severity};
 
 /// A volume that has reached the warning level, or keeps growing fast, is Critical if it will be
 /// full within this time.
-const CRITICAL_MS: u64 = 15 * 60_000;
+const CRITICAL_IF_FULL_WITHIN_MS: u64 = 15 * 60_000;
 /// A volume that has reached the warning level, or keeps growing fast, is Degraded if it will be
 /// full within this time.
-const DEGRADED_MS: u64 = 24 * 3_600_000;
+const DEGRADED_IF_FULL_WITHIN_MS: u64 = 24 * 3_600_000;
 /// A volume that has reached the warning level, or keeps growing fast, is also Degraded if it has
 /// fewer free bytes than this.
 const BROKER_FREE_BYTES_MIN: i64 = 10 << 30;
@@ -52,7 +52,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     notable_disks
         .into_iter()
         .filter(|disk| !matches!(subject.scope, Scope::Broker(id) if id != disk.broker))
-        .take(subject.listed_max())
+        .take(subject.list_length_max())
         .map(move |disk| finding(subject, disk, warn_percent))
 }
 
@@ -71,9 +71,9 @@ fn finding(subject: &Subject<'_>, disk: &Disk, warn_percent: i64) -> Finding {
     let is_full_within = |limit_ms| full_in_ms.is_some_and(|ms| ms < limit_ms);
     let (check, severity) = if !is_urgent {
         (Check::DiskGrowing, Severity::Advice)
-    } else if is_full_within(CRITICAL_MS) {
+    } else if is_full_within(CRITICAL_IF_FULL_WITHIN_MS) {
         (Check::DiskFilling, Severity::Critical)
-    } else if is_full_within(DEGRADED_MS) || disk.free < BROKER_FREE_BYTES_MIN {
+    } else if is_full_within(DEGRADED_IF_FULL_WITHIN_MS) || disk.free < BROKER_FREE_BYTES_MIN {
         (Check::DiskFilling, Severity::Degraded)
     } else {
         (Check::DiskHigh, Severity::Advice)
@@ -96,7 +96,7 @@ fn finding(subject: &Subject<'_>, disk: &Disk, warn_percent: i64) -> Finding {
         forecast.unwrap_or_default()
     );
 
-    let topics = relevant_topics(disk);
+    let topics = topics_with_significant_usage(disk);
     let mut advice = vec![FULL_DISK_CONSEQUENCE.to_owned()];
     if is_urgent {
         advice.extend(describe_usage(disk, &topics));
@@ -105,7 +105,7 @@ fn finding(subject: &Subject<'_>, disk: &Disk, warn_percent: i64) -> Finding {
             "The growth is not confirmed: it may stop, or retention may free the space.".to_owned(),
         );
     }
-    advice.extend(remedies(subject.image(), disk, &topics));
+    advice.extend(advice_for_freeing_space(subject.image(), disk, &topics));
 
     // An alert names the finding's first topic as the cause. So list no topics if the disk is being
     // filled by a move between log directories, or by files that are not replicas.
@@ -126,7 +126,7 @@ fn finding(subject: &Subject<'_>, disk: &Disk, warn_percent: i64) -> Finding {
 }
 
 /// Returns `rate` if it is more than a tenth of the whole volume's growth rate, and otherwise 0.
-fn relevant_rate(disk: &Disk, rate: i64) -> i64 {
+fn rate_if_significant(disk: &Disk, rate: i64) -> i64 {
     let volume_growth_rate = disk.rate.max(disk.lasting_rate);
     if volume_growth_rate > 0 && rate > volume_growth_rate / 10 {
         rate
@@ -137,23 +137,23 @@ fn relevant_rate(disk: &Disk, rate: i64) -> i64 {
 
 /// Whether data of this size and growth rate is worth naming in the advice: it takes more than 2 %
 /// of the used space, or causes more than a tenth of the volume's growth.
-fn is_relevant(disk: &Disk, size: i64, rate: i64) -> bool {
-    size > disk.used() / 50 || relevant_rate(disk, rate) > 0
+fn is_significant_usage(disk: &Disk, size: i64, rate: i64) -> bool {
+    size > disk.used() / 50 || rate_if_significant(disk, rate) > 0
 }
 
 /// The topics that are worth naming as users of the disk: the fastest growing first, and then the
 /// largest.
-fn relevant_topics(disk: &Disk) -> Vec<&TopicSize> {
+fn topics_with_significant_usage(disk: &Disk) -> Vec<&TopicSize> {
     let mut topics = Vec::from_iter(&disk.topics);
-    topics.retain(|topic| is_relevant(disk, topic.bytes, topic.rate));
-    topics.sort_by_key(|topic| Reverse((relevant_rate(disk, topic.rate), topic.bytes)));
+    topics.retain(|topic| is_significant_usage(disk, topic.bytes, topic.rate));
+    topics.sort_by_key(|topic| Reverse((rate_if_significant(disk, topic.rate), topic.bytes)));
     topics
 }
 
 /// Whether files other than Kafka's replicas account for more than half of the used space or of the
 /// growth.
 fn is_filled_by_other_files(disk: &Disk) -> bool {
-    disk.other_bytes > disk.used() / 2 || relevant_rate(disk, disk.other_rate) > disk.rate / 2
+    disk.other_bytes > disk.used() / 2 || rate_if_significant(disk, disk.other_rate) > disk.rate / 2
 }
 
 fn describe_size(size: i64, rate: i64) -> String {
@@ -177,10 +177,10 @@ fn describe_topic_sizes<'a>(topics: impl IntoIterator<Item = &'a TopicSize>) -> 
 /// Describes for the user what takes the space on the disk, as a list of sentences.
 fn describe_usage(disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
     let mut sentences = Vec::new();
-    if is_relevant(disk, disk.other_bytes, disk.other_rate) {
+    if is_significant_usage(disk, disk.other_bytes, disk.other_rate) {
         sentences.push(format!(
             "Outside Kafka's replicas, other files or reserved space take {}.",
-            describe_size(disk.other_bytes, relevant_rate(disk, disk.other_rate))
+            describe_size(disk.other_bytes, rate_if_significant(disk, disk.other_rate))
         ));
     }
 
@@ -206,7 +206,7 @@ fn describe_usage(disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
 
 /// Returns the advice on how to get more space, one sentence for each option, the cheapest first.
 /// No option loses messages.
-fn remedies(image: &Image, disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
+fn advice_for_freeing_space(image: &Image, disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
     let broker = disk.broker;
     let mut remedies = Vec::new();
     if !disk.copies.is_empty() {

@@ -15,7 +15,7 @@ use crate::finding::Finding;
 
 pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     imminent_failures(subject)
-        .chain(full_volume::finding_for_source(subject))
+        .chain(full_volume::source_directory_finding(subject))
         .chain(slow::findings(subject))
         .chain(producer_flood_finding(subject))
         .chain(clients::coordinator_findings(subject))

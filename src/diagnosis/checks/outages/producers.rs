@@ -10,12 +10,12 @@ use crate::finding::{Finding, Severity};
 /// configured warning rate.
 pub(crate) fn producer_flood_finding(subject: &Subject<'_>) -> Option<Finding> {
     let warn_rate = subject.safeguard_policy().producers_warn_rate();
-    let mut rates = subject.timeline.producers.rates(subject.as_of);
-    let rate = rates.find(|rate| rate.is_lasting && rate.per_second >= warn_rate)?;
+    let mut rates = subject.timeline.producer_id_blocks.rates(subject.as_of);
+    let rate = rates.find(|rate| rate.is_sustained && rate.ids_per_second >= warn_rate)?;
 
     let text = format!(
         "About {} new producers have started each second for {}, at {} {}.",
-        number(rate.per_second),
+        number(rate.ids_per_second),
         duration(rate.window_ms),
         form(rate.brokers.len(), "broker", "brokers"),
         examples(&rate.brokers, rate.brokers.len())

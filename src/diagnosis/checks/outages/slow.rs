@@ -5,7 +5,7 @@ use kraftd_core::types::format::list;
 use kraftd_core::types::{NodeId, NoteKind, quote};
 
 use crate::checks::table::Check;
-use crate::facts::meter::job::LATE_MS;
+use crate::facts::meter::job::FOLLOWER_LATE_AFTER_MS;
 use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::finding::{Finding, Severity};
@@ -29,8 +29,8 @@ fn finding(subject: &Subject<'_>, slowness: &Slowness) -> Option<Finding> {
     }
 
     let evidence = format!(
-        "The broker was over {LATE_MS} ms behind the leaders ({}) in {} % of the samples; their \
-         other followers were that late in {} %.",
+        "The broker was over {FOLLOWER_LATE_AFTER_MS} ms behind the leaders ({}) in {} % of the \
+         samples; their other followers were that late in {} %.",
         list(&slowness.leaders),
         slowness.late_percent,
         slowness.others_percent
@@ -49,7 +49,7 @@ fn finding(subject: &Subject<'_>, slowness: &Slowness) -> Option<Finding> {
             )
         }
         _ => {
-            let (next_step, action) = next_step(subject, id);
+            let (next_step, action) = advice_and_action(subject, id);
             let text = format!("Broker {id} is slow, and writes with acks=all wait for it.");
             let advice = format!(
                 "{evidence} {next_step} Check its disk, its CPU and its network. Do not demote it: \
@@ -76,7 +76,7 @@ fn finding(subject: &Subject<'_>, slowness: &Slowness) -> Option<Finding> {
 
 /// Returns the advice and the action for a slow broker. Suggests stopping the broker, unless it is
 /// busy catching up on other replicas or a stop would harm partitions.
-fn next_step(subject: &Subject<'_>, id: i32) -> (String, Action) {
+fn advice_and_action(subject: &Subject<'_>, id: i32) -> (String, Action) {
     let is_copying = [false, true].into_iter().any(|is_reassignment| {
         let progress = subject.facts.progress(subject.image(), id, is_reassignment);
         progress.is_some_and(|progress| progress.copied > 0)

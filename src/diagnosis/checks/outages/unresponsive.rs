@@ -9,19 +9,19 @@ use crate::facts::subject::Subject;
 use crate::finding::Finding;
 use crate::remedies::Action;
 
-const ADVICE: &str = "Check its garbage collection log, heap, CPU and disks, and the network path \
-    to it.";
+const UNRESPONSIVE_BROKER_ADVICE: &str = "Check its garbage collection log, heap, CPU and disks, \
+    and the network path to it.";
 
 pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     subject.facts.brokers.iter().filter_map(|(&id, broker)| {
         let slow_response = broker.slow_response.value().copied().flatten()?;
-        let is_reported = subject.concerns(&[id]) && !is_explained(subject, id);
+        let is_reported = subject.scope_involves_any(&[id]) && !is_inactive_or_sick(subject, id);
         is_reported.then(|| finding(id, slow_response))
     })
 }
 
 /// Whether the broker is inactive or sick, and so has another finding that says more.
-fn is_explained(subject: &Subject<'_>, id: i32) -> bool {
+fn is_inactive_or_sick(subject: &Subject<'_>, id: i32) -> bool {
     let registration = subject.image().broker(NodeId(id));
     let is_active = registration.is_some_and(|broker| broker.is_active());
     !is_active || subject.quorum().has_note(NodeId(id), NoteKind::Sick)
@@ -32,11 +32,11 @@ fn finding(id: i32, slow_response: SlowResponse) -> Finding {
         "Broker {id} is slow to respond, so its clients wait: a request took {} or more, compared \
          with {} at the other brokers.",
         span(slow_response.response_ms),
-        span(slow_response.peers_ms)
+        span(slow_response.peer_median_response_ms)
     );
     Finding {
         brokers: vec![id],
         remedies: vec![Action::Inspect(id).into()],
-        ..Finding::degraded_or_advice(Check::BrokerUnresponsive, text, ADVICE)
+        ..Finding::degraded_or_advice(Check::BrokerUnresponsive, text, UNRESPONSIVE_BROKER_ADVICE)
     }
 }

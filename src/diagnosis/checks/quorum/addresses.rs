@@ -32,7 +32,7 @@ fn outdated_address_finding(answer: &Answer) -> Finding {
 pub(super) fn other_address_findings(quorum: &Quorum<'_>) -> Vec<Finding> {
     let answers = quorum.answers.iter().filter(|answer| {
         let mut member_addresses = quorum.members.iter().flat_map(|member| &member.address);
-        (answer.route == AnswerRoute::Given
+        (answer.route == AnswerRoute::UserGiven
             || (quorum.voters.is_empty() && !quorum.is_outside_network))
             && !member_addresses.any(|address| *address == answer.address)
     });
@@ -60,7 +60,7 @@ pub(super) fn other_address_findings(quorum: &Quorum<'_>) -> Vec<Finding> {
                 Check::OtherCluster,
                 format!(
                     "{address} belongs to cluster {}.",
-                    quorum.other_cluster(view)?
+                    quorum.foreign_cluster_id(view)?
                 ),
                 "Check the address, and the cluster id that the node was formatted with.",
             ),

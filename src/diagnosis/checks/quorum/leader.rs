@@ -7,8 +7,8 @@ use kraftd_core::types::format::{count, list};
 use kraftd_core::types::{Offset, majority};
 
 use super::voters::{
-    TOLERATED_DELAY_MS, advice_for_wrong_process, is_silent_for_all, other_directory_finding,
-    port_symptom, recovering_finding,
+    TOLERATED_DELAY_MS, advice_for_wrong_process, is_unreachable_from_all_peers,
+    other_directory_finding, port_symptom, recovering_finding,
 };
 use crate::checks::histories::{self, ConflictSide};
 use crate::facts::members::{Controller, Quorum};
@@ -46,7 +46,7 @@ pub(super) fn conflicting_logs_finding(quorum: &Quorum<'_>) -> Option<Finding> {
             let status = statuses().find(|status| status.key.id == id)?;
             Some(ConflictSide {
                 log_end: Offset(status.log_end),
-                topics: status.topics,
+                topic_count: status.topics,
             })
         })
     };
@@ -62,8 +62,8 @@ pub(super) fn conflicting_logs_finding(quorum: &Quorum<'_>) -> Option<Finding> {
 pub(super) fn missing_leader_finding(quorum: &Quorum<'_>) -> Option<Finding> {
     let most_current_view = quorum
         .most_current_view()
-        .filter(|view| view.replication.is_none())?;
-    if most_current_view.denied.contains(&"DESCRIBE") {
+        .filter(|view| view.leader_response.is_none())?;
+    if most_current_view.denied_operations.contains(&"DESCRIBE") {
         let text = "The controllers deny DescribeQuorum.".to_owned();
         let advice = "Use --command-config with a principal that has DESCRIBE on the cluster.";
         return Some(Finding::degraded_or_advice(Check::Denied, text, advice));
@@ -194,7 +194,7 @@ fn unreachable_majority_finding(
     most_current_view: &VoterFacts,
 ) -> Option<Finding> {
     let members = quorum.members.iter();
-    let silent_members = members.filter(|member| is_silent_for_all(quorum, member.id));
+    let silent_members = members.filter(|member| is_unreachable_from_all_peers(quorum, member.id));
     let silent_voters = silent_members.filter_map(|member| {
         let address = member.voter.and(member.address.as_ref())?;
         Some(format!("voter {} at {address}", member.id))
@@ -236,7 +236,7 @@ fn leader_out_of_reach_finding(quorum: &Quorum<'_>, most_current_view: &VoterFac
                 "Node {id} is reported as the leader, but cannot be reached at {address}: {error}."
             ),
         ),
-        (None, _) if most_current_view.hint.is_some() => (
+        (None, _) if most_current_view.leader_hint.is_some() => (
             Check::NoLeader,
             "The controllers that can be reached from here have no leader.".to_owned(),
         ),

@@ -83,7 +83,7 @@ fn lost_leader_finding(quorum: &Quorum<'_>, status: &Status) -> Finding {
 }
 
 fn local_status_in(facts: &ClusterFacts) -> Option<&Status> {
-    facts.node.as_ref().map(|node| &*node.status)
+    facts.local_node.as_ref().map(|node| &*node.status)
 }
 
 /// Whether no controller responds or the quorum has no leader, so that the metadata log cannot be
@@ -107,12 +107,12 @@ fn is_leaderless(quorum: &Quorum<'_>, findings: &[Finding]) -> bool {
 /// Sets `is_doubted` on each voter that has a finding other than `shared-id`. When deciding whether
 /// another node can be stopped, such a voter does not count toward the majority, even if it
 /// fetches.
-pub fn mark_doubted_voters(facts: &mut ClusterFacts) {
+pub fn mark_voters_with_findings(facts: &mut ClusterFacts) {
     let mut findings = compare_controllers(&facts.controllers(), local_status_in(facts));
     findings.retain(|finding| finding.check != Check::SharedId);
 
     for voter in &mut facts.quorum.voters {
-        voter.is_doubted = findings
+        voter.may_not_vote = findings
             .iter()
             .any(|finding| finding.controller == Some(voter.key.id.0));
     }
@@ -127,20 +127,20 @@ pub fn findings(facts: &ClusterFacts, now: Timestamp) -> Vec<Finding> {
     let mut findings = compare_controllers(&quorum, local_status);
     adjust_severities(&mut findings, &quorum, local_status);
     if let Some(status) = local_status {
-        add_local_details(&mut findings, &quorum, status);
+        add_voter_fault_times(&mut findings, &quorum, status);
     }
 
     findings.extend(
         facts
             .quorum
-            .notes
+            .broker_notes
             .iter()
             .filter_map(node::finding_from_note),
     );
 
     // Several nodes can report that the commits have stalled, but one such finding is enough.
     let local_findings = facts
-        .node
+        .local_node
         .iter()
         .flat_map(|local_node| node::findings(local_node, now));
     let reported_findings = quorum.local_statuses().flat_map(|view| {
@@ -188,7 +188,7 @@ fn adjust_severities(findings: &mut [Finding], quorum: &Quorum<'_>, local_status
 /// Adds to the finding of each missing or lagging voter since when the fault exists, which only a
 /// running node knows. The first such finding without a remedy also gets `kraftd quorum` as its
 /// remedy, because the node's status page cannot show that command's table.
-fn add_local_details(findings: &mut [Finding], quorum: &Quorum<'_>, status: &Status) {
+fn add_voter_fault_times(findings: &mut [Finding], quorum: &Quorum<'_>, status: &Status) {
     // The command needs the address of a controller that has responded.
     let mut needs_command = !quorum.views.is_empty();
     for finding in findings {
@@ -201,7 +201,7 @@ fn add_local_details(findings: &mut [Finding], quorum: &Quorum<'_>, status: &Sta
         finding.since = Some(Since::exactly(fault.since));
         if needs_command && finding.remedies.is_empty() {
             needs_command = false;
-            let command = Action::CompareControllers(voters::tool_address(quorum));
+            let command = Action::CompareControllers(voters::address_for_kafka_tools(quorum));
             finding.remedies.push(command.into());
         }
     }

@@ -18,7 +18,7 @@ use crate::{Check, Finding, health};
 
 /// A replica counts as running if its last fetch is at most this old. A running replica fetches at
 /// least every 500 ms.
-const FETCH_AGE_MS_MAX: u64 = 1_500;
+const RUNNING_FETCH_AGE_MS_MAX: u64 = 1_500;
 /// A voter is reported once it has lagged or has not responded for this long. Shorter delays occur
 /// in a healthy quorum under load.
 pub(super) const TOLERATED_DELAY_MS: u64 = 5_000;
@@ -26,7 +26,7 @@ pub(super) const TOLERATED_DELAY_MS: u64 = 5_000;
 const UNREGISTER_MIN_LEVEL: i16 = 33;
 
 /// The warning for a voter that lags, starts or stops: the quorum may have no other voter to spare.
-const KEEP_OTHER_VOTERS: &str = "Stop no other voter now.";
+const KEEP_OTHER_VOTERS_WARNING: &str = "Stop no other voter now.";
 
 /// The warning against the start of a Java controller that may have exited with a fatal fault.
 pub(super) const FATAL_FAULT_WARNING: &str = "If its log ends with the Java controller's \
@@ -82,7 +82,8 @@ fn not_following_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option
 
     let state = match member.phase {
         NodePhase::Starting
-            if lag_or_leader_finding.is_some() || is_silent_for_a_voter(quorum, member) =>
+            if lag_or_leader_finding.is_some()
+                || is_running_but_not_reconnected(quorum, member) =>
         {
             "has just started or reconnected, and has not fully joined the quorum yet"
         }
@@ -91,9 +92,9 @@ fn not_following_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option
     };
 
     let noun = member.voter.map_or("Controller", |_| "Voter");
-    let advice = format!("{KEEP_OTHER_VOTERS} This takes a few seconds.");
+    let advice = format!("{KEEP_OTHER_VOTERS_WARNING} This takes a few seconds.");
     Some(Finding {
-        warning: Some(KEEP_OTHER_VOTERS),
+        warning: Some(KEEP_OTHER_VOTERS_WARNING),
         ..Finding::degraded_or_advice(
             Check::NotReady,
             format!("{noun} {} {state}.", member.id),
@@ -103,7 +104,7 @@ fn not_following_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option
 }
 
 /// Whether the member is running, but another voter has not reconnected to it yet.
-fn is_silent_for_a_voter(quorum: &Quorum<'_>, member: &Controller<'_>) -> bool {
+fn is_running_but_not_reconnected(quorum: &Quorum<'_>, member: &Controller<'_>) -> bool {
     let mut entries = quorum.views.iter().flat_map(|(_, view)| &view.voters);
     is_running(quorum, member) && entries.any(|entry| entry.key.id == member.id && is_silent(entry))
 }
@@ -121,7 +122,7 @@ fn log_conflict_finding(member: &Controller<'_>, has_java_voter: bool) -> Option
 }
 
 /// The controller address to use in commands for Kafka's tools: the leader's, if there is one.
-pub(super) fn tool_address(quorum: &Quorum<'_>) -> String {
+pub(super) fn address_for_kafka_tools(quorum: &Quorum<'_>) -> String {
     let most_current_view = quorum.views.first();
     most_current_view
         .map(|(address, _)| address.to_string())
@@ -134,12 +135,12 @@ fn is_running(quorum: &Quorum<'_>, member: &Controller<'_>) -> bool {
     let fetch_age_ms = member.progress.and_then(|progress| progress.fetch_age_ms);
     member.view.is_some()
         || ((quorum.is_outside_network || member.error.is_none())
-            && fetch_age_ms.is_some_and(|ms| ms <= FETCH_AGE_MS_MAX))
+            && fetch_age_ms.is_some_and(|ms| ms <= RUNNING_FETCH_AGE_MS_MAX))
 }
 
 /// Whether all other responding controllers that list voter `id` have had no response from it for
 /// at least [`TOLERATED_DELAY_MS`].
-pub(super) fn is_silent_for_all(quorum: &Quorum<'_>, id: NodeId) -> bool {
+pub(super) fn is_unreachable_from_all_peers(quorum: &Quorum<'_>, id: NodeId) -> bool {
     let other_views = quorum.views.iter().filter(|(_, view)| view.id != Some(id));
     let entries = other_views.flat_map(|(_, view)| &view.voters);
     let silences = entries
@@ -154,7 +155,7 @@ pub(super) fn is_silent_for_all(quorum: &Quorum<'_>, id: NodeId) -> bool {
 fn wrong_address_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let id = member.id;
     let voter = member.voter?;
-    if !quorum.is_outside_network || !is_silent_for_all(quorum, id) {
+    if !quorum.is_outside_network || !is_unreachable_from_all_peers(quorum, id) {
         return None;
     }
 
@@ -196,7 +197,7 @@ fn reported_silence_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Opt
     let id = member.id;
     if member.voter.is_none() {
         let text = format!("Controller {id} is registered, but is not a voter and does not fetch.");
-        return Some(ghost_registration_finding(quorum, id, text));
+        return Some(leftover_registration_finding(quorum, id, text));
     }
 
     let text = match member.silent_ms.map(span) {
@@ -262,7 +263,8 @@ pub(super) fn warn_of_fatal_faults(
 /// Whether the voter may be a Java controller. If its implementation is unknown, it is assumed to
 /// run kraftd only if the quorum has a leader and no known Java voter.
 fn may_run_java(quorum: &Quorum<'_>, local_status: Option<&Status>, id: NodeId) -> bool {
-    let known_is_kraftd = local_status.and_then(|status| status.is_kraftd.get(&id).copied());
+    let known_is_kraftd =
+        local_status.and_then(|status| status.is_kraftd_by_node.get(&id).copied());
     match known_is_kraftd {
         Some(is_kraftd) => !is_kraftd,
         None if quorum.is_known_as_kraftd(id) => false,
@@ -289,7 +291,7 @@ pub(super) fn unreachable_member_finding(
     // If the node responds at another address or has fetched recently, it has either just stopped
     // or has a wrong address.
     let fetch_age_ms = member.progress.and_then(|progress| progress.fetch_age_ms);
-    if member.view.is_some() || fetch_age_ms.is_some_and(|ms| ms <= FETCH_AGE_MS_MAX) {
+    if member.view.is_some() || fetch_age_ms.is_some_and(|ms| ms <= RUNNING_FETCH_AGE_MS_MAX) {
         let text = format!("Node {id} was running a moment ago, but {failure_text}.");
         let advice = "If it has stopped, start it. If it is running and the other controllers \
                       cannot connect either, correct its advertised.listeners (or \
@@ -311,7 +313,7 @@ pub(super) fn unreachable_member_finding(
 
     if member.voter.is_none() && !quorum.voters.is_empty() {
         let text = format!("Controller {id} is registered, but is not a voter and {failure_text}.");
-        return Some(ghost_registration_finding(quorum, id, text));
+        return Some(leftover_registration_finding(quorum, id, text));
     }
 
     let noun = member.voter.map_or("Controller", |_| "Voter");
@@ -349,7 +351,7 @@ pub(super) fn advice_for_wrong_process(
     };
 
     Some(match &answer.view {
-        Ok(view) if quorum.other_cluster(view).is_some() => {
+        Ok(view) if quorum.foreign_cluster_id(view).is_some() => {
             "Correct the address, or check the cluster id with which that node was formatted."
         }
         Ok(_) => "Correct the address, or the node.id of the process there.",
@@ -373,7 +375,7 @@ fn wrong_advertised_address_finding(
     quorum: &Quorum<'_>,
     member: &Controller<'_>,
 ) -> Option<Finding> {
-    let address = quorum.leader()?.registered.get(&member.id)?;
+    let address = quorum.leader()?.registered_controllers.get(&member.id)?;
     let answer = quorum
         .answers
         .iter()
@@ -393,7 +395,7 @@ fn wrong_advertised_address_finding(
 }
 
 /// Builds the finding for a stopped controller that is registered, but is not a voter.
-fn ghost_registration_finding(quorum: &Quorum<'_>, id: NodeId, text: String) -> Finding {
+fn leftover_registration_finding(quorum: &Quorum<'_>, id: NodeId, text: String) -> Finding {
     let advice = "Its registration blocks upgrades to feature levels that this controller does not \
                   support. The registration cannot be removed below metadata.version 4.4-IV2. \
                   Before an upgrade, start a controller of the new release with this node.id once.";
@@ -401,13 +403,13 @@ fn ghost_registration_finding(quorum: &Quorum<'_>, id: NodeId, text: String) -> 
 
     if quorum
         .most_current_view()
-        .map(|view| view.level(METADATA_VERSION))
+        .map(|view| view.feature_level(METADATA_VERSION))
         >= Some(UNREGISTER_MIN_LEVEL)
     {
         finding.advice =
             "Its registration can block upgrades. If the controller was retired, unregister it:"
                 .into();
-        let removal = Action::UnregisterController(tool_address(quorum), id);
+        let removal = Action::UnregisterController(address_for_kafka_tools(quorum), id);
         match quorum.leader() {
             Some(_) => finding.remedies.push(removal.into()),
             // Without a leader, the voter set may be outdated, so this controller may in fact be a
@@ -461,7 +463,7 @@ fn shared_id_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Fin
     if status.is_some_and(|status| !voter.names(status.key)) {
         return None;
     }
-    agreement::shared_id_finding(&member.progress?, &quorum.observers)
+    agreement::duplicate_node_id_finding(&member.progress?, &quorum.observers)
 }
 
 /// Reports a node that has the id of a voter but another directory id, and so does not vote.
@@ -527,7 +529,7 @@ pub(super) fn other_directory_finding(
     let advice = "Start it with the voter's original directory. If that is lost, replace the voter \
                   while the quorum has a leader:";
     Some(Finding {
-        remedies: vec![Action::ReplaceVoter(tool_address(quorum), voter).into()],
+        remedies: vec![Action::ReplaceVoter(address_for_kafka_tools(quorum), voter).into()],
         ..Finding::degraded_or_advice(Check::OtherDirectory, text, advice)
     })
 }
@@ -538,7 +540,7 @@ fn slow_disk_finding(member: &Controller<'_>) -> Option<Finding> {
     Some(Finding::degraded_or_advice(
         Check::SlowDisk,
         text,
-        health::CHECK_DISK,
+        health::CHECK_DISK_ADVICE,
     ))
 }
 
@@ -609,12 +611,12 @@ fn lag_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
     };
 
     let advice = format!(
-        "{KEEP_OTHER_VOTERS} If the lag does not shrink, check the log of this node, its disk, and \
-         its connection to the leader."
+        "{KEEP_OTHER_VOTERS_WARNING} If the lag does not shrink, check the log of this node, its \
+         disk, and its connection to the leader."
     );
     let text = format!("Voter {} {state}.", member.id);
     Some(Finding {
-        warning: Some(KEEP_OTHER_VOTERS),
+        warning: Some(KEEP_OTHER_VOTERS_WARNING),
         ..Finding::degraded_or_advice(Check::Lag, text, &advice)
     })
 }
@@ -636,10 +638,10 @@ fn stale_voter_set_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Opti
     }
 
     let id = member.id;
-    let quorum_voters = list_voters(quorum.voters);
+    let quorum_voters = format_voters(quorum.voters);
     let text = format!(
         "Node {id} has the voters {}, but the quorum has {quorum_voters}.",
-        list_voters(member_voters)
+        format_voters(member_voters)
     );
 
     let has_static_voters = member_voters
@@ -671,7 +673,7 @@ fn stale_voter_set_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Opti
 }
 
 /// Formats the ids of the voters, each with its directory id if it has one.
-fn list_voters(voters: &[VoterView]) -> String {
+fn format_voters(voters: &[VoterView]) -> String {
     let names = voters.iter().map(|voter| {
         if voter.key.directory.is_nil() {
             voter.key.id.to_string()

@@ -13,19 +13,19 @@ use kraftd_core::records::readings::Stall;
 use kraftd_core::types::java_order::string_hash;
 use kraftd_core::types::{ErrorCode, Instant};
 
-use super::gauge::{Gauge, GaugeContext, ReportedFact, Wait};
+use super::gauge::{Gauge, GaugeContext, MeasuringWait, ReportedFact};
 use super::job::{GroupProbe, Outcome, Pace, Task};
 use crate::facts::broker::BrokerFacts;
 use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
-use crate::facts::missing::Missing;
+use crate::facts::missing::MissingReasons;
 use crate::facts::subject::Subject;
 
-const PART_NAME: &str = "coordinators";
+const REPORT_PART_NAME: &str = "coordinators";
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
-const PERIOD_MS: u64 = 30_000;
+const QUERY_INTERVAL_MS: u64 = 30_000;
 /// The interval between queries while a broker returns NOT_COORDINATOR.
-const SUSPECT_PERIOD_MS: u64 = 2_000;
+const NOT_COORDINATOR_INTERVAL_MS: u64 = 2_000;
 /// For how long a new leader may return NOT_COORDINATOR before it is reported as stalled.
 const NOT_COORDINATOR_MS_MAX: u64 = 10_000;
 /// For how long a new leader may be loading its groups before it is reported as stalled. The limit
@@ -36,7 +36,7 @@ const LOADING_MS_MAX: u64 = 600_000;
 const PARTITIONS_MAX: usize = 2_000;
 /// The prefix of the made-up group names with which coordinators are tested. The manual tells
 /// operators to use this prefix in an ACL.
-pub(crate) const GROUP_PREFIX: &str = "kraftd-probe-";
+pub(crate) const PROBE_GROUP_PREFIX: &str = "kraftd-probe-";
 /// The length of the suffix of a made-up group name. The suffix is a number in base 31, like Java's
 /// string hash, and seven digits are enough to produce any 32-bit hash.
 const SUFFIX_DIGITS: u32 = 7;
@@ -50,7 +50,7 @@ const ZERO_DIGIT: char = 'A';
 /// `index`.
 fn group_name_for(index: i32) -> String {
     let base_name = format!(
-        "{GROUP_PREFIX}{}",
+        "{PROBE_GROUP_PREFIX}{}",
         ZERO_DIGIT.to_string().repeat(SUFFIX_DIGITS as usize)
     );
     let hash_difference = index.wrapping_sub(string_hash(&base_name)).cast_unsigned();
@@ -58,14 +58,14 @@ fn group_name_for(index: i32) -> String {
         .rev()
         .map(|place| hash_difference / 31_u32.pow(place) % 31);
     let letters = digits.filter_map(|digit| char::from_u32(u32::from(ZERO_DIGIT) + digit));
-    GROUP_PREFIX.chars().chain(letters).collect()
+    PROBE_GROUP_PREFIX.chars().chain(letters).collect()
 }
 
 /// An error that a coordinator keeps returning for one partition under the same leader epoch.
 struct CoordinatorError {
     stall: Stall,
     code: ErrorCode,
-    since: Instant,
+    first_seen_at: Instant,
 }
 
 impl CoordinatorError {
@@ -81,17 +81,17 @@ impl CoordinatorError {
 
 /// Tests the group coordinator of one broker.
 #[derive(Default)]
-pub(super) struct Coordinators {
+pub(super) struct CoordinatorGauge {
     /// The present errors, by partition index.
     errors: Fact<BTreeMap<i32, CoordinatorError>>,
-    next_query: Instant,
+    next_query_at: Instant,
     backoff: Pause,
 }
 
-impl Coordinators {
+impl CoordinatorGauge {
     /// Whether the broker returns NOT_COORDINATOR for a partition, but has not done so for long
     /// enough to be reported as stalled.
-    fn has_suspicion(&self) -> bool {
+    fn has_possible_stall(&self) -> bool {
         let mut errors = self.errors.value().into_iter().flat_map(BTreeMap::values);
         errors.any(|error| error.code == ErrorCode::NotCoordinator && !error.is_overdue())
     }
@@ -124,24 +124,28 @@ impl Coordinators {
                 if previous_error.code == code
                     && previous_error.stall.leader_epoch == stall.leader_epoch =>
             {
-                previous_error.since
+                previous_error.first_seen_at
             }
             _ => now,
         };
         stall.ms = now.since(since).cast_signed();
-        Some(CoordinatorError { stall, code, since })
+        Some(CoordinatorError {
+            stall,
+            code,
+            first_seen_at: since,
+        })
     }
 }
 
-impl Gauge for Coordinators {
+impl Gauge for CoordinatorGauge {
     fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
         let topic = context.image.topic_by_name(OFFSETS_TOPIC)?;
         (context.reads_offsets() && topic.partition_count() <= PARTITIONS_MAX)
-            .then_some(self.next_query)
+            .then_some(self.next_query_at)
     }
 
     fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
-        self.next_query = context.now.plus_ms(SUSPECT_PERIOD_MS);
+        self.next_query_at = context.now.plus_ms(NOT_COORDINATOR_INTERVAL_MS);
         let partitions = context
             .image
             .topic_by_name(OFFSETS_TOPIC)?
@@ -157,11 +161,11 @@ impl Gauge for Coordinators {
             self.errors = Fact::Known(BTreeMap::new());
             return None;
         }
-        Some(Task::Groups(probes))
+        Some(Task::DescribeGroups(probes))
     }
 
     fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &GaugeContext<'_>) {
-        let (Task::Groups(probes), Outcome::Groups(result)) = (task, outcome) else {
+        let (Task::DescribeGroups(probes), Outcome::Groups(result)) = (task, outcome) else {
             return;
         };
 
@@ -174,18 +178,18 @@ impl Gauge for Coordinators {
         });
         self.errors = Fact::from(errors);
 
-        let period_ms = if !self.has_suspicion() {
-            PERIOD_MS
-        } else if context.plan.pace == Pace::Quick {
-            SUSPECT_PERIOD_MS / 2
+        let period_ms = if !self.has_possible_stall() {
+            QUERY_INTERVAL_MS
+        } else if context.options.pace == Pace::Quick {
+            NOT_COORDINATOR_INTERVAL_MS / 2
         } else {
-            SUSPECT_PERIOD_MS
+            NOT_COORDINATOR_INTERVAL_MS
         };
         let backoff_ms = self.backoff.after_ms(self.errors.gap(), period_ms);
-        self.next_query = context.now.plus_ms(backoff_ms.max(period_ms));
+        self.next_query_at = context.now.plus_ms(backoff_ms.max(period_ms));
     }
 
-    fn add_to(&self, facts: &mut BrokerFacts, _: &GaugeContext<'_>) {
+    fn add_to_facts(&self, facts: &mut BrokerFacts, _: &GaugeContext<'_>) {
         let Some(errors) = self.errors.value() else {
             facts.stalled_coordinators =
                 Fact::Missing(self.errors.gap().cloned().unwrap_or_default());
@@ -204,27 +208,27 @@ impl Gauge for Coordinators {
     }
 
     fn retry_by(&mut self, time: Instant) {
-        self.next_query = self.next_query.min(time);
+        self.next_query_at = self.next_query_at.min(time);
     }
 
-    fn wait(&self, _: &GaugeContext<'_>) -> Wait {
-        if self.has_suspicion() {
-            Wait::Long
+    fn remaining_wait(&self, _: &GaugeContext<'_>) -> MeasuringWait {
+        if self.has_possible_stall() {
+            MeasuringWait::Long
         } else {
-            Wait::No
+            MeasuringWait::No
         }
     }
 }
 
-impl ReportedFact for Coordinators {
+impl ReportedFact for CoordinatorGauge {
     fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
         let (value, gap) = entry.value_and_gap(&facts.stalled_coordinators);
         entry.coverage.coordinators = value.cloned().unwrap_or_default();
-        entry.coverage.coordinators_gap = entry.write_gap(PART_NAME, gap);
+        entry.coverage.coordinators_gap = entry.write_gap(REPORT_PART_NAME, gap);
     }
 
     fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
-        let gap = entry.read_gap(PART_NAME, &entry.coverage.coordinators_gap);
+        let gap = entry.read_gap(REPORT_PART_NAME, &entry.coverage.coordinators_gap);
         facts.stalled_coordinators = Fact::new(entry.coverage.coordinators.clone(), gap);
     }
 
@@ -235,7 +239,7 @@ impl ReportedFact for Coordinators {
     }
 }
 
-pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
+pub(in crate::facts) fn missing_coordinators(subject: &Subject<'_>) -> MissingReasons {
     match subject.image().topic_by_name(OFFSETS_TOPIC) {
         Some(_) => subject.missing_at_brokers(|broker| broker.stalled_coordinators.gap()),
         None => Vec::new(),

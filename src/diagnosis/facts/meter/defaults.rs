@@ -16,21 +16,24 @@ pub(crate) type TopicDefaults = BTreeMap<&'static str, String>;
 
 /// The topic defaults that a broker applies. `broker_configs` has its effective configs, without
 /// synonyms.
-pub(crate) fn of_topics(broker_configs: &Layers) -> TopicDefaults {
-    from_places(broker_configs, |_| true)
+pub(crate) fn effective_topic_defaults(broker_configs: &Layers) -> TopicDefaults {
+    topic_defaults_from_sources(broker_configs, |_| true)
 }
 
 /// The topic defaults that a broker would apply without any dynamic config. `broker_configs` has
 /// its configs with their synonyms.
-pub(crate) fn of_static_config(broker_configs: &Layers) -> TopicDefaults {
-    from_places(broker_configs, |place| {
+pub(crate) fn static_topic_defaults(broker_configs: &Layers) -> TopicDefaults {
+    topic_defaults_from_sources(broker_configs, |place| {
         matches!(place, Place::File | Place::Default)
     })
 }
 
 /// Computes the topic defaults from only those broker config values whose source passes
 /// `is_included`.
-fn from_places(broker_configs: &Layers, is_included: fn(Place) -> bool) -> TopicDefaults {
+fn topic_defaults_from_sources(
+    broker_configs: &Layers,
+    is_included: fn(Place) -> bool,
+) -> TopicDefaults {
     let default_of = |key: &Key| {
         // A topic config without a broker config to fall back on always has Kafka's default.
         if key.fallbacks.is_empty() {

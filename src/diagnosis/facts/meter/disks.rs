@@ -11,52 +11,53 @@ use kraftd_common::reason::Reason;
 use kraftd_core::records::readings::{Disk, Spare, TopicSize};
 use kraftd_core::types::Instant;
 
-use super::gauge::{Gauge, GaugeContext, ReportedFact, Wait};
+use super::gauge::{Gauge, GaugeContext, MeasuringWait, ReportedFact};
 use super::job::{Outcome, Pace, Task};
-use super::trend::Trend;
+use super::trend::UsageTrend;
 use crate::facts::broker::BrokerFacts;
-use crate::facts::entry::{EntryReader, EntryWriter, add_old_gap};
+use crate::facts::entry::{EntryReader, EntryWriter, add_legacy_gap};
 use crate::facts::fact::Fact;
-use crate::facts::missing::Missing;
+use crate::facts::missing::MissingReasons;
 use crate::facts::subject::Subject;
 
-const PART_NAME: &str = "disks";
+const REPORT_PART_NAME: &str = "disks";
 /// How long a process must have measured to have its own growth rates. Before that, it may have
 /// only one sample of each disk.
-const RATE_WATCH_MS_MIN: u64 = 2_000;
+const MEASURING_MS_FOR_RATE_MIN: u64 = 2_000;
 /// A volume below the warning level is still urgent if its long-term growth fills it within this
 /// time.
 const FULL_SOON_MS: u64 = 6 * 3_600_000;
 /// A volume below the warning level gets advice if its current growth, even a short burst, would
 /// fill it within this time.
-const BURST_MS: u64 = 10 * 60_000;
+const BURST_FULL_WITHIN_MS: u64 = 10 * 60_000;
 /// A volume is urgent at any disk usage if steady growth fills it within this time. With Kafka's
 /// default check interval, retention may not run again before then.
-const IMMINENT_MS: u64 = 5 * 60_000;
-/// A volume that was about to fill within [`IMMINENT_MS`] stays urgent while it is forecast to fill
-/// within this longer time. This hysteresis keeps the verdict from changing with each query.
-const STILL_IMMINENT_MS: u64 = 3 * IMMINENT_MS;
+const IMMINENTLY_FULL_MS: u64 = 5 * 60_000;
+/// A volume that was about to fill within [`IMMINENTLY_FULL_MS`] stays urgent while it is forecast
+/// to fill within this longer time. This hysteresis keeps the verdict from changing with each
+/// query.
+const STILL_IMMINENTLY_FULL_MS: u64 = 3 * IMMINENTLY_FULL_MS;
 /// For how long growth must be steady before a volume is reported as about to fill.
-const CONFIRM_MS: u64 = 30_000;
-/// Replaces [`CONFIRM_MS`] for a command, which measures only for seconds.
-const QUICK_CONFIRM_MS: u64 = 12_000;
+const GROWTH_CONFIRMATION_MS: u64 = 30_000;
+/// Replaces [`GROWTH_CONFIRMATION_MS`] for a command, which measures only for seconds.
+const QUICK_GROWTH_CONFIRMATION_MS: u64 = 12_000;
 /// A command waits for the growth rate of a volume that is within this many percentage points of
 /// the warning level.
 const NEAR_WARNING_PERCENT: i64 = 10;
 /// Once the growth of the topics is known, their sizes are requested only once in this many query
 /// intervals.
-const PERIODS_BETWEEN_SIZES: u64 = 12;
+const INTERVALS_BETWEEN_SIZE_QUERIES: u64 = 12;
 /// The number of a directory's largest topics whose sizes are kept to compute their growth.
-const TOPICS_KEPT: usize = 300;
+const KEPT_TOPICS_MAX: usize = 300;
 /// The length limit of each list reported for a volume: topics, future replicas, log directories,
 /// and other volumes with free space.
-const TOPICS_SHOWN: usize = 3;
+const SHOWN_ITEMS_MAX: usize = 3;
 /// A broker's disk usage counts as unknown if no response has arrived this long after the next
 /// query was due.
-const OVERDUE_MS: u64 = 20_000;
+const RESPONSE_OVERDUE_MS: u64 = 20_000;
 /// The interval between queries while a log directory is offline. It is long because each query
 /// makes the broker log a stack trace for each offline directory.
-const OFFLINE_PERIOD_MS: u64 = 60_000;
+const OFFLINE_QUERY_INTERVAL_MS: u64 = 60_000;
 /// A volume with at least this disk usage counts as the cause if its log directory or broker fails
 /// afterwards.
 pub(crate) const FULL_PERCENT: i64 = 98;
@@ -89,7 +90,10 @@ impl Urgency for Disk {
     }
 
     fn is_notable(&self, warn_percent: i64) -> bool {
-        self.is_urgent(warn_percent) || self.full_ms(self.rate).is_some_and(|ms| ms < BURST_MS)
+        self.is_urgent(warn_percent)
+            || self
+                .full_ms(self.rate)
+                .is_some_and(|ms| ms < BURST_FULL_WITHIN_MS)
     }
 
     fn is_urgent(&self, warn_percent: i64) -> bool {
@@ -104,9 +108,9 @@ impl Urgency for Disk {
 #[derive(Default)]
 struct WatchedDirectory {
     /// The broker's last description of the directory.
-    last: Directory,
-    trend: Trend,
-    /// The result of [`Trend::steady_rate`] after the last sample.
+    last_description: Directory,
+    trend: UsageTrend,
+    /// The result of [`UsageTrend::steady_rate`] after the last sample.
     steady_rate: Option<i64>,
     /// The growth in bytes per second if it is confirmed to fill the volume within minutes.
     /// Otherwise 0.
@@ -117,15 +121,15 @@ struct WatchedDirectory {
 /// The sizes of a log directory's contents when they were last queried.
 #[derive(Default)]
 struct DirectorySizes {
-    /// The largest topics, up to [`TOPICS_KEPT`].
+    /// The largest topics, up to [`KEPT_TOPICS_MAX`].
     topics: Vec<TopicSize>,
     /// The few topics to show to the user: the fastest growing ones, and the largest.
-    shown: Vec<TopicSize>,
+    shown_topics: Vec<TopicSize>,
     /// The sizes of the future replicas, which the broker is copying here from its other log
     /// directories.
-    copies: Vec<TopicSize>,
+    future_replicas: Vec<TopicSize>,
     /// The used space of the whole volume.
-    used: GrowingSize,
+    used_space: GrowingSize,
     /// The total size of all current and future replicas in the directory.
     kafka_data: GrowingSize,
 }
@@ -140,7 +144,7 @@ struct GrowingSize {
 impl GrowingSize {
     /// Pairs the current size `bytes` with its growth rate since `previous_bytes`, which was read
     /// `span_ms` earlier. Without a previous size, the rate is 0.
-    fn measured(previous_bytes: Option<i64>, bytes: i64, span_ms: i64) -> Self {
+    fn from_samples(previous_bytes: Option<i64>, bytes: i64, span_ms: i64) -> Self {
         let growth = bytes.saturating_sub(previous_bytes.unwrap_or(bytes));
         let rate = growth.saturating_mul(1_000) / span_ms.max(1);
         Self { bytes, rate }
@@ -159,11 +163,11 @@ fn topics_to_show(mut topics: Vec<TopicSize>) -> Vec<TopicSize> {
 
     // If the largest topic is not among those shown, it takes the last place.
     let largest_index = (0..topics.len()).min_by_key(|index| Reverse(topics[*index].bytes));
-    if let Some(index) = largest_index.filter(|index| *index >= TOPICS_SHOWN) {
-        topics.swap(index, TOPICS_SHOWN - 1);
+    if let Some(index) = largest_index.filter(|index| *index >= SHOWN_ITEMS_MAX) {
+        topics.swap(index, SHOWN_ITEMS_MAX - 1);
     }
 
-    topics.truncate(TOPICS_SHOWN);
+    topics.truncate(SHOWN_ITEMS_MAX);
     topics.shrink_to_fit();
     topics
 }
@@ -182,7 +186,7 @@ fn add_sizes(sums: &mut Vec<TopicSize>, topics: &[TopicSize]) {
     }
 }
 
-fn largest(mut topics: Vec<TopicSize>, count: usize) -> Vec<TopicSize> {
+fn largest_topics(mut topics: Vec<TopicSize>, count: usize) -> Vec<TopicSize> {
     topics.sort_by_key(|topic| Reverse(topic.bytes));
     topics.truncate(count);
     topics.shrink_to_fit();
@@ -205,12 +209,12 @@ impl DirectorySizes {
         }));
 
         let old_topics = bytes_by_topic(old.map_or(&[], |old| &old.topics));
-        let old_copies = bytes_by_topic(old.map_or(&[], |old| &old.copies));
+        let old_copies = bytes_by_topic(old.map_or(&[], |old| &old.future_replicas));
         let new_copies = bytes_by_topic(&copies);
 
         // Only the largest topics were kept from the last query. Any other topic was at most as
         // large as the smallest kept topic.
-        let unlisted_bytes_max = if old_topics.len() == TOPICS_KEPT {
+        let unlisted_bytes_max = if old_topics.len() == KEPT_TOPICS_MAX {
             old_topics.values().min().copied().unwrap_or(0)
         } else {
             0
@@ -233,7 +237,7 @@ impl DirectorySizes {
                 .unwrap_or(unlisted_bytes_max);
             let previous_bytes = old.map(|_| previous_bytes.saturating_add(promoted_bytes));
             TopicSize {
-                rate: GrowingSize::measured(previous_bytes, bytes, span_ms)
+                rate: GrowingSize::from_samples(previous_bytes, bytes, span_ms)
                     .rate
                     .max(0),
                 name,
@@ -245,13 +249,17 @@ impl DirectorySizes {
         let all_bytes = topics.iter().chain(&copies).map(|topic| topic.bytes);
         let kafka_bytes = all_bytes.fold(0, i64::saturating_add);
         let used_bytes = directory.total - directory.free;
-        let topics = largest(topics, TOPICS_KEPT);
+        let topics = largest_topics(topics, KEPT_TOPICS_MAX);
         Self {
-            shown: topics_to_show(topics.clone()),
+            shown_topics: topics_to_show(topics.clone()),
             topics,
-            copies: largest(copies, TOPICS_KEPT),
-            used: GrowingSize::measured(old.map(|old| old.used.bytes), used_bytes, span_ms),
-            kafka_data: GrowingSize::measured(
+            future_replicas: largest_topics(copies, KEPT_TOPICS_MAX),
+            used_space: GrowingSize::from_samples(
+                old.map(|old| old.used_space.bytes),
+                used_bytes,
+                span_ms,
+            ),
+            kafka_data: GrowingSize::from_samples(
                 old.map(|old| old.kafka_data.bytes),
                 kafka_bytes,
                 span_ms,
@@ -270,8 +278,8 @@ fn describe_volume(
     let mut disk = first_directory.disk(broker);
     let paths = directories
         .iter()
-        .map(|directory| directory.last.path.clone());
-    disk.paths = paths.take(TOPICS_SHOWN).collect();
+        .map(|directory| directory.last_description.path.clone());
+    disk.paths = paths.take(SHOWN_ITEMS_MAX).collect();
 
     let all_sizes: Option<Vec<_>> = directories
         .iter()
@@ -283,12 +291,12 @@ fn describe_volume(
 
     // Subtract Kafka's replicas from the used space, to get the size of all other files on the
     // volume.
-    let mut other_files = first_sizes.used;
+    let mut other_files = first_sizes.used_space;
     for sizes in all_sizes {
-        add_sizes(&mut disk.topics, &sizes.shown);
+        add_sizes(&mut disk.topics, &sizes.shown_topics);
         add_sizes(
             &mut disk.copies,
-            &sizes.copies[..sizes.copies.len().min(TOPICS_SHOWN)],
+            &sizes.future_replicas[..sizes.future_replicas.len().min(SHOWN_ITEMS_MAX)],
         );
         other_files.bytes = other_files.bytes.saturating_sub(sizes.kafka_data.bytes);
         other_files.rate = other_files.rate.saturating_sub(sizes.kafka_data.rate);
@@ -296,11 +304,11 @@ fn describe_volume(
 
     Disk {
         topics: topics_to_show(disk.topics),
-        copies: largest(disk.copies, TOPICS_SHOWN),
+        copies: largest_topics(disk.copies, SHOWN_ITEMS_MAX),
         other_bytes: other_files.bytes.max(0),
         // Cap this at the growth of the whole volume. A deleted segment stays on disk for a minute
         // after it has left its replica's size, which would look like growth of other files.
-        other_rate: other_files.rate.min(first_sizes.used.rate).max(0),
+        other_rate: other_files.rate.min(first_sizes.used_space.rate).max(0),
         ..disk
     }
 }
@@ -323,7 +331,7 @@ fn sorted_with_spares(mut volumes: Vec<Disk>, warn_percent: i64) -> Vec<Disk> {
         })
     }));
     spares.sort_by_key(|spare| Reverse(spare.bytes));
-    spares.truncate(TOPICS_SHOWN);
+    spares.truncate(SHOWN_ITEMS_MAX);
 
     for disk in volumes
         .iter_mut()
@@ -338,8 +346,8 @@ impl WatchedDirectory {
     fn disk(&self, broker: i32) -> Disk {
         Disk {
             broker,
-            total: self.last.total,
-            free: self.last.free,
+            total: self.last_description.total,
+            free: self.last_description.free,
             rate: self.trend.rate(),
             // Growth that fills the volume within minutes counts as long-term growth at once. The
             // volume would be full before several runs of retention could confirm it.
@@ -352,9 +360,9 @@ impl WatchedDirectory {
     /// Growth counts as confirmed once it has been steady for `confirm_ms`.
     fn update(&mut self, directory: Directory, confirm_ms: u64, now: Instant) {
         self.trend
-            .add(directory.total - directory.free, directory.total, now);
+            .add_sample(directory.total - directory.free, directory.total, now);
         self.steady_rate = self.trend.steady_rate(confirm_ms);
-        self.last = directory;
+        self.last_description = directory;
 
         // Raising the alarm requires steady growth. Once it is raised, it stays while the mean rate
         // still fills the volume soon, because a short pause or a small deletion does not remove
@@ -364,10 +372,10 @@ impl WatchedDirectory {
         let is_still_imminent = self.imminent_rate > 0
             && disk
                 .full_ms(mean_rate)
-                .is_some_and(|ms| ms < STILL_IMMINENT_MS);
+                .is_some_and(|ms| ms < STILL_IMMINENTLY_FULL_MS);
 
         self.imminent_rate = match self.steady_rate {
-            Some(rate) if is_imminent(&disk, rate) => rate,
+            Some(rate) if fills_within_minutes(&disk, rate) => rate,
             _ if is_still_imminent => mean_rate,
             _ => 0,
         };
@@ -377,34 +385,36 @@ impl WatchedDirectory {
     /// longer to rule out a short burst. False if the volume is urgent anyway.
     fn awaits_confirmation(&self, warn_percent: i64) -> bool {
         let disk = self.disk(0);
-        self.steady_rate.is_none() && is_imminent(&disk, disk.rate) && !disk.is_urgent(warn_percent)
+        self.steady_rate.is_none()
+            && fills_within_minutes(&disk, disk.rate)
+            && !disk.is_urgent(warn_percent)
     }
 }
 
-fn is_imminent(disk: &Disk, rate: i64) -> bool {
-    disk.full_ms(rate).is_some_and(|ms| ms < IMMINENT_MS)
+fn fills_within_minutes(disk: &Disk, rate: i64) -> bool {
+    disk.full_ms(rate).is_some_and(|ms| ms < IMMINENTLY_FULL_MS)
 }
 
 /// Measures the disk usage of one broker's log directories.
 #[derive(Default)]
-pub(super) struct Disks {
+pub(super) struct DiskGauge {
     /// The online directories, by path.
     directories: BTreeMap<String, WatchedDirectory>,
     failure: Option<Reason>,
     backoff: Pause,
     /// The last response stays valid until this time, even if a later query fails.
     valid_until: Instant,
-    next_query: Instant,
+    next_query_at: Instant,
     sizes_read_at: Option<Instant>,
     /// The number of directories in the last response, including the offline ones.
     directory_count: Option<usize>,
-    next_sizes_query: Instant,
+    next_sizes_query_at: Instant,
     /// The volumes that were full or about to fill when the broker last reported them.
-    filled: Vec<Disk>,
+    nearly_full_volumes: Vec<Disk>,
 }
 
-impl Disks {
-    fn is_urgent(&self, warn_percent: i64) -> bool {
+impl DiskGauge {
+    fn has_urgent_volume(&self, warn_percent: i64) -> bool {
         self.directories
             .values()
             .any(|watched_directory| watched_directory.disk(0).is_urgent(warn_percent))
@@ -415,28 +425,32 @@ impl Disks {
         directories.any(|watched_directory| watched_directory.awaits_confirmation(warn_percent))
     }
 
-    fn add_answer(
+    fn handle_response(
         &mut self,
         mut directories: Vec<Directory>,
         with_sizes: bool,
         context: &GaugeContext<'_>,
     ) {
-        let GaugeContext { period_ms, now, .. } = *context;
-        let confirm_ms = match context.plan.pace {
-            Pace::Steady => CONFIRM_MS,
-            Pace::Quick => QUICK_CONFIRM_MS,
+        let GaugeContext {
+            query_interval_ms: period_ms,
+            now,
+            ..
+        } = *context;
+        let confirm_ms = match context.options.pace {
+            Pace::Steady => GROWTH_CONFIRMATION_MS,
+            Pace::Quick => QUICK_GROWTH_CONFIRMATION_MS,
         };
 
         self.directory_count = Some(directories.len());
         let offline_directories =
             Vec::from_iter(directories.extract_if(.., |directory| directory.is_offline));
         if !offline_directories.is_empty() {
-            self.next_query = now.plus_ms(period_ms.max(OFFLINE_PERIOD_MS));
+            self.next_query_at = now.plus_ms(period_ms.max(OFFLINE_QUERY_INTERVAL_MS));
         }
-        self.valid_until = self.next_query.plus_ms(OVERDUE_MS);
+        self.valid_until = self.next_query_at.plus_ms(RESPONSE_OVERDUE_MS);
 
         // Drop the topic sizes if their refresh is overdue by more than two query intervals.
-        let are_sizes_old = !with_sizes && now.since(self.next_sizes_query) > 2 * period_ms;
+        let are_sizes_old = !with_sizes && now.since(self.next_sizes_query_at) > 2 * period_ms;
         let mut old_directories = std::mem::take(&mut self.directories);
         for directory in directories {
             let mut watched_directory = old_directories.remove(&directory.path).unwrap_or_default();
@@ -444,7 +458,7 @@ impl Disks {
             if with_sizes {
                 let span_ms = now.since(self.sizes_read_at.unwrap_or(now)).cast_signed();
                 let sizes = DirectorySizes::new(
-                    &mut watched_directory.last,
+                    &mut watched_directory.last_description,
                     watched_directory.sizes.as_ref(),
                     span_ms,
                 );
@@ -453,8 +467,10 @@ impl Disks {
                 watched_directory.sizes = None;
                 self.sizes_read_at = None;
             }
-            self.directories
-                .insert(watched_directory.last.path.clone(), watched_directory);
+            self.directories.insert(
+                watched_directory.last_description.path.clone(),
+                watched_directory,
+            );
         }
 
         if with_sizes {
@@ -464,21 +480,21 @@ impl Disks {
             let period_count = if is_first_sample {
                 1
             } else {
-                PERIODS_BETWEEN_SIZES
+                INTERVALS_BETWEEN_SIZE_QUERIES
             };
             self.sizes_read_at = Some(now);
-            self.next_sizes_query = now.plus_ms(period_count * period_ms);
+            self.next_sizes_query_at = now.plus_ms(period_count * period_ms);
         }
 
         // A full volume can take its log directories offline. Keep such a volume in the list while
         // they are offline, so that it can be reported as the cause.
-        self.filled.retain(|disk| {
+        self.nearly_full_volumes.retain(|disk| {
             offline_directories
                 .iter()
                 .any(|directory| disk.paths.contains(&directory.path))
         });
         let volumes = self.volumes(0, now).unwrap_or_default().into_iter();
-        self.filled.extend(volumes.filter(|disk| {
+        self.nearly_full_volumes.extend(volumes.filter(|disk| {
             disk.percent() >= FULL_PERCENT
                 || disk
                     .full_ms(disk.rate)
@@ -498,8 +514,11 @@ impl Disks {
         let mut ungrouped_directories = Vec::from_iter(self.directories.values());
         let mut volumes = Vec::new();
         while let Some(&first_directory) = ungrouped_directories.first() {
-            let same_volume_directories = ungrouped_directories
-                .extract_if(.., |other| other.last.shares_volume(&first_directory.last));
+            let same_volume_directories = ungrouped_directories.extract_if(.., |other| {
+                other
+                    .last_description
+                    .shares_volume(&first_directory.last_description)
+            });
             volumes.push(describe_volume(
                 broker,
                 first_directory,
@@ -510,29 +529,29 @@ impl Disks {
     }
 }
 
-impl Gauge for Disks {
+impl Gauge for DiskGauge {
     fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
-        (context.is_active() && context.plan.reads_disks).then_some(self.next_query)
+        (context.is_active() && context.options.reads_disks).then_some(self.next_query_at)
     }
 
     fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
         // A command exits as soon as fast growth is confirmed. So it must request the topic sizes
         // while the confirmation is still pending.
         let is_confirming =
-            context.plan.pace == Pace::Quick && self.awaits_confirmation(context.warn_percent);
-        let needs_sizes = is_confirming || self.is_urgent(context.warn_percent);
-        let with_sizes = needs_sizes && self.next_sizes_query <= context.now;
-        Some(Task::Disks { with_sizes })
+            context.options.pace == Pace::Quick && self.awaits_confirmation(context.warn_percent);
+        let needs_sizes = is_confirming || self.has_urgent_volume(context.warn_percent);
+        let with_sizes = needs_sizes && self.next_sizes_query_at <= context.now;
+        Some(Task::DescribeLogDirs { with_sizes })
     }
 
     fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &GaugeContext<'_>) {
-        let (Task::Disks { with_sizes }, Outcome::Disks(result)) = (task, outcome) else {
+        let (Task::DescribeLogDirs { with_sizes }, Outcome::Disks(result)) = (task, outcome) else {
             return;
         };
 
         // While the broker is catching up on replicas, its growth is temporary, and must not count
         // as long-term growth.
-        if context.is_copying {
+        if context.is_catching_up {
             for watched_directory in self.directories.values_mut() {
                 watched_directory.trend.reset_lasting_growth();
             }
@@ -547,20 +566,22 @@ impl Gauge for Disks {
         self.failure = result.as_ref().err().cloned();
         let backoff_ms = self
             .backoff
-            .after_ms(self.failure.as_ref(), context.period_ms);
-        self.next_query = context.now.plus_ms(backoff_ms.max(context.period_ms));
+            .after_ms(self.failure.as_ref(), context.query_interval_ms);
+        self.next_query_at = context
+            .now
+            .plus_ms(backoff_ms.max(context.query_interval_ms));
 
         let Ok(directories) = result else { return };
-        self.add_answer(directories, with_sizes, context);
+        self.handle_response(directories, with_sizes, context);
         // For a volume that has become urgent, the sizes of its topics are read at once.
-        if self.sizes_read_at.is_none() && self.is_urgent(context.warn_percent) {
-            self.next_query = context.now;
+        if self.sizes_read_at.is_none() && self.has_urgent_volume(context.warn_percent) {
+            self.next_query_at = context.now;
         }
     }
 
-    fn add_to(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
+    fn add_to_facts(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
         let broker = context.broker;
-        let full_disks = self.filled.iter().cloned();
+        let full_disks = self.nearly_full_volumes.iter().cloned();
         facts.nearly_full_disks = full_disks.map(|disk| Disk { broker, ..disk }).collect();
         facts.directory_count = self.directory_count;
         if context.is_active() {
@@ -575,50 +596,54 @@ impl Gauge for Disks {
     /// has stopped.
     fn restart(&mut self, _: bool, _: &GaugeContext<'_>) {
         *self = Self {
-            filled: std::mem::take(&mut self.filled),
+            nearly_full_volumes: std::mem::take(&mut self.nearly_full_volumes),
             ..Self::default()
         };
     }
 
     fn retry_by(&mut self, time: Instant) {
         if self.failure.is_some() {
-            self.next_query = self.next_query.min(time);
+            self.next_query_at = self.next_query_at.min(time);
         }
     }
 
-    fn wait(&self, context: &GaugeContext<'_>) -> Wait {
-        if !context.is_active() || !context.plan.reads_disks {
-            return Wait::No;
+    fn remaining_wait(&self, context: &GaugeContext<'_>) -> MeasuringWait {
+        if !context.is_active() || !context.options.reads_disks {
+            return MeasuringWait::No;
         }
 
-        let is_unanswered = self.next_query == Instant(0);
+        let is_unanswered = self.next_query_at == Instant(0);
         if self.awaits_confirmation(context.warn_percent) {
-            Wait::Long
-        } else if is_unanswered || self.is_urgent(context.warn_percent - NEAR_WARNING_PERCENT) {
-            Wait::Briefly
+            MeasuringWait::Long
+        } else if is_unanswered
+            || self.has_urgent_volume(context.warn_percent - NEAR_WARNING_PERCENT)
+        {
+            MeasuringWait::Briefly
         } else {
-            Wait::No
+            MeasuringWait::No
         }
     }
 }
 
 /// `encode` does not write the list of volumes. The quorum leader's report has limited space, so
 /// `report::encode` chooses which volumes to include from all brokers.
-impl ReportedFact for Disks {
+impl ReportedFact for DiskGauge {
     fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
-        let omission_reason = entry.lacks_disks.then_some(&Reason::Cut);
-        entry.coverage.disks_gap =
-            entry.write_gap(PART_NAME, omission_reason.or_else(|| facts.disks.gap()));
+        let omission_reason = entry.has_dropped_disks.then_some(&Reason::Cut);
+        entry.coverage.disks_gap = entry.write_gap(
+            REPORT_PART_NAME,
+            omission_reason.or_else(|| facts.disks.gap()),
+        );
         let directory_count = facts
             .directory_count
             .and_then(|directory_count| directory_count.try_into().ok());
         entry.coverage.directories = directory_count.unwrap_or(0);
-        if !entry.is_cut {
+        if !entry.is_over_size_limit {
             entry
                 .readings
                 .filled
                 .extend(facts.nearly_full_disks.first().cloned());
-            add_old_gap(
+            add_legacy_gap(
                 &mut entry.readings.without_disks,
                 entry.broker,
                 facts.disks.gap(),
@@ -636,7 +661,7 @@ impl ReportedFact for Disks {
             )
         };
         let disks = disks_of_this_broker(&entry.readings.disks);
-        let gap = entry.read_gap(PART_NAME, &entry.coverage.disks_gap);
+        let gap = entry.read_gap(REPORT_PART_NAME, &entry.coverage.disks_gap);
         facts.disks = if disks.is_empty() {
             Fact::Missing(gap.unwrap_or(Reason::Unanswered))
         } else {
@@ -653,10 +678,14 @@ impl ReportedFact for Disks {
     fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
         if let (Fact::Known(disks), Some(reported_disks)) =
             (&mut local.disks, reported.disks.value())
-            && local.watched_ms < reported.watched_ms
+            && local.measured_for_ms < reported.measured_for_ms
         {
             for disk in disks {
-                add_history(disk, reported_disks, local.watched_ms > RATE_WATCH_MS_MIN);
+                add_leader_measurements(
+                    disk,
+                    reported_disks,
+                    local.measured_for_ms > MEASURING_MS_FOR_RATE_MIN,
+                );
             }
         }
 
@@ -670,7 +699,7 @@ impl ReportedFact for Disks {
 
 /// Adds the growth rates and topic sizes from the quorum leader's longer measurement to a locally
 /// measured `disk`. `has_local_rate` says whether this process has measured a growth rate itself.
-fn add_history(disk: &mut Disk, reported_disks: &[Disk], has_local_rate: bool) {
+fn add_leader_measurements(disk: &mut Disk, reported_disks: &[Disk], has_local_rate: bool) {
     let Some(reported_disk) = reported_disks
         .iter()
         .find(|reported_disk| reported_disk.paths == disk.paths)
@@ -693,7 +722,7 @@ fn add_history(disk: &mut Disk, reported_disks: &[Disk], has_local_rate: bool) {
     }
 }
 
-pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
+pub(in crate::facts) fn missing_disks(subject: &Subject<'_>) -> MissingReasons {
     match subject.image().partition_count() {
         0 => Vec::new(),
         _ => subject.missing_at_brokers(|broker| broker.disks.gap()),

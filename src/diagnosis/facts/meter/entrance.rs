@@ -11,23 +11,23 @@ use super::job::{Outcome, Task};
 use crate::facts::broker::BrokerFacts;
 use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
-use crate::facts::missing::Missing;
+use crate::facts::missing::MissingReasons;
 use crate::facts::subject::Subject;
 
-const PART_NAME: &str = "certificate";
+const REPORT_PART_NAME: &str = "certificate";
 /// The interval between two test connections. It is long because each connection costs the broker a
 /// handshake and an authentication, and the broker logs each failed one.
-const PERIOD_MS: u64 = 60_000;
+const CONNECT_INTERVAL_MS: u64 = 60_000;
 const RETRY_INTERVAL_MS: u64 = 5_000;
 
 /// Periodically opens a new connection to one broker, to test the listener and its certificate.
 #[derive(Default)]
-pub(super) struct NewConnections {
+pub(super) struct NewConnectionGauge {
     /// The result of the last connection attempt. A failure is stored only if the attempt before it
     /// has failed too.
     result: Option<Result<Handshake, Reason>>,
     has_failed: bool,
-    next_query: Instant,
+    next_query_at: Instant,
 }
 
 impl BrokerFacts {
@@ -47,10 +47,10 @@ impl BrokerFacts {
     }
 }
 
-impl Gauge for NewConnections {
+impl Gauge for NewConnectionGauge {
     fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
-        (context.is_active() && (context.plan.uses_client_listener || context.plan.has_tls))
-            .then_some(self.next_query)
+        (context.is_active() && (context.options.uses_client_listener || context.options.has_tls))
+            .then_some(self.next_query_at)
     }
 
     fn start_task(&mut self, _: &GaugeContext<'_>) -> Option<Task> {
@@ -69,22 +69,24 @@ impl Gauge for NewConnections {
             // Retry soon, because an attempt that has not reached the broker causes no load or log
             // line there.
             Err(Reason::Failed(call)) if call.step <= CallStep::Connect => RETRY_INTERVAL_MS,
-            Err(_) => PERIOD_MS,
+            Err(_) => CONNECT_INTERVAL_MS,
             // If the certificate expires before the next regular test, test again when it expires.
-            Ok(handshake) => handshake.left_ms.clamp(RETRY_INTERVAL_MS / 2, PERIOD_MS),
+            Ok(handshake) => handshake
+                .left_ms
+                .clamp(RETRY_INTERVAL_MS / 2, CONNECT_INTERVAL_MS),
         };
-        self.next_query = context.now.plus_ms(delay_ms);
+        self.next_query_at = context.now.plus_ms(delay_ms);
 
         if !is_first_failure {
             self.result = Some(result);
         }
     }
 
-    fn add_to(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
+    fn add_to_facts(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
         if context.is_active()
             && let Some(result) = &self.result
         {
-            facts.add_handshake(result.clone(), context.plan.uses_client_listener);
+            facts.add_handshake(result.clone(), context.options.uses_client_listener);
         }
     }
 
@@ -94,16 +96,16 @@ impl Gauge for NewConnections {
 
     fn retry_by(&mut self, time: Instant) {
         if self.has_failed {
-            self.next_query = self.next_query.min(time);
+            self.next_query_at = self.next_query_at.min(time);
         }
     }
 }
 
 /// The quorum leader reports only the certificate's validity, and not whether it could connect. It
 /// may use another listener than the clients do.
-impl ReportedFact for NewConnections {
+impl ReportedFact for NewConnectionGauge {
     fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
-        entry.coverage.certificate_gap = entry.write_gap(PART_NAME, facts.certificate.gap());
+        entry.coverage.certificate_gap = entry.write_gap(REPORT_PART_NAME, facts.certificate.gap());
         entry.coverage.certificate_end_ms = match facts.certificate.value() {
             Some(Validity::Ends { at }) => at.0,
             Some(Validity::Ended) => -1,
@@ -112,7 +114,7 @@ impl ReportedFact for NewConnections {
     }
 
     fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
-        let gap = entry.read_gap(PART_NAME, &entry.coverage.certificate_gap);
+        let gap = entry.read_gap(REPORT_PART_NAME, &entry.coverage.certificate_gap);
         facts.certificate = match (gap, entry.coverage.certificate_end_ms) {
             (Some(reason), _) => Fact::Missing(reason),
             (None, ..0) => Fact::Known(Validity::Ended),
@@ -136,24 +138,24 @@ impl ReportedFact for NewConnections {
 
 /// Returns [`Reason::NotAsked`] if no new connection to the broker was attempted. Returns `None`
 /// after any attempt, because a failed attempt is a test result too.
-fn attempt_gap(broker: &BrokerFacts) -> Option<&Reason> {
+fn reason_if_not_attempted(broker: &BrokerFacts) -> Option<&Reason> {
     broker
         .new_connection
         .gap()
         .filter(|reason| **reason == Reason::NotAsked)
 }
 
-pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
+pub(in crate::facts) fn missing_new_connections(subject: &Subject<'_>) -> MissingReasons {
     let mut brokers = subject.image().brokers().values();
     if brokers.any(|broker| broker.endpoints.len() > 1) {
-        return subject.missing_at_brokers(attempt_gap);
+        return subject.missing_at_brokers(reason_if_not_attempted);
     }
 
     // If each broker has only one listener, every response has come through the listener that
     // clients use. So a response to the query of the log directories, even a denial, shows that a
     // client can connect.
     subject.missing_at_brokers(|broker| {
-        attempt_gap(broker)?;
+        reason_if_not_attempted(broker)?;
         broker
             .disks
             .gap()
@@ -161,7 +163,7 @@ pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
     })
 }
 
-pub(in crate::facts) fn missing_certificates(subject: &Subject<'_>) -> Missing {
+pub(in crate::facts) fn missing_certificates(subject: &Subject<'_>) -> MissingReasons {
     let tls_protocols = [SecurityProtocol::Ssl.id(), SecurityProtocol::SaslSsl.id()];
     let brokers = subject.image().brokers().values();
     let mut endpoints = brokers.flat_map(|broker| &broker.endpoints);

@@ -7,26 +7,26 @@ use kraftd_core::image::{BrokerPhase, ConfigMap};
 use kraftd_core::records::readings::{CutOff, Settings};
 use kraftd_core::types::Instant;
 
-use super::gauge::{Gauge, GaugeContext, ReportedFact, Wait};
+use super::gauge::{Gauge, GaugeContext, MeasuringWait, ReportedFact};
 use super::job::{Outcome, Pace, Task};
 use crate::facts::broker::BrokerFacts;
 use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
-use crate::facts::missing::Missing;
-use crate::facts::settings::{self, AUTHORIZER, controllers};
+use crate::facts::missing::MissingReasons;
+use crate::facts::settings::{self, AUTHORIZER, controller_address_config};
 use crate::facts::subject::Subject;
 
-const PART_NAME: &str = "settings";
-const PORT_PART: &str = "port";
+const REPORT_PART_NAME: &str = "settings";
+const PORT_REPORT_PART_NAME: &str = "port";
 /// How the quorum leader's report spells each way in which a connection to a broker's port can
 /// fail. Other processes parse these words, so they must not change.
-const PORT_WORDS: [(PortSymptom, &str); 3] = [
+const PORT_SYMPTOM_WORDS: [(PortSymptom, &str); 3] = [
     (PortSymptom::Refuses, "refuses"),
     (PortSymptom::Silent, "silent"),
     (PortSymptom::Unreachable, "unreachable"),
 ];
 /// The time that a broker gets to apply a config change, or to exit after it was fenced.
-const SETTLE_MS: u64 = 2_000;
+const SETTLE_DELAY_MS: u64 = 2_000;
 /// The interval between two queries grows up to this limit. The queries never stop, because a
 /// broker may apply a config change late.
 const INTERVAL_MS_MAX: u64 = 3_600_000;
@@ -37,16 +37,17 @@ const PROPERTY_BYTES_MAX: usize = 500;
 
 /// Reads the configs of one broker, and detects whether a fenced broker still responds.
 #[derive(Default)]
-pub(super) struct BrokerConfigs {
+pub(super) struct BrokerConfigGauge {
     pub(super) settings: Fact<Settings>,
-    /// Set if the broker responds although it is fenced; see [`BrokerFacts::cut_off`].
+    /// Set if the broker responds although it is fenced; see
+    /// [`BrokerFacts::controllers_property_if_cut_off`].
     cut_off: Option<String>,
     /// How the last connection to the port of the fenced broker has failed.
-    port: Option<PortSymptom>,
+    port_symptom: Option<PortSymptom>,
     /// The dynamic configs at the last tick: the cluster-wide defaults, and the broker's own.
     /// `None` before the first tick.
-    dynamic: Option<[Option<ConfigMap>; 2]>,
-    next_query: Instant,
+    last_dynamic_configs: Option<[Option<ConfigMap>; 2]>,
+    next_query_at: Instant,
     /// The interval between two queries after a dynamic config change. It grows with each query,
     /// and is `None` until the first change.
     interval_ms: Option<u64>,
@@ -72,32 +73,32 @@ impl BrokerFacts {
     }
 }
 
-impl Gauge for BrokerConfigs {
+impl Gauge for BrokerConfigGauge {
     fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
         // A change of a dynamic config makes the last response outdated.
         let current_configs = context.dynamic_configs();
         if self
-            .dynamic
+            .last_dynamic_configs
             .as_ref()
             .is_some_and(|last| *last != current_configs)
         {
-            self.interval_ms = Some(SETTLE_MS);
-            self.next_query = self.next_query.min(context.now.plus_ms(SETTLE_MS));
+            self.interval_ms = Some(SETTLE_DELAY_MS);
+            self.next_query_at = self.next_query_at.min(context.now.plus_ms(SETTLE_DELAY_MS));
         }
-        self.dynamic = Some(current_configs);
+        self.last_dynamic_configs = Some(current_configs);
 
         // A command reads the configs of the active brokers before it starts the meter, so it
         // queries only fenced brokers here.
-        let reads_active_broker = context.is_active() && context.plan.pace == Pace::Steady;
-        (reads_active_broker || context.phase == BrokerPhase::Fenced).then_some(self.next_query)
+        let reads_active_broker = context.is_active() && context.options.pace == Pace::Steady;
+        (reads_active_broker || context.phase == BrokerPhase::Fenced).then_some(self.next_query_at)
     }
 
     fn start_task(&mut self, _: &GaugeContext<'_>) -> Option<Task> {
-        Some(Task::Describe(Question::BROKER))
+        Some(Task::DescribeConfigs(Question::BROKER))
     }
 
     fn handle_outcome(&mut self, _: Task, outcome: Outcome, context: &GaugeContext<'_>) {
-        let Outcome::Described(result) = outcome else {
+        let Outcome::Configs(result) = outcome else {
             return;
         };
         let result = result.map(|description| description.broker);
@@ -106,44 +107,48 @@ impl Gauge for BrokerConfigs {
 
         self.cut_off = None;
         if is_fenced {
-            self.port = result.as_ref().err().and_then(Reason::symptom);
+            self.port_symptom = result.as_ref().err().and_then(Reason::symptom);
             if has_answered {
                 let controllers_property = result
                     .as_ref()
                     .ok()
-                    .and_then(controllers)
+                    .and_then(controller_address_config)
                     .filter(|property| property.value.len() <= PROPERTY_BYTES_MAX)
                     .map(|property| format!("{}={}", property.key, property.value));
                 self.cut_off = Some(controllers_property.unwrap_or_default());
             }
         }
 
-        let max_interval_ms = if context.offset.is_some() {
+        let max_interval_ms = if context.metadata_offset.is_some() {
             INTERVAL_MS_MAX
         } else {
             INTERVAL_WITHOUT_LOG_MS
         };
         self.interval_ms = self.interval_ms.map(|ms| (ms * 8).min(max_interval_ms));
         let delay_ms = if is_fenced {
-            SETTLE_MS
+            SETTLE_DELAY_MS
         } else if has_answered {
             self.interval_ms.unwrap_or(max_interval_ms)
         } else {
-            context.period_ms
+            context.query_interval_ms
         };
-        self.next_query = context.now.plus_ms(delay_ms);
+        self.next_query_at = context.now.plus_ms(delay_ms);
 
         // If the query has failed, keep the configs from the last response. They are still useful,
         // because the static config of a running process does not change.
         if has_answered || self.settings.value().is_none() {
-            self.settings = result.map(|layers| settings::of_broker(&layers)).into();
+            self.settings = result
+                .map(|layers| settings::broker_settings_from(&layers))
+                .into();
         }
     }
 
-    fn add_to(&self, facts: &mut BrokerFacts, _: &GaugeContext<'_>) {
+    fn add_to_facts(&self, facts: &mut BrokerFacts, _: &GaugeContext<'_>) {
         facts.set_settings(self.settings.clone());
-        facts.cut_off.clone_from(&self.cut_off);
-        facts.port_symptom = self.port;
+        facts
+            .controllers_property_if_cut_off
+            .clone_from(&self.cut_off);
+        facts.port_symptom = self.port_symptom;
     }
 
     fn restart(&mut self, is_same_process: bool, context: &GaugeContext<'_>) {
@@ -154,49 +159,52 @@ impl Gauge for BrokerConfigs {
             } else {
                 Fact::default()
             },
-            next_query: context.now.plus_ms(SETTLE_MS),
+            next_query_at: context.now.plus_ms(SETTLE_DELAY_MS),
             ..Self::default()
         };
     }
 
     fn retry_by(&mut self, time: Instant) {
         if self.settings.gap().is_some() {
-            self.next_query = self.next_query.min(time);
+            self.next_query_at = self.next_query_at.min(time);
         }
     }
 
     /// A command waits for the first query of a fenced broker to end, because only the way in which
     /// it fails distinguishes a frozen broker from an unreachable machine.
-    fn wait(&self, context: &GaugeContext<'_>) -> Wait {
-        let is_unanswered = self.next_query == Instant(0);
-        if context.plan.times_responses && context.phase == BrokerPhase::Fenced && is_unanswered {
-            Wait::Long
+    fn remaining_wait(&self, context: &GaugeContext<'_>) -> MeasuringWait {
+        let is_unanswered = self.next_query_at == Instant(0);
+        if context.options.measures_response_times
+            && context.phase == BrokerPhase::Fenced
+            && is_unanswered
+        {
+            MeasuringWait::Long
         } else {
-            Wait::No
+            MeasuringWait::No
         }
     }
 }
 
-impl ReportedFact for BrokerConfigs {
+impl ReportedFact for BrokerConfigGauge {
     fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
         let (value, gap) = entry.value_and_gap(&facts.settings);
         entry.coverage.settings = value.cloned().unwrap_or_default();
-        entry.coverage.settings_gap = entry.write_gap(PART_NAME, gap);
-        if entry.is_cut {
+        entry.coverage.settings_gap = entry.write_gap(REPORT_PART_NAME, gap);
+        if entry.is_over_size_limit {
             return;
         }
 
-        let symptom_and_word = PORT_WORDS
+        let symptom_and_word = PORT_SYMPTOM_WORDS
             .iter()
             .find(|(symptom, _)| Some(*symptom) == facts.port_symptom);
         if let Some((_, word)) = symptom_and_word {
-            entry.write_part(PORT_PART, None, vec![vec![(*word).to_owned()]]);
+            entry.write_part(PORT_REPORT_PART_NAME, None, vec![vec![(*word).to_owned()]]);
         }
 
         if facts.has_authorizer == Some(true) {
             entry.readings.authorizing.push(entry.broker);
         }
-        if let Some(property) = &facts.cut_off {
+        if let Some(property) = &facts.controllers_property_if_cut_off {
             entry.readings.cut_off.push(CutOff {
                 broker: entry.broker,
                 line: property.clone(),
@@ -206,7 +214,7 @@ impl ReportedFact for BrokerConfigs {
     }
 
     fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
-        let settings = match entry.read_gap(PART_NAME, &entry.coverage.settings_gap) {
+        let settings = match entry.read_gap(REPORT_PART_NAME, &entry.coverage.settings_gap) {
             Some(reason) => Fact::Missing(reason),
             None => Fact::Known(entry.coverage.settings.clone()),
         };
@@ -220,10 +228,12 @@ impl ReportedFact for BrokerConfigs {
             .cut_off
             .iter()
             .find(|cut_off| cut_off.broker == entry.broker);
-        facts.cut_off = cut_off.map(|cut_off| cut_off.line.clone());
+        facts.controllers_property_if_cut_off = cut_off.map(|cut_off| cut_off.line.clone());
 
-        let symptoms = entry.read_part(PORT_PART, |words| {
-            let (symptom, _) = PORT_WORDS.iter().find(|(_, word)| words == [*word])?;
+        let symptoms = entry.read_part(PORT_REPORT_PART_NAME, |words| {
+            let (symptom, _) = PORT_SYMPTOM_WORDS
+                .iter()
+                .find(|(_, word)| words == [*word])?;
             Some(*symptom)
         });
         facts.port_symptom = symptoms
@@ -234,11 +244,14 @@ impl ReportedFact for BrokerConfigs {
     fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
         local.settings.take_if_better(&mut reported.settings);
         local.has_authorizer = local.has_authorizer.or(reported.has_authorizer);
-        local.cut_off = local.cut_off.take().or_else(|| reported.cut_off.take());
+        local.controllers_property_if_cut_off = local
+            .controllers_property_if_cut_off
+            .take()
+            .or_else(|| reported.controllers_property_if_cut_off.take());
         local.port_symptom = local.port_symptom.or(reported.port_symptom);
     }
 }
 
-pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
+pub(in crate::facts) fn missing_broker_configs(subject: &Subject<'_>) -> MissingReasons {
     subject.missing_at_brokers(|broker| broker.settings.gap())
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use kraftd_core::image::{BrokerPhase, ConfigMap, ConfigResource, Image};
 use kraftd_core::types::{Instant, NodeId, Offset, Uuid};
 
-use super::job::{Outcome, Plan, Task};
+use super::job::{MeterOptions, Outcome, Task};
 use crate::facts::broker::BrokerFacts;
 use crate::facts::entry::{EntryReader, EntryWriter};
 
@@ -20,7 +20,7 @@ pub struct MeterInput<'a> {
     pub image: &'a Image,
     /// The offset of the last metadata record in `image`. `None` if this process cannot read the
     /// metadata log.
-    pub offset: Option<Offset>,
+    pub metadata_offset: Option<Offset>,
     /// The disk usage, in percent, at which a volume causes a warning.
     pub warn_percent: i64,
     pub now: Instant,
@@ -39,21 +39,21 @@ pub(super) struct HighestConfigs {
 #[derive(Clone, Copy)]
 pub(super) struct GaugeContext<'a> {
     pub(super) image: &'a Image,
-    pub(super) offset: Option<Offset>,
+    pub(super) metadata_offset: Option<Offset>,
     pub(super) warn_percent: i64,
     pub(super) now: Instant,
-    pub(super) plan: &'a Plan,
+    pub(super) options: &'a MeterOptions,
     pub(super) broker: i32,
     pub(super) phase: BrokerPhase,
     /// The interval between two routine queries of one broker, such as those of its disk usage.
-    pub(super) period_ms: u64,
+    pub(super) query_interval_ms: u64,
     /// The topics on which the principal lacks DESCRIBE.
-    pub(super) hidden: &'a BTreeSet<Uuid>,
+    pub(super) hidden_topics: &'a BTreeSet<Uuid>,
     /// Whether offset queries are suspended, because brokers have denied too many of them.
     pub(super) are_offsets_suspended: bool,
     pub(super) highest_configs: HighestConfigs,
     /// Whether lagging or new replicas on the broker are copying messages from their leaders.
-    pub(super) is_copying: bool,
+    pub(super) is_catching_up: bool,
 }
 
 impl GaugeContext<'_> {
@@ -69,14 +69,14 @@ impl GaugeContext<'_> {
     }
 
     pub(super) fn reads_offsets(&self) -> bool {
-        self.is_active() && self.plan.reads_log_ends
+        self.is_active() && self.options.reads_log_ends
     }
 }
 
 /// How much longer a command must keep measuring before it prints its result. The variants are
 /// ordered from the shortest wait to the longest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Wait {
+pub enum MeasuringWait {
     No,
     /// A few more queries are needed to complete the first results.
     Briefly,
@@ -98,7 +98,7 @@ pub(super) trait Gauge {
     fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &GaugeContext<'_>);
 
     /// Adds what the gauge has measured to the broker's facts.
-    fn add_to(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>);
+    fn add_to_facts(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>);
 
     /// Discards the measurements that are outdated now that the broker has a new epoch or phase.
     fn restart(&mut self, is_same_process: bool, context: &GaugeContext<'_>);
@@ -108,14 +108,14 @@ pub(super) trait Gauge {
     fn retry_by(&mut self, time: Instant);
 
     /// How much longer a command must keep measuring until this gauge has a reliable result.
-    fn wait(&self, _context: &GaugeContext<'_>) -> Wait {
-        Wait::No
+    fn remaining_wait(&self, _context: &GaugeContext<'_>) -> MeasuringWait {
+        MeasuringWait::No
     }
 
     /// The minimum time between two queries by gauges of this type, even to different brokers. It
     /// keeps the query rate of a scan over all partitions or topics independent of the number of
     /// brokers.
-    fn spacing_ms(&self) -> u64 {
+    fn min_query_spacing_ms(&self) -> u64 {
         0
     }
 }

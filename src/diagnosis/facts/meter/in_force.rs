@@ -17,44 +17,46 @@ use kraftd_core::keys::{self, BROKER, Key, Mode, TOPIC};
 use kraftd_core::types::{ErrorCode, Instant, NodeId};
 
 use super::defaults::{self, TopicDefaults};
-use super::gauge::{Gauge, GaugeContext, ReportedFact, Wait};
+use super::gauge::{Gauge, GaugeContext, MeasuringWait, ReportedFact};
 use super::job::{Outcome, Pace, Task};
 use crate::facts::broker::{BrokerFacts, ConfigDifference};
 use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
-use crate::facts::missing::{Missing, missing_metadata_log};
+use crate::facts::missing::{MissingReasons, missing_metadata_log};
 use crate::facts::subject::Subject;
 
-const PART_NAME: &str = "in-force";
+const REPORT_PART_NAME: &str = "in-force";
 /// The time that a broker gets to apply a config change. The broker's metadata shows a change
 /// before the change takes effect.
-const SETTLE_MS: u64 = 2_000;
+const SETTLE_DELAY_MS: u64 = 2_000;
 /// The interval at which a config difference is checked again, after the first recheck.
 const REREAD_INTERVAL_MS: u64 = 10_000;
 /// The time from the end of one scan of all topics on a broker to the start of the next scan.
-const SWEEP_INTERVAL_MS: u64 = 60_000;
+const SCAN_INTERVAL_MS: u64 = 60_000;
 /// The interval between two queries of the broker-level configs.
 const BROKER_CONFIGS_INTERVAL_MS: u64 = 3_600_000;
 /// The most topics in one query by a controller or observer.
-const STEADY_BATCH_MAX: usize = 50;
+const STEADY_TOPICS_PER_QUERY_MAX: usize = 50;
 /// The minimum time between two config queries by a controller or observer, across all brokers.
-const SPACING_MS: u64 = 1_000;
+const QUERY_SPACING_MS: u64 = 1_000;
 /// The most topics in one query of a command.
-const QUICK_BATCH_MAX: usize = 250;
+const QUICK_TOPICS_PER_QUERY_MAX: usize = 250;
 /// For one broker, the most topics with config differences that are tracked, and the most
 /// differences that are reported. This limits memory use and the size of the quorum leader's
 /// report.
-const SUSPECTS_MAX: usize = 20;
+const DIFFERENCES_MAX: usize = 20;
 const VALUE_CHARS_MAX: usize = 200;
 /// The levels at which a dynamic config can be set, with their names in the quorum leader's report.
-const SOURCES: [(Place, &str); 3] = [
+const CONFIG_SOURCE_NAMES: [(Place, &str); 3] = [
     (Place::Topic, "topic"),
     (Place::Broker, "broker"),
     (Place::Cluster, "cluster"),
 ];
 
 fn source_name(place: Place) -> Option<&'static str> {
-    let (_, name) = SOURCES.iter().find(|(source, _)| *source == place)?;
+    let (_, name) = CONFIG_SOURCE_NAMES
+        .iter()
+        .find(|(source, _)| *source == place)?;
     Some(name)
 }
 
@@ -72,7 +74,7 @@ impl ConfigDifference {
     pub(crate) fn still_applies(&self, subject: &Subject<'_>, broker: i32) -> bool {
         let image = subject.image();
         let current_value = match &*self.topic {
-            "" => logged_broker_value(image, broker, &self.key),
+            "" => broker_value_in_metadata(image, broker, &self.key),
             name => match image.topic_by_name(name) {
                 Some(topic) => topic.config().and_then(|configs| configs.get(&self.key)),
                 None => return false,
@@ -83,19 +85,19 @@ impl ConfigDifference {
             .facts
             .source
             .offset
-            .is_some_and(|end| end.0 >= self.offset);
-        has_reached_offset && truncated(current_value) == self.metadata_value
+            .is_some_and(|end| end.0 >= self.first_seen_offset);
+        has_reached_offset && truncated_value(current_value) == self.metadata_value
     }
 }
 
-fn truncated(value: Option<&str>) -> String {
+fn truncated_value(value: Option<&str>) -> String {
     let characters = value.unwrap_or_default().trim().chars();
     characters.take(VALUE_CHARS_MAX).collect()
 }
 
 /// The value of the dynamic config `key` that the metadata log sets for a broker: the per-broker
 /// value, or else the cluster-wide default.
-fn logged_broker_value<'a>(image: &'a Image, broker: i32, key: &str) -> Option<&'a str> {
+fn broker_value_in_metadata<'a>(image: &'a Image, broker: i32, key: &str) -> Option<&'a str> {
     let value_of = |resource| image.config(&resource)?.get(key);
     if let Some(value) = value_of(ConfigResource::broker(NodeId(broker))) {
         return Some(value);
@@ -124,7 +126,7 @@ fn values_differ(key: &Key, effective_value: Option<&str>, metadata_value: Optio
 
 /// Returns the differences between the metadata log and the configs of `topic` that a broker has
 /// described while its metadata was at `offset`. An empty `topic` means the broker-level configs.
-fn compare(
+fn find_differences(
     topic: &str,
     described_configs: &Layers,
     offset: i64,
@@ -146,7 +148,7 @@ fn compare(
         } else {
             // Skip read-only configs and invalid values, which no broker applies. The checks
             // `setting-not-dynamic` and `setting-invalid` report those.
-            let metadata_value = logged_broker_value(context.image, context.broker, name);
+            let metadata_value = broker_value_in_metadata(context.image, context.broker, name);
             let is_unreadable = |text| why_unreadable(context.image, name, text).is_some();
             if key.mode == Mode::ReadOnly || metadata_value.is_some_and(is_unreadable) {
                 return None;
@@ -169,13 +171,13 @@ fn compare(
         values_differ(key, effective_value, metadata_value).then(|| ConfigDifference {
             topic: topic.to_owned(),
             key: name.clone(),
-            effective_value: truncated(effective_value),
-            metadata_value: truncated(metadata_value),
-            default: None,
+            effective_value: truncated_value(effective_value),
+            metadata_value: truncated_value(metadata_value),
+            fallback_value: None,
             source: effective_layer
                 .map(|layer| layer.place)
                 .filter(|place| source_name(*place).is_some()),
-            offset,
+            first_seen_offset: offset,
         })
     });
     differences.collect()
@@ -183,34 +185,34 @@ fn compare(
 
 /// The config differences of one topic, or of the broker-level configs, and whether a second query
 /// has confirmed them.
-struct Suspect {
+struct TrackedDifferences {
     differences: Vec<ConfigDifference>,
     /// The last offset of the metadata log when these differences were first seen.
     log_offset: i64,
     is_confirmed: bool,
-    next_reading: Instant,
+    next_check_at: Instant,
 }
 
 /// Compares the effective configs of one broker with the metadata log.
 #[derive(Default)]
-pub(super) struct EffectiveConfigs {
+pub(super) struct EffectiveConfigGauge {
     /// The confirmed and unconfirmed differences, by topic name. The empty name is for the
     /// broker-level configs.
-    suspects: BTreeMap<String, Suspect>,
+    differences_by_topic: BTreeMap<String, TrackedDifferences>,
     /// The dynamic configs at the last tick: the cluster-wide defaults, and the broker's own.
-    dynamic: [Option<ConfigMap>; 2],
+    last_dynamic_configs: [Option<ConfigMap>; 2],
     topic_defaults: TopicDefaults,
     /// For each broker-level config that differs, by name: the value that the broker would use
-    /// without the dynamic config. See [`ConfigDifference::default`].
+    /// without the dynamic config. See [`ConfigDifference::fallback_value`].
     broker_defaults: BTreeMap<String, Option<String>>,
-    next_broker_query: Instant,
-    next_sweep: Instant,
+    next_broker_query_at: Instant,
+    next_scan_at: Instant,
     /// The topics that the current scan has not queried yet.
-    queue: Vec<Arc<str>>,
+    topic_queue: Vec<Arc<str>>,
     /// The number of topics for the next request. It starts at one and grows, because a broker logs
     /// each topic that the principal may not describe.
     batch_size: usize,
-    has_swept: bool,
+    has_scanned_all_topics: bool,
     /// Whether the broker has denied DESCRIBE_CONFIGS on a topic in the latest scan of its topics.
     has_denied_topic: bool,
     failure: Option<Reason>,
@@ -218,43 +220,45 @@ pub(super) struct EffectiveConfigs {
     backoff_until: Instant,
 }
 
-impl EffectiveConfigs {
-    fn is_wanted(context: &GaugeContext<'_>) -> bool {
-        context.is_active() && context.plan.reads_settings && context.offset.is_some()
+impl EffectiveConfigGauge {
+    fn is_enabled(context: &GaugeContext<'_>) -> bool {
+        context.is_active()
+            && context.options.compares_effective_configs
+            && context.metadata_offset.is_some()
     }
 
     /// Takes the next batch of topics to query from the queue. If the queue is empty, first refills
     /// it with the topics that have a replica on the broker.
     fn take_next_topics(&mut self, context: &GaugeContext<'_>) -> Vec<String> {
-        if self.queue.is_empty() {
+        if self.topic_queue.is_empty() {
             let partitions = context
                 .image
                 .partitions_with_replica(NodeId(context.broker));
             let wanted_topics = partitions.map(|partition| partition.topic).filter(|topic| {
-                let only_topic = context.plan.topic.as_deref();
+                let only_topic = context.options.topic.as_deref();
                 only_topic.is_none_or(|name| name == topic.name())
-                    && !context.hidden.contains(&topic.id())
+                    && !context.hidden_topics.contains(&topic.id())
             });
             let names = BTreeSet::from_iter(wanted_topics.map(|topic| topic.shared_name()));
-            self.queue = Vec::from_iter(names);
+            self.topic_queue = Vec::from_iter(names);
             self.has_denied_topic = false;
         }
 
-        let batch_size = match context.plan.pace {
-            Pace::Steady => self.batch_size.clamp(1, STEADY_BATCH_MAX),
+        let batch_size = match context.options.pace {
+            Pace::Steady => self.batch_size.clamp(1, STEADY_TOPICS_PER_QUERY_MAX),
             // A command already knows which topics the principal may describe.
-            Pace::Quick => QUICK_BATCH_MAX,
+            Pace::Quick => QUICK_TOPICS_PER_QUERY_MAX,
         };
         self.batch_size = 8 * batch_size;
         let batch = self
-            .queue
-            .split_off(self.queue.len().saturating_sub(batch_size));
+            .topic_queue
+            .split_off(self.topic_queue.len().saturating_sub(batch_size));
 
-        if self.queue.is_empty() {
+        if self.topic_queue.is_empty() {
             // Free the queue's memory until the next scan.
-            self.queue = Vec::new();
-            self.next_sweep = context.now.plus_ms(SWEEP_INTERVAL_MS);
-            self.has_swept |= batch.is_empty();
+            self.topic_queue = Vec::new();
+            self.next_scan_at = context.now.plus_ms(SCAN_INTERVAL_MS);
+            self.has_scanned_all_topics |= batch.is_empty();
         }
         batch.iter().map(ToString::to_string).collect()
     }
@@ -264,16 +268,16 @@ impl EffectiveConfigs {
     fn requeue(&mut self, topics: &[String], now: Instant) {
         for name in topics
             .iter()
-            .filter(|name| !self.suspects.contains_key(*name))
+            .filter(|name| !self.differences_by_topic.contains_key(*name))
         {
-            self.queue.push(Arc::from(name.as_str()));
-            self.next_sweep = self.next_sweep.min(now);
+            self.topic_queue.push(Arc::from(name.as_str()));
+            self.next_scan_at = self.next_scan_at.min(now);
         }
     }
 
     /// The differences in the broker-level configs.
     fn broker_differences(&self) -> &[ConfigDifference] {
-        self.suspects
+        self.differences_by_topic
             .get("")
             .map_or(&[], |suspect| &suspect.differences)
     }
@@ -292,7 +296,7 @@ impl EffectiveConfigs {
             self.topic_defaults.get(difference.key.as_str())
         };
         ConfigDifference {
-            default: default
+            fallback_value: default
                 .filter(|value| value.len() <= VALUE_CHARS_MAX)
                 .cloned(),
             ..difference.clone()
@@ -301,15 +305,15 @@ impl EffectiveConfigs {
 
     /// Records the `differences` that a query has shown for topic `name` while the broker's
     /// metadata was at `offset`. An empty name means the broker-level configs.
-    fn record_reading(
+    fn record_differences(
         &mut self,
         name: &str,
         mut differences: Vec<ConfigDifference>,
         offset: i64,
         context: &GaugeContext<'_>,
     ) {
-        let previous_suspect = self.suspects.remove(name);
-        let is_full = self.suspects.len() >= SUSPECTS_MAX && !name.is_empty();
+        let previous_suspect = self.differences_by_topic.remove(name);
+        let is_full = self.differences_by_topic.len() >= DIFFERENCES_MAX && !name.is_empty();
         if differences.is_empty() || is_full {
             return;
         }
@@ -325,33 +329,33 @@ impl EffectiveConfigs {
             if name.is_empty() {
                 self.broker_defaults.clear();
             }
-            let suspect = Suspect {
+            let suspect = TrackedDifferences {
                 differences,
-                log_offset: context.offset.map_or(0, |end| end.0),
+                log_offset: context.metadata_offset.map_or(0, |end| end.0),
                 is_confirmed: false,
-                next_reading: context.now.plus_ms(SETTLE_MS),
+                next_check_at: context.now.plus_ms(SETTLE_DELAY_MS),
             };
-            self.suspects.insert(name.to_owned(), suspect);
+            self.differences_by_topic.insert(name.to_owned(), suspect);
             return;
         };
 
         // Keep the metadata offset of the query that first showed these differences. The stored
         // differences all have that same offset, so take it from the first one.
         for difference in &mut differences {
-            difference.offset = suspect.differences[0].offset;
+            difference.first_seen_offset = suspect.differences[0].first_seen_offset;
         }
         suspect.differences = differences;
 
         // A second query confirms the differences only if the broker has had time to apply the
         // config. The regular scan of all topics can query this topic earlier than that.
-        if suspect.next_reading <= context.now {
+        if suspect.next_check_at <= context.now {
             suspect.is_confirmed |= offset >= suspect.log_offset;
-            suspect.next_reading = context.now.plus_ms(REREAD_INTERVAL_MS);
+            suspect.next_check_at = context.now.plus_ms(REREAD_INTERVAL_MS);
         }
-        self.suspects.insert(name.to_owned(), suspect);
+        self.differences_by_topic.insert(name.to_owned(), suspect);
     }
 
-    fn add_answer(
+    fn handle_response(
         &mut self,
         question: &Question,
         answer: &Description,
@@ -372,17 +376,17 @@ impl EffectiveConfigs {
 
         // Any other request without topics has asked for the effective broker-level configs.
         if question.topics.is_empty() {
-            self.next_broker_query = context.now.plus_ms(BROKER_CONFIGS_INTERVAL_MS);
-            self.topic_defaults = defaults::of_topics(&answer.broker);
-            let differences = compare("", &answer.broker, offset, context);
-            self.record_reading("", differences, offset, context);
+            self.next_broker_query_at = context.now.plus_ms(BROKER_CONFIGS_INTERVAL_MS);
+            self.topic_defaults = defaults::effective_topic_defaults(&answer.broker);
+            let differences = find_differences("", &answer.broker, offset, context);
+            self.record_differences("", differences, offset, context);
             return;
         }
 
         for name in &question.topics {
             let differences = match answer.topics.get(name) {
                 Some(Ok(layers)) if context.image.topic_by_name(name).is_some() => {
-                    compare(name, layers, offset, context)
+                    find_differences(name, layers, offset, context)
                 }
                 Some(Err(ErrorCode::TopicAuthorizationFailed)) => {
                     self.has_denied_topic = true;
@@ -391,27 +395,29 @@ impl EffectiveConfigs {
                 }
                 _ => Vec::new(),
             };
-            self.record_reading(name, differences, offset, context);
+            self.record_differences(name, differences, offset, context);
         }
-        self.has_swept |= self.queue.is_empty();
+        self.has_scanned_all_topics |= self.topic_queue.is_empty();
     }
 
-    fn has_unconfirmed_suspect(&self) -> bool {
-        self.suspects.values().any(|suspect| !suspect.is_confirmed)
+    fn has_unconfirmed_difference(&self) -> bool {
+        self.differences_by_topic
+            .values()
+            .any(|suspect| !suspect.is_confirmed)
     }
 
     /// Why the list of confirmed differences may be incomplete.
-    fn gap(&self, context: &GaugeContext<'_>) -> Option<Reason> {
+    fn incomplete_reason(&self, context: &GaugeContext<'_>) -> Option<Reason> {
         let other_reason = |explanation: &str| Reason::Other(explanation.to_owned());
         if let Some(failure) = &self.failure {
             Some(failure.clone())
         } else if self.has_denied_topic {
             Some(Reason::Denied(Right::DescribeTopicConfigs))
-        } else if !context.hidden.is_empty() {
+        } else if !context.hidden_topics.is_empty() {
             Some(Reason::Denied(Right::DescribeTopics))
-        } else if !self.has_swept {
+        } else if !self.has_scanned_all_topics {
             Some(other_reason("not all topics have been compared yet"))
-        } else if self.has_unconfirmed_suspect() {
+        } else if self.has_unconfirmed_difference() {
             Some(other_reason(
                 "a difference is not confirmed by a second poll yet",
             ))
@@ -421,53 +427,58 @@ impl EffectiveConfigs {
     }
 }
 
-impl Gauge for EffectiveConfigs {
+impl Gauge for EffectiveConfigGauge {
     /// Reports the time 0 if the broker-level configs or an unconfirmed difference are due. The
     /// meter starts the oldest query first, so those queries overtake the topic scans of all
     /// brokers.
     fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
         let current_configs = context.dynamic_configs();
-        if current_configs != self.dynamic {
-            self.dynamic = current_configs;
+        if current_configs != self.last_dynamic_configs {
+            self.last_dynamic_configs = current_configs;
             self.topic_defaults.clear();
             self.broker_defaults.clear();
-            self.next_broker_query = self.next_broker_query.min(context.now.plus_ms(SETTLE_MS));
+            self.next_broker_query_at = self
+                .next_broker_query_at
+                .min(context.now.plus_ms(SETTLE_DELAY_MS));
         }
 
         // Rechecking a confirmed difference is not urgent. The difference can last for days, and
         // its queries must not delay the queries of other brokers.
         let mut unconfirmed_suspects = self
-            .suspects
+            .differences_by_topic
             .values()
             .filter(|suspect| !suspect.is_confirmed);
-        let is_urgent = self.next_broker_query <= context.now
+        let is_urgent = self.next_broker_query_at <= context.now
             || self.lacks_broker_defaults()
-            || unconfirmed_suspects.any(|suspect| suspect.next_reading <= context.now);
+            || unconfirmed_suspects.any(|suspect| suspect.next_check_at <= context.now);
         let due_at = if is_urgent {
             Instant(0)
         } else {
-            let recheck_times = self.suspects.values().map(|suspect| suspect.next_reading);
-            recheck_times.fold(self.next_sweep.plus_ms(1), Instant::min)
+            let recheck_times = self
+                .differences_by_topic
+                .values()
+                .map(|suspect| suspect.next_check_at);
+            recheck_times.fold(self.next_scan_at.plus_ms(1), Instant::min)
         };
-        (Self::is_wanted(context) && self.backoff_until <= context.now).then_some(due_at)
+        (Self::is_enabled(context) && self.backoff_until <= context.now).then_some(due_at)
     }
 
     fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
         // Ask with synonyms, because only they show the static value that a dynamic config
         // overrides.
         if self.lacks_broker_defaults() {
-            return Some(Task::Describe(Question::BROKER));
+            return Some(Task::DescribeConfigs(Question::BROKER));
         }
 
         let due_suspects = self
-            .suspects
+            .differences_by_topic
             .iter()
-            .filter(|(_, suspect)| suspect.next_reading <= context.now);
+            .filter(|(_, suspect)| suspect.next_check_at <= context.now);
         let mut topics = Vec::from_iter(due_suspects.map(|(name, _)| name.clone()));
-        if self.next_broker_query <= context.now || topics.contains(&String::new()) {
+        if self.next_broker_query_at <= context.now || topics.contains(&String::new()) {
             // Ask without synonyms, because with synonyms a broker also lists values that it has
             // rejected.
-            return Some(Task::Describe(Question {
+            return Some(Task::DescribeConfigs(Question {
                 with_synonyms: false,
                 ..Question::BROKER
             }));
@@ -476,7 +487,7 @@ impl Gauge for EffectiveConfigs {
         if topics.is_empty() {
             topics = self.take_next_topics(context);
         }
-        (!topics.is_empty()).then_some(Task::Describe(Question {
+        (!topics.is_empty()).then_some(Task::DescribeConfigs(Question {
             topics,
             keys: None,
             with_synonyms: false,
@@ -484,7 +495,7 @@ impl Gauge for EffectiveConfigs {
     }
 
     fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &GaugeContext<'_>) {
-        let (Task::Describe(question), Outcome::Described(result)) = (task, outcome) else {
+        let (Task::DescribeConfigs(question), Outcome::Configs(result)) = (task, outcome) else {
             return;
         };
         self.failure = result.as_ref().err().cloned();
@@ -492,34 +503,36 @@ impl Gauge for EffectiveConfigs {
         // A broker logs each denied topic. So a controller or observer treats a denied topic as a
         // failure, and backs off.
         let mut topic_results = result.iter().flat_map(|answer| answer.topics.values());
-        let is_denied = context.plan.pace == Pace::Steady
+        let is_denied = context.options.pace == Pace::Steady
             && topic_results.any(|topic| matches!(topic, Err(ErrorCode::TopicAuthorizationFailed)));
         let denial = is_denied.then_some(Reason::Denied(Right::DescribeTopicConfigs));
         let failure = self.failure.as_ref().or(denial.as_ref());
         self.backoff_until = context.now.plus_ms(self.backoff.after_ms(failure, 0));
 
         match &result {
-            Ok(answer) => self.add_answer(&question, answer, context),
+            Ok(answer) => self.handle_response(&question, answer, context),
             Err(_) => self.requeue(&question.topics, context.now),
         }
     }
 
-    fn add_to(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
-        if Self::is_wanted(context) {
+    fn add_to_facts(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
+        if Self::is_enabled(context) {
             let confirmed_suspects = self
-                .suspects
+                .differences_by_topic
                 .values()
                 .filter(|suspect| suspect.is_confirmed);
             let differences = confirmed_suspects.flat_map(|suspect| &suspect.differences);
             let differences = differences.map(|difference| self.with_default(difference));
-            facts.config_differences =
-                Fact::new(differences.take(SUSPECTS_MAX).collect(), self.gap(context));
+            facts.config_differences = Fact::new(
+                differences.take(DIFFERENCES_MAX).collect(),
+                self.incomplete_reason(context),
+            );
         }
     }
 
     fn restart(&mut self, _: bool, context: &GaugeContext<'_>) {
         *self = Self {
-            backoff_until: context.now.plus_ms(SETTLE_MS),
+            backoff_until: context.now.plus_ms(SETTLE_DELAY_MS),
             ..Self::default()
         };
     }
@@ -528,52 +541,54 @@ impl Gauge for EffectiveConfigs {
         self.backoff_until = self.backoff_until.min(time);
     }
 
-    fn wait(&self, context: &GaugeContext<'_>) -> Wait {
-        if !Self::is_wanted(context) || self.failure.is_some() {
-            Wait::No
-        } else if self.has_unconfirmed_suspect() {
-            Wait::Long
-        } else if self.has_swept {
-            Wait::No
+    fn remaining_wait(&self, context: &GaugeContext<'_>) -> MeasuringWait {
+        if !Self::is_enabled(context) || self.failure.is_some() {
+            MeasuringWait::No
+        } else if self.has_unconfirmed_difference() {
+            MeasuringWait::Long
+        } else if self.has_scanned_all_topics {
+            MeasuringWait::No
         } else {
-            Wait::Briefly
+            MeasuringWait::Briefly
         }
     }
 
-    fn spacing_ms(&self) -> u64 {
-        SPACING_MS
+    fn min_query_spacing_ms(&self) -> u64 {
+        QUERY_SPACING_MS
     }
 }
 
-impl ReportedFact for EffectiveConfigs {
+impl ReportedFact for EffectiveConfigGauge {
     fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
         let (value, gap) = entry.value_and_gap(&facts.config_differences);
         let rows = value.into_iter().flatten().cloned().map(|difference| {
             let source = difference.source.and_then(source_name).unwrap_or_default();
-            let has_default = difference.default.is_some();
+            let has_default = difference.fallback_value.is_some();
             vec![
                 difference.topic,
                 difference.key,
                 difference.effective_value,
                 difference.metadata_value,
-                difference.default.unwrap_or_default(),
-                difference.offset.to_string(),
+                difference.fallback_value.unwrap_or_default(),
+                difference.first_seen_offset.to_string(),
                 source.to_owned(),
                 has_default.to_string(),
             ]
         });
-        entry.write_part(PART_NAME, gap, rows.collect());
+        entry.write_part(REPORT_PART_NAME, gap, rows.collect());
     }
 
     fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
-        facts.config_differences = entry.read_part(PART_NAME, |words| {
+        facts.config_differences = entry.read_part(REPORT_PART_NAME, |words| {
             let [topic, key, effective_value, metadata_value, default, offset] =
                 words.first_chunk()?.clone();
 
             // Release 0.6.0 writes only these six fields. Its `default` is ignored, because it can
             // be Kafka's default although the broker is configured with another value.
             let word_at = |position: usize| words.get(position).map(String::as_str);
-            let source = SOURCES.iter().find(|(_, name)| Some(*name) == word_at(6));
+            let source = CONFIG_SOURCE_NAMES
+                .iter()
+                .find(|(_, name)| Some(*name) == word_at(6));
             let has_default = word_at(7) == Some("true");
 
             Some(ConfigDifference {
@@ -581,9 +596,9 @@ impl ReportedFact for EffectiveConfigs {
                 key,
                 effective_value,
                 metadata_value,
-                default: has_default.then_some(default),
+                fallback_value: has_default.then_some(default),
                 source: source.map(|(place, _)| *place),
-                offset: offset.parse().ok()?,
+                first_seen_offset: offset.parse().ok()?,
             })
         });
     }
@@ -599,7 +614,7 @@ impl ReportedFact for EffectiveConfigs {
     }
 }
 
-pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
+pub(in crate::facts) fn missing_effective_configs(subject: &Subject<'_>) -> MissingReasons {
     let log_missing_reasons = missing_metadata_log(subject);
     if !log_missing_reasons.is_empty() || subject.image().partition_count() == 0 {
         return log_missing_reasons;

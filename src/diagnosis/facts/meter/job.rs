@@ -16,18 +16,18 @@ use kraftd_core::types::{BrokerEpoch, ErrorCode, Uuid};
 pub const TICK_MS: u64 = 250;
 /// A follower counts as late if it still lacks a message this long after the message was seen in
 /// the leader's log.
-pub const LATE_MS: u64 = 40;
+pub const FOLLOWER_LATE_AFTER_MS: u64 = 40;
 
 /// The options of a meter: which facts it measures, and how often it queries the brokers.
 #[derive(Clone, Debug)]
-pub struct Plan {
+pub struct MeterOptions {
     pub pace: Pace,
     /// Whether to query the log directories. A query of a hung disk blocks a thread of the broker,
     /// so set this only if the result is needed.
     pub reads_disks: bool,
     pub reads_log_ends: bool,
-    pub reads_settings: bool,
-    pub times_responses: bool,
+    pub compares_effective_configs: bool,
+    pub measures_response_times: bool,
     /// Whether the meter connects through a listener that the user has named. Clients are assumed
     /// to use that listener too.
     pub uses_client_listener: bool,
@@ -38,14 +38,14 @@ pub struct Plan {
     pub topic: Option<String>,
 }
 
-impl Default for Plan {
+impl Default for MeterOptions {
     fn default() -> Self {
         Self {
             pace: Pace::Steady,
             reads_disks: true,
             reads_log_ends: true,
-            reads_settings: true,
-            times_responses: true,
+            compares_effective_configs: true,
+            measures_response_times: true,
             uses_client_listener: false,
             has_tls: false,
             topic: None,
@@ -65,7 +65,7 @@ pub enum Pace {
 
 impl Pace {
     /// The interval between two routine queries of one broker, such as those of its disk usage.
-    pub(super) fn period_ms(self, broker_count: usize) -> u64 {
+    pub(super) fn query_interval_ms(self, broker_count: usize) -> u64 {
         match self {
             Self::Steady => (200 * broker_count as u64).max(5_000),
             Self::Quick => 1_000,
@@ -87,26 +87,27 @@ pub struct Job {
 #[derive(Debug)]
 pub enum Task {
     /// Describe the log directories, and with `with_sizes` also the size of each replica.
-    Disks { with_sizes: bool },
+    DescribeLogDirs { with_sizes: bool },
     /// Describe the configs of the broker or of topics.
-    Describe(Question),
+    DescribeConfigs(Question),
     /// Open a new connection, as a client would.
     Connect,
     /// Measure how long the broker takes for a cheap request.
-    TimeResponse,
-    /// Find late followers of this broker. Read its log end offsets, wait [`LATE_MS`], and read its
-    /// high watermarks. For a few of the partitions whose high watermark is still below that log
-    /// end offset, also read the log end offsets of the followers ([`Probe::peers`]).
-    Visit(Vec<Probe>),
+    MeasureResponseTime,
+    /// Find late followers of this broker. Read its log end offsets, wait
+    /// [`FOLLOWER_LATE_AFTER_MS`], and read its high watermarks. For a few of the partitions whose
+    /// high watermark is still below that log end offset, also read the log end offsets of the
+    /// followers ([`PartitionProbe::peers`]).
+    FindLateFollowers(Vec<PartitionProbe>),
     /// Measure the lag of this broker as a follower. Read its log end offsets, and the log end
-    /// offsets of the partitions' leaders ([`Probe::peers`]).
-    CatchUp(Vec<Probe>),
+    /// offsets of the partitions' leaders ([`PartitionProbe::peers`]).
+    MeasureLag(Vec<PartitionProbe>),
     /// Describe these groups. If a group gets a coordinator error, check that the broker still
     /// leads the group's partition of `__consumer_offsets`.
-    Groups(Vec<GroupProbe>),
+    DescribeGroups(Vec<GroupProbe>),
     /// Find open transactions. Read the partitions' high watermarks and last stable offsets. For
     /// the partitions with an open transaction, also read the log start offsets.
-    Stability(Vec<Probe>),
+    FindOpenTransactions(Vec<PartitionProbe>),
 }
 
 /// A made-up group name with which to test a coordinator, and the partition of `__consumer_offsets`
@@ -120,20 +121,20 @@ pub struct GroupProbe {
 /// The offsets that reveal open transactions. A partition has an open transaction if its last
 /// stable offset is below its high watermark, which is read first.
 pub struct TransactionOffsets {
-    pub watermarks: QueriedOffsets,
-    pub stable: QueriedOffsets,
-    pub starts: QueriedOffsets,
+    pub high_watermarks: QueriedOffsets,
+    pub last_stable_offsets: QueriedOffsets,
+    pub log_start_offsets: QueriedOffsets,
 }
 
 /// A partition whose offsets a task reads, both from the job's broker and from the brokers in
 /// `peers`.
 #[derive(Clone, Debug)]
-pub struct Probe {
+pub struct PartitionProbe {
     pub partition: QueriedPartition,
     pub peers: Vec<i32>,
 }
 
-impl Probe {
+impl PartitionProbe {
     pub(super) fn new(found_partition: FoundPartition<'_>, peers: Vec<i32>) -> Self {
         let partition = queried_partition(found_partition, None);
         Self { partition, peers }
@@ -147,23 +148,23 @@ impl Probe {
 /// The result of a [`Task`].
 pub enum Outcome {
     Disks(Result<Vec<Directory>, Reason>),
-    Described(Described),
-    Ends(QueriedOffsets),
+    Configs(Described),
+    LogEndOffsets(QueriedOffsets),
     Connected(Result<Handshake, Reason>),
     ResponseMs(Result<u64, Reason>),
     /// The error code for each probed group. It is `None` if the broker no longer leads the group's
     /// partition.
     Groups(Result<Vec<Option<ErrorCode>>, Reason>),
-    Stability(Box<TransactionOffsets>),
+    TransactionOffsets(Box<TransactionOffsets>),
 }
 
 impl Outcome {
     pub(super) fn denied_topics(&self) -> Option<&BTreeSet<Uuid>> {
         match self {
-            Self::Ends(ends) => Some(&ends.denied),
-            Self::Stability(stability) => Some(&stability.watermarks.denied),
+            Self::LogEndOffsets(ends) => Some(&ends.denied_topics),
+            Self::TransactionOffsets(stability) => Some(&stability.high_watermarks.denied_topics),
             Self::Disks(_)
-            | Self::Described(_)
+            | Self::Configs(_)
             | Self::Connected(_)
             | Self::ResponseMs(_)
             | Self::Groups(_) => None,
@@ -178,14 +179,14 @@ pub struct QueriedOffsets {
     /// follower has caught up, that watermark is stored in place of the follower's log end offset.
     pub offsets: BTreeMap<(PartitionKey, i32), i64>,
     /// The topics on which the principal was denied DESCRIBE.
-    pub denied: BTreeSet<Uuid>,
+    pub denied_topics: BTreeSet<Uuid>,
     /// The error, if the query to [`Job::broker`] itself has failed.
     pub failure: Option<Reason>,
     pub round_trip_ms: Option<u64>,
 }
 
 impl QueriedOffsets {
-    pub fn offset_at(&self, probe: &Probe, broker: i32) -> Option<i64> {
+    pub fn offset_at(&self, probe: &PartitionProbe, broker: i32) -> Option<i64> {
         self.offsets.get(&(probe.key(), broker)).copied()
     }
 }

@@ -9,9 +9,9 @@ use kraftd_core::records::readings::Slowness;
 use kraftd_core::types::{Instant, NodeId};
 
 /// The time for which the samples of a follower are kept.
-const WINDOW_MS: u64 = 20_000;
+const SAMPLE_WINDOW_MS: u64 = 20_000;
 /// A broker stops counting as slow this long after it was last late.
-const RECENT_MS: u64 = 5_000;
+const RECENT_DELAY_MS: u64 = 5_000;
 /// A slow follower is late in at least this share of its samples.
 const LATE_PERCENT_MIN: usize = 25;
 /// A slow follower is late at least this many times as often as the other followers.
@@ -19,10 +19,10 @@ const LATE_FACTOR_MIN: usize = 4;
 /// A slow follower is late in at least this many different seconds, so that a single JVM pause does
 /// not make it count as slow.
 const LATE_SECONDS_MIN: usize = 8;
-const LEADERS_SHOWN: usize = 5;
+const REPORTED_LEADERS_MAX: usize = 5;
 /// A broker counts as far away if its shortest round trip from this process is at least this much
 /// longer than the shortest round trip to any broker.
-const DISTANT_MS: u64 = 10;
+const DISTANT_EXTRA_ROUND_TRIP_MS: u64 = 10;
 
 /// Whether a follower was late to replicate in one offset query of its leader.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,7 +34,7 @@ pub(super) enum Delay {
     Shared,
     /// The follower was late, and it is the partition's only in-sync follower or another follower
     /// was on time.
-    Own,
+    Individual,
 }
 
 /// What one offset query of a leader has shown about one of its followers.
@@ -50,7 +50,7 @@ struct Sample {
     leader: i32,
     is_late: bool,
     /// The share of the leader's other followers that were late.
-    others_percent: usize,
+    others_late_percent: usize,
 }
 
 /// How often a follower was late, and how often the other followers were.
@@ -64,7 +64,10 @@ struct LatePercents {
 fn outlier_percents(samples: &[&Sample]) -> Option<LatePercents> {
     let late_count = samples.iter().filter(|sample| sample.is_late).count();
     let follower_percent = (100 * late_count).checked_div(samples.len())?;
-    let others_sum: usize = samples.iter().map(|sample| sample.others_percent).sum();
+    let others_sum: usize = samples
+        .iter()
+        .map(|sample| sample.others_late_percent)
+        .sum();
     let others_percent = others_sum / samples.len();
 
     let is_outlier = late_count >= 3
@@ -78,23 +81,23 @@ fn outlier_percents(samples: &[&Sample]) -> Option<LatePercents> {
 
 /// Tracks how often each follower has recently been late to replicate.
 #[derive(Default)]
-pub(super) struct Lateness {
+pub(super) struct LatenessTracker {
     /// The samples of each follower, oldest first.
-    followers: BTreeMap<i32, VecDeque<Sample>>,
+    samples_by_follower: BTreeMap<i32, VecDeque<Sample>>,
     /// When each leader last had a late follower.
     last_delay_at: BTreeMap<i32, Instant>,
     /// The shortest round trip to each broker.
-    fastest_ms: BTreeMap<i32, u64>,
+    shortest_round_trip_ms: BTreeMap<i32, u64>,
 }
 
-impl Lateness {
+impl LatenessTracker {
     pub(super) fn forget(&mut self, broker: i32) {
-        self.followers.remove(&broker);
+        self.samples_by_follower.remove(&broker);
     }
 
     /// Records which followers were late in one offset query of `leader`. The keys of `results` are
     /// follower ids.
-    pub(super) fn add(
+    pub(super) fn add_results(
         &mut self,
         leader: i32,
         results: &BTreeMap<i32, FollowerResult>,
@@ -102,7 +105,7 @@ impl Lateness {
         now: Instant,
     ) {
         if let Some(ms) = round_trip_ms {
-            let shortest_ms = self.fastest_ms.entry(leader).or_insert(ms);
+            let shortest_ms = self.shortest_round_trip_ms.entry(leader).or_insert(ms);
             *shortest_ms = ms.min(*shortest_ms);
         }
 
@@ -138,13 +141,13 @@ impl Lateness {
                 }
             };
 
-            let samples = self.followers.entry(*follower).or_default();
-            samples.retain(|sample| now.since(sample.time) < WINDOW_MS);
+            let samples = self.samples_by_follower.entry(*follower).or_default();
+            samples.retain(|sample| now.since(sample.time) < SAMPLE_WINDOW_MS);
             samples.push_back(Sample {
                 time: now,
                 leader,
                 is_late: is_late(follower),
-                others_percent,
+                others_late_percent: others_percent,
             });
         }
     }
@@ -152,20 +155,20 @@ impl Lateness {
     /// Forgets old delays, and returns the leaders that have recently had a late follower.
     pub(super) fn leaders_with_delays(&mut self, now: Instant) -> BTreeSet<i32> {
         self.last_delay_at
-            .retain(|_, time| now.since(*time) < RECENT_MS);
+            .retain(|_, time| now.since(*time) < RECENT_DELAY_MS);
         self.last_delay_at.keys().copied().collect()
     }
 
     pub(super) fn has_samples(&self) -> bool {
-        !self.followers.is_empty()
+        !self.samples_by_follower.is_empty()
     }
 
-    /// The followers that were late within the last [`RECENT_MS`], each with all its samples.
-    fn suspects(&self, now: Instant) -> impl Iterator<Item = (i32, Vec<&Sample>)> {
+    /// The followers that were late within the last [`RECENT_DELAY_MS`], each with all its samples.
+    fn recently_late_followers(&self, now: Instant) -> impl Iterator<Item = (i32, Vec<&Sample>)> {
         let is_recently_late =
-            move |sample: &Sample| sample.is_late && now.since(sample.time) < RECENT_MS;
+            move |sample: &Sample| sample.is_late && now.since(sample.time) < RECENT_DELAY_MS;
         let late_followers = self
-            .followers
+            .samples_by_follower
             .iter()
             .filter(move |(_, samples)| samples.iter().any(is_recently_late));
         late_followers.map(|(id, samples)| (*id, samples.iter().collect()))
@@ -173,15 +176,15 @@ impl Lateness {
 
     /// Whether a follower is late much more often than the others, but there are not enough samples
     /// yet to report it as slow.
-    pub(super) fn has_suspicion(&self, now: Instant) -> bool {
-        self.suspects(now).any(|(id, samples)| {
+    pub(super) fn has_possibly_slow_follower(&self, now: Instant) -> bool {
+        self.recently_late_followers(now).any(|(id, samples)| {
             outlier_percents(&samples).is_some() && confirmed_slowness(id, samples).is_none()
         })
     }
 
     /// The brokers that are slow followers.
     pub(super) fn slow_followers(&self, image: &Image, now: Instant) -> Vec<Slowness> {
-        let suspects = self.suspects(now);
+        let suspects = self.recently_late_followers(now);
         let mut slow_followers =
             Vec::from_iter(suspects.filter_map(|(id, samples)| confirmed_slowness(id, samples)));
         let slow_ids = BTreeSet::from_iter(slow_followers.iter().map(|slow| slow.broker));
@@ -192,22 +195,26 @@ impl Lateness {
         let rack_of = |id: i32| image.broker(NodeId(id))?.rack.as_deref();
         for slow in &mut slow_followers {
             let rack = rack_of(slow.broker);
-            let followers_in_rack =
-                Vec::from_iter(self.followers.keys().filter(|id| rack_of(**id) == rack));
+            let followers_in_rack = Vec::from_iter(
+                self.samples_by_follower
+                    .keys()
+                    .filter(|id| rack_of(**id) == rack),
+            );
             let is_whole_rack_slow = followers_in_rack.len() > 1
                 && followers_in_rack.iter().all(|id| slow_ids.contains(id));
 
             let follower_and_nearest_ms = self
-                .fastest_ms
+                .shortest_round_trip_ms
                 .get(&slow.broker)
-                .zip(self.fastest_ms.values().min());
-            let is_far = follower_and_nearest_ms
-                .is_some_and(|(follower_ms, nearest_ms)| *follower_ms >= nearest_ms + DISTANT_MS);
+                .zip(self.shortest_round_trip_ms.values().min());
+            let is_far = follower_and_nearest_ms.is_some_and(|(follower_ms, nearest_ms)| {
+                *follower_ms >= nearest_ms + DISTANT_EXTRA_ROUND_TRIP_MS
+            });
 
             slow.is_distant = rack.is_some()
                 && slow.leaders.iter().all(|id| rack_of(*id) != rack)
                 && (is_whole_rack_slow || is_far);
-            slow.leaders.truncate(LEADERS_SHOWN);
+            slow.leaders.truncate(REPORTED_LEADERS_MAX);
         }
         slow_followers
     }
@@ -224,7 +231,7 @@ fn confirmed_slowness(broker: i32, mut samples: Vec<&Sample>) -> Option<Slowness
     let mut delays_by_leader = BTreeMap::<i32, usize>::new();
     for sample in samples
         .iter()
-        .filter(|sample| sample.is_late && sample.others_percent < 100)
+        .filter(|sample| sample.is_late && sample.others_late_percent < 100)
     {
         late_seconds.insert(sample.time.0 / 1_000);
         *delays_by_leader.entry(sample.leader).or_default() += 1;

@@ -29,12 +29,12 @@ use kraftd_core::image::BrokerPhase;
 use kraftd_core::keys::MIN_ISR;
 use kraftd_core::types::{BrokerEpoch, Instant, NodeId, Uuid};
 
-pub(crate) use self::catch_up::STUCK_MS;
-pub(crate) use self::coordinators::{GROUP_PREFIX, OFFSETS_TOPIC};
+pub(crate) use self::catch_up::FOLLOWER_STUCK_AFTER_MS;
+pub(crate) use self::coordinators::{OFFSETS_TOPIC, PROBE_GROUP_PREFIX};
 pub use self::disks::Urgency;
 use self::gauge::{Gauge, GaugeContext, HighestConfigs, ReportedFact};
-pub use self::gauge::{MeterInput, Wait};
-use self::job::{Job, Outcome, Pace, Plan};
+pub use self::gauge::{MeasuringWait, MeterInput};
+use self::job::{Job, MeterOptions, Outcome, Pace};
 use self::replication::ReplicationGauge;
 pub(crate) use self::replication::WARM_UP_MS;
 pub use self::responses::add_slow_responses;
@@ -46,7 +46,7 @@ use super::settings::TRANSACTION_MAX_TIMEOUT;
 const RUNNING_JOBS_MAX: usize = 48;
 /// After this many query results in which a topic was denied, the meter suspends its offset queries
 /// for a while, because a broker logs each denial.
-const DENIALS_MAX: usize = 3;
+const DENIALS_BEFORE_BACKOFF: usize = 3;
 
 macro_rules! gauges {
     ($($name:ident: $gauge:ty,)*) => {
@@ -81,7 +81,7 @@ macro_rules! gauges {
         pub(super) fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
             ReplicationGauge::merge(local, reported);
             $(<$gauge>::merge(local, reported);)*
-            local.watched_ms = local.watched_ms.max(reported.watched_ms);
+            local.measured_for_ms = local.measured_for_ms.max(reported.measured_for_ms);
         }
     };
 }
@@ -89,13 +89,13 @@ macro_rules! gauges {
 // `ReplicationGauge` is not in this list of per-broker gauges. It compares the brokers with each
 // other, so there is only one instance for the whole cluster.
 gauges! {
-    configs: file::BrokerConfigs,
-    entrance: entrance::NewConnections,
-    disks: disks::Disks,
-    coordinators: coordinators::Coordinators,
-    transactions: transactions::Transactions,
-    in_force: in_force::EffectiveConfigs,
-    responses: responses::Responses,
+    configs: file::BrokerConfigGauge,
+    entrance: entrance::NewConnectionGauge,
+    disks: disks::DiskGauge,
+    coordinators: coordinators::CoordinatorGauge,
+    transactions: transactions::TransactionGauge,
+    in_force: in_force::EffectiveConfigGauge,
+    responses: responses::ResponseTimeGauge,
 }
 
 /// The gauges of one broker, with the broker epoch and phase to which their measurements belong.
@@ -108,14 +108,15 @@ struct MeteredBroker {
 /// The state that the gauges of all brokers share.
 #[derive(Default)]
 struct SharedState {
-    plan: Plan,
+    options: MeterOptions,
     replication: ReplicationGauge,
     /// The topics on which the principal lacks DESCRIBE.
-    hidden: BTreeSet<Uuid>,
+    hidden_topics: BTreeSet<Uuid>,
     /// The number of query results in which a topic was denied, since the last reset.
-    denials: usize,
+    denial_count: usize,
     denial_backoff: Pause,
-    /// When `denials` and `hidden` are reset, so that the denied topics are queried again.
+    /// When `denial_count` and `hidden_topics` are reset, so that the denied topics are queried
+    /// again.
     denials_expire_at: Instant,
     highest_configs: HighestConfigs,
 }
@@ -129,37 +130,37 @@ impl SharedState {
     ) -> GaugeContext<'a> {
         let MeterInput {
             image,
-            offset,
+            metadata_offset: offset,
             warn_percent,
             now,
         } = input;
 
         GaugeContext {
             image,
-            offset,
+            metadata_offset: offset,
             warn_percent,
             now,
-            plan: &self.plan,
+            options: &self.options,
             broker,
             phase,
-            period_ms: self.plan.pace.period_ms(image.brokers().len()),
-            hidden: &self.hidden,
-            are_offsets_suspended: self.denials >= DENIALS_MAX,
+            query_interval_ms: self.options.pace.query_interval_ms(image.brokers().len()),
+            hidden_topics: &self.hidden_topics,
+            are_offsets_suspended: self.denial_count >= DENIALS_BEFORE_BACKOFF,
             highest_configs: self.highest_configs,
-            is_copying: self.replication.is_copying(broker),
+            is_catching_up: self.replication.is_catching_up(broker),
         }
     }
 
     fn forget_denials(&mut self) {
-        self.denials = 0;
-        self.hidden.clear();
+        self.denial_count = 0;
+        self.hidden_topics.clear();
     }
 
     fn note_denials(&mut self, topics: &BTreeSet<Uuid>, now: Instant) {
         if !topics.is_empty() {
-            self.denials += 1;
+            self.denial_count += 1;
             self.denials_expire_at = now.plus_ms(self.denial_backoff.next_ms(true));
-            self.hidden.extend(topics);
+            self.hidden_topics.extend(topics);
         }
     }
 }
@@ -167,23 +168,23 @@ impl SharedState {
 /// Schedules the queries of all brokers, and turns their results into facts. It does no I/O.
 #[derive(Default)]
 pub struct Meter {
-    shared: SharedState,
+    shared_state: SharedState,
     brokers: BTreeMap<i32, MeteredBroker>,
     /// The jobs that are running, each as its broker id, broker epoch and [`Job::slot`].
-    running: BTreeSet<(i32, BrokerEpoch, usize)>,
+    running_jobs: BTreeSet<(i32, BrokerEpoch, usize)>,
     /// For each type of gauge, the earliest time at which it may query any broker again; see
-    /// [`Gauge::spacing_ms`].
+    /// [`Gauge::min_query_spacing_ms`].
     next_query_at: [Instant; GAUGE_COUNT],
 }
 
 impl Meter {
     /// Creates a meter whose clock starts at 0. `denied_topics` are the topics on which the
     /// principal is already known to lack DESCRIBE.
-    pub fn new(plan: Plan, denied_topics: BTreeSet<Uuid>) -> Self {
+    pub fn new(plan: MeterOptions, denied_topics: BTreeSet<Uuid>) -> Self {
         Self {
-            shared: SharedState {
-                plan,
-                hidden: denied_topics,
+            shared_state: SharedState {
+                options: plan,
+                hidden_topics: denied_topics,
                 ..SharedState::default()
             },
             ..Self::default()
@@ -192,9 +193,14 @@ impl Meter {
 
     /// Retries denied queries soon, because the principal may have been granted a permission.
     pub fn forget_denials(&mut self, now: Instant) {
-        self.shared.forget_denials();
+        self.shared_state.forget_denials();
 
-        let retry_deadline = now.plus_ms(self.shared.plan.pace.period_ms(self.brokers.len()));
+        let retry_deadline = now.plus_ms(
+            self.shared_state
+                .options
+                .pace
+                .query_interval_ms(self.brokers.len()),
+        );
         let brokers = self.brokers.values_mut();
         for gauge in brokers.flat_map(|metered_broker| metered_broker.gauges.all_mut()) {
             gauge.retry_by(retry_deadline);
@@ -203,7 +209,7 @@ impl Meter {
 
     /// Updates the set of measured brokers to match the metadata image. Restarts the gauges of each
     /// broker whose epoch or phase has changed.
-    fn follow_brokers(&mut self, input: MeterInput<'_>) {
+    fn update_brokers_from_image(&mut self, input: MeterInput<'_>) {
         let image = input.image;
         let is_first_image = self.brokers.is_empty();
         if self.brokers.len() > image.brokers().len() {
@@ -227,8 +233,8 @@ impl Meter {
 
             let is_same_process = metered_broker.epoch == epoch;
             if is_new || !is_same_process || metered_broker.phase != phase {
-                self.shared.replication.restart(id, input.now);
-                let context = self.shared.context(input, id, phase);
+                self.shared_state.replication.restart(id, input.now);
+                let context = self.shared_state.context(input, id, phase);
                 for gauge in metered_broker.gauges.all_mut() {
                     gauge.restart(is_same_process, &context);
                 }
@@ -241,21 +247,25 @@ impl Meter {
     /// Starts the jobs that are due, and returns them for the caller to run. Call this every
     /// [`job::TICK_MS`].
     pub fn start_due_jobs(&mut self, input: MeterInput<'_>) -> Vec<Job> {
-        self.follow_brokers(input);
-        if self.shared.denials > 0 && input.now > self.shared.denials_expire_at {
-            self.shared.forget_denials();
+        self.update_brokers_from_image(input);
+        if self.shared_state.denial_count > 0 && input.now > self.shared_state.denials_expire_at {
+            self.shared_state.forget_denials();
         }
 
         let mut jobs = self.start_replication_jobs(input);
 
         let mut due_queries = Vec::new();
         for (&broker, metered_broker) in &mut self.brokers {
-            let context = self.shared.context(input, broker, metered_broker.phase);
+            let context = self
+                .shared_state
+                .context(input, broker, metered_broker.phase);
             for (slot, gauge) in metered_broker.gauges.all_mut().into_iter().enumerate() {
                 let due_at = gauge.poll_due_time(&context);
                 if let Some(due_at) = due_at
                     && due_at <= context.now
-                    && !self.running.contains(&(broker, metered_broker.epoch, slot))
+                    && !self
+                        .running_jobs
+                        .contains(&(broker, metered_broker.epoch, slot))
                 {
                     due_queries.push((due_at, slot, broker));
                 }
@@ -274,19 +284,22 @@ impl Meter {
     /// Starts the next query of the gauge with index `slot`. Returns `None` if too many jobs are
     /// running, if this type of gauge has sent a query too recently, or if it has nothing to ask.
     fn start_gauge_job(&mut self, broker: i32, slot: usize, input: MeterInput<'_>) -> Option<Job> {
-        if self.running.len() >= RUNNING_JOBS_MAX || input.now < self.next_query_at[slot] {
+        if self.running_jobs.len() >= RUNNING_JOBS_MAX || input.now < self.next_query_at[slot] {
             return None;
         }
 
         let metered_broker = self.brokers.get_mut(&broker)?;
-        let context = self.shared.context(input, broker, metered_broker.phase);
+        let context = self
+            .shared_state
+            .context(input, broker, metered_broker.phase);
         let gauge = &mut *metered_broker.gauges.all_mut()[slot];
         let task = gauge.start_task(&context)?;
 
-        if context.plan.pace == Pace::Steady {
-            self.next_query_at[slot] = context.now.plus_ms(gauge.spacing_ms());
+        if context.options.pace == Pace::Steady {
+            self.next_query_at[slot] = context.now.plus_ms(gauge.min_query_spacing_ms());
         }
-        self.running.insert((broker, metered_broker.epoch, slot));
+        self.running_jobs
+            .insert((broker, metered_broker.epoch, slot));
         Some(Job {
             broker,
             epoch: metered_broker.epoch,
@@ -297,28 +310,29 @@ impl Meter {
 
     /// Starts the queries of log end offsets that find slow and lagging followers.
     fn start_replication_jobs(&mut self, input: MeterInput<'_>) -> Vec<Job> {
-        let shared = &mut self.shared;
-        if !shared.plan.reads_log_ends || shared.denials >= DENIALS_MAX {
+        let shared = &mut self.shared_state;
+        if !shared.options.reads_log_ends || shared.denial_count >= DENIALS_BEFORE_BACKOFF {
             return Vec::new();
         }
 
-        let tasks = shared
-            .replication
-            .next_tasks(input, shared.plan.pace, &shared.hidden);
+        let tasks =
+            shared
+                .replication
+                .next_tasks(input, shared.options.pace, &shared.hidden_topics);
         let mut jobs = Vec::new();
         for (broker, task) in tasks {
             let Some(metered_broker) = self.brokers.get(&broker) else {
                 continue;
             };
-            if self.running.len() >= RUNNING_JOBS_MAX {
+            if self.running_jobs.len() >= RUNNING_JOBS_MAX {
                 continue;
             }
 
             // A broker runs one job for each slot. The gauges use the slots below `GAUGE_COUNT`,
             // and the two kinds of replication task use the next two.
-            let slot = GAUGE_COUNT + usize::from(matches!(task, job::Task::CatchUp(_)));
+            let slot = GAUGE_COUNT + usize::from(matches!(task, job::Task::MeasureLag(_)));
             let epoch = metered_broker.epoch;
-            let is_slot_free = self.running.insert((broker, epoch, slot));
+            let is_slot_free = self.running_jobs.insert((broker, epoch, slot));
             if is_slot_free {
                 jobs.push(Job {
                     broker,
@@ -333,7 +347,7 @@ impl Meter {
 
     /// Processes the outcome of a job that [`Self::start_due_jobs`] has returned.
     pub fn handle_outcome(&mut self, job: Job, outcome: Outcome, input: MeterInput<'_>) {
-        self.running.remove(&(job.broker, job.epoch, job.slot));
+        self.running_jobs.remove(&(job.broker, job.epoch, job.slot));
 
         // Ignore the outcome if the broker has unregistered or has a new epoch, because it then
         // describes an earlier process.
@@ -345,22 +359,24 @@ impl Meter {
         }
 
         if let Some(topics) = outcome.denied_topics() {
-            self.shared.note_denials(topics, input.now);
+            self.shared_state.note_denials(topics, input.now);
         }
 
-        let has_configs = matches!(outcome, Outcome::Described(_));
+        let has_configs = matches!(outcome, Outcome::Configs(_));
         match metered_broker.gauges.all_mut().into_iter().nth(job.slot) {
             Some(gauge) => {
-                let context = self.shared.context(input, job.broker, metered_broker.phase);
+                let context = self
+                    .shared_state
+                    .context(input, job.broker, metered_broker.phase);
                 gauge.handle_outcome(job.task, outcome, &context);
             }
             None => self
-                .shared
+                .shared_state
                 .replication
                 .handle_outcome(job, outcome, input.now),
         }
         if has_configs {
-            self.shared.highest_configs = self.highest_configs();
+            self.shared_state.highest_configs = self.highest_configs();
         }
     }
 
@@ -384,42 +400,62 @@ impl Meter {
     /// How much longer a command must keep measuring before it prints its result.
     /// `has_leader_measured` says that the quorum leader has already measured replication, so the
     /// command need not confirm slow or stuck followers itself.
-    pub fn wait(&self, input: MeterInput<'_>, has_leader_measured: bool) -> Wait {
+    pub fn remaining_wait(
+        &self,
+        input: MeterInput<'_>,
+        has_leader_measured: bool,
+    ) -> MeasuringWait {
         let gauge_waits = self.brokers.iter().flat_map(|(&broker, metered_broker)| {
-            let context = self.shared.context(input, broker, metered_broker.phase);
+            let context = self
+                .shared_state
+                .context(input, broker, metered_broker.phase);
             metered_broker
                 .gauges
                 .all()
-                .map(|gauge| gauge.wait(&context))
+                .map(|gauge| gauge.remaining_wait(&context))
         });
-        let replication_wait = self.shared.replication.wait(input.now, has_leader_measured);
-        let job_wait = (!self.running.is_empty()).then_some(Wait::Briefly);
+        let replication_wait = self
+            .shared_state
+            .replication
+            .remaining_wait(input.now, has_leader_measured);
+        let job_wait = (!self.running_jobs.is_empty()).then_some(MeasuringWait::Briefly);
         gauge_waits
             .chain(job_wait)
-            .fold(replication_wait, Wait::max)
+            .fold(replication_wait, MeasuringWait::max)
     }
 
     /// Computes the facts about each broker from all query results so far.
     pub fn facts(&self, input: MeterInput<'_>) -> Brokers {
-        let mut replication_results = self.shared.replication.results(input.image, input.now);
+        let mut replication_results = self
+            .shared_state
+            .replication
+            .results(input.image, input.now);
         let mut brokers = Brokers::new();
         let mut slowest_response_ms = BTreeMap::new();
 
         for (&broker, metered_broker) in &self.brokers {
-            let context = self.shared.context(input, broker, metered_broker.phase);
+            let context = self
+                .shared_state
+                .context(input, broker, metered_broker.phase);
             let mut facts = BrokerFacts {
-                watched_ms: context.now.0.max(1),
+                measured_for_ms: context.now.0.max(1),
                 ..BrokerFacts::default()
             };
             for gauge in metered_broker.gauges.all() {
-                gauge.add_to(&mut facts, &context);
+                gauge.add_to_facts(&mut facts, &context);
             }
-            self.shared
-                .replication
-                .add_to(&mut facts, &mut replication_results, &context);
+            self.shared_state.replication.add_to_facts(
+                &mut facts,
+                &mut replication_results,
+                &context,
+            );
             brokers.insert(broker, facts);
 
-            if let Some(response_ms) = metered_broker.gauges.responses.slowest_ms(&context) {
+            if let Some(response_ms) = metered_broker
+                .gauges
+                .responses
+                .slowest_response_ms(&context)
+            {
                 slowest_response_ms.insert(broker, response_ms);
             }
         }

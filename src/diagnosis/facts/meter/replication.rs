@@ -8,27 +8,27 @@ use kraftd_core::image::Image;
 use kraftd_core::records::readings::{Progress, Slowness};
 use kraftd_core::types::{Instant, Uuid};
 
-use super::catch_up::CatchUp;
-use super::gauge::{GaugeContext, MeterInput, ReportedFact, Wait};
+use super::catch_up::CatchUpTracker;
+use super::gauge::{GaugeContext, MeasuringWait, MeterInput, ReportedFact};
 use super::job::{Job, Outcome, Pace, Task};
-use super::lateness::Lateness;
-use super::visits::{BROKERS_MIN, Visits};
+use super::lateness::LatenessTracker;
+use super::visits::{BROKERS_FOR_COMPARISON_MIN, LeaderSampler};
 use crate::facts::broker::{BrokerFacts, Replication};
-use crate::facts::entry::{EntryReader, EntryWriter, add_old_gap};
+use crate::facts::entry::{EntryReader, EntryWriter, add_legacy_gap};
 use crate::facts::fact::Fact;
-use crate::facts::missing::{Missing, missing_if};
+use crate::facts::missing::{MissingReasons, missing_if};
 use crate::facts::subject::Subject;
 
 /// A JVM is slow after its start, so a broker is not reported as slow for this long after it has
 /// registered or changed its phase.
 pub(crate) const WARM_UP_MS: u64 = 30_000;
-const PART_NAME: &str = "replication";
+const REPORT_PART_NAME: &str = "replication";
 
 /// The state of the offset queries to one broker.
 #[derive(Default)]
 struct QueryState {
     /// The end of the broker's warm-up; see [`WARM_UP_MS`].
-    warm_from: Instant,
+    warm_up_ends_at: Instant,
     failure: Option<Reason>,
     /// Whether the broker has responded to the last query.
     has_answered: bool,
@@ -38,28 +38,28 @@ struct QueryState {
 #[derive(Default)]
 pub(super) struct ReplicationGauge {
     query_states: BTreeMap<i32, QueryState>,
-    visits: Visits,
-    lateness: Lateness,
-    catch_up: CatchUp,
+    leader_sampler: LeaderSampler,
+    lateness: LatenessTracker,
+    catch_up: CatchUpTracker,
 }
 
 /// The slow followers and the progress of the lagging ones, in the whole cluster.
 pub(super) struct ReplicationResults {
-    slow: Vec<Slowness>,
+    slow_followers: Vec<Slowness>,
     progress: Vec<Progress>,
 }
 
 impl ReplicationGauge {
     pub(super) fn restart(&mut self, broker: i32, now: Instant) {
         let state = QueryState {
-            warm_from: now.plus_ms(WARM_UP_MS),
+            warm_up_ends_at: now.plus_ms(WARM_UP_MS),
             ..QueryState::default()
         };
         self.query_states.insert(broker, state);
         self.lateness.forget(broker);
     }
 
-    pub(super) fn is_copying(&self, broker: i32) -> bool {
+    pub(super) fn is_catching_up(&self, broker: i32) -> bool {
         self.catch_up.is_copying(broker)
     }
 
@@ -70,15 +70,15 @@ impl ReplicationGauge {
         hidden_topics: &BTreeSet<Uuid>,
     ) -> Vec<(i32, Task)> {
         let suspect_leaders = self.lateness.leaders_with_delays(now);
-        let mut tasks = self
-            .visits
-            .next_tasks(image, pace, &suspect_leaders, hidden_topics);
+        let mut tasks =
+            self.leader_sampler
+                .next_tasks(image, pace, &suspect_leaders, hidden_topics);
         tasks.extend(self.catch_up.next_tasks(image, pace, hidden_topics, now));
         tasks
     }
 
     pub(super) fn handle_outcome(&mut self, job: Job, outcome: Outcome, now: Instant) {
-        let Outcome::Ends(queried_offsets) = outcome else {
+        let Outcome::LogEndOffsets(queried_offsets) = outcome else {
             return;
         };
 
@@ -92,49 +92,50 @@ impl ReplicationGauge {
         };
         state.has_answered = queried_offsets.failure.is_none();
 
-        if let Task::Visit(probes) = &job.task {
+        if let Task::FindLateFollowers(probes) = &job.task {
             let mut follower_results =
-                self.visits
+                self.leader_sampler
                     .add_offsets(job.broker, probes, &queried_offsets);
             follower_results.retain(|id, _| {
                 self.query_states
                     .get(id)
-                    .is_none_or(|state| state.warm_from <= now)
+                    .is_none_or(|state| state.warm_up_ends_at <= now)
             });
-            self.lateness.add(
+            self.lateness.add_results(
                 job.broker,
                 &follower_results,
                 queried_offsets.round_trip_ms,
                 now,
             );
-        } else if let Task::CatchUp(probes) = &job.task {
+        } else if let Task::MeasureLag(probes) = &job.task {
             self.catch_up
                 .add_offsets(job.broker, probes, &queried_offsets, now);
         }
     }
 
-    pub(super) fn wait(&self, now: Instant, has_leader_measured: bool) -> Wait {
+    pub(super) fn remaining_wait(&self, now: Instant, has_leader_measured: bool) -> MeasuringWait {
         if !has_leader_measured
-            && (self.lateness.has_suspicion(now) || self.catch_up.has_suspicion())
+            && (self.lateness.has_possibly_slow_follower(now)
+                || self.catch_up.has_possibly_stuck_follower())
         {
-            Wait::Long
-        } else if self.lateness.has_samples() || self.catch_up.has_followers() {
-            Wait::Briefly
+            MeasuringWait::Long
+        } else if self.lateness.has_samples() || self.catch_up.has_lagging_followers() {
+            MeasuringWait::Briefly
         } else {
-            Wait::No
+            MeasuringWait::No
         }
     }
 
     pub(super) fn results(&self, image: &Image, now: Instant) -> ReplicationResults {
         ReplicationResults {
-            slow: self.lateness.slow_followers(image, now),
+            slow_followers: self.lateness.slow_followers(image, now),
             progress: self.catch_up.progress(now),
         }
     }
 
     /// Adds the slowness and the catch-up progress of `context.broker` to its `facts`. Removes that
     /// broker's progress entries from `results`.
-    pub(super) fn add_to(
+    pub(super) fn add_to_facts(
         &self,
         facts: &mut BrokerFacts,
         results: &mut ReplicationResults,
@@ -150,13 +151,14 @@ impl ReplicationGauge {
         let replication = Replication {
             progress: progress.collect(),
             slowness: results
-                .slow
+                .slow_followers
                 .iter()
                 .find(|slow| slow.broker == context.broker)
                 .cloned(),
         };
 
-        let denial = (!context.hidden.is_empty()).then_some(Reason::Denied(Right::DescribeTopics));
+        let denial =
+            (!context.hidden_topics.is_empty()).then_some(Reason::Denied(Right::DescribeTopics));
         let failure = self
             .query_states
             .get(&context.broker)
@@ -175,8 +177,8 @@ impl ReportedFact for ReplicationGauge {
                 .progress
                 .extend_from_slice(&replication.progress);
         }
-        entry.coverage.offsets_gap = entry.write_gap(PART_NAME, gap);
-        add_old_gap(&mut entry.readings.without_offsets, entry.broker, gap);
+        entry.coverage.offsets_gap = entry.write_gap(REPORT_PART_NAME, gap);
+        add_legacy_gap(&mut entry.readings.without_offsets, entry.broker, gap);
     }
 
     fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
@@ -196,7 +198,7 @@ impl ReportedFact for ReplicationGauge {
         };
         facts.replication = Fact::new(
             replication,
-            entry.read_gap(PART_NAME, &entry.coverage.offsets_gap),
+            entry.read_gap(REPORT_PART_NAME, &entry.coverage.offsets_gap),
         );
     }
 
@@ -209,7 +211,7 @@ impl ReportedFact for ReplicationGauge {
     }
 }
 
-pub(in crate::facts) fn missing_log_ends(subject: &Subject<'_>) -> Missing {
+pub(in crate::facts) fn missing_log_ends(subject: &Subject<'_>) -> MissingReasons {
     if subject.has_followers() {
         subject.missing_at_brokers(|broker| broker.replication.gap())
     } else {
@@ -218,13 +220,16 @@ pub(in crate::facts) fn missing_log_ends(subject: &Subject<'_>) -> Missing {
 }
 
 /// Whether the cluster has enough brokers to show that one follower is slower than another.
-pub(in crate::facts) fn can_compare(subject: &Subject<'_>) -> bool {
-    subject.image().brokers().len() >= BROKERS_MIN
+pub(in crate::facts) fn can_compare_followers(subject: &Subject<'_>) -> bool {
+    subject.image().brokers().len() >= BROKERS_FOR_COMPARISON_MIN
 }
 
-pub(in crate::facts) fn missing_delays(subject: &Subject<'_>) -> Missing {
-    if subject.has_followers() && !can_compare(subject) {
-        missing_if(true, &format!("a comparison needs {BROKERS_MIN} brokers"))
+pub(in crate::facts) fn missing_delays(subject: &Subject<'_>) -> MissingReasons {
+    if subject.has_followers() && !can_compare_followers(subject) {
+        missing_if(
+            true,
+            &format!("a comparison needs {BROKERS_FOR_COMPARISON_MIN} brokers"),
+        )
     } else {
         missing_log_ends(subject)
     }

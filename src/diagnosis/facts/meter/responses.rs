@@ -6,25 +6,25 @@ use std::collections::{BTreeMap, VecDeque};
 use kraftd_common::reason::Reason;
 use kraftd_core::types::Instant;
 
-use super::gauge::{Gauge, GaugeContext, ReportedFact, Wait};
+use super::gauge::{Gauge, GaugeContext, MeasuringWait, ReportedFact};
 use super::job::{Outcome, Pace, TICK_MS, Task};
 use super::replication::WARM_UP_MS;
 use crate::facts::broker::{BrokerFacts, Brokers, SlowResponse};
 use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
-use crate::facts::missing::Missing;
+use crate::facts::missing::MissingReasons;
 use crate::facts::subject::Subject;
 
-const PART_NAME: &str = "responses";
-/// A response is slow if it takes at least this long, and at least `PEER_FACTOR` times the median
-/// of the other brokers.
-const SLOW_MS: u64 = 2_000;
-const PEER_FACTOR: u64 = 4;
+const REPORT_PART_NAME: &str = "responses";
+/// A response is slow if it takes at least this long, and at least `SLOWER_THAN_PEERS_FACTOR` times
+/// the median of the other brokers.
+const SLOW_RESPONSE_MS: u64 = 2_000;
+const SLOWER_THAN_PEERS_FACTOR: u64 = 4;
 /// A response time is kept for this long, or for three query intervals if that is longer.
-const WINDOW_MS: u64 = 15_000;
+const SAMPLE_WINDOW_MS: u64 = 15_000;
 /// A command waits for a pending response once the request has taken this much longer than twice
 /// the broker's slowest recent response.
-const OVERDUE_MS: u64 = 500;
+const OVERDUE_MARGIN_MS: u64 = 500;
 /// A command sends about this many timed requests in one tick, across all brokers.
 const QUICK_REQUESTS_PER_TICK: u64 = 16;
 
@@ -42,14 +42,14 @@ struct PendingRequest {
 
 /// Measures the response times of one broker.
 #[derive(Default)]
-pub(super) struct Responses {
+pub(super) struct ResponseTimeGauge {
     samples: VecDeque<Sample>,
-    pending: Option<PendingRequest>,
+    pending_request: Option<PendingRequest>,
     failure: Option<Reason>,
-    next_query: Instant,
+    next_query_at: Instant,
     /// The end of the broker's warm-up. A JVM is slow after its start, so slow responses before
     /// this time do not count.
-    warm_from: Instant,
+    warm_up_ends_at: Instant,
 }
 
 /// Records in `brokers` which of them respond much more slowly than the others.
@@ -65,18 +65,19 @@ pub fn add_slow_responses(brokers: &mut Brokers, slowest_ms_by_broker: &BTreeMap
     };
 
     for (id, &response_ms) in slowest_ms_by_broker {
-        let is_slow = response_ms >= SLOW_MS.max(PEER_FACTOR * peer_median_ms);
+        let is_slow =
+            response_ms >= SLOW_RESPONSE_MS.max(SLOWER_THAN_PEERS_FACTOR * peer_median_ms);
         let slow_response = is_slow.then_some(SlowResponse {
             response_ms,
-            peers_ms: peer_median_ms,
+            peer_median_response_ms: peer_median_ms,
         });
         brokers.entry(*id).or_default().slow_response = Fact::Known(slow_response);
     }
 }
 
-impl Responses {
+impl ResponseTimeGauge {
     /// The duration of the broker's slowest recent response. `None` without a recent response.
-    pub(super) fn slowest_ms(&self, context: &GaugeContext<'_>) -> Option<u64> {
+    pub(super) fn slowest_response_ms(&self, context: &GaugeContext<'_>) -> Option<u64> {
         let recent_samples = self
             .samples
             .iter()
@@ -87,12 +88,12 @@ impl Responses {
 
 impl Sample {
     fn is_recent(&self, context: &GaugeContext<'_>) -> bool {
-        context.now.since(self.time) < WINDOW_MS.max(3 * context.period_ms)
+        context.now.since(self.time) < SAMPLE_WINDOW_MS.max(3 * context.query_interval_ms)
     }
 }
 
 impl PendingRequest {
-    fn advance(&mut self, now: Instant) {
+    fn update_waited_time(&mut self, now: Instant) {
         // Count at most four ticks. A longer time between two calls means that this process was
         // stalled, which is not the broker's fault.
         self.waited_ms += now.since(self.last_tick).min(4 * TICK_MS);
@@ -101,45 +102,46 @@ impl PendingRequest {
 }
 
 fn interval_ms(context: &GaugeContext<'_>) -> u64 {
-    match context.plan.pace {
-        Pace::Steady => context.period_ms,
+    match context.options.pace {
+        Pace::Steady => context.query_interval_ms,
         // A command sends requests as often as `QUICK_REQUESTS_PER_TICK` allows, so that its short
         // measurement does not miss a JVM pause.
         Pace::Quick => TICK_MS * (context.image.brokers().len() as u64 / QUICK_REQUESTS_PER_TICK),
     }
 }
 
-impl Gauge for Responses {
+impl Gauge for ResponseTimeGauge {
     fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
-        if let Some(pending) = &mut self.pending {
-            pending.advance(context.now);
+        if let Some(pending) = &mut self.pending_request {
+            pending.update_waited_time(context.now);
         }
 
         let has_peers = context.image.brokers().len() > 1;
-        (context.plan.times_responses && context.is_active() && has_peers)
-            .then_some(self.next_query)
+        (context.options.measures_response_times && context.is_active() && has_peers)
+            .then_some(self.next_query_at)
     }
 
     fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
-        self.pending = Some(PendingRequest {
+        self.pending_request = Some(PendingRequest {
             last_tick: context.now,
             waited_ms: 0,
         });
-        Some(Task::TimeResponse)
+        Some(Task::MeasureResponseTime)
     }
 
     fn handle_outcome(&mut self, _: Task, outcome: Outcome, context: &GaugeContext<'_>) {
-        let Some(mut pending) = self.pending.take() else {
+        let Some(mut pending) = self.pending_request.take() else {
             return;
         };
-        pending.advance(context.now);
-        self.next_query = context.now.plus_ms(interval_ms(context));
+        pending.update_waited_time(context.now);
+        self.next_query_at = context.now.plus_ms(interval_ms(context));
         self.samples.retain(|sample| sample.is_recent(context));
 
         match outcome {
             Outcome::ResponseMs(Ok(measured_ms)) => {
                 let response_ms = measured_ms.min(pending.waited_ms);
-                let is_slow_in_warm_up = context.now < self.warm_from && response_ms >= SLOW_MS;
+                let is_slow_in_warm_up =
+                    context.now < self.warm_up_ends_at && response_ms >= SLOW_RESPONSE_MS;
                 if !is_slow_in_warm_up {
                     self.samples.push_back(Sample {
                         time: context.now,
@@ -155,8 +157,8 @@ impl Gauge for Responses {
 
     /// Marks the response time as missing. [`add_slow_responses`] overwrites that afterwards if the
     /// broker has responded recently.
-    fn add_to(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
-        if context.plan.times_responses && context.is_active() {
+    fn add_to_facts(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
+        if context.options.measures_response_times && context.is_active() {
             let reason = self.failure.clone().unwrap_or(Reason::Unanswered);
             facts.slow_response = Fact::Missing(reason);
         }
@@ -164,51 +166,55 @@ impl Gauge for Responses {
 
     fn restart(&mut self, _: bool, context: &GaugeContext<'_>) {
         *self = Self {
-            warm_from: context.now.plus_ms(WARM_UP_MS),
+            warm_up_ends_at: context.now.plus_ms(WARM_UP_MS),
             ..Self::default()
         };
     }
 
     fn retry_by(&mut self, time: Instant) {
-        self.next_query = self.next_query.min(time);
+        self.next_query_at = self.next_query_at.min(time);
     }
 
-    fn wait(&self, context: &GaugeContext<'_>) -> Wait {
-        let Some(pending) = &self.pending else {
-            return Wait::No;
+    fn remaining_wait(&self, context: &GaugeContext<'_>) -> MeasuringWait {
+        let Some(pending) = &self.pending_request else {
+            return MeasuringWait::No;
         };
 
         // Wait for an overdue response, unless an earlier response was already slow enough to
         // report the broker.
-        let slowest_ms = self.slowest_ms(context).unwrap_or(0);
-        let is_overdue = pending.waited_ms >= OVERDUE_MS + 2 * slowest_ms;
-        if is_overdue && slowest_ms < SLOW_MS {
-            Wait::Long
+        let slowest_ms = self.slowest_response_ms(context).unwrap_or(0);
+        let is_overdue = pending.waited_ms >= OVERDUE_MARGIN_MS + 2 * slowest_ms;
+        if is_overdue && slowest_ms < SLOW_RESPONSE_MS {
+            MeasuringWait::Long
         } else {
-            Wait::No
+            MeasuringWait::No
         }
     }
 }
 
 /// The quorum leader reports response times only for slow brokers. Healthy brokers then have
 /// identical entries, which the report stores once.
-impl ReportedFact for Responses {
+impl ReportedFact for ResponseTimeGauge {
     fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
         let slow_response = facts.slow_response.value().copied().flatten();
-        let report_row =
-            slow_response.map(|slow| vec![slow.response_ms.to_string(), slow.peers_ms.to_string()]);
+        let report_row = slow_response.map(|slow| {
+            vec![
+                slow.response_ms.to_string(),
+                slow.peer_median_response_ms.to_string(),
+            ]
+        });
         entry.write_part(
-            PART_NAME,
+            REPORT_PART_NAME,
             facts.slow_response.gap(),
             Vec::from_iter(report_row),
         );
     }
 
     fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
-        let slow_responses = entry.read_part(PART_NAME, |words| {
+        let slow_responses = entry.read_part(REPORT_PART_NAME, |words| {
             Some(SlowResponse {
                 response_ms: words.first()?.parse().ok()?,
-                peers_ms: words.get(1)?.parse().ok()?,
+                peer_median_response_ms: words.get(1)?.parse().ok()?,
             })
         });
         facts.slow_response = slow_responses.map(|slow_responses| slow_responses.first().copied());
@@ -227,7 +233,7 @@ impl ReportedFact for Responses {
     }
 }
 
-pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
+pub(in crate::facts) fn missing_response_times(subject: &Subject<'_>) -> MissingReasons {
     if subject.has_followers() {
         subject.missing_at_brokers(|broker| broker.slow_response.gap())
     } else {

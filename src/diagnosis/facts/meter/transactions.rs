@@ -12,75 +12,81 @@ use kraftd_core::types::{Instant, NodeId};
 
 use super::coordinators::stall_of;
 use super::gauge::{Gauge, GaugeContext, ReportedFact};
-use super::job::{Outcome, Pace, Probe, TICK_MS, Task, TransactionOffsets};
+use super::job::{Outcome, Pace, PartitionProbe, TICK_MS, Task, TransactionOffsets};
 use crate::facts::broker::BrokerFacts;
 use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
-use crate::facts::missing::Missing;
+use crate::facts::missing::MissingReasons;
 use crate::facts::subject::Subject;
 
-const PART_NAME: &str = "transactions";
+const REPORT_PART_NAME: &str = "transactions";
 /// A transaction counts as hanging only this long after its timeout. The coordinator needs that
 /// time: it looks for expired transactions every 10 s, and then writes their abort markers.
-const MARGIN_MS: u64 = 30_000;
+const TIMEOUT_MARGIN_MS: u64 = 30_000;
 /// The most partitions in one query. Queries start with one partition and grow to this size while
 /// no topic is denied, because a broker logs each denied topic.
-const BATCH_MAX: usize = 1_000;
+const PARTITIONS_PER_QUERY_MAX: usize = 1_000;
 /// The interval between two scans of a broker's partitions is a third of the transaction timeout,
 /// clamped to these two bounds.
-const PERIOD_MS_MIN: u64 = 5_000;
-const PERIOD_MS_MAX: u64 = 120_000;
+const SCAN_INTERVAL_MS_MIN: u64 = 5_000;
+const SCAN_INTERVAL_MS_MAX: u64 = 120_000;
 /// The interval between two scans is at least this time multiplied by the cluster's partition
 /// count, so that the query rate does not grow with the cluster.
-const MS_PER_PARTITION: u64 = 2;
-const STALLS_MAX: usize = 20;
+const SCAN_INTERVAL_MS_PER_PARTITION: u64 = 2;
+const REPORTED_TRANSACTIONS_MAX: usize = 20;
 
 /// The oldest open transaction of a partition.
 struct OpenTransaction {
     last_stable_offset: i64,
     high_watermark: i64,
-    since: Instant,
-    last_seen: Instant,
+    first_seen_at: Instant,
+    last_seen_at: Instant,
 }
 
 /// Detects hanging transactions in the partitions that one broker leads.
 #[derive(Default)]
-pub(super) struct Transactions {
-    open: BTreeMap<PartitionKey, OpenTransaction>,
+pub(super) struct TransactionGauge {
+    open_transactions: BTreeMap<PartitionKey, OpenTransaction>,
     /// Where the current scan of the broker's partitions continues. `None` between two scans.
-    position: Option<ScanPosition>,
+    scan_position: Option<ScanPosition>,
     batch_size: usize,
-    next_query: Instant,
+    next_query_at: Instant,
     /// `Known` once all partitions have been scanned. `Missing`, with the reason, if a query has
     /// failed or was denied.
-    sweep_result: Fact<()>,
+    scan_result: Fact<()>,
 }
 
 /// The highest `transaction.max.timeout.ms` of the brokers, if it is known. Always `None` for a
 /// command, which exits long before a transaction could time out.
 fn transaction_timeout_ms(context: &GaugeContext<'_>) -> Option<u64> {
-    match context.plan.pace {
+    match context.options.pace {
         Pace::Steady => context.highest_configs.transaction_timeout_ms,
         Pace::Quick => None,
     }
 }
 
-impl Transactions {
-    fn add_answers(
+impl TransactionGauge {
+    fn update_open_transactions(
         &mut self,
-        probes: &[Probe],
+        probes: &[PartitionProbe],
         offsets: &TransactionOffsets,
         context: &GaugeContext<'_>,
     ) {
         let min_isr_defaults = MinIsrDefaults::new(context.image, context.highest_configs.min_isr);
         let rejects_writes = |FoundPartition { topic, state, .. }: FoundPartition<'_>| {
-            state.isr().len() < min_isr_defaults.with_config(topic.config()).needed(state)
+            state.isr().len()
+                < min_isr_defaults
+                    .with_config(topic.config())
+                    .required_isr_size(state)
         };
 
         for probe in probes {
-            let [high_watermark, last_stable_offset, log_start_offset] =
-                [&offsets.watermarks, &offsets.stable, &offsets.starts]
-                    .map(|queried_offsets| queried_offsets.offset_at(probe, context.broker));
+            let [high_watermark, last_stable_offset, log_start_offset] = [
+                &offsets.high_watermarks,
+                &offsets.last_stable_offsets,
+                &offsets.log_start_offsets,
+            ]
+            .map(|queried_offsets| queried_offsets.offset_at(probe, context.broker));
             let Some((high_watermark, last_stable_offset)) = high_watermark.zip(last_stable_offset)
             else {
                 continue;
@@ -89,13 +95,13 @@ impl Transactions {
             // It is still the same transaction if the last stable offset is unchanged. It also is
             // if that offset has only followed the log start offset, which happens once retention
             // has deleted the transaction's first messages.
-            let previous_transaction = self.open.remove(&probe.key());
+            let previous_transaction = self.open_transactions.remove(&probe.key());
             let since = match previous_transaction {
                 Some(old)
                     if old.last_stable_offset == last_stable_offset
                         || log_start_offset >= Some(last_stable_offset) =>
                 {
-                    old.since
+                    old.first_seen_at
                 }
                 _ => context.now,
             };
@@ -108,82 +114,90 @@ impl Transactions {
                 let transaction = OpenTransaction {
                     last_stable_offset,
                     high_watermark,
-                    since,
-                    last_seen: context.now,
+                    first_seen_at: since,
+                    last_seen_at: context.now,
                 };
-                self.open.insert(probe.key(), transaction);
+                self.open_transactions.insert(probe.key(), transaction);
             }
         }
     }
 }
 
-impl Gauge for Transactions {
+impl Gauge for TransactionGauge {
     fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
         let is_wanted = transaction_timeout_ms(context).is_some()
             && context.reads_offsets()
             && !context.are_offsets_suspended;
-        is_wanted.then_some(self.next_query)
+        is_wanted.then_some(self.next_query_at)
     }
 
     /// Queries the next batch of the partitions that the broker leads.
     fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
         let image = context.image;
-        let scan_position = self.position.unwrap_or_default();
+        let scan_position = self.scan_position.unwrap_or_default();
         let led_partitions =
             image.partitions_with_leader_from(NodeId(context.broker), scan_position);
-        let mut led_partitions =
-            led_partitions.filter(|(_, partition)| !context.hidden.contains(&partition.topic.id()));
+        let mut led_partitions = led_partitions
+            .filter(|(_, partition)| !context.hidden_topics.contains(&partition.topic.id()));
         let batch = led_partitions.by_ref().take(self.batch_size.max(1));
-        let probes = Vec::from_iter(batch.map(|(_, partition)| Probe::new(partition, Vec::new())));
-        self.position = led_partitions.next().map(|(position, _)| position);
+        let probes =
+            Vec::from_iter(batch.map(|(_, partition)| PartitionProbe::new(partition, Vec::new())));
+        self.scan_position = led_partitions.next().map(|(position, _)| position);
 
         // After the last batch, schedule the next scan, and forget the partitions that the broker
         // no longer leads.
-        if self.position.is_none() {
-            let period_ms =
-                (transaction_timeout_ms(context)? / 3).clamp(PERIOD_MS_MIN, PERIOD_MS_MAX);
-            let size_based_period_ms = MS_PER_PARTITION * image.partition_count() as u64;
-            self.next_query = context.now.plus_ms(period_ms.max(size_based_period_ms));
+        if self.scan_position.is_none() {
+            let period_ms = (transaction_timeout_ms(context)? / 3)
+                .clamp(SCAN_INTERVAL_MS_MIN, SCAN_INTERVAL_MS_MAX);
+            let size_based_period_ms =
+                SCAN_INTERVAL_MS_PER_PARTITION * image.partition_count() as u64;
+            self.next_query_at = context.now.plus_ms(period_ms.max(size_based_period_ms));
             let is_led = |partition: FoundPartition<'_>| partition.state.leader() == context.broker;
-            self.open
+            self.open_transactions
                 .retain(|key, _| image.find(*key).is_some_and(is_led));
         }
 
         if probes.is_empty() {
-            self.sweep_result = Fact::Known(());
+            self.scan_result = Fact::Known(());
             return None;
         }
-        Some(Task::Stability(probes))
+        Some(Task::FindOpenTransactions(probes))
     }
 
     fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &GaugeContext<'_>) {
-        let (Task::Stability(probes), Outcome::Stability(offsets)) = (task, outcome) else {
+        let (Task::FindOpenTransactions(probes), Outcome::TransactionOffsets(offsets)) =
+            (task, outcome)
+        else {
             return;
         };
 
-        let is_denied = !offsets.watermarks.denied.is_empty();
+        let is_denied = !offsets.high_watermarks.denied_topics.is_empty();
         self.batch_size = if is_denied {
             1
         } else {
-            (8 * self.batch_size.max(1)).min(BATCH_MAX)
+            (8 * self.batch_size.max(1)).min(PARTITIONS_PER_QUERY_MAX)
         };
 
-        let queries = [&offsets.watermarks, &offsets.stable, &offsets.starts];
+        let queries = [
+            &offsets.high_watermarks,
+            &offsets.last_stable_offsets,
+            &offsets.log_start_offsets,
+        ];
         if let Some(reason) = queries.into_iter().find_map(|query| query.failure.clone()) {
-            self.sweep_result = Fact::Missing(reason);
-            self.next_query = context.now.plus_ms(PERIOD_MS_MIN);
+            self.scan_result = Fact::Missing(reason);
+            self.next_query_at = context.now.plus_ms(SCAN_INTERVAL_MS_MIN);
             return;
         }
 
         if is_denied {
-            self.sweep_result = Fact::Missing(Reason::Denied(Right::DescribeTopics));
-        } else if self.position.is_none() {
-            self.sweep_result = Fact::Known(());
+            self.scan_result = Fact::Missing(Reason::Denied(Right::DescribeTopics));
+        } else if self.scan_position.is_none() {
+            self.scan_result = Fact::Known(());
         }
-        self.add_answers(&probes, &offsets, context);
+        self.update_open_transactions(&probes, &offsets, context);
     }
 
-    fn add_to(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
+    fn add_to_facts(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
         if !context.is_active() {
             facts.hanging_transactions = Fact::Missing(Reason::NotAsked);
             return;
@@ -196,8 +210,9 @@ impl Gauge for Transactions {
             return;
         };
 
-        let overdue_transactions = self.open.iter().filter(|(_, transaction)| {
-            transaction.last_seen.since(transaction.since) > timeout_ms.saturating_add(MARGIN_MS)
+        let overdue_transactions = self.open_transactions.iter().filter(|(_, transaction)| {
+            transaction.last_seen_at.since(transaction.first_seen_at)
+                > timeout_ms.saturating_add(TIMEOUT_MARGIN_MS)
         });
         let stalls = overdue_transactions.filter_map(|(key, transaction)| {
             Some(Stall {
@@ -205,17 +220,25 @@ impl Gauge for Transactions {
                 blocked: transaction
                     .high_watermark
                     .saturating_sub(transaction.last_stable_offset),
-                ms: transaction.last_seen.since(transaction.since).cast_signed(),
+                ms: transaction
+                    .last_seen_at
+                    .since(transaction.first_seen_at)
+                    .cast_signed(),
                 ..stall_of(context.image.find(*key)?)
             })
         });
 
-        let missing_reason = match self.sweep_result.gap() {
+        let missing_reason = match self.scan_result.gap() {
             Some(Reason::NotAsked) => Some(Reason::Unanswered),
             Some(reason) => Some(reason.clone()),
-            None => (!context.hidden.is_empty()).then_some(Reason::Denied(Right::DescribeTopics)),
+            None => {
+                (!context.hidden_topics.is_empty()).then_some(Reason::Denied(Right::DescribeTopics))
+            }
         };
-        facts.hanging_transactions = Fact::new(stalls.take(STALLS_MAX).collect(), missing_reason);
+        facts.hanging_transactions = Fact::new(
+            stalls.take(REPORTED_TRANSACTIONS_MAX).collect(),
+            missing_reason,
+        );
     }
 
     fn restart(&mut self, _: bool, _: &GaugeContext<'_>) {
@@ -225,20 +248,20 @@ impl Gauge for Transactions {
     /// Does nothing, because the meter itself handles the backoff after denied topics.
     fn retry_by(&mut self, _: Instant) {}
 
-    fn spacing_ms(&self) -> u64 {
+    fn min_query_spacing_ms(&self) -> u64 {
         TICK_MS
     }
 }
 
-impl ReportedFact for Transactions {
+impl ReportedFact for TransactionGauge {
     fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
         let (value, gap) = entry.value_and_gap(&facts.hanging_transactions);
         entry.coverage.transactions = value.cloned().unwrap_or_default();
-        entry.coverage.transactions_gap = entry.write_gap(PART_NAME, gap);
+        entry.coverage.transactions_gap = entry.write_gap(REPORT_PART_NAME, gap);
     }
 
     fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
-        let gap = entry.read_gap(PART_NAME, &entry.coverage.transactions_gap);
+        let gap = entry.read_gap(REPORT_PART_NAME, &entry.coverage.transactions_gap);
         facts.hanging_transactions = Fact::new(entry.coverage.transactions.clone(), gap);
     }
 
@@ -249,7 +272,7 @@ impl ReportedFact for Transactions {
     }
 }
 
-pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
+pub(in crate::facts) fn missing_transactions(subject: &Subject<'_>) -> MissingReasons {
     if subject.image().partition_count() == 0 {
         return Vec::new();
     }

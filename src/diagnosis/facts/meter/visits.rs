@@ -10,39 +10,39 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd_core::image::{FoundPartition, Image, PartitionKey, ScanPosition};
 use kraftd_core::types::{NodeId, Uuid};
 
-use super::job::{Pace, Probe, QueriedOffsets, Task};
+use super::job::{Pace, PartitionProbe, QueriedOffsets, Task};
 use super::lateness::{Delay, FollowerResult};
 
 /// The fewest brokers with which followers can be compared: one leader and two followers.
-pub(crate) const BROKERS_MIN: usize = 3;
+pub(crate) const BROKERS_FOR_COMPARISON_MIN: usize = 3;
 /// The most leaders that one tick queries outside of the round-robin order because they have had a
 /// late follower.
-const SUSPECTS_MAX: usize = 3;
+const SUSPECT_LEADERS_PER_TICK_MAX: usize = 3;
 /// The most partitions with recent writes that are included in every query of a leader.
-const BUSY_MAX: usize = 12;
+const BUSY_PARTITIONS_MAX: usize = 12;
 /// A partition stops counting as busy once this many queries of its leader have shown no write.
-const IDLE_VISITS_MAX: u8 = 20;
+const IDLE_QUERIES_MAX: u8 = 20;
 
 /// A partition that has recently had writes.
 struct BusyPartition {
     key: PartitionKey,
     /// The number of queries of the partition's leader since a write was last seen.
-    idle_visits: u8,
+    idle_query_count: u8,
 }
 
 /// What is remembered about a partition leader from one offset query to the next.
 #[derive(Default)]
-struct VisitedLeader {
-    /// The value of [`Visits::turn`] when this leader was last chosen for a query.
-    last_turn: u64,
+struct SampledLeader {
+    /// The value of [`LeaderSampler::tick_count`] when this leader was last chosen for a query.
+    last_queried_tick: u64,
     /// The position in the leader's partitions at which the next query continues.
-    position: ScanPosition,
+    scan_position: ScanPosition,
     /// The leader's log end offsets in the last query.
-    ends: BTreeMap<PartitionKey, i64>,
-    busy: Vec<BusyPartition>,
+    log_end_offsets: BTreeMap<PartitionKey, i64>,
+    busy_partitions: Vec<BusyPartition>,
 }
 
-impl VisitedLeader {
+impl SampledLeader {
     /// Chooses the partitions for the next query of leader `id`: the next `batch_size` of its
     /// partitions, and those with recent writes.
     fn next_probes(
@@ -51,19 +51,23 @@ impl VisitedLeader {
         id: i32,
         batch_size: usize,
         hidden_topics: &BTreeSet<Uuid>,
-    ) -> Vec<Probe> {
-        let mut led_partitions = image.partitions_with_leader_from(NodeId(id), self.position);
+    ) -> Vec<PartitionProbe> {
+        let mut led_partitions = image.partitions_with_leader_from(NodeId(id), self.scan_position);
         let mut sampled_partitions = Vec::from_iter(
             led_partitions
                 .by_ref()
                 .take(batch_size)
                 .map(|(_, partition)| partition),
         );
-        self.position = led_partitions
+        self.scan_position = led_partitions
             .next()
             .map(|(position, _)| position)
             .unwrap_or_default();
-        sampled_partitions.extend(self.busy.iter().filter_map(|busy| image.find(busy.key)));
+        sampled_partitions.extend(
+            self.busy_partitions
+                .iter()
+                .filter_map(|busy| image.find(busy.key)),
+        );
 
         sampled_partitions.retain(|partition| {
             partition.state.leader() == id
@@ -82,20 +86,20 @@ impl VisitedLeader {
 /// Schedules the offset queries to all partition leaders, and finds the late followers in their
 /// results.
 #[derive(Default)]
-pub(super) struct Visits {
-    leaders: BTreeMap<i32, VisitedLeader>,
+pub(super) struct LeaderSampler {
+    leaders: BTreeMap<i32, SampledLeader>,
     /// The number of ticks in which leaders have been chosen so far.
-    turn: u64,
+    tick_count: u64,
     /// The id of the last leader in the round-robin order that was chosen. The next tick continues
     /// after that id.
-    last_visited: i32,
+    last_leader_id: i32,
     /// Whether a query has returned offsets since a topic was last denied. While this is false, a
     /// controller or observer queries one new partition at a time, so that a principal without
     /// permissions causes few denials in the brokers' logs.
     has_access: bool,
 }
 
-impl Visits {
+impl LeaderSampler {
     /// Returns the offset queries for this tick, each with the id of the leader to send it to.
     /// `suspect_leaders` are the leaders that have recently had a late follower.
     pub(super) fn next_tasks(
@@ -105,7 +109,7 @@ impl Visits {
         suspect_leaders: &BTreeSet<i32>,
         hidden_topics: &BTreeSet<Uuid>,
     ) -> Vec<(i32, Task)> {
-        if image.brokers().len() < BROKERS_MIN {
+        if image.brokers().len() < BROKERS_FOR_COMPARISON_MIN {
             return Vec::new();
         }
         let (leader_count, batch_size) = match pace {
@@ -115,29 +119,34 @@ impl Visits {
         };
 
         // Choose the next active brokers, round-robin in the order of their ids.
-        let first_id = NodeId(self.last_visited.saturating_add(1));
+        let first_id = NodeId(self.last_leader_id.saturating_add(1));
         let brokers_in_order = image
             .brokers()
             .range(first_id..)
             .chain(image.brokers().range(..first_id));
         let active_brokers = brokers_in_order.filter(|(_, broker)| broker.is_active());
         let mut leader_ids = Vec::from_iter(active_brokers.take(leader_count).map(|(id, _)| id.0));
-        self.last_visited = leader_ids.last().copied().unwrap_or(0);
+        self.last_leader_id = leader_ids.last().copied().unwrap_or(0);
 
         // Also query some leaders that have had a late follower, least recently queried first.
         let mut other_suspects =
             Vec::from_iter(suspect_leaders.iter().filter(|id| !leader_ids.contains(id)));
-        other_suspects.sort_by_key(|id| self.leaders.get(id).map(|leader| leader.last_turn));
-        leader_ids.extend(other_suspects.into_iter().take(SUSPECTS_MAX));
+        other_suspects
+            .sort_by_key(|id| self.leaders.get(id).map(|leader| leader.last_queried_tick));
+        leader_ids.extend(
+            other_suspects
+                .into_iter()
+                .take(SUSPECT_LEADERS_PER_TICK_MAX),
+        );
 
-        self.turn += 1;
+        self.tick_count += 1;
         let mut tasks = Vec::new();
         for id in leader_ids {
             let leader = self.leaders.entry(id).or_default();
-            leader.last_turn = self.turn;
+            leader.last_queried_tick = self.tick_count;
             let probes = leader.next_probes(image, id, batch_size, hidden_topics);
             if !probes.is_empty() {
-                tasks.push((id, Task::Visit(probes)));
+                tasks.push((id, Task::FindLateFollowers(probes)));
             }
         }
         tasks
@@ -148,20 +157,20 @@ impl Visits {
     pub(super) fn add_offsets(
         &mut self,
         id: i32,
-        probes: &[Probe],
+        probes: &[PartitionProbe],
         queried_offsets: &QueriedOffsets,
     ) -> BTreeMap<i32, FollowerResult> {
-        self.has_access = queried_offsets.denied.is_empty()
+        self.has_access = queried_offsets.denied_topics.is_empty()
             && (self.has_access || !queried_offsets.offsets.is_empty());
 
         let leader = self.leaders.entry(id).or_default();
-        let previous_ends = std::mem::take(&mut leader.ends);
-        for busy in &mut leader.busy {
-            busy.idle_visits += 1;
+        let previous_ends = std::mem::take(&mut leader.log_end_offsets);
+        for busy in &mut leader.busy_partitions {
+            busy.idle_query_count += 1;
         }
         leader
-            .busy
-            .retain(|busy| busy.idle_visits < IDLE_VISITS_MAX);
+            .busy_partitions
+            .retain(|busy| busy.idle_query_count < IDLE_QUERIES_MAX);
 
         let mut results = BTreeMap::<i32, FollowerResult>::new();
         for probe in probes {
@@ -169,7 +178,7 @@ impl Visits {
             let Some(leader_end) = queried_offsets.offset_at(probe, id) else {
                 continue;
             };
-            leader.ends.insert(key, leader_end);
+            leader.log_end_offsets.insert(key, leader_end);
 
             let followers = probe.peers.iter().filter_map(|peer| {
                 Some((*peer, queried_offsets.offset_at(probe, *peer)? < leader_end))
@@ -184,17 +193,21 @@ impl Visits {
 
             let busy_partition = BusyPartition {
                 key,
-                idle_visits: 0,
+                idle_query_count: 0,
             };
-            match leader.busy.iter().position(|busy| busy.key == key) {
-                Some(index) if has_grown => leader.busy[index] = busy_partition,
+            match leader
+                .busy_partitions
+                .iter()
+                .position(|busy| busy.key == key)
+            {
+                Some(index) if has_grown => leader.busy_partitions[index] = busy_partition,
                 Some(_) => {}
                 // Put a partition with a late follower first, so that truncating the list to
-                // `BUSY_MAX` keeps it.
+                // `BUSY_PARTITIONS_MAX` keeps it.
                 None if has_late_follower && (has_grown || !previous_ends.contains_key(&key)) => {
-                    leader.busy.insert(0, busy_partition)
+                    leader.busy_partitions.insert(0, busy_partition)
                 }
-                None if has_grown => leader.busy.push(busy_partition),
+                None if has_grown => leader.busy_partitions.push(busy_partition),
                 // Skip the partition: a follower that stays behind although there are no new writes
                 // has stopped replicating, which is a different problem from being slow.
                 None => continue,
@@ -208,7 +221,7 @@ impl Visits {
                 } else if is_delay_shared {
                     Delay::Shared
                 } else {
-                    Delay::Own
+                    Delay::Individual
                 };
                 let result = results.entry(follower).or_default();
                 result.delay = delay.max(result.delay);
@@ -218,14 +231,14 @@ impl Visits {
             }
         }
 
-        leader.busy.truncate(BUSY_MAX);
+        leader.busy_partitions.truncate(BUSY_PARTITIONS_MAX);
         results
     }
 }
 
 /// Creates a probe that compares the partition's leader with its in-sync followers.
-fn probe_of_followers(partition: FoundPartition<'_>) -> Probe {
+fn probe_of_followers(partition: FoundPartition<'_>) -> PartitionProbe {
     let isr = partition.state.isr().iter().copied();
     let followers = isr.filter(|id| *id != partition.state.leader());
-    Probe::new(partition, followers.collect())
+    PartitionProbe::new(partition, followers.collect())
 }

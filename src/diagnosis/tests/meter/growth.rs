@@ -32,10 +32,10 @@ fn disk_that_is_full_in_minutes_is_a_problem_once_the_growth_is_confirmed() {
 fn command_watches_until_it_has_confirmed_the_growth() {
     let mut watch = Watch::quick();
     assert_eq!(watch.run(3, &STEADY), NONE);
-    assert_eq!(watch.wait(), Wait::Long);
+    assert_eq!(watch.wait(), MeasuringWait::Long);
 
     assert_eq!(watch.run(11, &STEADY), ["disk-filling"]);
-    assert!(watch.wait() < Wait::Long);
+    assert!(watch.wait() < MeasuringWait::Long);
 }
 
 /// A bulk load fills a topic up to its `retention.bytes`, and the first deletion takes some time.

@@ -11,8 +11,8 @@ use kraftd_common::reason::{Reason, Right};
 use kraftd_core::types::SplitMix;
 
 use super::*;
-use crate::facts::meter::job::{Job, Outcome, Pace, Plan, QueriedOffsets, TICK_MS, Task};
-use crate::facts::meter::{Meter, Wait};
+use crate::facts::meter::job::{Job, MeterOptions, Outcome, Pace, QueriedOffsets, TICK_MS, Task};
+use crate::facts::meter::{MeasuringWait, Meter};
 
 const GB: i64 = 1_000_000_000;
 
@@ -80,7 +80,7 @@ impl Watch {
         cluster.wait(60);
         Self {
             cluster,
-            meter: Meter::new(Plan::default(), BTreeSet::new()),
+            meter: Meter::new(MeterOptions::default(), BTreeSet::new()),
             now: Instant(0),
             delayed: Vec::new(),
             chance: SplitMix::new(1),
@@ -91,10 +91,10 @@ impl Watch {
 
     /// As a command watches.
     fn quick() -> Self {
-        let plan = Plan {
+        let plan = MeterOptions {
             pace: Pace::Quick,
             reads_log_ends: false,
-            ..Plan::default()
+            ..MeterOptions::default()
         };
         Self {
             meter: Meter::new(plan, BTreeSet::new()),
@@ -102,36 +102,39 @@ impl Watch {
         }
     }
 
-    fn wait(&self) -> Wait {
-        self.meter.wait(self.cluster.present(self.now), false)
+    fn wait(&self) -> MeasuringWait {
+        self.meter
+            .remaining_wait(self.cluster.present(self.now), false)
     }
 
     fn answer(&mut self, model: &Model, job: &Job) -> Outcome {
         let (mut ends, second) = (QueriedOffsets::default(), self.now.0.cast_signed() / 1_000);
         let moment = |broker| Moment { broker, second };
         match &job.task {
-            Task::Disks { with_sizes } => {
+            Task::DescribeLogDirs { with_sizes } => {
                 self.size_queries += usize::from(*with_sizes);
                 return Outcome::Disks((model.disks)(moment(job.broker)));
             }
-            Task::Connect | Task::Groups(_) | Task::Stability(_) => panic!("see clients.rs"),
-            Task::TimeResponse => {
+            Task::Connect | Task::DescribeGroups(_) | Task::FindOpenTransactions(_) => {
+                panic!("see clients.rs")
+            }
+            Task::MeasureResponseTime => {
                 return Outcome::ResponseMs(Ok((model.response_ms)(moment(job.broker))));
             }
-            Task::Describe(_) => {
-                return Outcome::Described(
+            Task::DescribeConfigs(_) => {
+                return Outcome::Configs(
                     model
                         .is_listening
                         .then(Default::default)
                         .ok_or(Reason::Unanswered),
                 );
             }
-            Task::Visit(probes) if model.denies_topics => {
+            Task::FindLateFollowers(probes) if model.denies_topics => {
                 self.denials += probes.len();
-                ends.denied
+                ends.denied_topics
                     .extend(probes.iter().map(|probe| probe.partition.topic_id));
             }
-            Task::Visit(probes) => {
+            Task::FindLateFollowers(probes) => {
                 for probe in probes {
                     let end = self.now.0.cast_signed() + 1;
                     ends.offsets.insert((probe.key(), job.broker), end);
@@ -143,7 +146,7 @@ impl Watch {
                     }
                 }
             }
-            Task::CatchUp(probes) => {
+            Task::MeasureLag(probes) => {
                 for probe in probes.iter().take((model.created)(moment(job.broker))) {
                     let own = (model.copied)(moment(job.broker));
                     ends.offsets.insert((probe.key(), job.broker), own);
@@ -151,7 +154,7 @@ impl Watch {
                 }
             }
         }
-        Outcome::Ends(ends)
+        Outcome::LogEndOffsets(ends)
     }
 
     /// Returns all problems that have appeared in that time.
@@ -418,7 +421,7 @@ fn copy_of_a_move_is_named_and_its_end_is_no_growth() {
     let mut watch = Watch::new("---");
     watch
         .cluster
-        .set(configs::BROKER, "1", THROTTLE_RATES[2], "1000");
+        .set(configs::BROKER, "1", THROTTLE_RATE_KEYS[2], "1000");
     watch.run(20, &Model { disks, ..CALM });
     assert!(!watch.cluster.checks().contains(&"broker-throttle"));
     watch.expect(

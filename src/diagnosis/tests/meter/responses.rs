@@ -31,10 +31,10 @@ fn pausing_broker_is_named_until_it_responds_promptly_again() {
 fn command_waits_for_an_overdue_response() {
     let mut watch = Watch::quick();
     assert_eq!(watch.run(3, &PAUSING), NONE);
-    assert_eq!(watch.wait(), Wait::Long);
+    assert_eq!(watch.wait(), MeasuringWait::Long);
 
     assert_eq!(watch.run(6, &PAUSING), ["broker-unresponsive"]);
-    assert!(watch.wait() < Wait::Long);
+    assert!(watch.wait() < MeasuringWait::Long);
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn stall_of_this_process_blames_no_broker() {
 
     // The process stops for 5 s, just before it reads the response of the last broker.
     for job in jobs {
-        if matches!(job.task, Task::TimeResponse) {
+        if matches!(job.task, Task::MeasureResponseTime) {
             let response_ms = if job.broker == 3 { 5_000 } else { 0 };
             watch.now = watch.now.plus_ms(response_ms);
             let outcome = Outcome::ResponseMs(Ok(response_ms));

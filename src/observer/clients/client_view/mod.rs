@@ -143,7 +143,7 @@ impl ClientView {
                     return None;
                 }
                 Ok(Ok(response)) => {
-                    let mut answer = VoterFacts::forwarded(response, address)?;
+                    let mut answer = VoterFacts::answer_from_forwarded(response, address)?;
                     answer.view.as_mut().ok()?.cluster_id = Some(self.cluster_id.clone());
                     return Some(answer);
                 }
@@ -263,7 +263,7 @@ impl ClientView {
         if self.is_denied() {
             let denial = Fact::Missing(Reason::Denied(Right::DescribeCluster));
             let ids = self.image.brokers().keys();
-            self.limits.hidden_topics = ids.map(|id| (id.0, denial.clone())).collect();
+            self.limits.hidden_topic_counts = ids.map(|id| (id.0, denial.clone())).collect();
             self.limits.brokers_without_topic_list.clear();
             return Ok(());
         }
@@ -281,15 +281,15 @@ impl ClientView {
 
         let ids = self.image.brokers().keys();
         let limits = &mut self.limits;
-        limits.hidden_topics = ids.map(|id| (id.0, self.hidden.count(*id))).collect();
+        limits.hidden_topic_counts = ids.map(|id| (id.0, self.hidden.count(*id))).collect();
         limits.brokers_without_topic_list = self.hidden.without_list();
         if limits.knows_acls
-            && limits.may_describe_all.is_none()
+            && limits.may_describe_all_topics.is_none()
             && !limits.brokers_without_topic_list.is_empty()
         {
             let found = rights::allowed(connection, &rights::samples(&self.image)).await;
             let (_, are_all_allowed) = found?;
-            limits.may_describe_all = Some(are_all_allowed);
+            limits.may_describe_all_topics = Some(are_all_allowed);
         }
         Ok(())
     }
@@ -321,13 +321,13 @@ impl ClientView {
             _ => Some(true),
         };
         let limits = &mut self.limits;
-        (limits.address, limits.error, limits.is_unanswered) = (address, None, false);
+        (limits.address, limits.refresh_error, limits.is_unanswered) = (address, None, false);
         limits.has_zookeeper = connection.has_zookeeper();
         limits.is_ahead = quorum_has_it == Some(false);
         limits.is_current =
             committed.is_some_and(|end| offset >= end - 1) && quorum_has_it == Some(true);
         limits.describe_quorum_error = report.as_ref().err().copied();
-        limits.report = report.ok().map(Arc::new);
+        limits.quorum_response = report.ok().map(Arc::new);
         Ok(offset)
     }
 
@@ -372,7 +372,7 @@ impl ClientView {
             let mut draft = Draft::new(self.image.clone(), self.records.is_some());
             let levels = connection.describe_features().await?.levels;
             self.limits.kraft_version = levels.get(KRAFT_VERSION).copied().unwrap_or_default();
-            self.limits.unknown_level = draft.set_features(levels);
+            self.limits.unknown_feature_level = draft.set_features(levels);
             let moves = match self.limits.describe_quorum_error {
                 None => connection.list_reassignments().await?,
                 Some(_) => Ok(Default::default()),
@@ -454,7 +454,7 @@ impl ClientView {
             settings.has_revealed |= has_changed == Some(true) && !self.limits.knows_acls;
             self.limits.knows_acls = has_changed.is_some();
             self.limits
-                .may_describe_all
+                .may_describe_all_topics
                 .take_if(|_| has_changed != Some(false));
             let pause = PAUSE_PER_TOPIC.mul_f64(draft.image().topic_count() as f64)
                 + PAUSE_PER_BROKER.mul_f64(draft.image().brokers().len() as f64);
@@ -472,8 +472,8 @@ impl ClientView {
         self.hidden.follow(draft.image(), has_lost_topic);
 
         self.image = draft.image().clone();
-        self.limits.topics_without_settings = settings.closed.len();
-        self.limits.min_isr = settings.min_isr.clone();
+        self.limits.unreadable_config_topic_count = settings.closed.len();
+        self.limits.highest_static_min_isr = settings.min_isr.clone();
         self.known_settings = settings;
         if let Some(all) = &mut self.records {
             all.extend(draft.records.unwrap_or_default());

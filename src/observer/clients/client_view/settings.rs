@@ -25,7 +25,7 @@ pub(super) struct Settings {
     /// The topics on which the principal lacks DESCRIBE_CONFIGS.
     pub(super) closed: BTreeSet<String>,
     /// The static `min.insync.replicas` of the brokers; see
-    /// [`kraftd_diagnosis::facts::broker_view::BrokerView::min_isr`].
+    /// [`kraftd_diagnosis::facts::broker_view::BrokerView::highest_static_min_isr`].
     pub(super) min_isr: Fact<usize>,
     /// The cluster and the brokers whose dynamic values were read before.
     known: BTreeSet<ConfigResource>,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use kraftd_common::reason::Reason;
-use kraftd_diagnosis::facts::voter::{Answer, AnswerRoute, Target};
+use kraftd_diagnosis::facts::voter::{Answer, AnswerRoute, ControllerTarget};
 use kraftd_shell::config::HostPort;
 use kraftd_shell::server::PeerSettings;
 use tokio::task::JoinSet;
@@ -18,11 +18,11 @@ const ADDRESSES_MAX: usize = 128;
 pub(crate) async fn survey(
     settings: &PeerSettings,
     bootstrap: &[HostPort],
-    known: &[Target],
+    known: &[ControllerTarget],
 ) -> Vec<Answer> {
     let id_at = |address: &HostPort| known.iter().find(|it| it.0 == *address)?.1;
     let first = bootstrap.iter().map(|it| (it.clone(), id_at(it)));
-    let mut targets: Vec<Target> = first.chain(known.iter().cloned()).collect();
+    let mut targets: Vec<ControllerTarget> = first.chain(known.iter().cloned()).collect();
     let mut answers: Vec<Answer> = Vec::new();
     let mut clusters = BTreeSet::new();
     let mut tasks = JoinSet::new();
@@ -35,12 +35,12 @@ pub(crate) async fn survey(
             answers.push(Answer {
                 address: address.clone(),
                 route: if bootstrap.contains(&address) {
-                    AnswerRoute::Given
+                    AnswerRoute::UserGiven
                 } else {
                     AnswerRoute::Advertised
                 },
                 view: Err(Reason::Unanswered),
-                returned_ms: None,
+                since_return_ms: None,
             });
             let settings = settings.clone();
             tasks.spawn(async move { (at, view::read(&settings, &address, id).await) });
@@ -51,12 +51,12 @@ pub(crate) async fn survey(
             None => return answers,
         };
         if let Ok(view) = &view {
-            if answers[at].route == AnswerRoute::Given || clusters.is_empty() {
+            if answers[at].route == AnswerRoute::UserGiven || clusters.is_empty() {
                 clusters.extend(view.cluster_id.clone());
             }
             // An outdated address must not lead to all nodes of another cluster.
             if view.cluster_id.iter().all(|id| clusters.contains(id)) {
-                targets = view.targets();
+                targets = view.known_controller_addresses();
             }
         }
         answers[at].view = view;

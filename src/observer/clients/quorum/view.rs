@@ -36,7 +36,8 @@ pub(crate) async fn read(
                     .iter()
                     .find(|(_, known)| *known == address);
                 view.id = view.id.or_else(|| found.map(|(id, _)| *id));
-                (view.cluster_id, view.registered) = (Some(cluster.id), cluster.controllers);
+                (view.cluster_id, view.registered_controllers) =
+                    (Some(cluster.id), cluster.controllers);
             }
             Err(code) => view.note_denial(code, "ALTER"),
         }
@@ -83,7 +84,7 @@ pub(crate) async fn refresh(
                 .filter(|voter| voter.key.directory.is_nil()),
         ),
         settings: last.settings,
-        denied: last.denied,
+        denied_operations: last.denied_operations,
         ..VoterFacts::default()
     };
     let read =
@@ -98,7 +99,7 @@ async fn read_state(
     address: &HostPort,
 ) -> Result<VoterFacts, PeerError> {
     view.feature_levels = connection.describe_features().await?.levels;
-    if view.level(KRAFT_VERSION) > 0 {
+    if view.feature_level(KRAFT_VERSION) > 0 {
         view.voters.clear();
     }
     let mut response = connection.describe_quorum().await?;
@@ -108,7 +109,9 @@ async fn read_state(
         None => read_leader(&mut view, &mut connection).await?,
     }
     let lacks_voters = view.local_status.is_some() && view.voters.is_empty();
-    if (view.settings.is_none() || lacks_voters) && !view.denied.contains(&"DESCRIBE_CONFIGS") {
+    if (view.settings.is_none() || lacks_voters)
+        && !view.denied_operations.contains(&"DESCRIBE_CONFIGS")
+    {
         read_settings(&mut view, &mut connection).await?;
     }
     view.add_response(response, address);
@@ -119,7 +122,7 @@ async fn read_leader(view: &mut VoterFacts, connection: &mut Connection) -> Resu
     let response = connection.fetch_in(0).await?;
     match response.error {
         RaftError::Top(code) => view.note_denial(code, "CLUSTER_ACTION"),
-        _ => view.hint = Some(response.hint),
+        _ => view.leader_hint = Some(response.hint),
     }
     Ok(())
 }
@@ -148,7 +151,7 @@ async fn read_settings(
     if are_usable {
         view.bootstrap_servers = voters::parse_servers(&list(SERVERS)).unwrap_or_default();
     }
-    if view.level(KRAFT_VERSION) == 0 && view.voters.is_empty() {
+    if view.feature_level(KRAFT_VERSION) == 0 && view.voters.is_empty() {
         let configured = voters::parse(&list(VOTERS)).unwrap_or_default();
         let configured = configured.into_iter().map(|(id, address)| VoterView {
             key: without_directory(id),

@@ -149,7 +149,7 @@ pub enum ConfigKind {
 pub fn broker_fields(a: &Broker, b: &Broker) -> Vec<BrokerField> {
     let is_reset = |field: &BrokerField| match field {
         BrokerField::InControlledShutdown => !b.in_controlled_shutdown,
-        BrokerField::Cordoned => b.cordoned.is_none(),
+        BrokerField::Cordoned => b.cordoned_directories.is_none(),
         _ => false,
     };
     let mut fields = BrokerField::between(a, b);

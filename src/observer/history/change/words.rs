@@ -282,7 +282,7 @@ fn changed_broker(a: &Broker, b: &Broker, is_full: bool) -> Vec<String> {
     use BrokerField as F;
     let rack = |broker: &Broker| broker.rack.clone().unwrap_or_else(|| "none".to_owned());
     let cordoned = |it: &Broker| {
-        it.cordoned
+        it.cordoned_directories
             .as_deref()
             .map_or_else(|| "unknown".into(), uuids)
     };

@@ -457,7 +457,7 @@ fn undo_names_each_setting_that_it_does_not_restore() {
 
 #[test]
 fn reassignment_and_its_throttles_are_one_line_each() {
-    use kraftd_diagnosis::{THROTTLE_RATES, THROTTLED_REPLICAS_KEYS};
+    use kraftd_diagnosis::{THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
     let assign = |id, replicas: &[i32], adding: &[i32]| {
         Record::from(PartitionChangeRecord {
             topic_id: Uuid::from_u128(id),
@@ -471,7 +471,7 @@ fn reassignment_and_its_throttles_are_one_line_each() {
     let lists = ["a", "b"]
         .map(|it| THROTTLED_REPLICAS_KEYS.map(|key| config(configs::TOPIC, it, key, "*")));
     let rates =
-        ["1", "3"].map(|it| THROTTLE_RATES.map(|key| config(configs::BROKER, it, key, "9")));
+        ["1", "3"].map(|it| THROTTLE_RATE_KEYS.map(|key| config(configs::BROKER, it, key, "9")));
     let batches = [
         [create("a", 7, 1), create("b", 8, 1)].concat(),
         [lists.concat(), rates.concat()].concat(),

@@ -65,7 +65,9 @@ fn interim_step<'e>(
     } else {
         None
     };
-    let value = defaults.effect_of(now, edit).longer_value(coming_default)?;
+    let value = defaults
+        .effect_of(now, edit)
+        .safe_longer_limit(coming_default)?;
 
     let mut notes = vec![PURPOSE.to_owned()];
     if value == UNLIMITED {

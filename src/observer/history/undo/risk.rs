@@ -7,7 +7,7 @@ use kraftd_core::image::{ConfigResource, Image, configs};
 use kraftd_core::keys::{COMPARE_MS, MIN_ISR, PROTECTIONS, TRUSTED_DISKS};
 use kraftd_core::types::NodeId;
 use kraftd_diagnosis::remedies::inheritance::{ConfigEdit, ReportedDefaults};
-use kraftd_diagnosis::remedies::{Action, LOWER_MIN_ISR_COST, MayLose};
+use kraftd_diagnosis::remedies::{Action, LOWER_MIN_ISR_WARNING, MayLose};
 
 use super::step::Step;
 use crate::observer::history::change::Change;
@@ -65,7 +65,7 @@ pub(super) fn mark(now: &Image, defaults: &ReportedDefaults, step: &mut Step<'_>
         value: old,
     };
     if lowers_min_isr(now, edit, present) {
-        let note = format!("Undoing this change can lower {MIN_ISR}. {LOWER_MIN_ISR_COST}");
+        let note = format!("Undoing this change can lower {MIN_ISR}. {LOWER_MIN_ISR_WARNING}");
         step.notes.push(note);
     }
 
@@ -73,7 +73,7 @@ pub(super) fn mark(now: &Image, defaults: &ReportedDefaults, step: &mut Step<'_>
     let risk = if key == UNCLEAN_ELECTION_CONFIG && enables_unclean_elections(now, edit, present) {
         "lose acknowledged messages in an unclean election"
     } else if effect.may_erase() {
-        if effect.lacks_report() {
+        if effect.depends_on_unreported_default() {
             step.notes.push(UNREPORTED.to_owned());
         }
         "delete messages"

@@ -74,12 +74,17 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
         .set(unmeasured.count());
     }
 
-    let mut rates = facts.seen.metadata.timeline.producers.rates(facts.seen.now);
+    let mut rates = facts
+        .seen
+        .metadata
+        .timeline
+        .producer_id_blocks
+        .rates(facts.seen.now);
     out.metric(
         "new_producers_per_second",
         "Producer ids allocated per second, over the last minute",
     )
-    .set(rates.next().map_or(0, |rate| rate.per_second));
+    .set(rates.next().map_or(0, |rate| rate.ids_per_second));
 }
 
 fn culprits(out: &mut Text, findings: &[Finding]) {

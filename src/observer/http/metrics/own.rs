@@ -27,17 +27,17 @@ pub(super) fn write(out: &mut Text, facts: &Facts) {
     requests(out);
     out.prefix = "process_";
     out.metric("start_time_seconds", "Start time (Unix seconds)")
-        .set(facts.status.started.0 / 1_000);
+        .set(facts.status.started_at.0 / 1_000);
     process(out);
 }
 
 fn rehearsal(out: &mut Text, status: &Status) {
     if let Some(it) = status.rehearsal_counts {
         let records = [
-            ("equal", it.equal),
-            ("known", it.known),
-            ("different", it.different - it.known),
-            ("unexplained", it.unexplained),
+            ("equal", it.equal_records),
+            ("known", it.known_differences),
+            ("different", it.different_records - it.known_differences),
+            ("unexplained", it.unexplained_changes),
         ];
         let metric = out.metric(
             "rehearsed_records_total",
@@ -100,7 +100,8 @@ fn node(out: &mut Text, facts: &Facts) {
     )
     .set(demoted);
     sick_brokers(out, facts);
-    let counts = Condition::ALL.map(|it| (it.key(), facts.seen.metadata.counts.partitions_in(it)));
+    let counts =
+        Condition::ALL.map(|it| (it.key(), facts.seen.metadata.counts.partition_count_in(it)));
     out.metric("partitions", "Partitions that need attention")
         .by("state", counts);
     let certificates = || facts.certificates.iter();
@@ -137,7 +138,7 @@ fn sick_brokers(out: &mut Text, facts: &Facts) {
         .seen
         .cluster
         .quorum
-        .sick(&facts.seen.metadata.image)
+        .sick_broker_ids(&facts.seen.metadata.image)
         .len()
         - all.len();
     out.metric("sick_brokers", "Brokers that are running, but not working")
@@ -145,7 +146,7 @@ fn sick_brokers(out: &mut Text, facts: &Facts) {
 }
 
 fn comparisons(out: &mut Text, status: &Status) {
-    let tally = status.counters.comparisons;
+    let tally = status.counters.log_comparison_counts;
     for (name, help, count) in [
         (
             "compared_elections_total",
@@ -219,7 +220,7 @@ fn voters(out: &mut Text, status: &Status) {
     out.metric("voter_lag_records", "Records that the voter lacks")
         .by(
             "voter",
-            known().filter_map(|it| Some((it.id, health::member_from_report(status, it).lag?))),
+            known().filter_map(|it| Some((it.id, health::reported_progress(status, it).lag?))),
         );
 
     let age = |voter: &Replica| {

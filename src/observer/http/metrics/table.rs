@@ -259,7 +259,7 @@ impl<'a> Table<'a> {
             ("EventQueueOperationsTimedOutCount", "Timed-out requests",
                 counters.timed_out_requests as f64),
             ("NewActiveControllersCount", "Leader changes since startup",
-                counters.new_leaders as f64),
+                counters.seen_leader_count as f64),
             ("IgnoredStaticVoters", "1 if controller.quorum.voters is ignored",
                 status.ignores_static_voters.into()),
         ]);
@@ -304,7 +304,7 @@ impl<'a> Table<'a> {
     fn add_log(&mut self, facts: &Facts) {
         let status = &facts.status;
         let start = Timestamp(status.at.0.saturating_sub_unsigned(status.uptime_ms));
-        let (written, bytes) = status.snapshot_written.unwrap_or((start, 0));
+        let (written, bytes) = status.last_written_snapshot.unwrap_or((start, 0));
         self.add_gauges(SNAPSHOTS, &[
             ("LatestSnapshotGeneratedAgeMs", "Time since the last snapshot, or startup",
                 age_ms(written, facts.seen.now) as f64),

@@ -66,7 +66,7 @@ impl Unknown {
             .absent
             .extend(view.is_unanswered.then_some("_activebrokercount"));
         unknown.bounds.push("_currentmetadataversion");
-        if view.report.is_none() {
+        if view.quorum_response.is_none() {
             unknown.absent.extend(OF_REPORT);
             if !view.is_isolated() {
                 unknown.absent.extend(OF_LEADER);
@@ -75,7 +75,7 @@ impl Unknown {
 
         if view.limitation(&facts.seen.metadata.image).is_some() {
             unknown.bounds.extend(COUNTS);
-        } else if view.topics_without_settings > 0 {
+        } else if view.unreadable_config_topic_count > 0 {
             unknown.bounds.push("kraftd_partitions");
         }
         unknown

@@ -28,7 +28,7 @@ const NOTES_MAX: usize = 20;
 fn about_topic<'a>(page: &'a Page<'_>, name: &'a str) -> impl Iterator<Item = &'a Acl> {
     page.image
         .acls()
-        .matching(Resource::Topic(name).parts().0, name)
+        .matching(Resource::Topic(name).type_and_name().0, name)
 }
 
 /// The list of ACLs. A search also finds the entries that apply to a found topic or principal
@@ -79,7 +79,7 @@ fn table<'a>(
             .acls()
             .with_resource_name(acl.resource_type, &acl.resource_name);
         let id = named.find(|(_, it)| ***it == *acl);
-        let added = id.and_then(|(id, _)| page.facts.seen.metadata.timeline.acl_added(*id));
+        let added = id.and_then(|(id, _)| page.facts.seen.metadata.timeline.acl_added_at(*id));
         let severity = match acl.permission_type {
             ALLOW => Severity::Healthy,
             _ => Severity::Critical,

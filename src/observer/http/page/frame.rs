@@ -122,8 +122,8 @@ fn header(page: &Page<'_>) -> Markup {
                     }
                 }
                 span.dim {
-                    @if status.source.is_some() { "read from a log directory" }
-                    @else if status.brokers.is_some() { "seen through the brokers" }
+                    @if status.followed_files.is_some() { "read from a log directory" }
+                    @else if status.broker_access_state.is_some() { "seen through the brokers" }
                     @else if status.is_observer { "seen by an observer" }
                     @else { "seen by controller " (status.node_id.0) ", " (status.role.as_str()) }
                     @if let Some(id) = leader {

@@ -74,11 +74,16 @@ fn lane(page: &Page<'_>, columns: &[Peaks], condition: Condition) -> Markup {
 /// The bands of the brokers that were down. If they do not fit, the brokers with the shortest
 /// outages share the last band.
 fn bands(page: &Page<'_>, series: &Series, period: Period) -> Markup {
-    let total = |parts: &[Period]| parts.iter().map(|it| it.ms().unsigned_abs()).sum::<u64>();
+    let total = |parts: &[Period]| {
+        parts
+            .iter()
+            .map(|it| it.duration_ms().unsigned_abs())
+            .sum::<u64>()
+    };
     let band = |parts: &[Period]| {
         let mut values = [0; COLUMNS];
         for part in parts {
-            values[period.columns(*part, COLUMNS)].fill(1);
+            values[period.column_range(*part, COLUMNS)].fill(1);
         }
         area(&values)
     };
@@ -159,7 +164,7 @@ pub(super) fn render(
     period: Period,
     lines: &Markup,
 ) -> Option<Markup> {
-    let columns = series.columns(period, COLUMNS);
+    let columns = series.peaks_by_column(period, COLUMNS);
     columns.iter().find_map(|it| it.worst_offset())?;
     Some(html! {
         div.lanes {

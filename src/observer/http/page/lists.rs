@@ -89,7 +89,7 @@ fn upgrade(page: &Page<'_>) -> Markup {
     let Some(all) = page.verdict.as_ref().map(|it| it.findings().iter()) else {
         return Markup::default();
     };
-    let found = Vec::from_iter(all.filter(|it| it.check.is_upgrade()));
+    let found = Vec::from_iter(all.filter(|it| it.check.is_about_upgrade()));
     html! {
         ul.findings.box aria-label="Upgrade" {
             @for finding in &found { (verdict::item(page, finding)) }

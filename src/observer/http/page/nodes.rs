@@ -68,12 +68,12 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
     let note = html! {
         "epoch " (number(status.epoch))
         @if let Some(election) = status.last_election {
-            " · last election " (ago(election.ended, page.facts.seen.now))
+            " · last election " (ago(election.ended_at, page.facts.seen.now))
             ", took " (duration(election.duration_ms))
         }
         " · kraft.version " (status.kraft_version)
     };
-    if status.source.is_some() {
+    if status.followed_files.is_some() {
         return html! {
             section {
                 div.head { h2 { "Quorum" } span.note { (note) } }
@@ -136,7 +136,7 @@ fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 9] {
         (None, None)
     } else {
         (
-            health::member_from_report(status, replica).lag,
+            health::reported_progress(status, replica).lag,
             replica.last_fetch,
         )
     };
@@ -304,7 +304,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
 fn uptime(page: &Page<'_>, id: NodeId) -> Option<String> {
     let metadata = &page.facts.seen.metadata;
     page.image.broker(id).filter(|it| it.is_active())?;
-    let (bound, since) = match metadata.timeline.broker_state(id.0) {
+    let (bound, since) = match metadata.timeline.last_state_event(id.0) {
         Some((time, _)) => ("", time),
         None => ("≥ ", metadata.timeline.start()?.1),
     };
@@ -360,7 +360,7 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 12] {
     };
     let heartbeat = age.map(|ms| Timestamp(status.at.0.saturating_sub_unsigned(*ms)));
     let event = if !broker.is_some_and(Broker::is_active) || page.view() == "broker" {
-        page.facts.seen.metadata.timeline.broker_state(id.0)
+        page.facts.seen.metadata.timeline.last_state_event(id.0)
     } else {
         None
     };
@@ -370,10 +370,10 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 12] {
     let directories = broker
         .filter(|it| !it.fenced && !it.directories.is_empty())
         // The overview has space only for a failure.
-        .filter(|it| !page.view().is_empty() || load.offline_directories(it) > 0)
+        .filter(|it| !page.view().is_empty() || load.offline_directory_count(it) > 0)
         .map(|it| {
             let online = it.directories.len();
-            match load.offline_directories(it) {
+            match load.offline_directory_count(it) {
                 0 => text(format!("{online} online")),
                 offline => state(Degraded, format!("{offline} offline, {online} online")),
             }
@@ -392,8 +392,8 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 12] {
         optional(uptime(page, id)),
         optional(broker.and_then(|it| it.rack.as_ref()).map(text)),
         optional(broker.map(|it| listeners(&it.endpoints))),
-        text(number(load.leaders)),
-        text(number(load.replicas())),
+        text(number(load.leader_count)),
+        text(number(load.replica_count())),
         optional(disk(page, id)),
         optional(heartbeat.map(|time| ago(time, status.at))),
         optional(directories),

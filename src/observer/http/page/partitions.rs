@@ -75,7 +75,7 @@ pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Markup {
     let limit = page.rows(Size::Full).end;
 
     for found in page.image.partitions_possibly_on(&[id]) {
-        let rank = ranks.get(
+        let rank = ranks.get_or_compute(
             found.state,
             defaults.with_config(found.topic.config()).topic_override,
             || {
@@ -156,7 +156,7 @@ fn condition(page: &Page<'_>, found: FoundPartition<'_>) -> Markup {
     html! {
         (state(Severity::of(worst), worst.label()))
         span.dim {
-            (Since::clause(since, page.facts.seen.now))
+            (Since::to_message_suffix(since, page.facts.seen.now))
             @if let Some(event) = after { ", after " (event) }
         }
     }

@@ -62,7 +62,7 @@ fn has_graph(page: &Page<'_>) -> bool {
 }
 
 fn with_margins(period: Period) -> Period {
-    let margin = (period.ms() / 8).max(MARGIN_MS);
+    let margin = (period.duration_ms() / 8).max(MARGIN_MS);
     Period {
         from: Timestamp(period.from.0.saturating_sub(margin).max(0)),
         until: Timestamp(period.until.0.saturating_add(margin)),
@@ -107,20 +107,21 @@ fn wanted(page: &Page<'_>, series: &Series, whole: Period) -> Period {
 }
 
 fn percent(period: Period, until: Timestamp) -> String {
-    let share = Period { until, ..period }.ms() as f64 / period.ms().max(1) as f64;
+    let share =
+        Period { until, ..period }.duration_ms() as f64 / period.duration_ms().max(1) as f64;
     format!("{:.2}%", share * 100.0)
 }
 
 /// The labels of the axis: round times with their positions. A label at the very edge would be cut.
 fn ticks(period: Period) -> Vec<(String, String)> {
-    let least = period.ms() / TICKS_MAX;
+    let least = period.duration_ms() / TICKS_MAX;
     let step = TICK_SECONDS
         .iter()
         .map(|it| it * 1_000)
         .find(|it| *it > least);
     let step = step.unwrap_or((least / DAY_MS + 1) * DAY_MS);
 
-    let edge = period.ms() / 14;
+    let edge = period.duration_ms() / 14;
     let numbers = (period.from.0 + edge) / step + 1..=(period.until.0 - edge) / step;
     let ticks = numbers.map(|it| it * step).filter_map(|ms| {
         let format = match step {
@@ -138,7 +139,7 @@ fn ticks(period: Period) -> Vec<(String, String)> {
 fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Markup {
     let now = page.facts.seen.now;
     let metadata = &page.facts.seen.metadata;
-    let is_behind = series.end <= metadata.provenance.offset
+    let is_behind = series.end_offset <= metadata.provenance.offset
         && (page.is_past() || age_ms(whole.until, metadata.provenance.time) > 1_000);
     let is_old = wanted.until >= whole.until && age_ms(whole.until, now) > IDLE_MS;
     let earlier = Period {
@@ -147,13 +148,13 @@ fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Ma
     };
     let silences = Vec::from_iter(
         series
-            .silences
+            .silent_periods
             .iter()
             .filter(|it| it.overlap(wanted).is_some()),
     );
 
     html! {
-        @if let Some(it) = silences.iter().max_by_key(|it| it.ms()) {
+        @if let Some(it) = silences.iter().max_by_key(|it| it.duration_ms()) {
             "The state from " (clock(it.from, now)) " to " (clock(it.until, now))
             " is unknown: no controller wrote to the metadata log. "
             @if silences.len() > 1 { "There are more such gaps. " }
@@ -162,16 +163,17 @@ fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Ma
                                                " }
         @if wanted.from <= whole.from {
             "Nothing is known before " (clock(whole.from, now)) ". "
-        } @else if series.columns(earlier, 1)[0].worst_offset().is_some() {
+        } @else if series.peaks_by_column(earlier, 1)[0].worst_offset().is_some() {
             "There were more problems before this period. "
         }
-        @if page.facts.status.incomplete.is_some() { "This node has skipped records. " }
+        @if page.facts.status.skipped_records.is_some() { "This node has skipped records. " }
         @if is_behind {
             "The metadata log has been read up to " (clock(whole.until, now)) " so far. "
         } @else if is_old {
             "This node has no record after " (clock(whole.until, now)) ". "
         }
-        @if let Some((time, ms)) = series.merged.filter(|it| it.0 >= wanted.from) {
+        @let merged = series.merged_until_and_span_ms;
+        @if let Some((time, ms)) = merged.filter(|it| it.0 >= wanted.from) {
             "Until " (clock(time, now)) ", changes within " (duration(ms.unsigned_abs()))
             " are merged, and shown at their peak. "
         }
@@ -211,7 +213,11 @@ fn track(page: &Page<'_>, period: Period, whole: Period) -> Markup {
     let events = events
         .clone()
         .chain(events.filter(|it| it.change.is_unclean_election()));
-    let column = |from| period.columns(Period { from, ..period }, COLUMNS).start;
+    let column = |from| {
+        period
+            .column_range(Period { from, ..period }, COLUMNS)
+            .start
+    };
     let marks: BTreeMap<_, _> = events
         .filter_map(|it| Some((column(it.time), (mark(it)?, it.time))))
         .collect();

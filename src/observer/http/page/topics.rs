@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
-use kraftd_core::controller::configs::topic::{Layers, Source, effective};
+use kraftd_core::controller::configs::topic::{Layers, Source, effective_configs};
 use kraftd_core::image::configs::TOPIC;
 use kraftd_core::image::{ConfigResource, TopicRef};
 use kraftd_core::keys::MIN_ISR;
@@ -33,8 +33,13 @@ const ASSUMED: &str = "Assumed for topics without min.insync.replicas. kraftd ca
 pub(super) fn conditions(page: &Page<'_>) -> Markup {
     // The brokers report the effective value for each topic.
     let brokers = page.facts.seen.cluster.source.broker_view();
-    let assumed = if brokers.is_none_or(|view| view.topics_without_settings > 0) {
-        page.facts.seen.metadata.counts.default_min_isr.assumed()
+    let assumed = if brokers.is_none_or(|view| view.unreadable_config_topic_count > 0) {
+        page.facts
+            .seen
+            .metadata
+            .counts
+            .default_min_isr
+            .assumed_static_value()
     } else {
         None
     };
@@ -42,7 +47,7 @@ pub(super) fn conditions(page: &Page<'_>) -> Markup {
     html! {
         nav.counts aria-label="Partitions that need attention" {
             @for condition in Condition::ALL {
-                @let count = page.facts.seen.metadata.counts.partitions_in(condition);
+                @let count = page.facts.seen.metadata.counts.partition_count_in(condition);
                 @let is_open = page.query.get("state") == Some(condition.key());
                 a href=(page.to("partitions").with("state", condition.key()).link())
                     aria-current=[is_open.then_some("page")] {
@@ -69,7 +74,7 @@ pub(super) fn conditions(page: &Page<'_>) -> Markup {
 
 /// The worst condition of a topic, with its number of partitions.
 fn worst(page: &Page<'_>, topic: TopicRef<'_>) -> Option<(Condition, usize)> {
-    let counts = page.facts.seen.metadata.counts.of_topic(topic)?;
+    let counts = page.facts.seen.metadata.counts.topic_counts(topic)?;
     Condition::ALL
         .into_iter()
         .zip(*counts)
@@ -88,8 +93,14 @@ fn first_matches<'a>(page: &Page<'a>, limit: usize) -> (Vec<&'a str>, usize) {
         _ => (!search.is_empty()).then(|| usize::from(topic.name().starts_with(search))),
     };
     let weight = |condition: Condition| Condition::ALL.len() - condition as usize;
-    let occurs =
-        |condition: &Condition| page.facts.seen.metadata.counts.partitions_in(*condition) > 0;
+    let occurs = |condition: &Condition| {
+        page.facts
+            .seen
+            .metadata
+            .counts
+            .partition_count_in(*condition)
+            > 0
+    };
     let weight_max = Condition::ALL.into_iter().find(occurs).map_or(0, weight);
 
     let mut first = BinaryHeap::new();
@@ -235,7 +246,7 @@ fn assumption(page: &Page<'_>, key: &str, default: Markup, names: &[&str]) -> (M
 fn configuration(page: &Page<'_>, topic: &str) -> Markup {
     let values = |broker| {
         let layers = Layers::of_broker(page.image, broker);
-        effective(layers, |key| page.image.topic_config(topic)?.get(key))
+        effective_configs(layers, |key| page.image.topic_config(topic)?.get(key))
     };
     let mut overrides = BTreeMap::<_, Vec<_>>::new();
     let brokers = page.image.brokers().keys();

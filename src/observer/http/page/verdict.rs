@@ -172,9 +172,9 @@ fn problems(page: &Page<'_>, entries: &[Entry<'_>]) -> Markup {
 
 fn losses(page: &Page<'_>, verdict: &Verdict) -> Markup {
     html! {
-        @if verdict.losses().next().is_some() {
+        @if verdict.message_loss_findings().next().is_some() {
             ul.findings.box aria-label="Possible losses" {
-                @for found in verdict.losses() {
+                @for found in verdict.message_loss_findings() {
                     li {
                         p { b { (state(Severity::Degraded, "Possible loss")) } " " (found.text) }
                         div.details { (details(page, found)) }

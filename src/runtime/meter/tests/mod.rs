@@ -67,7 +67,7 @@ fn observer() -> (Duty, Arc<Live>) {
             log_end: Some(Offset(1)),
             ..Replica::default()
         }],
-        is_kraftd: [(leader, false)].into(),
+        is_kraftd_by_node: [(leader, false)].into(),
         ..Status::default()
     });
 

@@ -140,7 +140,7 @@ fn allowed_operations(meta: &RequestMeta<'_>, published: &PublishedState) -> i32
     let allows = |operation, audit| {
         permissions::allows((operation, Resource::Cluster), meta, published, audit)
     };
-    if !allows(Operation::Describe, Audit::Both) {
+    if !allows(Operation::Describe, Audit::AllowedAndDenied) {
         return 0;
     }
     let operations = CLUSTER_OPERATIONS.into_iter();

@@ -95,7 +95,7 @@ impl LogLevels {
 
         // The change may turn the audit log off or on.
         let was_logged = is_enabled();
-        let origin = RequestOrigin::new(&meta.context, meta.context.request);
+        let origin = RequestOrigin::new(&meta.context, meta.context.api_name);
         origin.log(&summary, None);
         (self.apply)(&levels);
         if !was_logged {

@@ -308,7 +308,7 @@ impl Dispatch {
                 listener: peer.listener.to_string(),
                 protocol: peer.protocol,
                 forwarded: false,
-                request: request.api.name,
+                api_name: request.api.name,
             },
         }
     }
@@ -380,7 +380,12 @@ impl Dispatch {
         {
             let is_allowed = || {
                 let cluster_action = (Operation::ClusterAction, Resource::Cluster);
-                permissions::allows(cluster_action, meta, &self.core.published(), Audit::Both)
+                permissions::allows(
+                    cluster_action,
+                    meta,
+                    &self.core.published(),
+                    Audit::AllowedAndDenied,
+                )
             };
             match self.levels.take(meta, alter, is_allowed) {
                 Err(error) => return Response::Ready(responder.reject(&error)),
@@ -443,7 +448,12 @@ impl Dispatch {
                 let version = meta.version;
                 let context = &meta.context;
                 let allows = |operation, resource: Resource<'_>| {
-                    permissions::allows((operation, resource), meta, &published, Audit::Both)
+                    permissions::allows(
+                        (operation, resource),
+                        meta,
+                        &published,
+                        Audit::AllowedAndDenied,
+                    )
                 };
                 responder.respond_or_reject(tokens::describe(
                     image, settings, version, context, &request, allows,

@@ -30,7 +30,7 @@ pub(crate) fn check(
     }
 
     let published = published();
-    if !published.is_current && !rules.is_super(&meta.context.principal) {
+    if !published.is_current && !rules.is_super_user(&meta.context.principal) {
         if forms_quorum(api.key) && is_allowed_in_quorum(meta, rules, &published) {
             return Ok(());
         }
@@ -61,7 +61,7 @@ fn is_allowed_in_quorum(
     let acls = published.quorum_auth_image().acls();
     let requester = meta.requester();
     // A denial is not final, so it is not in the audit log.
-    let audit = Audit::Allowed;
+    let audit = Audit::AllowedOnly;
     let is_allowed = authorize::allows(Some(rules), acls, requester, cluster_action, audit);
 
     if !is_allowed {
@@ -71,7 +71,7 @@ fn is_allowed_in_quorum(
                 "{} of {} is rejected until this node has the quorum's committed metadata: neither \
                  super.users nor the ACLs in the local log allow the request. If no leader is \
                  elected, add the controllers' principal to super.users",
-                requester.request,
+                requester.api_name,
                 requester.principal
             );
         });
@@ -88,7 +88,12 @@ pub(crate) fn check_cluster(
     meta: &RequestMeta<'_>,
     published: &PublishedState,
 ) -> Result<(), ApiError> {
-    if allows((operation, Resource::Cluster), meta, published, Audit::Both) {
+    if allows(
+        (operation, Resource::Cluster),
+        meta,
+        published,
+        Audit::AllowedAndDenied,
+    ) {
         return Ok(());
     }
 
@@ -96,10 +101,10 @@ pub(crate) fn check_cluster(
     let code = ErrorCode::ClusterAuthorizationFailed;
     // These respond with Kafka's general message for the code.
     if matches!(meta.key, 49 | 55 | 70 | 80 | 81) {
-        return Err(authorize::denied(code));
+        return Err(authorize::authorization_error(code));
     }
 
-    let request = meta.context.request;
+    let request = meta.context.api_name;
     let operation = authorize::operation_name(operation.code());
     let message = format!("Request {request} needs {operation} permission.");
     Err(ApiError::new(code, message))
@@ -133,7 +138,7 @@ mod tests {
         let mut image = Image::empty();
         let entry = AccessControlEntryRecord {
             resource_type: 4,
-            resource_name: authorize::CLUSTER.to_owned(),
+            resource_name: authorize::CLUSTER_RESOURCE_NAME.to_owned(),
             pattern_type: 3,
             principal: format!("User:{user}"),
             host: "*".to_owned(),
@@ -169,7 +174,7 @@ mod tests {
                 listener: "CONTROLLER".to_owned(),
                 protocol: SecurityProtocol::SaslSsl,
                 forwarded: false,
-                request: api.name,
+                api_name: api.name,
             },
         };
         let published = || Arc::new(published.clone());

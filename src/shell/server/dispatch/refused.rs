@@ -143,7 +143,7 @@ fn check_failures(context: &Context, reply: &Reply) {
         let why = message.unwrap_or_else(|| ErrorCode::of(code).name());
         let reason = format!(
             "{}{} failed: {why}",
-            context.request,
+            context.api_name,
             object.unwrap_or_default()
         );
         refusals().add(
@@ -188,7 +188,7 @@ fn check_cluster_id(meta: &RequestMeta<'_>, request: &raft::Request) {
         } = attempt;
         tracing::warn!(
             "Refused {} of node {node} at {address}: {reason}",
-            meta.context.request
+            meta.context.api_name
         );
     }
 }

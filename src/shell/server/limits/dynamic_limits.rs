@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kraftd_core::controller::Settings;
-use kraftd_core::controller::configs::{min_isr_below_one, number, unusable};
+use kraftd_core::controller::configs::{ignored_configs, min_isr_below_one, parse_dynamic_number};
 use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::keys::BLOCKS_ALL;
 use kraftd_core::types::{NodeId, quote};
@@ -71,7 +71,7 @@ fn values(
     listeners: &[(&str, (u32, u32))],
 ) -> Values {
     let limit = |key: &str, file: u32| {
-        let valid = |text| u32::try_from(number(key, text)?).ok();
+        let valid = |text| u32::try_from(parse_dynamic_number(key, text)?).ok();
         dynamic(image, node, key).find_map(valid).unwrap_or(file)
     };
     let file_overrides = || {
@@ -112,7 +112,7 @@ fn warnings(image: &Image, settings: &Settings, values: &Values) -> BTreeSet<Str
         }
     };
 
-    let unusable = unusable(image, settings).map(|config| {
+    let unusable = ignored_configs(image, settings).map(|config| {
         let used = config
             .effective_value
             .map(|used| format!("; {} is used", quote(&used)));
@@ -122,7 +122,7 @@ fn warnings(image: &Image, settings: &Settings, values: &Values) -> BTreeSet<Str
             quote(&config.key),
             quote(&config.value),
             scope(config.is_cluster_default),
-            quote(&config.why),
+            quote(&config.reason),
             used.unwrap_or_default(),
         )
     });

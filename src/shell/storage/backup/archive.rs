@@ -21,7 +21,7 @@ const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// The most entries that an archive may have. A backup has fewer than ten.
 const ENTRIES_MAX: usize = 100;
 /// The maximum size of an unpacked archive. A backup has about 150 bytes for each partition.
-const BYTES_MAX: u64 = 16 << 30;
+const UNPACKED_BYTES_MAX: u64 = 16 << 30;
 
 /// Creates a temporary directory that only this user can enter, because the metadata log has
 /// secrets.
@@ -113,7 +113,7 @@ fn describe_unpack_error(error: &io::Error) -> String {
 }
 
 fn unpack(path: &Path, dir: &Path) -> io::Result<()> {
-    let mut archive = tar::Archive::new(GzDecoder::new(File::open(path)?).take(BYTES_MAX));
+    let mut archive = tar::Archive::new(GzDecoder::new(File::open(path)?).take(UNPACKED_BYTES_MAX));
 
     // Read raw entries, because the library would read extended headers of any size into memory.
     for (index, entry) in archive.entries()?.raw(true).enumerate() {
@@ -122,9 +122,9 @@ fn unpack(path: &Path, dir: &Path) -> io::Result<()> {
         // Check the size in the entry's header before unpacking. `take(BYTES_MAX)` alone would stop
         // only after that many bytes were written to the disk.
         let entry_end = entry.raw_file_position().saturating_add(entry.size());
-        if entry_end > BYTES_MAX {
+        if entry_end > UNPACKED_BYTES_MAX {
             let size = entry.size();
-            let limit_gib = BYTES_MAX >> 30;
+            let limit_gib = UNPACKED_BYTES_MAX >> 30;
             let text = format!(
                 "an archive entry claims {size} bytes, but all entries together may \
                 have at most {limit_gib} GiB"
@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn member_above_the_limit_is_refused_from_its_header() {
-        let largest = BYTES_MAX - 512;
+        let largest = UNPACKED_BYTES_MAX - 512;
         let (reason, files) = unpack_claim(largest);
         assert!(reason.contains("incomplete") && files == 1, "{reason}");
         for size in [largest + 1, 1 << 60] {

@@ -14,7 +14,7 @@ const MOUNT_POINT_COLUMN: usize = 4;
 /// Refuses `path` if it is a mount point. Every path passes if there is no table of mounts, or on a
 /// simulated file system.
 pub(super) fn check_replaceable(path: &Path) -> Result<()> {
-    if fs::is_mounted() {
+    if fs::is_simulated() {
         return Ok(());
     }
 

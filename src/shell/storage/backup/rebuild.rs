@@ -54,7 +54,7 @@ impl Quorum {
             .iter()
             .find(|file| file.id() == snapshot_id)
         {
-            for record in snapshot::verify(file)?.control {
+            for record in snapshot::verify(file)?.control_records {
                 quorum.apply(record);
             }
         }
@@ -113,12 +113,12 @@ impl Quorum {
 }
 
 /// A callback that receives the records of a snapshot.
-pub type Sink<'a> = &'a mut dyn FnMut(VersionedRecord);
+pub type RecordSink<'a> = &'a mut dyn FnMut(VersionedRecord);
 
 /// The content of a new log directory.
 pub struct NewLogDirectory<'a> {
     /// The id of the directory's only snapshot.
-    pub id: OffsetAndEpoch,
+    pub snapshot_id: OffsetAndEpoch,
     /// The timestamp of the newest record that the snapshot covers.
     pub time: Timestamp,
     pub quorum: &'a Quorum,
@@ -126,7 +126,7 @@ pub struct NewLogDirectory<'a> {
     /// created. `None` for a backup.
     pub origin: Option<LogOrigin>,
     /// Passes each metadata record of the snapshot to the given callback.
-    pub records: &'a dyn Fn(Sink<'_>),
+    pub emit_records: &'a dyn Fn(RecordSink<'_>),
 }
 
 impl NewLogDirectory<'_> {
@@ -147,14 +147,14 @@ impl NewLogDirectory<'_> {
             origin.write(&dir)?;
         }
         self.write_snapshot(&dir)?;
-        let log = segment::log_path(&dir, self.id.offset);
+        let log = segment::log_path(&dir, self.snapshot_id.offset);
         File::create(&log).context("create", &log)?;
         partition_metadata::write(&dir.join(PARTITION_METADATA_FILE))?;
 
         // Write `quorum-state` too. Without it, each voter would assume that it has lost its vote,
         // and all voters would wait for each other to recover.
         let state = QuorumState {
-            epoch: self.id.epoch.max(self.quorum.epoch),
+            epoch: self.snapshot_id.epoch.max(self.quorum.epoch),
             voters: self
                 .quorum
                 .voters
@@ -180,11 +180,12 @@ impl NewLogDirectory<'_> {
                 control::to_wire(&ControlRecord::Voters(self.quorum.voters.clone())),
             ]
         };
-        let mut writer = SnapshotWriter::create(dir, self.id, self.time, self.time, &control)?;
+        let mut writer =
+            SnapshotWriter::create(dir, self.snapshot_id, self.time, self.time, &control)?;
 
         // The callback cannot stop the iteration, so it skips all records after an error.
         let mut push_result = Ok(());
-        (self.records)(&mut |record| {
+        (self.emit_records)(&mut |record| {
             if push_result.is_ok() {
                 push_result = writer.push(&record);
             }

@@ -30,16 +30,16 @@ pub struct Replacement<'a> {
     pub root: &'a Path,
     /// The path of the node's `server.properties` with links resolved, so that a link keeps
     /// pointing to the file.
-    pub config: &'a Path,
+    pub config_path: &'a Path,
     pub owner: Option<Owner>,
     /// The partition's directory with the new log, of which the node gets a copy.
-    pub log: Option<&'a Path>,
+    pub new_log_dir: Option<&'a Path>,
     /// Whether to delete the node's `quorum-state`.
-    pub forgets_vote: bool,
+    pub deletes_quorum_state: bool,
     /// The node's new `meta.properties`.
-    pub identity: Option<&'a MetaProperties>,
+    pub new_meta_properties: Option<&'a MetaProperties>,
     /// The node's new `server.properties`.
-    pub file: Option<NewConfigFile>,
+    pub new_config: Option<NewConfigFile>,
 }
 
 /// The paths at which the replaced log and the replaced `server.properties` are kept.
@@ -48,7 +48,7 @@ pub struct ReplacedPaths {
     /// interrupted run left behind.
     pub logs: Vec<PathBuf>,
     /// The copy of the old `server.properties`, if it was replaced.
-    pub file: Option<PathBuf>,
+    pub config_copy: Option<PathBuf>,
 }
 
 impl Replacement<'_> {
@@ -59,26 +59,32 @@ impl Replacement<'_> {
         create_private_dirs(self.root, self.owner)?;
         let _lock = DirLock::acquire(self.root)?;
 
-        staged::remove_temporaries(self.config);
-        let stage_config = |file| StagedConfig::write(self.config, file, self.owner);
-        let staged_config = self.file.as_ref().map(stage_config).transpose()?;
+        staged::remove_temporaries(self.config_path);
+        let stage_config = |file| StagedConfig::write(self.config_path, file, self.owner);
+        let staged_config = self.new_config.as_ref().map(stage_config).transpose()?;
 
         let logs = self.write_directory()?;
         let file = staged_config
             .map(StagedConfig::finish)
             .transpose()?
             .flatten();
-        atomic::sync_path(self.config.parent().unwrap_or(self.config))?;
-        Ok(ReplacedPaths { logs, file })
+        atomic::sync_path(self.config_path.parent().unwrap_or(self.config_path))?;
+        Ok(ReplacedPaths {
+            logs,
+            config_copy: file,
+        })
     }
 
     /// Refuses to begin if a path to replace is a mount point. Its rename would fail halfway, and
     /// leave the node with only a part of the changes.
     fn check_mounts(&self) -> Result<()> {
         let replaced_paths = [
-            self.file.as_ref().map(|_| self.config.to_path_buf()),
-            self.log.map(|_| self.root.join(PARTITION_DIR)),
-            self.identity.map(|_| self.root.join(META_PROPERTIES_FILE)),
+            self.new_config
+                .as_ref()
+                .map(|_| self.config_path.to_path_buf()),
+            self.new_log_dir.map(|_| self.root.join(PARTITION_DIR)),
+            self.new_meta_properties
+                .map(|_| self.root.join(META_PROPERTIES_FILE)),
         ];
         let mut paths = replaced_paths.iter().flatten();
         paths.try_for_each(|path| check_replaceable(path))
@@ -88,15 +94,15 @@ impl Replacement<'_> {
     fn write_directory(&self) -> Result<Vec<PathBuf>> {
         let root = self.root;
         let live_log_dir = root.join(PARTITION_DIR);
-        if let Some(source_dir) = self.log {
+        if let Some(source_dir) = self.new_log_dir {
             replace_log(root, source_dir, self.owner)?;
         }
         atomic::sync_dir(root)?;
 
-        if self.forgets_vote {
+        if self.deletes_quorum_state {
             atomic::remove(&live_log_dir.join(QUORUM_STATE_FILE))?;
         }
-        if let Some(identity) = self.identity {
+        if let Some(identity) = self.new_meta_properties {
             let path = root.join(META_PROPERTIES_FILE);
             identity.write(&path)?;
             Owner::chown_if_root(self.owner, &path)?;
@@ -217,12 +223,12 @@ mod tests {
         for (closed, mode, file) in [(&inner, 0o300, Some(new)), (&outer, 0, None)] {
             let replacement = Replacement {
                 root: &root,
-                config: &config,
+                config_path: &config,
                 owner: None,
-                log: Some(&log),
-                forgets_vote: false,
-                identity: None,
-                file,
+                new_log_dir: Some(&log),
+                deletes_quorum_state: false,
+                new_meta_properties: None,
+                new_config: file,
             };
             fs::set_mode(closed, mode).unwrap();
             std::thread::scope(|scope| {

@@ -32,7 +32,7 @@ pub struct NewConfigFile {
 /// A new `server.properties` that is written under a temporary name, beside the file that it will
 /// replace. Dropping this value deletes the temporary file.
 pub(super) struct StagedConfig<'a> {
-    temporary: PathBuf,
+    temporary_path: PathBuf,
     target: &'a Path,
 }
 
@@ -47,16 +47,19 @@ impl<'a> StagedConfig<'a> {
     ) -> Result<Self> {
         create_private_dirs(target.parent().unwrap_or(target), owner)?;
         let temporary = target.with_added_extension(NEW_EXTENSION);
-        let staged_config = Self { temporary, target };
+        let staged_config = Self {
+            temporary_path: temporary,
+            target,
+        };
 
         let is_world_readable = |old_metadata: &Metadata| old_metadata.mode() & 0o004 != 0;
         let grant_access = || match fs::ownership(target) {
             Some(old_metadata) if !(file.has_new_secret && is_world_readable(&old_metadata)) => {
-                copy_access(target, &old_metadata, &staged_config.temporary)
+                copy_access(target, &old_metadata, &staged_config.temporary_path)
             }
-            _ => Owner::chown_if_root(owner, &staged_config.temporary),
+            _ => Owner::chown_if_root(owner, &staged_config.temporary_path),
         };
-        write_private(&staged_config.temporary, &file.bytes, grant_access)?;
+        write_private(&staged_config.temporary_path, &file.bytes, grant_access)?;
         Ok(staged_config)
     }
 
@@ -82,7 +85,7 @@ impl<'a> StagedConfig<'a> {
             atomic::sync_path(copy.parent().unwrap_or(copy))?;
         }
 
-        fs::rename(&self.temporary, target).context("replace", target)?;
+        fs::rename(&self.temporary_path, target).context("replace", target)?;
         Ok(kept_copy)
     }
 }

@@ -62,7 +62,7 @@ impl Extent {
 
     /// The oldest snapshot that ends after the log start offset. The log start can advance to this
     /// snapshot next.
-    pub fn next_start(&self) -> Option<OffsetAndEpoch> {
+    pub fn next_start_snapshot(&self) -> Option<OffsetAndEpoch> {
         let mut snapshots = self.snapshots.iter().copied();
         snapshots.find(|id| id.offset > self.start)
     }

@@ -15,7 +15,7 @@ use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Offset, OffsetAndEpoch, Timestamp};
 
 use self::extent::Extent;
-use self::writers::cannot;
+use self::writers::io_fault_mapper;
 pub use self::writers::{CopiedSegment, CopiedSnapshot};
 use super::fault::{FaultKind, Result, StorageFault};
 use super::fs::{self, File};
@@ -37,11 +37,11 @@ pub trait Content: Default {
 /// segments.
 pub fn list(dir: &Path) -> Result<(BTreeSet<OffsetAndEpoch>, BTreeSet<Offset>)> {
     let mut files = listing::list(dir)?;
-    let log_start = files.logs.first().copied().unwrap_or(Offset::ZERO);
+    let log_start = files.segment_bases.first().copied().unwrap_or(Offset::ZERO);
     files
         .checkpoints
         .retain(|id| id.offset > Offset::ZERO && id.offset >= log_start);
-    Ok((files.checkpoints, files.logs))
+    Ok((files.checkpoints, files.segment_bases))
 }
 
 /// An observer's copy of another node's log. Nothing else changes its files.
@@ -160,7 +160,7 @@ impl LogCopy {
 
     /// When the snapshot `id` was copied, if the file system records modification times.
     pub fn copied_at(&self, id: OffsetAndEpoch) -> Option<Timestamp> {
-        fs::modified(&snapshot::path(&self.dir, id))
+        fs::modified_time(&snapshot::path(&self.dir, id))
     }
 
     /// Appends a batch that begins at the log end offset, to a new segment if `begins_segment` is
@@ -240,7 +240,7 @@ impl LogCopy {
         let source_path = snapshot::path(source, id);
         let file = match File::open(&source_path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
-            file => file.map_err(cannot("read", &source_path))?,
+            file => file.map_err(io_fault_mapper("read", &source_path))?,
         };
 
         let mut copy = CopiedSnapshot::create(&self.dir, id)?;
@@ -251,7 +251,7 @@ impl LogCopy {
 
 fn delete(dir: &Path, mut paths: impl Iterator<Item = PathBuf>) -> Result<()> {
     let result = paths.try_for_each(|path| fs::remove_file(&path));
-    result.map_err(cannot("write to", dir))
+    result.map_err(io_fault_mapper("write to", dir))
 }
 
 /// Compares a copy, batch by batch, with a source that has the same offsets.
@@ -259,14 +259,14 @@ fn delete(dir: &Path, mut paths: impl Iterator<Item = PathBuf>) -> Result<()> {
 pub struct Comparison {
     cursor: Cursor,
     /// The batches of the copy that are read but not compared yet.
-    ahead: VecDeque<Batch>,
+    uncompared_batches: VecDeque<Batch>,
 }
 
 impl Comparison {
     pub fn new(copy: &LogCopy) -> Self {
         Self {
             cursor: Cursor::new(&copy.dir),
-            ahead: VecDeque::new(),
+            uncompared_batches: VecDeque::new(),
         }
     }
 
@@ -278,10 +278,10 @@ impl Comparison {
             return Ok(None);
         }
 
-        if self.ahead.is_empty() {
-            self.ahead = self.cursor.read(base, copy.extent.end())?.into();
+        if self.uncompared_batches.is_empty() {
+            self.uncompared_batches = self.cursor.read(base, copy.extent.end())?.into();
         }
-        Ok(match self.ahead.pop_front() {
+        Ok(match self.uncompared_batches.pop_front() {
             Some(copied_batch) if copied_batch.bytes() == batch.bytes() => None,
             copied_batch => {
                 Some(copied_batch.map_or(base, |copied_batch| base.min(copied_batch.base_offset())))

@@ -16,7 +16,7 @@ const BUFFER_BYTES: usize = 1 << 20;
 /// Returns a function that converts an IO error to a storage error "Cannot {action} {path}: ...".
 /// The message has no advice, so that the caller can append its own. `action` is an infinitive,
 /// such as "read".
-pub(super) fn cannot(action: &str, path: &Path) -> impl Fn(io::Error) -> StorageFault {
+pub(super) fn io_fault_mapper(action: &str, path: &Path) -> impl Fn(io::Error) -> StorageFault {
     move |error| {
         let message = format!("Cannot {action} {}: {error}", path.display());
         StorageFault::new(StorageFault::io(action, path, &error).kind, path, message)
@@ -42,7 +42,7 @@ impl CopiedSegment {
         let file = File::open_as(&log_path(dir, base), Mode::ReadWriteOrCreate);
         let file = file.and_then(|file| file.set_len(bytes).map(|()| file));
         Ok(Self {
-            file: file.map_err(cannot("write to", dir))?,
+            file: file.map_err(io_fault_mapper("write to", dir))?,
             dir: dir.to_path_buf(),
             bytes,
         })
@@ -57,7 +57,7 @@ impl CopiedSegment {
     pub fn append(&mut self, batches: &[u8]) -> Result<()> {
         let write_result = self.file.write_all_at(batches, self.bytes);
         let write_result = write_result.inspect_err(|_| drop(self.file.set_len(self.bytes)));
-        write_result.map_err(cannot("write to", &self.dir))?;
+        write_result.map_err(io_fault_mapper("write to", &self.dir))?;
         self.bytes += batches.len() as u64;
         Ok(())
     }
@@ -65,7 +65,7 @@ impl CopiedSegment {
     /// Fsyncs this segment and its directory.
     pub fn make_durable(&self) -> Result<()> {
         let sync_result = self.file.sync_all();
-        sync_result.map_err(cannot("write to", &self.dir))?;
+        sync_result.map_err(io_fault_mapper("write to", &self.dir))?;
         atomic::sync_dir(&self.dir)
     }
 }
@@ -84,8 +84,8 @@ impl CopiedSnapshot {
     pub fn create(dir: &Path, id: OffsetAndEpoch) -> Result<Self> {
         let path = snapshot::path(dir, id);
         let temporary = path.with_extension("checkpoint.part");
-        let file = File::create(&temporary).map_err(cannot("write to", &temporary))?;
-        let temporary = file.name(temporary);
+        let file = File::create(&temporary).map_err(io_fault_mapper("write to", &temporary))?;
+        let temporary = file.removable_path(temporary);
         Ok(Self {
             path,
             temporary,
@@ -98,7 +98,7 @@ impl CopiedSnapshot {
         let copy_result = io::copy(&mut bytes, &mut self.file);
         copy_result
             .map(drop)
-            .map_err(cannot("write to", &self.temporary.path))
+            .map_err(io_fault_mapper("write to", &self.temporary.path))
     }
 
     /// Fsyncs the file and renames it. After a power cut, the snapshot is either complete or
@@ -106,7 +106,7 @@ impl CopiedSnapshot {
     pub fn finish(self) -> Result<()> {
         self.file
             .sync_all()
-            .map_err(cannot("write to", &self.temporary.path))?;
+            .map_err(io_fault_mapper("write to", &self.temporary.path))?;
         self.finish_unsynced()
     }
 
@@ -114,7 +114,7 @@ impl CopiedSnapshot {
     /// process.
     pub fn finish_unsynced(self) -> Result<()> {
         let rename_result = fs::rename(&self.temporary.path, &self.path);
-        rename_result.map_err(cannot("write to", &self.temporary.path))
+        rename_result.map_err(io_fault_mapper("write to", &self.temporary.path))
     }
 }
 

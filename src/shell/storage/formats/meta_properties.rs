@@ -85,7 +85,9 @@ impl MetaProperties {
                 "directory.id" => directory_id_text = Some(value),
                 _ => {}
             })
-            .map_err(|error| damaged(path, &format!("it is not a properties file ({error})")))?;
+            .map_err(|error| {
+                damaged_fault(path, &format!("it is not a properties file ({error})"))
+            })?;
 
         let raw_values = [
             ("version", version.as_ref()),
@@ -95,7 +97,7 @@ impl MetaProperties {
             ("directory.id", directory_id_text.as_ref()),
         ];
         if let Some(problem) = find_joined_lines(&raw_values) {
-            return Err(damaged(path, &problem));
+            return Err(damaged_fault(path, &problem));
         }
 
         if let Some(id) = properties.cluster_id.as_ref()
@@ -114,17 +116,16 @@ impl MetaProperties {
             _ => ("node.id", node_id_text),
         };
         if let Some(id) = id {
-            let number = id
-                .trim()
-                .parse()
-                .map_err(|_| damaged(path, &format!("{key} '{}' is not a number", quote(&id))))?;
+            let number = id.trim().parse().map_err(|_| {
+                damaged_fault(path, &format!("{key} '{}' is not a number", quote(&id)))
+            })?;
             properties.node_id = Some(NodeId(number));
         }
 
         if let Some(id) = directory_id_text {
             let uuid = parse_base64url(id.trim()).ok_or_else(|| {
                 let problem = format!("directory.id '{}' is not a directory id", quote(&id));
-                damaged(path, &problem)
+                damaged_fault(path, &problem)
             })?;
             properties.directory_id = Some(uuid);
         }
@@ -185,7 +186,7 @@ fn find_joined_lines(raw_values: &[(&str, Option<&String>)]) -> Option<String> {
 /// The current date in the local time zone, as Java's `Properties.store` writes it.
 fn java_date() -> String {
     // On a simulated file system, the same seed must produce the same bytes.
-    if fs::is_mounted() {
+    if fs::is_simulated() {
         return "Thu Jan 01 00:00:00 UTC 1970".to_owned();
     }
     let now = jiff::Zoned::now();
@@ -215,7 +216,7 @@ fn cluster_id_too_long(path: &Path, id: &str) -> StorageFault {
     )
 }
 
-fn damaged(path: &Path, problem: &str) -> StorageFault {
+fn damaged_fault(path: &Path, problem: &str) -> StorageFault {
     let message = format!(
         "{} cannot be used: {problem}. It identifies the cluster, the node and the directory",
         path.display()

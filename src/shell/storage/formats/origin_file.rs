@@ -20,12 +20,12 @@ const BYTES_MAX: u64 = 1024;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogOrigin {
     /// The snapshot with which the new log begins.
-    pub start: OffsetAndEpoch,
+    pub initial_snapshot_id: OffsetAndEpoch,
     /// The position of the last record in the old log from which the metadata was taken.
-    pub source: OffsetAndEpoch,
+    pub source_position: OffsetAndEpoch,
     /// Whether the source log was outdated: it was compared with another copy of the old log, and
     /// that copy had changes that the source lacks.
-    pub is_behind: bool,
+    pub is_source_behind: bool,
 }
 
 impl LogOrigin {
@@ -61,15 +61,23 @@ impl LogOrigin {
             })
         };
         Some(Self {
-            start: next_position()?,
-            source: next_position()?,
-            is_behind: text.ends_with(" behind\n"),
+            initial_snapshot_id: next_position()?,
+            source_position: next_position()?,
+            is_source_behind: text.ends_with(" behind\n"),
         })
     }
 
     fn encode(self) -> String {
-        let Self { start, source, .. } = self;
-        let source_freshness = if self.is_behind { "behind" } else { "newest" };
+        let Self {
+            initial_snapshot_id: start,
+            source_position: source,
+            ..
+        } = self;
+        let source_freshness = if self.is_source_behind {
+            "behind"
+        } else {
+            "newest"
+        };
         let text = format!(
             "v1 {} {} {} {} {source_freshness}",
             start.offset.0, start.epoch.0, source.offset.0, source.epoch.0
@@ -90,7 +98,9 @@ mod tests {
     fn recorded_sample_is_read_and_each_damage_refused() {
         let sample = Path::new("../../fixtures/kraftd/origin-v1");
         let run = LogOrigin::read(sample).unwrap().unwrap();
-        assert!(run.start.epoch > Epoch::JUMP && run.source.epoch < Epoch::JUMP);
+        assert!(
+            run.initial_snapshot_id.epoch > Epoch::JUMP && run.source_position.epoch < Epoch::JUMP
+        );
         let (dir, bytes) = (tempfile::tempdir().unwrap(), run.encode().into_bytes());
         assert_eq!(LogOrigin::read(dir.path()).unwrap(), None);
         for at in 0..bytes.len() {

@@ -37,13 +37,13 @@ pub fn read(path: &Path) -> Result<Option<QuorumState>> {
         return Ok(None);
     };
     if bytes.is_empty() {
-        return Err(damaged(path, "it is empty"));
+        return Err(damaged_fault(path, "it is empty"));
     }
 
     let value: Value = serde_json::from_slice(&bytes)
-        .map_err(|error| damaged(path, &format!("it is not JSON ({error})")))?;
+        .map_err(|error| damaged_fault(path, &format!("it is not JSON ({error})")))?;
     let Value::Object(fields) = value else {
-        return Err(damaged(path, "it is not a JSON object"));
+        return Err(damaged_fault(path, "it is not a JSON object"));
     };
 
     let version = i64_field(path, &fields, "data_version")?;
@@ -61,11 +61,11 @@ pub fn read(path: &Path) -> Result<Option<QuorumState>> {
 fn decode(path: &Path, fields: &Map<String, Value>, version: i64) -> Result<QuorumState> {
     let epoch = i32_field(path, fields, "leaderEpoch")?;
     if epoch < 0 {
-        return Err(damaged(path, "leaderEpoch is negative"));
+        return Err(damaged_fault(path, "leaderEpoch is negative"));
     }
     if Epoch(epoch) >= Epoch::END {
         let problem = format!("leaderEpoch is {epoch}, after which no election is possible");
-        return Err(damaged(path, &problem));
+        return Err(damaged_fault(path, &problem));
     }
 
     let to_node_id = |id: i32| (id >= 0).then_some(NodeId(id));
@@ -76,7 +76,7 @@ fn decode(path: &Path, fields: &Map<String, Value>, version: i64) -> Result<Quor
         (_, Some(value)) => value
             .as_str()
             .and_then(parse_base64url)
-            .ok_or_else(|| damaged(path, "votedDirectoryId is not a directory id"))?,
+            .ok_or_else(|| damaged_fault(path, "votedDirectoryId is not a directory id"))?,
     };
 
     // Only version 0 lists the voters. Since KIP-853 they are in the log.
@@ -85,12 +85,12 @@ fn decode(path: &Path, fields: &Map<String, Value>, version: i64) -> Result<Quor
         let voter_list = match voter_list {
             Value::Null => &[],
             Value::Array(voter_list) => voter_list.as_slice(),
-            _ => return Err(damaged(path, "currentVoters is not a list")),
+            _ => return Err(damaged_fault(path, "currentVoters is not a list")),
         };
         for voter in voter_list {
             let fields = voter
                 .as_object()
-                .ok_or_else(|| damaged(path, "a voter is not a JSON object"))?;
+                .ok_or_else(|| damaged_fault(path, "a voter is not a JSON object"))?;
             voters.push(NodeId(i32_field(path, fields, "voterId")?));
         }
     }
@@ -176,15 +176,15 @@ fn i64_field(path: &Path, fields: &Map<String, Value>, name: &str) -> Result<i64
     fields
         .get(name)
         .and_then(Value::as_i64)
-        .ok_or_else(|| damaged(path, &format!("{name} is missing or not a number")))
+        .ok_or_else(|| damaged_fault(path, &format!("{name} is missing or not a number")))
 }
 
 fn i32_field(path: &Path, fields: &Map<String, Value>, name: &str) -> Result<i32> {
     i32::try_from(i64_field(path, fields, name)?)
-        .map_err(|_| damaged(path, &format!("{name} is out of range")))
+        .map_err(|_| damaged_fault(path, &format!("{name} is out of range")))
 }
 
-fn damaged(path: &Path, problem: &str) -> StorageFault {
+fn damaged_fault(path: &Path, problem: &str) -> StorageFault {
     let message = format!("{} cannot be read: {problem}", path.display());
     StorageFault::new(FaultKind::Damaged, path, message).with_help(LOST_VOTE_ADVICE)
 }

@@ -50,7 +50,7 @@ pub(crate) fn read(dir: &Path) -> Result<Option<VoteCopy>> {
     let Some(slots) = slots::read(&path, 4)? else {
         return Ok(None);
     };
-    let identity = File::open(&path).and_then(|file| Identity::of(&file, dir));
+    let identity = File::open(&path).and_then(|file| FileIdentity::of(&file, dir));
     let identity = identity.context("read", &path)?;
 
     let newest_slot = slots.iter().max().and_then(|(_, value)| decode(value));
@@ -77,7 +77,7 @@ pub(crate) fn read(dir: &Path) -> Result<Option<VoteCopy>> {
 pub struct VoteFile {
     path: PathBuf,
     file: File,
-    /// The encoded [`Identity`] of the file, which each slot repeats.
+    /// The encoded [`FileIdentity`] of the file, which each slot repeats.
     identity: String,
     sequence: u64,
 }
@@ -107,7 +107,7 @@ impl VoteFile {
 
         let mut identity = String::new();
         let file = atomic::replace_with(&path, |file| {
-            identity = Identity::of(file, dir)?.encode();
+            identity = FileIdentity::of(file, dir)?.encode();
             file.write_all_at(&encode(0, &identity, state).repeat(2), 0)
         })?;
 
@@ -142,7 +142,7 @@ impl VoteFile {
 }
 
 /// What distinguishes the original `kraftd-vote` from a copy, such as a restored backup.
-struct Identity {
+struct FileIdentity {
     /// Two checksums of the ids in `meta.properties`. The first covers the cluster id and the node
     /// id. The second also covers the directory id, and only older releases stored it: some start
     /// scripts create a new directory id each time.
@@ -153,7 +153,7 @@ struct Identity {
     created_ns: i128,
 }
 
-impl Identity {
+impl FileIdentity {
     fn of(file: &File, dir: &Path) -> io::Result<Self> {
         let meta = MetaProperties::read(&dir.with_file_name(META_PROPERTIES_FILE));
         let id_checksums = meta.ok().flatten().map_or([0; 2], |meta| {

@@ -41,7 +41,7 @@ pub(crate) fn read(path: &Path) -> Result<Vec<VoterNode>> {
     }
 
     Err(
-        damaged(path, "is damaged, so the other voters are unknown").with_help(
+        damaged_fault(path, "is damaged, so the other voters are unknown").with_help(
             "list all controllers in controller.quorum.bootstrap.servers, and delete this file.",
         ),
     )
@@ -56,11 +56,11 @@ pub(crate) fn write(path: &Path, voters: &[VoterNode]) -> Result<()> {
     let mut batch = BatchBuilder::control(Offset::ZERO, Epoch(0), Timestamp(0));
     let push_result =
         batch.push_control(&control::to_wire(&ControlRecord::Voters(voters.to_vec())));
-    push_result.map_err(|error| damaged(path, &format!("cannot be written: {error}")))?;
+    push_result.map_err(|error| damaged_fault(path, &format!("cannot be written: {error}")))?;
     atomic::replace(path, batch.build().bytes())
 }
 
-fn damaged(path: &Path, problem: &str) -> StorageFault {
+fn damaged_fault(path: &Path, problem: &str) -> StorageFault {
     StorageFault::new(
         FaultKind::Damaged,
         path,

@@ -127,7 +127,7 @@ impl File {
 
     /// The first position from `position` on that is not in a hole of a sparse file. `None` if the
     /// rest of the file is a hole.
-    pub(crate) fn next_data(&self, position: u64) -> Option<u64> {
+    pub(crate) fn next_data_position(&self, position: u64) -> Option<u64> {
         let Self::Real(file) = self else {
             return Some(position);
         };
@@ -166,12 +166,15 @@ impl File {
 
     /// Pairs `path`, which must be this file's, with its file system, so that the file can be
     /// deleted later.
-    pub(crate) fn name(&self, path: PathBuf) -> RemovablePath {
+    pub(crate) fn removable_path(&self, path: PathBuf) -> RemovablePath {
         let owner = match self {
             Self::Real(_) => None,
             Self::Mounted(file, _) => Some(Arc::clone(file)),
         };
-        RemovablePath { path, owner }
+        RemovablePath {
+            path,
+            simulated_file: owner,
+        }
     }
 }
 
@@ -211,12 +214,12 @@ impl io::Write for File {
 pub(crate) struct RemovablePath {
     pub(crate) path: PathBuf,
     /// The open file if it is on a simulated file system, or `None` on the real one.
-    owner: Option<Arc<dyn Handle>>,
+    simulated_file: Option<Arc<dyn Handle>>,
 }
 
 impl RemovablePath {
     pub(crate) fn remove(&self) -> io::Result<()> {
-        match &self.owner {
+        match &self.simulated_file {
             None => std::fs::remove_file(&self.path),
             Some(owner) => owner.remove_file(&self.path),
         }

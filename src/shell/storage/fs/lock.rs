@@ -15,7 +15,7 @@ use rustix::io::Errno;
 use rustix::process::{Flock, FlockType, fcntl_getlk};
 
 use super::file::{File, RemovablePath};
-use super::mounted::{Kind, Mode, is_mounted};
+use super::mounted::{Kind, Mode, is_simulated};
 use super::{atomic, paths};
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 
@@ -28,7 +28,7 @@ static LOCKED_DIRS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 /// clean stop.
 #[derive(Debug)]
 pub struct DirLock {
-    name: RemovablePath,
+    lock_path: RemovablePath,
     /// The directory's entry in [`LOCKED_DIRS`], with links resolved. `None` on a simulated file
     /// system, which needs no such entry.
     canonical_dir: Option<PathBuf>,
@@ -42,19 +42,19 @@ impl DirLock {
     /// # Errors
     /// `Locked` when this or another process has locked it.
     pub fn acquire(dir: &Path) -> Result<Self> {
-        let canonical_dir = (!is_mounted()).then(|| dir.canonicalize()).transpose();
+        let canonical_dir = (!is_simulated()).then(|| dir.canonicalize()).transpose();
         let canonical_dir = canonical_dir.context("open directory", dir)?;
         if let Some(canonical_dir) = &canonical_dir {
             let mut locked_dirs = LOCKED_DIRS.lock().unwrap_or_else(PoisonError::into_inner);
             if !locked_dirs.insert(canonical_dir.clone()) {
-                return Err(already_locked(dir));
+                return Err(already_locked_fault(dir));
             }
         }
 
         let path = dir.join(LOCK_FILE);
         match lock_file(dir, &path) {
             Ok(file) => Ok(Self {
-                name: file.name(path),
+                lock_path: file.removable_path(path),
                 canonical_dir,
                 _file: file,
             }),
@@ -97,7 +97,7 @@ impl Drop for DirLock {
     fn drop(&mut self) {
         // Delete the file while we still hold the lock, so that we cannot delete a later owner's
         // lock file. If the deletion fails, an unlocked file is left, which has no effect.
-        drop(self.name.remove());
+        drop(self.lock_path.remove());
         forget_locked_dir(self.canonical_dir.as_deref());
     }
 }
@@ -121,7 +121,7 @@ fn lock_file(dir: &Path, path: &Path) -> Result<File> {
         }
 
         if !file.try_lock().context("lock", path)? {
-            return Err(already_locked(dir));
+            return Err(already_locked_fault(dir));
         }
 
         let locked_file = file.metadata().context("read", path)?;
@@ -134,7 +134,7 @@ fn lock_file(dir: &Path, path: &Path) -> Result<File> {
     }
 }
 
-fn already_locked(dir: &Path) -> StorageFault {
+fn already_locked_fault(dir: &Path) -> StorageFault {
     let message = format!(
         "Failed to acquire lock on file .lock in {}. A Kafka instance in another process or \
          thread is using this directory; stop that process first.",

@@ -9,12 +9,12 @@ mod paths;
 
 pub(crate) use self::file::{File, RemovablePath};
 pub use self::mounted::{
-    FileSystem, Handle, Kind, Metadata, Mode, Mounted, Space, SyncCallSite, mount,
+    FileSystem, Handle, Kind, Metadata, Mode, MountGuard, Space, SyncCallSite, mount,
 };
-pub(crate) use self::mounted::{is_mounted, mounted_id};
+pub(crate) use self::mounted::{is_simulated, simulated_directory_id};
 pub(crate) use self::paths::{
     check_writable, copy, create_dir, create_private_dir, exchange, exists, hard_link, is_dir,
-    metadata, modified, ownership, persist, read, read_dir, read_link, remove_dir_all, remove_file,
-    rename, set_mode, write,
+    metadata, modified_time, ownership, persist, read, read_dir, read_link, remove_dir_all,
+    remove_file, rename, set_mode, write,
 };
 pub use self::paths::{create_dir_all, is_file};

@@ -120,13 +120,13 @@ pub struct Space {
 }
 
 thread_local! {
-    static MOUNTED: RefCell<Option<Arc<dyn FileSystem>>> = const { RefCell::new(None) };
+    static MOUNTED_FILE_SYSTEM: RefCell<Option<Arc<dyn FileSystem>>> = const { RefCell::new(None) };
 }
 
 /// The guard of a mounted file system. Dropping it restores the thread's previous file system.
 #[derive(Debug)]
 #[must_use = "the file system is mounted until this is dropped"]
-pub struct Mounted {
+pub struct MountGuard {
     previous: Option<Arc<dyn FileSystem>>,
     /// Makes the guard `!Send`, because it must be dropped on the thread that called [`mount`].
     _not_send: PhantomData<*const ()>,
@@ -134,29 +134,29 @@ pub struct Mounted {
 
 /// Makes the storage code use `fs` for all paths on this thread. A file that is already open stays
 /// on its file system. Backups always use the real one.
-pub fn mount(fs: Arc<dyn FileSystem>) -> Mounted {
-    Mounted {
-        previous: MOUNTED.replace(Some(fs)),
+pub fn mount(fs: Arc<dyn FileSystem>) -> MountGuard {
+    MountGuard {
+        previous: MOUNTED_FILE_SYSTEM.replace(Some(fs)),
         _not_send: PhantomData,
     }
 }
 
-impl Drop for Mounted {
+impl Drop for MountGuard {
     fn drop(&mut self) {
-        MOUNTED.set(self.previous.take());
+        MOUNTED_FILE_SYSTEM.set(self.previous.take());
     }
 }
 
 pub(super) fn mounted_file_system() -> Option<Arc<dyn FileSystem>> {
-    MOUNTED.with_borrow(Clone::clone)
+    MOUNTED_FILE_SYSTEM.with_borrow(Clone::clone)
 }
 
-pub(crate) fn is_mounted() -> bool {
-    MOUNTED.with_borrow(Option::is_some)
+pub(crate) fn is_simulated() -> bool {
+    MOUNTED_FILE_SYSTEM.with_borrow(Option::is_some)
 }
 
 /// A repeatable directory id from the simulated file system ([`FileSystem::new_id`]). `None` on the
 /// real one.
-pub(crate) fn mounted_id() -> Option<Uuid> {
+pub(crate) fn simulated_directory_id() -> Option<Uuid> {
     mounted_file_system().map(|fs| fs.new_id())
 }

@@ -21,7 +21,7 @@ pub(crate) fn metadata(path: &Path) -> io::Result<Metadata> {
 }
 
 /// The file's modification time. `None` if it is unknown, as always on a simulated file system.
-pub(crate) fn modified(path: &Path) -> Option<Timestamp> {
+pub(crate) fn modified_time(path: &Path) -> Option<Timestamp> {
     if mounted_file_system().is_some() {
         return None;
     }

@@ -23,7 +23,7 @@ use crate::storage::listing::{checkpoint_id, checkpoint_name, offset_in_name, so
 
 /// Files that were renamed to `*.deleted`, and that the caller must delete later.
 #[derive(Debug, Default)]
-pub(crate) struct Retired {
+pub(crate) struct RenamedFiles {
     /// The total size of the segments that moving the log start removed.
     pub(crate) log_bytes: u64,
     /// The renamed segments, with their indexes and producer snapshots.
@@ -35,8 +35,11 @@ impl Log {
     /// Advances the log start offset. Retires (renames to `*.deleted`) the segments that end at or
     /// below the end of the snapshot `snapshot_id`, and older snapshots. The last segment always
     /// stays. Waits for running reads.
-    pub(crate) fn move_start(&mut self, snapshot_id: OffsetAndEpoch) -> Result<Retired> {
-        let mut retired = Retired::default();
+    pub(crate) fn advance_start_offset(
+        &mut self,
+        snapshot_id: OffsetAndEpoch,
+    ) -> Result<RenamedFiles> {
+        let mut retired = RenamedFiles::default();
         if start_epochs_at(&mut self.epochs, snapshot_id.offset) {
             epoch_checkpoint::write(&self.dir.join(EPOCH_CHECKPOINT_FILE), &self.epochs)?;
         }
@@ -63,9 +66,12 @@ impl Log {
     /// log at the end of the snapshot `snapshot_id`. After a crash in between, the next start finds
     /// the first part of the old log, perhaps followed by the new empty segment, and calls this
     /// again.
-    pub(crate) fn restart(&mut self, snapshot_id: OffsetAndEpoch) -> Result<Retired> {
-        let mut retired = Retired::default();
-        self.remove_traces_after(snapshot_id.offset)?;
+    pub(crate) fn restart_at_snapshot(
+        &mut self,
+        snapshot_id: OffsetAndEpoch,
+    ) -> Result<RenamedFiles> {
+        let mut retired = RenamedFiles::default();
+        self.remove_offset_markers_after(snapshot_id.offset)?;
 
         // First retire the segments that start after the snapshot's end, so that the new segment
         // will be the last one.
@@ -98,7 +104,7 @@ impl Log {
         }
 
         self.index_files = Some(IndexFiles::create(&segment.path, &self.index)?);
-        self.active = segment;
+        self.active_segment = segment;
         self.end = snapshot_id.offset;
         self.needs_sync = false;
         self.epochs = vec![(snapshot_id.epoch, snapshot_id.offset)];
@@ -110,14 +116,14 @@ impl Log {
 
     /// Renames one snapshot to `*.deleted`. The directory needs no fsync: it does no harm if the
     /// snapshot reappears after a crash.
-    pub(crate) fn retire_snapshot(&self, id: OffsetAndEpoch) -> Result<Retired> {
-        let mut retired = Retired::default();
+    pub(crate) fn retire_snapshot(&self, id: OffsetAndEpoch) -> Result<RenamedFiles> {
+        let mut retired = RenamedFiles::default();
         let path = self.dir.join(checkpoint_name(id));
         retire(&path, &mut retired.snapshot_files)?;
         Ok(retired)
     }
 
-    fn retire_segment(&self, segment: &Segment, retired: &mut Retired) -> Result<()> {
+    fn retire_segment(&self, segment: &Segment, retired: &mut RenamedFiles) -> Result<()> {
         retire(&segment.path, &mut retired.segment_files)?;
         // Make this rename durable before the next segment is renamed. If the renames reached the
         // disk out of order, the gap would look like a lost segment.
@@ -135,7 +141,7 @@ impl Log {
         &self,
         oldest_kept: OffsetAndEpoch,
         is_obsolete: impl Fn(Offset) -> bool,
-        retired: &mut Retired,
+        retired: &mut RenamedFiles,
     ) -> Result<()> {
         for name in sorted_names(&self.dir)? {
             let path = self.dir.join(&name);
@@ -249,7 +255,7 @@ mod tests {
     fn old_segments_and_snapshots_are_renamed() {
         let dir = tempfile::tempdir().unwrap();
         let mut log = filled(dir.path());
-        let retired = log.move_start(id(30)).unwrap();
+        let retired = log.advance_start_offset(id(30)).unwrap();
         assert_eq!(segments(dir.path()), [22, 33, 44]);
         assert!(snapshot::path(&small(dir.path()).dir, id(30)).exists());
         let gone: Vec<String> = names(dir.path())
@@ -288,7 +294,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut log = filled(dir.path());
         let reader = log.reader();
-        log.move_start(id(42)).unwrap();
+        log.advance_start_offset(id(42)).unwrap();
         assert_eq!(first_offset(&log, 21), None);
         assert_eq!(first_offset(&log, 33), Some(33));
         let stored = reader.read(Offset(44), Offset(45), 1).unwrap();
@@ -306,9 +312,9 @@ mod tests {
         let newest = id(45);
         let writer = SnapshotWriter::create(&partition, newest, time, time, &[]).unwrap();
         writer.finish().unwrap();
-        log.move_start(newest).unwrap();
+        log.advance_start_offset(newest).unwrap();
         assert_eq!(segments(dir.path()), [44]);
-        let again = log.move_start(newest).unwrap();
+        let again = log.advance_start_offset(newest).unwrap();
         assert_eq!(again.log_bytes, 0);
         assert!(again.segment_files.is_empty() && again.snapshot_files.is_empty());
         // A new epoch starts at the end of the log.
@@ -332,7 +338,7 @@ mod tests {
     fn next_start_opens_cleaned_log() {
         let dir = tempfile::tempdir().unwrap();
         let mut log = filled(dir.path());
-        log.move_start(id(30)).unwrap();
+        log.advance_start_offset(id(30)).unwrap();
         drop(log);
         let recovered = reopen(dir.path());
         assert_eq!(recovered.log_start, Offset(22), "the first segment's base");
@@ -356,7 +362,7 @@ mod tests {
         let after = tempfile::tempdir().unwrap();
         copy(before.path(), after.path());
         let (mut log, _) = open(&small(after.path())).unwrap();
-        let retired = log.move_start(id(30)).unwrap();
+        let retired = log.advance_start_offset(id(30)).unwrap();
         drop(log);
         let epochs = EPOCH_CHECKPOINT_FILE;
         let new_epochs = std::fs::read(small(after.path()).dir.join(epochs)).unwrap();
@@ -410,7 +416,7 @@ mod tests {
     fn damaged_newest_snapshot_needs_older_one() {
         let dir = tempfile::tempdir().unwrap();
         let mut log = filled(dir.path());
-        log.move_start(id(30)).unwrap();
+        log.advance_start_offset(id(30)).unwrap();
         drop(log);
         damage(dir.path(), id(42));
         let (log, recovered) = open(&small(dir.path())).unwrap();
@@ -466,7 +472,7 @@ mod tests {
             let untouched = tempfile::tempdir().unwrap();
             copy(before.path(), untouched.path());
 
-            let retired = log.restart(at).unwrap();
+            let retired = log.restart_at_snapshot(at).unwrap();
             assert_eq!(first_offset(&log, 44), None);
             assert_eq!(
                 (log.end(), log.epochs()),

@@ -35,7 +35,7 @@ pub(crate) struct Index {
     base: Offset,
     entries: Vec<Entry>,
     /// The entries of the time index: a timestamp and a relative offset.
-    times: Vec<(i64, u32)>,
+    time_entries: Vec<(i64, u32)>,
     bytes_since_entry: u64,
     /// The timestamp of the first batch, from which the segment's age is counted.
     first_timestamp: Option<i64>,
@@ -48,7 +48,7 @@ impl Index {
         Self {
             base,
             entries: Vec::new(),
-            times: Vec::new(),
+            time_entries: Vec::new(),
             bytes_since_entry: 0,
             first_timestamp: None,
             max_timestamp: None,
@@ -103,7 +103,7 @@ impl Index {
     /// Encodes the entries after the first `skipped_counts` ones, and returns the bytes for
     /// `.index` and for `.timeindex`.
     fn encode(&self, skipped_counts: EntryCounts) -> (Vec<u8>, Vec<u8>) {
-        let offsets = self.entries.iter().skip(skipped_counts.offsets);
+        let offsets = self.entries.iter().skip(skipped_counts.offset_entries);
         let offset_bytes = offsets
             .flat_map(|entry| {
                 [
@@ -114,7 +114,7 @@ impl Index {
             .flatten()
             .collect();
 
-        let times = self.times.iter().skip(skipped_counts.times);
+        let times = self.time_entries.iter().skip(skipped_counts.time_entries);
         let time_bytes = times
             .flat_map(|(time, offset)| [&time.to_be_bytes()[..], &offset.to_be_bytes()].concat())
             .collect();
@@ -125,13 +125,13 @@ impl Index {
     fn push_time_entry(&mut self) {
         if let Some((timestamp, relative_offset)) = self.max_timestamp
             && self
-                .times
+                .time_entries
                 .last()
                 .is_none_or(|(last_timestamp, last_offset)| {
                     timestamp > *last_timestamp && relative_offset > *last_offset
                 })
         {
-            self.times.push((timestamp, relative_offset));
+            self.time_entries.push((timestamp, relative_offset));
         }
     }
 }
@@ -139,17 +139,17 @@ impl Index {
 /// A number of entries for each of the two index files.
 #[derive(Clone, Copy, Debug, Default)]
 struct EntryCounts {
-    offsets: usize,
-    times: usize,
+    offset_entries: usize,
+    time_entries: usize,
 }
 
 /// The index files of the active segment.
 #[derive(Debug)]
 pub(crate) struct IndexFiles {
-    offsets: File,
-    times: File,
+    offset_index: File,
+    time_index: File,
     /// How many entries each file already has.
-    written: EntryCounts,
+    written_counts: EntryCounts,
 }
 
 impl IndexFiles {
@@ -157,9 +157,9 @@ impl IndexFiles {
     pub(crate) fn create(segment_path: &Path, index: &Index) -> Result<Self> {
         let [offset_index_path, time_index_path] = index_paths(segment_path);
         let mut files = Self {
-            offsets: File::create(&offset_index_path).context("create", &offset_index_path)?,
-            times: File::create(&time_index_path).context("create", &time_index_path)?,
-            written: EntryCounts::default(),
+            offset_index: File::create(&offset_index_path).context("create", &offset_index_path)?,
+            time_index: File::create(&time_index_path).context("create", &time_index_path)?,
+            written_counts: EntryCounts::default(),
         };
         files.append(segment_path, index)?;
         Ok(files)
@@ -169,16 +169,16 @@ impl IndexFiles {
     /// start rebuilds the files.
     pub(crate) fn append(&mut self, segment_path: &Path, index: &Index) -> Result<()> {
         let [offset_index_path, time_index_path] = index_paths(segment_path);
-        let (offset_bytes, time_bytes) = index.encode(self.written);
-        self.offsets
+        let (offset_bytes, time_bytes) = index.encode(self.written_counts);
+        self.offset_index
             .write_all(&offset_bytes)
             .context("write", &offset_index_path)?;
-        self.times
+        self.time_index
             .write_all(&time_bytes)
             .context("write", &time_index_path)?;
-        self.written = EntryCounts {
-            offsets: index.entries.len(),
-            times: index.times.len(),
+        self.written_counts = EntryCounts {
+            offset_entries: index.entries.len(),
+            time_entries: index.time_entries.len(),
         };
         Ok(())
     }
@@ -188,10 +188,12 @@ impl IndexFiles {
         index.push_time_entry();
         self.append(segment_path, index)?;
         let [offset_index_path, time_index_path] = index_paths(segment_path);
-        self.offsets
+        self.offset_index
             .sync_data()
             .context("sync", &offset_index_path)?;
-        self.times.sync_data().context("sync", &time_index_path)
+        self.time_index
+            .sync_data()
+            .context("sync", &time_index_path)
     }
 }
 
@@ -288,7 +290,7 @@ mod tests {
             position += batch.size() as u64;
         }
         assert_eq!(index.entries().len(), 29);
-        assert_eq!(index.times, [(100, 0)]);
+        assert_eq!(index.time_entries, [(100, 0)]);
     }
 
     #[test]

@@ -53,7 +53,7 @@ pub(crate) struct Log {
     limits: SegmentLimits,
     reader: LogReader,
     /// The last segment, to which batches are appended.
-    active: Arc<Segment>,
+    active_segment: Arc<Segment>,
     /// The index files of the active segment. `None` after that segment was closed, until a new
     /// segment is opened.
     index_files: Option<IndexFiles>,
@@ -109,7 +109,7 @@ impl Log {
             dir: dir.to_path_buf(),
             limits,
             reader: LogReader::new(segments),
-            active,
+            active_segment: active,
             index_files: Some(index_files),
             index: last_segment.index,
             end,
@@ -129,7 +129,7 @@ impl Log {
 
     /// The free space on the log's disk, if the file system reports it.
     pub(crate) fn free_bytes(&self) -> Option<u64> {
-        self.active.file.space().map(|disk| disk.free)
+        self.active_segment.file.space().map(|disk| disk.free)
     }
 
     pub(crate) fn epochs(&self) -> &[(Epoch, Offset)] {
@@ -152,8 +152,10 @@ impl Log {
         while !batches.is_empty() {
             let batch = match Batch::take_from(&mut batches) {
                 Ok(Some(batch)) => batch,
-                Ok(None) => return Err(self.inconsistent_write("the bytes end inside a batch")),
-                Err(fault) => return Err(self.inconsistent_write(&fault.to_string())),
+                Ok(None) => {
+                    return Err(self.inconsistent_write_fault("the bytes end inside a batch"));
+                }
+                Err(fault) => return Err(self.inconsistent_write_fault(&fault.to_string())),
             };
             let header = *batch.header();
             self.check_continues_log(&header)?;
@@ -179,23 +181,23 @@ impl Log {
     /// Checks that no other process has removed, replaced or written to the active segment. Call
     /// this before any change in the directory; [`Self::append`] calls it itself.
     pub(crate) fn check_not_tampered_with(&self) -> Result<()> {
-        check_segment_untouched(&self.active, self.active.bytes())
+        check_segment_untouched(&self.active_segment, self.active_segment.bytes())
     }
 
     /// Checks that a batch starts at the log end offset, and that its epoch is not below the log's
     /// last epoch. The core checks this too, but a violation would damage the log permanently.
     fn check_continues_log(&self, header: &BatchHeader) -> Result<()> {
         if header.base_offset != self.end {
-            return Err(self.inconsistent_write(&format!(
+            return Err(self.inconsistent_write_fault(&format!(
                 "the batch starts at offset {}",
                 header.base_offset
             )));
         }
         match self.last_epoch() {
-            Some(epoch) if header.epoch < epoch => {
-                Err(self
-                    .inconsistent_write(&format!("epoch {} follows epoch {epoch}", header.epoch)))
-            }
+            Some(epoch) if header.epoch < epoch => Err(self.inconsistent_write_fault(&format!(
+                "epoch {} follows epoch {epoch}",
+                header.epoch
+            ))),
             _ => Ok(()),
         }
     }
@@ -203,7 +205,7 @@ impl Log {
     /// Whether the batch must go to a new segment, because of the active segment's size, age or
     /// range of offsets.
     fn must_roll(&self, header: &BatchHeader, unwritten_bytes: u64) -> bool {
-        let bytes = self.active.bytes() + unwritten_bytes;
+        let bytes = self.active_segment.bytes() + unwritten_bytes;
         // An empty segment takes a batch of any size.
         if bytes == 0 {
             return false;
@@ -224,7 +226,7 @@ impl Log {
             return Ok(());
         }
 
-        let segment = Arc::clone(&self.active);
+        let segment = Arc::clone(&self.active_segment);
         let start_position = segment.bytes();
         self.needs_sync = true;
         segment
@@ -251,10 +253,10 @@ impl Log {
     #[track_caller]
     pub(crate) fn sync(&mut self) -> Result<()> {
         if self.needs_sync {
-            self.active
+            self.active_segment
                 .file
                 .sync_data()
-                .context("sync", &self.active.path)?;
+                .context("sync", &self.active_segment.path)?;
             self.needs_sync = false;
         }
         Ok(())
@@ -273,7 +275,7 @@ impl Log {
         self.index_files = Some(IndexFiles::create(&segment.path, &self.index)?);
         atomic::sync_dir(&self.dir)?;
 
-        self.active = Arc::clone(&segment);
+        self.active_segment = Arc::clone(&segment);
         self.reader.push(segment);
         Ok(())
     }
@@ -283,7 +285,7 @@ impl Log {
     fn close_active_segment(&mut self) -> Result<()> {
         self.sync()?;
         if let Some(index_files) = self.index_files.take() {
-            index_files.close(&self.active.path, &mut self.index)?;
+            index_files.close(&self.active_segment.path, &mut self.index)?;
         }
         write_producer_snapshot(&self.dir, self.end)
     }
@@ -301,7 +303,7 @@ impl Log {
             return Ok(0);
         }
 
-        self.remove_traces_after(end)?;
+        self.remove_offset_markers_after(end)?;
 
         // Reads wait while the list of segments is locked, so none sees a half-truncated log.
         let reader = self.reader.clone();
@@ -309,7 +311,7 @@ impl Log {
         reader.change_segments(|segments| {
             let start = segments.first().map_or(end, |segment| segment.base);
             if end < start {
-                return Err(self.inconsistent_write(&format!(
+                return Err(self.inconsistent_write_fault(&format!(
                     "it cannot be truncated to {end}, because it starts at {start}"
                 )));
             }
@@ -326,7 +328,7 @@ impl Log {
             let bytes_before = active.bytes();
             self.truncate_segment(active, end)?;
             removed_bytes += bytes_before - active.bytes();
-            self.active = Arc::clone(active);
+            self.active_segment = Arc::clone(active);
             Ok(())
         })?;
 
@@ -338,7 +340,7 @@ impl Log {
     /// Deletes the producer snapshots beyond the offset `end`, and the entries of
     /// `leader-epoch-checkpoint` from `end` on. Call this before truncating the log: after a crash,
     /// such entries would make the shorter log look as if it had lost records.
-    fn remove_traces_after(&mut self, end: Offset) -> Result<()> {
+    fn remove_offset_markers_after(&mut self, end: Offset) -> Result<()> {
         for name in sorted_names(&self.dir)? {
             if offset_in_name(&name, "snapshot").is_some_and(|offset| offset > end) {
                 atomic::remove(&self.dir.join(name))?;
@@ -360,10 +362,10 @@ impl Log {
         while scanned_end < end {
             let scan_result = scan.next().context("read", &segment.path)?;
             let ScanResult::Batch(position, batch) = scan_result else {
-                return Err(self.inconsistent_write("a batch to be kept cannot be read"));
+                return Err(self.inconsistent_write_fault("a batch to be kept cannot be read"));
             };
             if batch.end_offset() > end {
-                return Err(self.inconsistent_write(&format!(
+                return Err(self.inconsistent_write_fault(&format!(
                     "offset {end} is inside a batch, not between two"
                 )));
             }
@@ -381,7 +383,7 @@ impl Log {
 
     /// The error for a command that is inconsistent with the log, which only a bug in kraftd can
     /// cause.
-    fn inconsistent_write(&self, problem: &str) -> StorageFault {
+    fn inconsistent_write_fault(&self, problem: &str) -> StorageFault {
         let message = format!(
             "The log in {} ends at offset {} and a write is inconsistent with it: {problem}; this \
              is a bug of kraftd: report it and restart the node.",

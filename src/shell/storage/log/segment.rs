@@ -99,7 +99,7 @@ impl Segment {
                 .read_exact_at(&mut bytes, position)
                 .context("read", &self.path)?;
             let header =
-                BatchHeader::parse(&bytes).map_err(|fault| self.damaged(position, &fault))?;
+                BatchHeader::parse(&bytes).map_err(|fault| self.damaged_fault(position, &fault))?;
             if header.last_offset() >= start_offset {
                 return Ok(Some(position));
             }
@@ -118,9 +118,9 @@ impl Segment {
         // The first batch is returned whole even if it exceeds the limit, so that a fetch always
         // makes progress.
         let first_header =
-            BatchHeader::parse(&buffer).map_err(|fault| self.damaged(position, &fault))?;
+            BatchHeader::parse(&buffer).map_err(|fault| self.damaged_fault(position, &fault))?;
         if first_header.size() as u64 > bytes_left {
-            return Err(self.damaged(position, &BatchFault::Truncated));
+            return Err(self.damaged_fault(position, &BatchFault::Truncated));
         }
         if first_header.size() > buffer.len() {
             buffer = read_at(&self.file, position, first_header.size() as u64)
@@ -137,20 +137,20 @@ impl Segment {
                     {
                         break;
                     }
-                    batch
-                        .verify_crc()
-                        .map_err(|fault| self.damaged(position + valid_bytes as u64, &fault))?;
+                    batch.verify_crc().map_err(|fault| {
+                        self.damaged_fault(position + valid_bytes as u64, &fault)
+                    })?;
                     valid_bytes += batch.size();
                 }
                 Ok(None) => break,
-                Err(fault) => return Err(self.damaged(position + valid_bytes as u64, &fault)),
+                Err(fault) => return Err(self.damaged_fault(position + valid_bytes as u64, &fault)),
             }
         }
         Ok(buffer.slice(..valid_bytes))
     }
 
     /// The error for corrupt bytes that were valid when this process wrote or recovered them.
-    fn damaged(&self, position: u64, fault: &BatchFault) -> StorageFault {
+    fn damaged_fault(&self, position: u64, fault: &BatchFault) -> StorageFault {
         let message = format!(
             "{} is damaged at byte {position}: {fault}. The bytes were valid when this process \
              started or wrote them, so the disk or the file system changed them; check the disk.",

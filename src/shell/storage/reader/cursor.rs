@@ -20,7 +20,7 @@ const READ_BYTES_MAX: usize = 1 << 20;
 pub struct Cursor {
     dir: PathBuf,
     /// The segment that is being read, and the file position of its next batch.
-    place: Option<(MetadataFile, u64)>,
+    segment_position: Option<(MetadataFile, u64)>,
 }
 
 impl Cursor {
@@ -28,7 +28,7 @@ impl Cursor {
     pub fn new(dir: &Path) -> Self {
         Self {
             dir: dir.to_path_buf(),
-            place: None,
+            segment_position: None,
         }
     }
 
@@ -42,8 +42,11 @@ impl Cursor {
         }
 
         // The open segment does not have `start_offset`, so look for the one that does.
-        let segment_bases = listing::list(&self.dir)?.logs.into_iter();
-        let current_base = self.place.as_ref().map(|(segment, _)| segment.offset());
+        let segment_bases = listing::list(&self.dir)?.segment_bases.into_iter();
+        let current_base = self
+            .segment_position
+            .as_ref()
+            .map(|(segment, _)| segment.offset());
         let base = segment_bases.filter(|base| *base <= start_offset).max();
         // If that is the segment that is already open, reopen it only if it has no committed record
         // yet. A truncation may have replaced such a segment with a new file of the same name.
@@ -52,8 +55,8 @@ impl Cursor {
             return Ok(batches);
         };
 
-        let segment = MetadataFile::segment(&log_path(&self.dir, base), Some(base))?;
-        self.place = segment.map(|segment| {
+        let segment = MetadataFile::open_segment(&log_path(&self.dir, base), Some(base))?;
+        self.segment_position = segment.map(|segment| {
             let start_batch = seek::batch_before(&self.dir, &segment, start_offset);
             (segment, start_batch.map_or(0, |place| place.position))
         });
@@ -63,7 +66,7 @@ impl Cursor {
     fn read_segment(&mut self, mut start_offset: Offset, end_offset: Offset) -> Result<Vec<Batch>> {
         let mut batches = Vec::new();
         let mut bytes = 0;
-        let Some((MetadataFile { file, path, .. }, position)) = &mut self.place else {
+        let Some((MetadataFile { file, path, .. }, position)) = &mut self.segment_position else {
             return Ok(batches);
         };
 

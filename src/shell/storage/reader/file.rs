@@ -42,14 +42,17 @@ pub struct MetadataFile {
 
 impl MetadataFile {
     /// Opens a segment; `None` if it does not exist.
-    pub(in crate::storage) fn segment(path: &Path, base: Option<Offset>) -> Result<Option<Self>> {
+    pub(in crate::storage) fn open_segment(
+        path: &Path,
+        base: Option<Offset>,
+    ) -> Result<Option<Self>> {
         Self::open(path, |read_first_batch_position| Role::Segment {
             base: base.unwrap_or_else(|| read_first_batch_position().offset),
         })
     }
 
     /// Opens a checkpoint; `None` if it does not exist.
-    pub(in crate::storage) fn checkpoint(
+    pub(in crate::storage) fn open_checkpoint(
         path: &Path,
         id: Option<OffsetAndEpoch>,
     ) -> Result<Option<Self>> {

@@ -55,7 +55,9 @@ impl LogReach {
             Self::Since(since) => since,
             Self::Last { ms, extra_records } => {
                 let newest_point = *usable_points.iter().max_by_key(|point| point.id())?;
-                usable_points.retain(|point| newest_point.first.0 - point.first.0 <= extra_records);
+                usable_points.retain(|point| {
+                    newest_point.first_offset.0 - point.first_offset.0 <= extra_records
+                });
                 Target::Time(Timestamp(newest_point.end_time(log).0.saturating_sub(ms)))
             }
         };
@@ -101,12 +103,12 @@ struct StartingPoint<'a> {
     /// The checkpoint with its id and the timestamp of the newest record that it covers.
     checkpoint: Option<(&'a MetadataFile, OffsetAndEpoch, Timestamp)>,
     /// The lowest offset whose state can be rebuilt from here.
-    first: Offset,
+    first_offset: Offset,
     /// The highest offset whose state can be rebuilt from here.
-    last: Offset,
+    last_offset: Offset,
     /// The index in `LogSurvey::valid_ranges` of the valid batches that continue the checkpoint, if
     /// the log has any.
-    run: Option<usize>,
+    range_index: Option<usize>,
 }
 
 impl StartingPoint<'_> {
@@ -127,17 +129,22 @@ impl StartingPoint<'_> {
     /// The timestamp of the last valid batch after the checkpoint. Without such a batch, the
     /// timestamp of the newest record that the checkpoint covers.
     fn end_time(&self, log: &LogSurvey) -> Timestamp {
-        let log_time = self.run.map(|index| log.valid_ranges[index].last_timestamp);
+        let log_time = self
+            .range_index
+            .map(|index| log.valid_ranges[index].last_timestamp);
         let checkpoint_time = self.checkpoint.map(|(_, _, last_timestamp)| last_timestamp);
         log_time.or(checkpoint_time).unwrap_or_default()
     }
 
     /// The first offset that a replay from here reads from the log, and the timestamp at that
     /// offset.
-    fn start(&self, log: &LogSurvey) -> Option<(Offset, Timestamp)> {
+    fn first_log_offset_and_time(&self, log: &LogSurvey) -> Option<(Offset, Timestamp)> {
         match self.checkpoint {
             Some((_, id, last_timestamp)) => Some((id.offset, last_timestamp)),
-            None => Some((Offset::ZERO, log.valid_ranges[self.run?].first_timestamp)),
+            None => Some((
+                Offset::ZERO,
+                log.valid_ranges[self.range_index?].first_timestamp,
+            )),
         }
     }
 }
@@ -153,13 +160,13 @@ fn starting_points<'a>(
     if let Some(index) = log
         .valid_ranges
         .iter()
-        .position(|range| range.first == Offset::ZERO)
+        .position(|range| range.first_offset == Offset::ZERO)
     {
         starting_points.push(StartingPoint {
             checkpoint: None,
-            first: Offset::ZERO,
-            last: log.valid_ranges[index].end.prev(),
-            run: Some(index),
+            first_offset: Offset::ZERO,
+            last_offset: log.valid_ranges[index].end.prev(),
+            range_index: Some(index),
         });
     }
 
@@ -182,15 +189,15 @@ fn starting_points<'a>(
         };
 
         let run = log.valid_ranges.iter().position(|range| {
-            range.first <= id.offset && id.offset <= range.end && !range.is_behind(id)
+            range.first_offset <= id.offset && id.offset <= range.end && !range.is_behind(id)
         });
         starting_points.push(StartingPoint {
             checkpoint: Some((file, id, last_timestamp)),
-            first: id.offset.prev(),
-            last: run
+            first_offset: id.offset.prev(),
+            last_offset: run
                 .map_or(id.offset, |index| log.valid_ranges[index].end)
                 .prev(),
-            run,
+            range_index: run,
         });
     }
     starting_points
@@ -205,7 +212,7 @@ fn newest_offset(starting_points: &[StartingPoint<'_>], log: &LogSurvey) -> Opti
     });
     match snapshot_ahead_of_log {
         Some(id) => Some(id.offset.prev()),
-        None => starting_points.iter().map(|point| point.last).max(),
+        None => starting_points.iter().map(|point| point.last_offset).max(),
     }
 }
 
@@ -228,16 +235,16 @@ fn offset_at_time(
 pub struct Replay<'a> {
     checkpoint: Option<OffsetAndEpoch>,
     /// The last offset to replay, inclusive.
-    last: Offset,
+    last_offset: Offset,
     end_time: Timestamp,
-    oldest: Option<(Offset, Timestamp)>,
-    skipped: Vec<StorageFault>,
+    oldest_start: Option<(Offset, Timestamp)>,
+    checkpoint_faults: Vec<StorageFault>,
     damage: Option<Box<Damage>>,
     total_bytes: u64,
     bytes_read: u64,
-    newest: Option<(Epoch, Timestamp)>,
+    last_epoch_and_time: Option<(Epoch, Timestamp)>,
     /// The walk over the checkpoint. `None` once all of it was read.
-    snapshot: Option<Walk<'a>>,
+    checkpoint_walk: Option<Walk<'a>>,
     log: LogWalk<'a>,
     /// The next offset to replay from the log. Batches that end before it are skipped.
     next_offset: Offset,
@@ -263,7 +270,8 @@ impl<'a> Replay<'a> {
         };
 
         let reaches_target = |point: &&StartingPoint<'_>| {
-            target_offset.is_some_and(|offset| point.first <= offset && offset <= point.last)
+            target_offset
+                .is_some_and(|offset| point.first_offset <= offset && offset <= point.last_offset)
         };
         let usable_points = starting_points.iter().filter(reaches_target);
         let oldest_point = usable_points.clone().min_by_key(|point| point.id());
@@ -274,7 +282,7 @@ impl<'a> Replay<'a> {
             && checkpoint_faults.is_empty();
         match (point, target_offset) {
             (Some(point), Some(target_offset)) => Ok(Self {
-                oldest: oldest_point.and_then(|point| point.start(&log)),
+                oldest_start: oldest_point.and_then(|point| point.first_log_offset_and_time(&log)),
                 ..Self::start(source, &log, Some(point), target_offset, checkpoint_faults)
             }),
             // Files without any record are not an error: their newest state is the empty state.
@@ -285,7 +293,7 @@ impl<'a> Replay<'a> {
                 Offset(-1),
                 checkpoint_faults,
             )),
-            _ => Err(not_covered(
+            _ => Err(target_not_covered_fault(
                 source,
                 target,
                 &starting_points,
@@ -304,7 +312,7 @@ impl<'a> Replay<'a> {
     ) -> Self {
         // Damage matters only if it directly follows the last replayed record.
         let range = point
-            .and_then(|point| point.run)
+            .and_then(|point| point.range_index)
             .map(|index| &log.valid_ranges[index]);
         let damage = match range {
             Some(range) if range.end.prev() == last => range.damage.clone(),
@@ -329,16 +337,21 @@ impl<'a> Replay<'a> {
 
         Self {
             checkpoint: checkpoint.map(|(_, id, _)| id),
-            last,
+            last_offset: last,
             end_time: point.map(|point| point.end_time(log)).unwrap_or_default(),
-            oldest: None,
-            skipped,
+            oldest_start: None,
+            checkpoint_faults: skipped,
             damage,
             total_bytes: files.map(|file| file.bytes).sum(),
             bytes_read: 0,
-            newest: checkpoint.map(|(_, id, last_timestamp)| (id.epoch, last_timestamp)),
-            snapshot: checkpoint.map(|(file, ..)| Walk::new(std::slice::from_ref(file), None)),
-            log: LogWalk::starting_at(segments, log.after_snapshots.get(&next_offset).copied()),
+            last_epoch_and_time: checkpoint
+                .map(|(_, id, last_timestamp)| (id.epoch, last_timestamp)),
+            checkpoint_walk: checkpoint
+                .map(|(file, ..)| Walk::new(std::slice::from_ref(file), None)),
+            log: LogWalk::starting_at(
+                segments,
+                log.batches_after_snapshots.get(&next_offset).copied(),
+            ),
             next_offset,
             records: None,
             has_failed: false,
@@ -352,7 +365,7 @@ impl<'a> Replay<'a> {
 
     /// The last offset that is replayed, inclusive; -1 when there are no records.
     pub const fn last_offset(&self) -> Offset {
-        self.last
+        self.last_offset
     }
 
     /// The timestamp at the end of the replayable log, even if the replay stops at an earlier
@@ -363,8 +376,8 @@ impl<'a> Replay<'a> {
 
     /// The oldest offset from which the log could be replayed to the target, and the timestamp at
     /// that point.
-    pub const fn oldest(&self) -> Option<(Offset, Timestamp)> {
-        self.oldest
+    pub const fn oldest_start(&self) -> Option<(Offset, Timestamp)> {
+        self.oldest_start
     }
 
     /// Returns the next batch of the checkpoint, for a caller that wants whole batches instead of
@@ -379,8 +392,8 @@ impl<'a> Replay<'a> {
     }
 
     /// The errors of the checkpoints that were skipped because they are invalid.
-    pub fn skipped(&self) -> &[StorageFault] {
-        &self.skipped
+    pub fn checkpoint_faults(&self) -> &[StorageFault] {
+        &self.checkpoint_faults
     }
 
     /// The damage in the log directly after [`Self::last_offset`]. If it is only a torn tail, no
@@ -397,12 +410,12 @@ impl<'a> Replay<'a> {
     /// The epoch and timestamp of the last batch that was replayed from the log. Until there is
     /// such a batch, the epoch and timestamp at the checkpoint's end. `None` if there is no
     /// checkpoint either.
-    pub const fn newest(&self) -> Option<(Epoch, Timestamp)> {
-        self.newest
+    pub const fn last_epoch_and_time(&self) -> Option<(Epoch, Timestamp)> {
+        self.last_epoch_and_time
     }
 
     fn next_checkpoint_batch(&mut self) -> Result<Option<(PathBuf, u64, Batch)>> {
-        while let Some(walk) = &mut self.snapshot {
+        while let Some(walk) = &mut self.checkpoint_walk {
             let path = walk.file().path.clone();
             match walk.next().transpose()? {
                 Some(Item::Batch { position, batch }) => {
@@ -413,7 +426,7 @@ impl<'a> Replay<'a> {
                     let message = format!("{}; it changed while it was read.", damage.description);
                     return Err(StorageFault::new(FaultKind::Damaged, &path, message));
                 }
-                None => self.snapshot = None,
+                None => self.checkpoint_walk = None,
             }
         }
         Ok(None)
@@ -424,7 +437,7 @@ impl<'a> Replay<'a> {
         if let Some(next) = self.next_checkpoint_batch()? {
             return Ok(Some(next));
         }
-        while self.next_offset <= self.last {
+        while self.next_offset <= self.last_offset {
             let Some((file, item)) = self.log.next().transpose()? else {
                 return Ok(None);
             };
@@ -435,7 +448,7 @@ impl<'a> Replay<'a> {
             self.bytes_read += batch.size() as u64;
             if batch.base_offset() <= self.next_offset && self.next_offset <= batch.last_offset() {
                 self.next_offset = batch.end_offset();
-                self.newest = Some((batch.epoch(), batch.max_timestamp()));
+                self.last_epoch_and_time = Some((batch.epoch(), batch.max_timestamp()));
                 return Ok(Some((file.path.clone(), position, batch)));
             }
         }
@@ -472,14 +485,17 @@ impl<'a> Replay<'a> {
 
             // The records of a checkpoint are all replayed at the last offset that it covers.
             let offset = match self.checkpoint {
-                Some(id) if self.snapshot.is_some() => id.offset.prev(),
+                Some(id) if self.checkpoint_walk.is_some() => id.offset.prev(),
                 _ => raw_record.offset,
             };
-            if offset > self.last {
+            if offset > self.last_offset {
                 continue;
             }
 
-            let time = self.newest.map(|(_, time)| time).unwrap_or_default();
+            let time = self
+                .last_epoch_and_time
+                .map(|(_, time)| time)
+                .unwrap_or_default();
             match VersionedRecord::decode(raw_record.value.as_deref().unwrap_or_default()) {
                 Ok(record) => output.push(ReplayedRecord {
                     offset,
@@ -514,7 +530,7 @@ impl Iterator for Replay<'_> {
 
 /// The error for a target whose state the files cannot rebuild. The message lists the offset ranges
 /// that the files do cover.
-fn not_covered(
+fn target_not_covered_fault(
     source: &Source,
     target: Target,
     starting_points: &[StartingPoint<'_>],
@@ -527,16 +543,16 @@ fn not_covered(
     // Merge the overlapping ranges of offsets that the starting points reach.
     let mut covered_ranges: Vec<Range> = Vec::new();
     let mut sorted_points: Vec<&StartingPoint<'_>> = starting_points.iter().collect();
-    sorted_points.sort_by_key(|point| (point.first, point.last));
+    sorted_points.sort_by_key(|point| (point.first_offset, point.last_offset));
     for point in sorted_points {
-        let range = point.run.map(|index| &log.valid_ranges[index]);
+        let range = point.range_index.map(|index| &log.valid_ranges[index]);
         let times = range.map(|range| (range.first_timestamp, range.last_timestamp));
         match covered_ranges.last_mut() {
-            Some((_, last, known_times)) if point.first <= *last => {
-                *last = point.last.max(*last);
+            Some((_, last, known_times)) if point.first_offset <= *last => {
+                *last = point.last_offset.max(*last);
                 *known_times = known_times.or(times);
             }
-            _ => covered_ranges.push((point.first, point.last, times)),
+            _ => covered_ranges.push((point.first_offset, point.last_offset, times)),
         }
     }
 

@@ -197,7 +197,7 @@ pub(crate) fn find_batch(
 /// file, which can be too large to read. A batch's leading zero bytes can lie in the hole, but its
 /// magic byte cannot, so the result is up to `MAGIC_AT` bytes before the hole's end.
 fn skip_hole(file: &File, position: u64) -> u64 {
-    match file.next_data(position) {
+    match file.next_data_position(position) {
         Some(data_position) => position.max(data_position.saturating_sub(MAGIC_AT as u64)),
         None => u64::MAX - HEADER_BYTES as u64, // The rest is a hole.
     }
@@ -287,7 +287,7 @@ pub(crate) fn decode_control_records(
             "{} has a control record at offset {offset} that this release cannot read: {reason}",
             path.display()
         );
-        StorageFault::from_clause(FaultKind::Unsupported, path, &what)
+        StorageFault::without_full_stop(FaultKind::Unsupported, path, &what)
     })
 }
 
@@ -369,7 +369,7 @@ mod tests {
     fn batch_after_hole_of_any_size_is_found() {
         let dir = tempfile::tempdir().unwrap();
         let file = File::open_as(&dir.path().join("file"), Mode::ReadWriteOrCreate).unwrap();
-        let is_hole = |bytes| file.set_len(bytes).is_ok() && file.next_data(0).is_none();
+        let is_hole = |bytes| file.set_len(bytes).is_ok() && file.next_data_position(0).is_none();
         // A file system without holes or such sizes reads every zero.
         let end = if is_hole(1 << 40) { 1 << 40 } else { 8 << 20 };
         file.set_len(end).unwrap();

@@ -20,7 +20,7 @@ const SKIPPED_BYTES_MIN: u64 = 1 << 20;
 
 /// The file position and the base offset of a valid batch in its segment.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct BatchPlace {
+pub(super) struct BatchLocation {
     pub(super) position: u64,
     /// The offset of the batch's first record.
     pub(super) offset: Offset,
@@ -32,7 +32,7 @@ pub(super) fn batch_before(
     dir: &Path,
     segment: &MetadataFile,
     offset: Offset,
-) -> Option<BatchPlace> {
+) -> Option<BatchLocation> {
     if segment.bytes <= SKIPPED_BYTES_MIN {
         return None;
     }
@@ -40,7 +40,7 @@ pub(super) fn batch_before(
     let base = segment.offset();
     let path = log_path(dir, base).with_extension("index");
     let index = atomic::open_if_present(&path).ok()??;
-    let entry = last_entry_until(&index, offset.0.checked_sub(base.0)?)?;
+    let entry = last_entry_at_or_before(&index, offset.0.checked_sub(base.0)?)?;
 
     let position = u64::from(entry.position);
     if !(SKIPPED_BYTES_MIN..segment.bytes).contains(&position) {
@@ -54,14 +54,14 @@ pub(super) fn batch_before(
         return None;
     };
     let is_before = (base..=offset).contains(&batch.base_offset());
-    is_before.then_some(BatchPlace {
+    is_before.then_some(BatchLocation {
         position,
         offset: batch.base_offset(),
     })
 }
 
 /// Binary search for the last index entry whose relative offset is at most `relative_offset`.
-fn last_entry_until(index: &File, relative_offset: i64) -> Option<Entry> {
+fn last_entry_at_or_before(index: &File, relative_offset: i64) -> Option<Entry> {
     let mut candidates = 0..index.metadata().ok()?.bytes / ENTRY_BYTES;
     let mut best_entry = None;
 
@@ -122,7 +122,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let log = log_path(dir.path(), BASE);
         let index = write_segment(dir.path());
-        let segment = MetadataFile::segment(&log, Some(BASE)).unwrap().unwrap();
+        let segment = MetadataFile::open_segment(&log, Some(BASE))
+            .unwrap()
+            .unwrap();
 
         let entry =
             |relative: u32, position: u64| (u64::from(relative) << 32 | position).to_be_bytes();

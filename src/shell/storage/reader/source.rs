@@ -20,7 +20,7 @@ use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 
 /// How often to try to list a directory and open its files. An attempt fails if a listed file is
 /// deleted before it is opened.
-const LISTINGS_MAX: u32 = 100;
+const OPEN_ATTEMPTS_MAX: u32 = 100;
 
 /// What kind of directory or file the path of a [`Source`] refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +51,7 @@ pub struct Source {
     pub(crate) listing: Listing,
     /// An error for each entry that is named like a segment or checkpoint, but is not a regular
     /// file.
-    pub unusable: Vec<StorageFault>,
+    pub non_file_faults: Vec<StorageFault>,
 }
 
 impl Source {
@@ -69,7 +69,10 @@ impl Source {
             return Ok(Self::open_directory(named_path)?.with_display_names(named_path));
         }
         if metadata.kind != Kind::File {
-            return Err(not_metadata(path, "is neither a directory nor a file"));
+            return Err(not_metadata_fault(
+                path,
+                "is neither a directory nor a file",
+            ));
         }
 
         let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -80,19 +83,19 @@ impl Source {
 
         let mut source = Self::empty(path, SourceKind::Segment, path);
         if name.ends_with(".log") {
-            let file = MetadataFile::segment(path, offset_in_name(name, "log"))?;
+            let file = MetadataFile::open_segment(path, offset_in_name(name, "log"))?;
             source.segments.extend(file);
         } else if name.ends_with(".checkpoint") {
             source.kind = SourceKind::Checkpoint;
-            let file = MetadataFile::checkpoint(path, checkpoint_id(name))?;
+            let file = MetadataFile::open_checkpoint(path, checkpoint_id(name))?;
             source.checkpoints.extend(file);
         } else {
             let problem = "is neither a segment (*.log) nor a checkpoint (*.checkpoint)";
-            return Err(not_metadata(path, problem));
+            return Err(not_metadata_fault(path, problem));
         }
 
         if source.files().next().is_none() {
-            return Err(not_metadata(path, "was removed while it was opened"));
+            return Err(not_metadata_fault(path, "was removed while it was opened"));
         }
         Ok(source)
     }
@@ -117,25 +120,25 @@ impl Source {
         let partition_dir = path.join(PARTITION_DIR);
         let bootstrap_path = path.join(BOOTSTRAP_FILE);
 
-        if !fs::is_dir(&partition_dir) && is_partition(path)? {
+        if !fs::is_dir(&partition_dir) && is_partition_dir(path)? {
             return Self::open_files(path, path, SourceKind::PartitionDirectory);
         }
         if !fs::is_dir(&partition_dir) && !fs::is_file(&bootstrap_path) {
             misplaced::check(named_path, &[])?;
             let problem = format!("contains no {PARTITION_DIR}, and no segments or checkpoints");
-            return Err(not_metadata(named_path.name, &problem));
+            return Err(not_metadata_fault(named_path.name, &problem));
         }
 
         let mut source = Self::open_files(path, &partition_dir, SourceKind::LogDirectory)?;
         if fs::is_file(&bootstrap_path) {
-            source.bootstrap = MetadataFile::checkpoint(&bootstrap_path, None)?;
+            source.bootstrap = MetadataFile::open_checkpoint(&bootstrap_path, None)?;
         }
         Ok(source)
     }
 
     /// Opens the files of the partition's directory `dir`, which may be missing or empty.
     fn open_files(path: &Path, dir: &Path, kind: SourceKind) -> Result<Self> {
-        for _ in 0..LISTINGS_MAX {
+        for _ in 0..OPEN_ATTEMPTS_MAX {
             let mut source = Self::empty(path, kind, dir);
             if source.try_open_all()? {
                 return Ok(source);
@@ -164,7 +167,7 @@ impl Source {
             checkpoints: Vec::new(),
             bootstrap: None,
             listing: Listing::default(),
-            unusable: Vec::new(),
+            non_file_faults: Vec::new(),
         }
     }
 
@@ -174,8 +177,8 @@ impl Source {
         self.listing = listing::list(&self.dir)?;
         for id in self.listing.checkpoints.clone() {
             let path = self.dir.join(checkpoint_name(id));
-            let file = MetadataFile::checkpoint(&path, Some(id));
-            match self.unless_unusable(file)? {
+            let file = MetadataFile::open_checkpoint(&path, Some(id));
+            match self.skip_if_not_a_file(file)? {
                 Some(Some(file)) => self.checkpoints.push(file),
                 Some(None) => return Ok(false),
                 None => {}
@@ -184,9 +187,9 @@ impl Source {
 
         // Segments are opened after the listing, in ascending order. A segment is complete once the
         // next one is listed, so only the last can still grow.
-        for base in self.listing.logs.clone() {
-            let file = MetadataFile::segment(&log_path(&self.dir, base), Some(base));
-            match self.unless_unusable(file)? {
+        for base in self.listing.segment_bases.clone() {
+            let file = MetadataFile::open_segment(&log_path(&self.dir, base), Some(base));
+            match self.skip_if_not_a_file(file)? {
                 Some(Some(file)) => self.segments.push(file),
                 Some(None) => return Ok(false),
                 None => {}
@@ -194,17 +197,17 @@ impl Source {
         }
 
         if let Some(last_segment) = self.segments.last_mut() {
-            last_segment.has_commit_mark = self.listing.has_current_commit;
+            last_segment.has_commit_mark = self.listing.has_current_commit_file;
         }
         Ok(true)
     }
 
     /// Passes on the result of opening a file. If the entry is not a regular file, adds the error
-    /// to `unusable` and returns `None`.
-    fn unless_unusable<T>(&mut self, open_result: Result<T>) -> Result<Option<T>> {
+    /// to `non_file_faults` and returns `None`.
+    fn skip_if_not_a_file<T>(&mut self, open_result: Result<T>) -> Result<Option<T>> {
         match open_result {
             Err(fault) if fault.kind == FaultKind::Damaged => {
-                self.unusable.push(fault);
+                self.non_file_faults.push(fault);
                 Ok(None)
             }
             other => other.map(Some),
@@ -255,16 +258,16 @@ impl Source {
 }
 
 /// Whether `dir`, which contains no `__cluster_metadata-0`, is itself a partition's directory.
-fn is_partition(dir: &Path) -> Result<bool> {
+fn is_partition_dir(dir: &Path) -> Result<bool> {
     if dir.file_name().is_some_and(|name| name == PARTITION_DIR) {
         return Ok(true);
     }
     let files = listing::list(dir)?;
     let has_quorum_state = fs::exists(&dir.join(QUORUM_STATE_FILE));
-    Ok(has_quorum_state || !files.logs.is_empty() || !files.checkpoints.is_empty())
+    Ok(has_quorum_state || !files.segment_bases.is_empty() || !files.checkpoints.is_empty())
 }
 
-fn not_metadata(path: &Path, problem: &str) -> StorageFault {
+fn not_metadata_fault(path: &Path, problem: &str) -> StorageFault {
     let message = format!("{} {problem}.", path.display());
     StorageFault::new(FaultKind::Missing, path, message)
 }

@@ -6,17 +6,17 @@ use std::collections::BTreeMap;
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 
 use super::file::MetadataFile;
-use super::seek::{self, BatchPlace};
+use super::seek::{self, BatchLocation};
 use super::source::Source;
 use super::walk::{Damage, Item, LogWalk};
 use crate::storage::fault::Result;
-use crate::storage::recovery::takeover::is_ahead;
+use crate::storage::recovery::takeover::is_snapshot_ahead;
 
 /// A range of consecutive valid batches, without damage or a gap.
 #[derive(Clone, Debug)]
 pub(super) struct ValidRange {
     /// The base offset of the first batch.
-    pub(super) first: Offset,
+    pub(super) first_offset: Offset,
     /// The offset after the last batch.
     pub(super) end: Offset,
     /// The epoch of the last batch.
@@ -33,12 +33,12 @@ impl ValidRange {
     /// Whether `checkpoint` is ahead of this range, so that a node would drop the log at startup
     /// and continue from the checkpoint.
     pub(super) fn is_behind(&self, checkpoint: OffsetAndEpoch) -> bool {
-        is_ahead(checkpoint, Some(self.epoch), self.end)
+        is_snapshot_ahead(checkpoint, Some(self.epoch), self.end)
     }
 }
 
 /// The most ranges of valid batches that are collected. The rest of the log is ignored.
-const RUNS_MAX: usize = 1000;
+const VALID_RANGES_MAX: usize = 1000;
 
 /// What one pass over the log has found.
 #[derive(Debug, Default)]
@@ -47,7 +47,7 @@ pub(super) struct LogSurvey {
     /// The last offset of the last batch whose timestamp is at or before the requested time.
     pub(super) offset_at_time: Option<Offset>,
     /// For each snapshot's end offset, the file position of the batch that begins at that offset.
-    pub(super) after_snapshots: BTreeMap<Offset, BatchPlace>,
+    pub(super) batches_after_snapshots: BTreeMap<Offset, BatchLocation>,
     /// The damage before the first valid batch, if any.
     pub(super) damage: Option<Box<Damage>>,
 }
@@ -73,8 +73,8 @@ impl LogSurvey {
         let mut segments_newest_first = source.segments.iter().rev();
         let replay_segment = segments_newest_first.find(|other| other.offset() <= offset);
         if replay_segment.is_some_and(|replay_segment| std::ptr::eq(replay_segment, segment)) {
-            let place = BatchPlace { position, offset };
-            self.after_snapshots.entry(offset).or_insert(place);
+            let place = BatchLocation { position, offset };
+            self.batches_after_snapshots.entry(offset).or_insert(place);
         }
     }
 }
@@ -82,7 +82,7 @@ impl LogSurvey {
 /// The first batch that the survey must read in the first segment; `None` to read from byte 0. If
 /// the log does not start at offset 0, every replay begins at a snapshot. The records before the
 /// oldest snapshot, which can fill a gigabyte, can then be skipped.
-fn first_needed_batch(source: &Source) -> Option<BatchPlace> {
+fn first_needed_batch(source: &Source) -> Option<BatchLocation> {
     let segment = source.segments.first()?;
     if segment.offset() == Offset::ZERO {
         return None;
@@ -122,11 +122,11 @@ pub(super) fn survey(source: &Source, time: Option<Timestamp>) -> Result<LogSurv
             range.end = batch.end_offset();
             range.epoch = batch.epoch();
             range.last_timestamp = timestamp;
-        } else if survey.valid_ranges.len() == RUNS_MAX {
+        } else if survey.valid_ranges.len() == VALID_RANGES_MAX {
             return Ok(survey);
         } else {
             survey.valid_ranges.push(ValidRange {
-                first: batch.base_offset(),
+                first_offset: batch.base_offset(),
                 end: batch.end_offset(),
                 epoch: batch.epoch(),
                 first_timestamp: timestamp,

@@ -21,10 +21,10 @@ pub struct Tail {
     /// The base offset of the segment that is being read.
     segment: Offset,
     /// The last batch that was read from the segment, with its file position.
-    last: Option<(u64, Batch)>,
+    last_batch: Option<(u64, Batch)>,
     /// Whether the last read found no batch, but bytes that are invalid or not completely written
     /// yet.
-    pub is_blocked: bool,
+    pub is_at_invalid_bytes: bool,
 }
 
 /// Batches that follow each other in one segment, each with its position.
@@ -36,8 +36,8 @@ impl Tail {
         Self {
             dir: dir.to_path_buf(),
             segment,
-            last: None,
-            is_blocked: false,
+            last_batch: None,
+            is_at_invalid_bytes: false,
         }
     }
 
@@ -52,7 +52,7 @@ impl Tail {
         let new_batches = self.read_segment()?;
 
         // If the segment has nothing new, the log may have rolled to the next one.
-        if let (Some([]), Some((_, last_batch))) = (new_batches.as_deref(), &self.last) {
+        if let (Some([]), Some((_, last_batch))) = (new_batches.as_deref(), &self.last_batch) {
             let mut next_segment_tail = Self::new(&self.dir, last_batch.end_offset());
             if let Some(batches) = next_segment_tail
                 .read_segment()?
@@ -67,10 +67,13 @@ impl Tail {
 
     fn read_segment(&mut self) -> Result<Option<Batches>> {
         let path = log_path(&self.dir, self.segment);
-        let Some(segment) = MetadataFile::segment(&path, Some(self.segment))? else {
+        let Some(segment) = MetadataFile::open_segment(&path, Some(self.segment))? else {
             return Ok(None);
         };
-        let start = self.last.as_ref().map_or(0, |(position, _)| *position);
+        let start = self
+            .last_batch
+            .as_ref()
+            .map_or(0, |(position, _)| *position);
         let mut scan = BatchScan::new(&segment.file, start, segment.bytes.max(start));
         let mut next_batch = || match scan.next() {
             Ok(ScanResult::Batch(position, batch)) => Ok(Some((position, batch))),
@@ -81,7 +84,7 @@ impl Tail {
         };
 
         // Read the last batch again: if its bytes have changed, the log was truncated.
-        if let Some((_, last)) = &self.last
+        if let Some((_, last)) = &self.last_batch
             && next_batch()?.is_none_or(|(_, batch)| batch.bytes() != last.bytes())
         {
             return Ok(None);
@@ -90,13 +93,13 @@ impl Tail {
         let mut batches = Batches::new();
         while let Some((position, batch)) = next_batch()? {
             let continues_log = self
-                .last
+                .last_batch
                 .as_ref()
                 .is_none_or(|(_, last)| last.end_offset() == batch.base_offset());
             if !continues_log {
                 break;
             }
-            self.last = Some((position, batch.clone()));
+            self.last_batch = Some((position, batch.clone()));
             batches.push((position, batch));
 
             let (first_position, _) = batches[0];
@@ -106,10 +109,10 @@ impl Tail {
         }
 
         let end = self
-            .last
+            .last_batch
             .as_ref()
             .map_or(0, |(position, last)| position + last.size() as u64);
-        self.is_blocked = batches.is_empty() && end < segment.bytes;
+        self.is_at_invalid_bytes = batches.is_empty() && end < segment.bytes;
         Ok(Some(batches))
     }
 }

@@ -18,7 +18,7 @@ use super::scan::{
     BatchScan, LaterBatch, SEARCH_BYTES_MAX, ScanResult, find_later_batch, has_unwritten_sector,
     read_at,
 };
-use super::seek::BatchPlace;
+use super::seek::BatchLocation;
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::File;
 
@@ -91,9 +91,9 @@ pub struct Walk<'a> {
     is_checkpoint: bool,
     /// Checks the structure of a checkpoint. `None` for a segment, and once the structure was
     /// reported as invalid.
-    frame: Option<CheckpointStructure>,
+    checkpoint_structure: Option<CheckpointStructure>,
     /// The items that were found but not returned yet.
-    pending: VecDeque<Item>,
+    pending_items: VecDeque<Item>,
     search_budget: u64,
     damage_count: u32,
     truncations_seen: u32,
@@ -116,8 +116,8 @@ impl<'a> Walk<'a> {
             next_offset,
             epoch,
             is_checkpoint: frame.is_some(),
-            frame,
-            pending: VecDeque::new(),
+            checkpoint_structure: frame,
+            pending_items: VecDeque::new(),
             search_budget: SEARCH_BYTES_MAX,
             damage_count: 0,
             truncations_seen: 0,
@@ -134,7 +134,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Reads the next batch or invalid bytes, and queues the resulting items.
-    fn step(&mut self) -> Result<()> {
+    fn scan_next(&mut self) -> Result<()> {
         let scan_result = match self.scan.next() {
             Err(error)
                 if error.kind() == io::ErrorKind::UnexpectedEof
@@ -148,7 +148,10 @@ impl<'a> Walk<'a> {
         match scan_result {
             ScanResult::End => {
                 self.is_done = true;
-                if self.frame.is_some_and(|frame| !frame.is_complete()) {
+                if self
+                    .checkpoint_structure
+                    .is_some_and(|frame| !frame.is_complete())
+                {
                     self.report_invalid_structure(self.end, None, "the footer is missing");
                 }
             }
@@ -159,7 +162,7 @@ impl<'a> Walk<'a> {
             }
             ScanResult::Batch(position, batch) => {
                 self.check_offset_and_epoch(position, batch.header());
-                if let Some(frame) = &mut self.frame
+                if let Some(frame) = &mut self.checkpoint_structure
                     && let Err(error) = frame.check(&batch)
                 {
                     self.report_invalid_structure(
@@ -171,7 +174,8 @@ impl<'a> Walk<'a> {
 
                 self.next_offset = batch.end_offset();
                 self.epoch = Some(batch.epoch());
-                self.pending.push_back(Item::Batch { position, batch });
+                self.pending_items
+                    .push_back(Item::Batch { position, batch });
             }
             ScanResult::Invalid(position, fault) => self.report_invalid(position, fault)?,
         }
@@ -239,7 +243,7 @@ impl<'a> Walk<'a> {
         header: Option<BatchHeader>,
         problem: &str,
     ) {
-        self.frame = None;
+        self.checkpoint_structure = None;
         let path = self.path().display();
         let description =
             format!("{path} is not a complete checkpoint: at byte {position} {problem}");
@@ -298,7 +302,7 @@ impl<'a> Walk<'a> {
             }
             _ => {
                 self.is_done = true;
-                self.frame = None;
+                self.checkpoint_structure = None;
             }
         }
         Ok(())
@@ -367,7 +371,7 @@ impl<'a> Walk<'a> {
     fn report(&mut self, damage: Damage) {
         self.damage_count += 1;
         self.is_done |= self.damage_count >= DAMAGES_MAX;
-        self.pending.push_back(Item::Damage(Box::new(damage)));
+        self.pending_items.push_back(Item::Damage(Box::new(damage)));
     }
 }
 
@@ -376,13 +380,13 @@ impl Iterator for Walk<'_> {
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            if let Some(item) = self.pending.pop_front() {
+            if let Some(item) = self.pending_items.pop_front() {
                 return Some(Ok(item));
             }
             if self.is_done {
                 return None;
             }
-            if let Err(fault) = self.step() {
+            if let Err(fault) = self.scan_next() {
                 self.is_done = true;
                 return Some(Err(fault));
             }
@@ -395,14 +399,14 @@ impl Iterator for Walk<'_> {
 #[derive(Debug)]
 pub struct LogWalk<'a> {
     /// The segments that the walk has not reached yet.
-    remaining: &'a [MetadataFile],
+    remaining_segments: &'a [MetadataFile],
     walk: Option<Walk<'a>>,
 }
 
 impl<'a> LogWalk<'a> {
     pub(super) const fn new(segments: &'a [MetadataFile]) -> Self {
         Self {
-            remaining: segments,
+            remaining_segments: segments,
             walk: None,
         }
     }
@@ -411,13 +415,13 @@ impl<'a> LogWalk<'a> {
     /// given.
     pub(super) fn starting_at(
         segments: &'a [MetadataFile],
-        first_batch: Option<BatchPlace>,
+        first_batch: Option<BatchLocation>,
     ) -> Self {
         let mut log = Self::new(segments);
         log.start_segment();
 
         if let Some(walk) = &mut log.walk
-            && let Some(BatchPlace { position, offset }) = first_batch
+            && let Some(BatchLocation { position, offset }) = first_batch
         {
             walk.scan = BatchScan::new(&walk.file().file, position, walk.end);
             walk.next_offset = offset;
@@ -427,10 +431,10 @@ impl<'a> LogWalk<'a> {
 
     /// Begins to walk the next segment, and reports a gap before it. `None` if no segment is left.
     fn start_segment(&mut self) -> Option<()> {
-        let (segment, remaining) = self.remaining.split_first()?;
+        let (segment, remaining) = self.remaining_segments.split_first()?;
         let previous_walk = self.walk.take();
         let mut walk = Walk::new(
-            self.remaining,
+            self.remaining_segments,
             previous_walk.as_ref().and_then(|walk| walk.epoch),
         );
 
@@ -455,7 +459,7 @@ impl<'a> LogWalk<'a> {
             });
         }
 
-        self.remaining = remaining;
+        self.remaining_segments = remaining;
         self.walk = Some(walk);
         Some(())
     }

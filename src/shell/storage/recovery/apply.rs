@@ -79,7 +79,7 @@ impl RecoveryPlan {
             restart_at_snapshot(&mut log, id)?;
             scanned_log.start = id.offset;
             log_bytes = 0;
-            scanned_log.control.clear();
+            scanned_log.control_records.clear();
         }
 
         // Raft gets the control records of the newest snapshot, followed by the log's control
@@ -90,7 +90,7 @@ impl RecoveryPlan {
             .into_iter()
             .map(|record| (snapshot_last_offset, record));
         let log_control = scanned_log
-            .control
+            .control_records
             .into_iter()
             .filter(|(offset, _)| *offset > snapshot_last_offset);
 
@@ -124,7 +124,7 @@ impl RecoveryPlan {
             written: last_timestamp.unwrap_or_default(),
             is_unused: self
                 .origin
-                .is_some_and(|origin| origin.start.offset == log.end()),
+                .is_some_and(|origin| origin.initial_snapshot_id.offset == log.end()),
             torn_bytes,
         };
         Ok((log, recovered))
@@ -139,8 +139,8 @@ fn truncate_torn_tail(dir: &Path, tail: &TornTail) -> Result<()> {
         remove_segment(&log_path(dir, *base))?;
         atomic::sync_dir(dir)?;
     }
-    let segment = Segment::open(dir, tail.base, tail.bytes, &[])?;
-    truncate_and_sync(&segment.file, tail.bytes).context("truncate", &segment.path)
+    let segment = Segment::open(dir, tail.base, tail.kept_bytes, &[])?;
+    truncate_and_sync(&segment.file, tail.kept_bytes).context("truncate", &segment.path)
 }
 
 /// Replaces the log with an empty one that starts at the end of the fetched snapshot `id`. This
@@ -150,7 +150,7 @@ fn restart_at_snapshot(log: &mut Log, id: OffsetAndEpoch) -> Result<()> {
         "Restarting the log, which ends at offset {}, at the newest snapshot {id}",
         log.end()
     );
-    let retired = log.restart(id)?;
+    let retired = log.restart_at_snapshot(id)?;
     let mut files = retired.segment_files.iter().chain(&retired.snapshot_files);
     files.try_for_each(|file| atomic::remove(file))
 }

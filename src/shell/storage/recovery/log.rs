@@ -25,7 +25,7 @@ pub(crate) struct TornTail {
     /// The base offset of the segment that is truncated.
     pub(crate) base: Offset,
     /// The size of that segment after the truncation.
-    pub(crate) bytes: u64,
+    pub(crate) kept_bytes: u64,
     /// The base offsets of the later segments, which are deleted. They contain no complete batch.
     pub(crate) dropped_segments: Vec<Offset>,
     /// The total number of bytes that are removed, from all segments.
@@ -48,15 +48,15 @@ pub(crate) struct ScannedLog {
     pub(crate) start: Offset,
     /// The log end offset: the offset after the last complete batch.
     pub(crate) end: Offset,
-    pub(crate) batches: u64,
+    pub(crate) batch_count: u64,
     /// The number of records in the log, including control records.
-    pub(crate) records: u64,
+    pub(crate) record_count: u64,
     /// Each leader epoch in the log, with its start offset.
     pub(crate) epochs: Vec<(Epoch, Offset)>,
     /// The timestamp of each LeaderChange record in the log, with the epoch that it starts.
     pub(super) epoch_start_times: Vec<(Epoch, Timestamp)>,
     /// The control records that Raft needs, with their offsets.
-    pub(crate) control: Vec<(Offset, ControlRecord)>,
+    pub(crate) control_records: Vec<(Offset, ControlRecord)>,
     /// The epoch and timestamp of the last batch with metadata records.
     pub(crate) last_data_batch: Option<(Epoch, Timestamp)>,
     /// By the end offset of a snapshot, the timestamps of the log's data batches directly before
@@ -71,7 +71,7 @@ pub(crate) struct ScannedLog {
     /// The finding for a gap before an empty last segment that starts at a snapshot's end. A crash
     /// leaves such a gap while a fetched snapshot replaces the log. So the finding is reported only
     /// if this start does not complete such a replacement.
-    pub(crate) restart_gap: Option<Finding>,
+    pub(crate) restart_gap_finding: Option<Finding>,
     pub(crate) findings: Vec<Finding>,
     pub(crate) is_damaged: bool,
     /// The number of consecutive valid batches since the last damage.
@@ -115,7 +115,7 @@ impl ScannedLog {
                     log.add_batch(source, file, position, &batch)?;
                 }
                 Item::Damage(damage) if damage.kind == DamageKind::TornTail => {
-                    log.add_tail(source, segment_index, &damage, is_in_use);
+                    log.add_torn_tail(source, segment_index, &damage, is_in_use);
                     break;
                 }
                 Item::Damage(damage) => log.add_damage(source, segment_index, &damage),
@@ -202,7 +202,8 @@ impl ScannedLog {
                     .push((batch.epoch(), batch.max_timestamp()));
             }
             let record = control::from_wire(record);
-            self.control.extend(record.map(|record| (offset, record)));
+            self.control_records
+                .extend(record.map(|record| (offset, record)));
         }
 
         self.consecutive_valid_batches = if findings.is_empty() {
@@ -222,8 +223,8 @@ impl ScannedLog {
         }
         self.preceding_epoch = Some(batch.epoch());
         self.end = batch.end_offset();
-        self.batches += 1;
-        self.records += u64::from(batch.count());
+        self.batch_count += 1;
+        self.record_count += u64::from(batch.count());
         Ok(())
     }
 
@@ -285,8 +286,8 @@ impl ScannedLog {
         self.preceding_epoch = None;
         self.consecutive_valid_batches = 0;
 
-        // `Log::restart` creates the new, empty segment at the snapshot's end before it removes the
-        // old segments. A crash in between leaves a gap that is not damage.
+        // `Log::restart_at_snapshot` creates the new, empty segment at the snapshot's end before it
+        // removes the old segments. A crash in between leaves a gap that is not damage.
         let is_last = segment_index + 1 == source.segments.len();
         let mut snapshots = source.checkpoints.iter();
         if damage.kind == DamageKind::Gap
@@ -294,7 +295,7 @@ impl ScannedLog {
             && snapshots.any(|snapshot| snapshot.offset() == file.offset())
         {
             self.segments.pop();
-            self.restart_gap = Some(finding);
+            self.restart_gap_finding = Some(finding);
         } else {
             self.findings.push(finding);
         }
@@ -302,7 +303,7 @@ impl ScannedLog {
 
     /// Adds the finding for a torn tail, and plans its truncation unless another process is writing
     /// there.
-    fn add_tail(
+    fn add_torn_tail(
         &mut self,
         source: &Source,
         segment_index: usize,
@@ -331,7 +332,7 @@ impl ScannedLog {
         let later_bytes: u64 = later_segments.iter().map(|file| file.bytes).sum();
         self.torn_tail = Some(TornTail {
             base: source.segments[segment_index].offset(),
-            bytes: damage.position,
+            kept_bytes: damage.position,
             dropped_segments: later_segments.iter().map(MetadataFile::offset).collect(),
             torn_bytes: damage.bytes_left + later_bytes,
             description: damage.description.clone(),

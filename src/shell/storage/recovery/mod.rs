@@ -53,7 +53,7 @@ use tracing::warn;
 use self::finding::{Finding, Severity, content_or_finding};
 use self::log::{ScannedLog, TAIL_CHECK};
 use self::snapshots::{SnapshotSelection, check_bootstrap};
-use self::takeover::is_ahead;
+use self::takeover::is_snapshot_ahead;
 use self::vote::StoredVote;
 use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use super::formats::commit_file::{self, COMMIT_FILE, CommitMark};
@@ -95,7 +95,7 @@ pub struct RepairOptions {
     pub has_peers: bool,
     /// Whether the config names a controller that is definitely another node, and cannot just be
     /// another address of this node.
-    pub has_certain_peers: bool,
+    pub definitely_has_peers: bool,
     /// `--accept-lost-log`: the operator accepts that damaged records are lost.
     pub accept_lost_log: bool,
     /// `--keep-history`: which of two conflicting metadata logs the operator wants to keep.
@@ -154,7 +154,7 @@ impl OpenOptions {
 
         // No other node can send the metadata, so this node must still have a snapshot or the start
         // of the log to continue from.
-        let has_log_from_zero = plan.log.start == Offset::ZERO && plan.log.batches > 0;
+        let has_log_from_zero = plan.log.start == Offset::ZERO && plan.log.batch_count > 0;
         if has_log_from_zero || plan.has_bootstrap || plan.valid_snapshot()?.is_some() {
             return Ok(true);
         }
@@ -177,7 +177,7 @@ pub(crate) struct ExamineOptions<'a> {
     pub(crate) is_in_use: bool,
     /// Whether to read all snapshots, instead of only those from the newest down to the first valid
     /// one.
-    pub(crate) read_all: bool,
+    pub(crate) read_all_snapshots: bool,
     pub(crate) repair: RepairOptions,
 }
 
@@ -259,11 +259,11 @@ pub(crate) fn examine(dir: &Path, examine_options: ExamineOptions<'_>) -> Result
     };
 
     plan.check_cluster(examine_options.cluster_id);
-    plan.check_presence();
+    plan.check_log_exists();
     plan.findings.append(&mut log.findings);
     plan.log = log;
 
-    let newest_snapshot = plan.check_snapshots(examine_options.read_all)?;
+    let newest_snapshot = plan.check_snapshots(examine_options.read_all_snapshots)?;
     if let Some((id, summary)) = &newest_snapshot {
         plan.check_restart(*id, summary, examine_options.node_id);
     }
@@ -273,7 +273,7 @@ pub(crate) fn examine(dir: &Path, examine_options: ExamineOptions<'_>) -> Result
         plan.former_voters =
             content_or_finding(&mut vote_findings, "file", voters_result)?.unwrap_or_default();
     }
-    if plan.log.batches == 0 {
+    if plan.log.batch_count == 0 {
         plan.origin =
             content_or_finding(&mut vote_findings, "file", LogOrigin::read(dir))?.flatten();
     }
@@ -283,9 +283,9 @@ pub(crate) fn examine(dir: &Path, examine_options: ExamineOptions<'_>) -> Result
     // snapshot.
     let first_new_finding = plan.findings.len();
     let newest_snapshot_id = newest_snapshot.as_ref().map(|(id, _)| *id);
-    plan.select_files(newest_snapshot)?;
+    plan.select_snapshots_to_keep(newest_snapshot)?;
     let mut bootstrap_findings = plan.findings.split_off(first_new_finding);
-    plan.check_end(newest_snapshot_id, examine_options.repair);
+    plan.check_log_end(newest_snapshot_id, examine_options.repair);
     plan.findings.append(&mut vote_findings);
     plan.findings.append(&mut bootstrap_findings);
 
@@ -299,7 +299,7 @@ fn check_files(source: &Source, findings: &mut Vec<Finding>) -> Result<bool> {
     for path in &source.listing.companion_files {
         content_or_finding(findings, "file", atomic::is_file(path))?;
     }
-    let unusable = source.unusable.iter().cloned();
+    let unusable = source.non_file_faults.iter().cloned();
     findings.extend(unusable.map(|fault| Finding::from_fault("file", fault)));
 
     let path = source.dir.join(PARTITION_METADATA_FILE);
@@ -327,7 +327,7 @@ impl RecoveryPlan {
             (self.findings.iter()).filter_map(|finding| Some((finding, finding.refusal?)));
         if let Some((finding, kind)) = refusals.min_by_key(|(finding, _)| finding.is_repairable) {
             let message = if finding.offers_accept_lost_log {
-                self.refusal_with_option(finding, options)
+                self.refusal_offering_accept_lost_log(finding, options)
             } else {
                 finding.message()
             };
@@ -357,7 +357,7 @@ impl RecoveryPlan {
     /// The control records of the log after the newest snapshot.
     fn control_after_snapshot(&self) -> impl DoubleEndedIterator<Item = &ControlRecord> {
         let snapshot_last_offset = self.snapshot_control.as_ref().map(|(offset, _)| *offset);
-        let later_records = self.log.control.iter();
+        let later_records = self.log.control_records.iter();
         let later_records =
             later_records.filter(move |(offset, _)| Some(*offset) > snapshot_last_offset);
         later_records.map(|(_, record)| record)
@@ -423,10 +423,11 @@ impl RecoveryPlan {
     }
 
     /// Refuses a directory without a log segment if its other files show that it once had a log.
-    fn check_presence(&mut self) {
+    fn check_log_exists(&mut self) {
         let dir = &self.source.dir;
         let commit = self.commit_mark.as_ref().map(|mark| mark.commit.offset);
-        if self.source.listing.logs.is_empty() && (self.vote.has_run || commit > Some(Offset::ZERO))
+        if self.source.listing.segment_bases.is_empty()
+            && (self.vote.has_run || commit > Some(Offset::ZERO))
         {
             let what = format!(
                 "{} has no log segment (*.log), although this node took part in a quorum: the \
@@ -446,8 +447,8 @@ impl RecoveryPlan {
         let selection = SnapshotSelection::select(&self.source, &self.log, read_all_snapshots)?;
         self.findings.extend(selection.findings);
         self.snapshots = selection.ids;
-        self.rejected_snapshots = selection.rejected;
-        Ok(self.snapshots.last().copied().zip(selection.newest))
+        self.rejected_snapshots = selection.rejected_ids;
+        Ok(self.snapshots.last().copied().zip(selection.newest_summary))
     }
 
     /// If the newest snapshot `id` is ahead of the log, plans to drop the log and continue from
@@ -456,7 +457,7 @@ impl RecoveryPlan {
     fn check_restart(&mut self, id: OffsetAndEpoch, summary: &Summary, node_id: Option<NodeId>) {
         let log = &self.log;
         // A node fsyncs its log before it fetches a snapshot. So a torn tail before the end of the
-        // snapshot is damage, which `check_end` reports.
+        // snapshot is damage, which `check_log_end` reports.
         if log.torn_tail.is_some() && log.end < id.offset {
             return;
         }
@@ -471,11 +472,11 @@ impl RecoveryPlan {
                 .quorum_state_file
                 .as_ref()
                 .map(|_| &self.vote.state),
-            voters: last_voter_set(log.control.iter().map(|(_, record)| record))
-                .or_else(|| last_voter_set(summary.control.iter())),
+            voters: last_voter_set(log.control_records.iter().map(|(_, record)| record))
+                .or_else(|| last_voter_set(summary.control_records.iter())),
         };
         let path = self.path(&checkpoint_name(id));
-        if let Some(reason) = evidence.contradiction(id, summary.last_timestamp) {
+        if let Some(reason) = evidence.reason_not_fetched(id, summary.last_timestamp) {
             let what = format!(
                 "{} has epoch {} and ends at offset {}, but the log ends at offset {} and was not \
                  replaced by a snapshot of a leader: {reason}.",
@@ -489,7 +490,7 @@ impl RecoveryPlan {
             let finding = Finding::new(Severity::Wrong, "checkpoint-and-log", &path, what);
             let finding = finding.repairable().with_advice(advice);
             self.findings.push(finding);
-        } else if is_ahead(id, log.last_epoch(), log.end) {
+        } else if is_snapshot_ahead(id, log.last_epoch(), log.end) {
             self.restart_at = Some(id);
         }
     }
@@ -516,11 +517,11 @@ impl RecoveryPlan {
 
     /// Checks that the log reaches every offset that is known to have been durable, and that its
     /// record at the commit offset has the committed epoch.
-    fn check_end(&mut self, newest_snapshot: Option<OffsetAndEpoch>, options: RepairOptions) {
+    fn check_log_end(&mut self, newest_snapshot: Option<OffsetAndEpoch>, options: RepairOptions) {
         // A gap before the empty last segment is harmless only if the log is about to be replaced
         // by a snapshot. Otherwise report it.
         if self.restart_at.is_none() {
-            self.findings.extend(self.log.restart_gap.take());
+            self.findings.extend(self.log.restart_gap_finding.take());
         }
 
         let Some(last_segment) = self.log.segments.last() else {
@@ -532,7 +533,7 @@ impl RecoveryPlan {
         // If the Java controller wrote the log, no file shows how much was committed. An unreadable
         // end may then have held committed records that added other voters.
         let is_commit_unknown =
-            self.log.torn_tail.is_some() && !self.source.listing.has_current_commit;
+            self.log.torn_tail.is_some() && !self.source.listing.has_current_commit_file;
         let lost_voters_evidence = (is_commit_unknown && self.log_omits_known_peers(options))
             .then(|| "the lost records may have added other controllers as voters".to_owned());
 
@@ -621,9 +622,12 @@ impl RecoveryPlan {
 
     /// Selects the snapshots to keep, and stores the control records of the newest. Snapshots that
     /// end before the log starts, and an empty bootstrap snapshot, become leftovers.
-    fn select_files(&mut self, newest_snapshot: Option<(OffsetAndEpoch, Summary)>) -> Result<()> {
+    fn select_snapshots_to_keep(
+        &mut self,
+        newest_snapshot: Option<(OffsetAndEpoch, Summary)>,
+    ) -> Result<()> {
         self.snapshot_control =
-            newest_snapshot.map(|(id, summary)| (id.offset.prev(), summary.control));
+            newest_snapshot.map(|(id, summary)| (id.offset.prev(), summary.control_records));
         let start = self.restart_at.map_or(self.log.start, |id| id.offset);
         self.snapshots
             .retain(|id| id.offset >= start && Some(*id) >= self.restart_at);
@@ -634,7 +638,7 @@ impl RecoveryPlan {
             if file.id() == Some(OffsetAndEpoch::BOOTSTRAP) {
                 match check_bootstrap(file, &self.log)? {
                     Ok(summary) if self.snapshot_control.is_none() => {
-                        self.snapshot_control = Some((Offset(-1), summary.control));
+                        self.snapshot_control = Some((Offset(-1), summary.control_records));
                     }
                     Ok(_) => {}
                     Err(finding) => {

@@ -76,7 +76,7 @@ impl RecoveryPlan {
         // If the log names this node as the only voter, an address in the config may just be an
         // alias of this node, so require one that definitely is not.
         let has_configured_peers = if self.is_only_voter_of_log() {
-            options.has_certain_peers
+            options.definitely_has_peers
         } else {
             options.has_peers
         };

@@ -102,7 +102,7 @@ pub(crate) fn check_metadata(root: &Path) -> Result<()> {
     let mut checkpoints = source.checkpoints.iter();
     let has_checkpoint =
         checkpoints.any(|file| file.id() != Some(OffsetAndEpoch::BOOTSTRAP) || file.bytes > 0);
-    if !source.listing.logs.is_empty() || has_checkpoint {
+    if !source.listing.segment_bases.is_empty() || has_checkpoint {
         return Ok(());
     }
 
@@ -126,7 +126,7 @@ pub(crate) fn check_metadata(root: &Path) -> Result<()> {
         partition_dir.display(),
         root.join(META_PROPERTIES_FILE).display()
     );
-    let fault = StorageFault::from_clause(FaultKind::Missing, &partition_dir, &what);
+    let fault = StorageFault::without_full_stop(FaultKind::Missing, &partition_dir, &what);
     Err(fault.with_help_sentence(help))
 }
 

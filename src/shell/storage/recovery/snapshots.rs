@@ -4,7 +4,7 @@ use kraftd_core::types::{Offset, OffsetAndEpoch};
 
 use super::finding::{Finding, RESTORE_ADVICE, Severity};
 use super::log::{AdjacentTimestamps, ScannedLog};
-use super::takeover::is_ahead;
+use super::takeover::is_snapshot_ahead;
 use crate::storage::fault::{FaultKind, Result};
 use crate::storage::reader::{MetadataFile, Source};
 use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
@@ -25,9 +25,9 @@ pub(super) struct SnapshotSelection {
     /// snapshot's content was checked, unless the caller asked to read all snapshots.
     pub(super) ids: Vec<OffsetAndEpoch>,
     /// The summary of the newest usable snapshot.
-    pub(super) newest: Option<Summary>,
+    pub(super) newest_summary: Option<Summary>,
     /// The snapshots that are damaged or belong to another log.
-    pub(super) rejected: Vec<OffsetAndEpoch>,
+    pub(super) rejected_ids: Vec<OffsetAndEpoch>,
     pub(super) findings: Vec<Finding>,
 }
 
@@ -54,7 +54,7 @@ impl SnapshotSelection {
 
             let check_result = match check_epoch(file, id, log) {
                 Some(finding) => Err(finding),
-                None if selection.newest.is_some() && !read_all_snapshots => Ok(None),
+                None if selection.newest_summary.is_some() && !read_all_snapshots => Ok(None),
                 None => check_content(file, id, log)?.map(Some),
             };
             match check_result {
@@ -62,7 +62,7 @@ impl SnapshotSelection {
                 Ok(_) if is_before_log_start => {}
                 Ok(summary) => {
                     selection.ids.push(id);
-                    selection.newest = selection.newest.or(summary);
+                    selection.newest_summary = selection.newest_summary.or(summary);
                 }
             }
         }
@@ -91,7 +91,7 @@ impl SnapshotSelection {
         }
 
         // A rejected snapshot does not prevent the start if the log has the same records.
-        selection.rejected = rejected_with_findings.iter().map(|(id, _)| *id).collect();
+        selection.rejected_ids = rejected_with_findings.iter().map(|(id, _)| *id).collect();
         let is_covered_by_log = |id: OffsetAndEpoch| {
             has_complete_start && !log.is_damaged && !log.epochs.is_empty() && id.offset <= log.end
         };
@@ -119,7 +119,7 @@ impl SnapshotSelection {
 /// is ahead of the log and so replaces it.
 fn check_epoch(file: &MetadataFile, id: OffsetAndEpoch, log: &ScannedLog) -> Option<Finding> {
     let epoch = log.epoch_before(id.offset)?;
-    (epoch != id.epoch && !is_ahead(id, log.last_epoch(), log.end)).then(|| {
+    (epoch != id.epoch && !is_snapshot_ahead(id, log.last_epoch(), log.end)).then(|| {
         let what = format!(
             "{} has epoch {}, but the record before offset {} has epoch {epoch} in the log.",
             file.path.display(),
@@ -144,8 +144,8 @@ fn check_content(
 
     // A snapshot ahead of the log was fetched from a leader, so it need not match the local log.
     if let Some(timestamps) = log.timestamps_at_snapshots.get(&id.offset)
-        && !is_ahead(id, log.last_epoch(), log.end)
-        && let Some(finding) = check_name(file, id, &summary, *timestamps)
+        && !is_snapshot_ahead(id, log.last_epoch(), log.end)
+        && let Some(finding) = check_not_renamed(file, id, &summary, *timestamps)
     {
         return Ok(Err(finding));
     }
@@ -174,7 +174,7 @@ fn summarize(file: &MetadataFile) -> Result<std::result::Result<Summary, Finding
 /// the header must equal the timestamp of the log's last batch before the snapshot's end offset.
 /// The next batch's timestamp is accepted too, because the Java controller stores it when it takes
 /// a snapshot at the start of a metadata transaction.
-pub(super) fn check_name(
+pub(super) fn check_not_renamed(
     file: &MetadataFile,
     id: OffsetAndEpoch,
     summary: &Summary,
@@ -240,7 +240,7 @@ pub(crate) fn check_bootstrap(
     };
     let summary = summarize(file)?;
     Ok(summary.map_err(|finding| Finding {
-        is_repairable: log.batches > 0 && finding.severity == Severity::Rot,
+        is_repairable: log.batch_count > 0 && finding.severity == Severity::Rot,
         ..finding.with_advice(advice).with_refusal(FaultKind::Damaged)
     }))
 }

@@ -14,7 +14,11 @@ use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, Timestamp};
 
 /// Whether the snapshot `id` is ahead of the log, so that the log must be dropped and continue from
 /// the snapshot's end. The Java controller has the same rule.
-pub(crate) fn is_ahead(id: OffsetAndEpoch, last_epoch: Option<Epoch>, log_end: Offset) -> bool {
+pub(crate) fn is_snapshot_ahead(
+    id: OffsetAndEpoch,
+    last_epoch: Option<Epoch>,
+    log_end: Offset,
+) -> bool {
     match last_epoch {
         None => id.offset > log_end,
         Some(epoch) => id.epoch > epoch || (id.epoch == epoch && id.offset > log_end),
@@ -55,12 +59,12 @@ impl RestartEvidence<'_> {
     /// Returns the reason why the snapshot `id` cannot have been fetched from a leader just before
     /// a crash. `None` if it can have been, or if the log contains the snapshot's end.
     /// `snapshot_timestamp` is the timestamp of the snapshot's newest record.
-    pub(crate) fn contradiction(
+    pub(crate) fn reason_not_fetched(
         &self,
         id: OffsetAndEpoch,
         snapshot_timestamp: Timestamp,
     ) -> Option<String> {
-        if !is_ahead(id, self.last_epoch, self.log_end) {
+        if !is_snapshot_ahead(id, self.last_epoch, self.log_end) {
             // The snapshot reaches beyond the end of a log that already has a newer epoch.
             if let Some(epoch) = self.last_epoch
                 && id.offset > self.log_end
@@ -135,7 +139,7 @@ mod tests {
                 quorum_state: Some(&state),
                 voters: Some(&voters),
             };
-            let why = evidence.contradiction(snapshot, Timestamp(1));
+            let why = evidence.reason_not_fetched(snapshot, Timestamp(1));
             assert_eq!(why.is_none(), is_adopted, "{state:?}: {why:?}");
         }
     }

@@ -15,7 +15,7 @@ use crate::storage::fs;
 use crate::storage::reader::Source;
 
 /// The name of the check that reports problems with `quorum-state`.
-const CHECK: &str = "quorum-state";
+const QUORUM_STATE_CHECK: &str = "quorum-state";
 
 /// The election state (epoch, leader and vote) that a start found in the directory.
 #[derive(Debug)]
@@ -44,24 +44,24 @@ impl StoredVote {
             // A damaged `quorum-state` does not prevent the start. Either `kraftd-vote` has the
             // vote, or the node recovers from having lost it.
             Err(fault) if fault.kind == FaultKind::Damaged && fs::is_file(&path) => {
-                let mut finding = Finding::from_fault(CHECK, fault);
+                let mut finding = Finding::from_fault(QUORUM_STATE_CHECK, fault);
                 finding.refusal = None;
                 findings.push(finding);
                 None
             }
-            read_result => content_or_finding(findings, CHECK, read_result)?.flatten(),
+            read_result => content_or_finding(findings, QUORUM_STATE_CHECK, read_result)?.flatten(),
         };
 
         let vote_copy =
             content_or_finding(findings, "file", vote_file::read(&source.dir))?.flatten();
         let has_run = file_exists || vote_copy.is_some();
         let vote_copy = vote_copy.unwrap_or_default();
-        findings.extend(describe_copy(&source.dir.join(VOTE_FILE), &vote_copy));
+        findings.extend(vote_file_finding(&source.dir.join(VOTE_FILE), &vote_copy));
 
         let mut state = merge_with_copy(file_state.clone().unwrap_or_default(), &vote_copy.state);
         let is_new_directory = !has_run && !source.has_records();
         if !file_exists && !is_new_directory {
-            findings.push(describe_missing(&path, &vote_copy));
+            findings.push(missing_quorum_state_finding(&path, &vote_copy));
         }
 
         // A node that does not know its last vote could vote twice in an epoch, so it must recover
@@ -111,7 +111,7 @@ fn merge_with_copy(mut file_state: QuorumState, copy_state: &QuorumState) -> Quo
 
 /// The finding for a `kraftd-vote` that is damaged, or records conflicting logs or an unfinished
 /// recovery.
-fn describe_copy(path: &Path, copy: &VoteCopy) -> Option<Finding> {
+fn vote_file_finding(path: &Path, copy: &VoteCopy) -> Option<Finding> {
     let path_text = path.display();
     if copy.is_damaged {
         let what = format!("{path_text} is damaged: neither of its two slots is valid.");
@@ -142,14 +142,14 @@ fn describe_copy(path: &Path, copy: &VoteCopy) -> Option<Finding> {
 
 /// The finding for a missing `quorum-state`. It is only a note if `kraftd-vote` is known to have
 /// the last vote.
-fn describe_missing(path: &Path, copy: &VoteCopy) -> Finding {
+fn missing_quorum_state_finding(path: &Path, copy: &VoteCopy) -> Finding {
     let path_text = path.display();
     if copy.is_current {
         let what = format!("{path_text} is missing; the next start restores it from {VOTE_FILE}.");
-        return Finding::note(CHECK, path, what);
+        return Finding::note(QUORUM_STATE_CHECK, path, what);
     }
     let what = format!("{path_text} is missing, so the last vote of this node is unknown.");
-    Finding::new(Severity::Wrong, CHECK, path, what).with_advice(LOST_VOTE_ADVICE)
+    Finding::new(Severity::Wrong, QUORUM_STATE_CHECK, path, what).with_advice(LOST_VOTE_ADVICE)
 }
 
 /// Reports an election state whose epoch is older than the log's. Such a state lacks the last vote.
@@ -163,7 +163,7 @@ fn check_epoch(path: &Path, state_epoch: Epoch, log: &ScannedLog) -> Option<Find
          file is an old copy, or the epoch in the log is damaged.",
         path.display(),
     );
-    let finding = Finding::new(Severity::Wrong, CHECK, path, what);
+    let finding = Finding::new(Severity::Wrong, QUORUM_STATE_CHECK, path, what);
 
     // The checksum of a batch does not cover its epoch. Trust the log's last epoch only if a data
     // batch has it too, after the LeaderChange batch. Otherwise the log itself may be damaged.

@@ -18,7 +18,7 @@ const LOSS_WARNING: &str = "the damaged records and all later ones are lost, unl
 impl RecoveryPlan {
     /// The error message of a refused start, for the case that the advice of `refusing_finding`
     /// offers `--accept-lost-log`. It lists all damage, and says what that option would lose.
-    pub(super) fn refusal_with_option(
+    pub(super) fn refusal_offering_accept_lost_log(
         &self,
         refusing_finding: &Finding,
         options: RepairOptions,

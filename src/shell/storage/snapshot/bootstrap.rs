@@ -33,7 +33,7 @@ pub struct Bootstrap {
     /// The metadata records in order. Empty if this node was formatted without any.
     pub records: Vec<VersionedRecord>,
     /// The control records of the bootstrap snapshot: `kraft.version` and the voters.
-    pub control: Vec<ControlRecord>,
+    pub control_records: Vec<ControlRecord>,
     /// Whether the metadata records come from the bootstrap snapshot, and not from
     /// `bootstrap.checkpoint`.
     pub is_from_snapshot: bool,
@@ -71,7 +71,7 @@ pub fn load(metadata_log_dir: &Path) -> Result<Bootstrap> {
             continue;
         };
         let (records, control) = read(&path, &file).map_err(with_help)?;
-        bootstrap.control = control;
+        bootstrap.control_records = control;
         if !records.is_empty() {
             bootstrap.records = records;
             bootstrap.is_from_snapshot = !path.ends_with(BOOTSTRAP_FILE);

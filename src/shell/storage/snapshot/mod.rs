@@ -47,7 +47,7 @@ pub struct SnapshotFile(MetadataFile);
 /// The control records and the header timestamp of a checkpoint, without its metadata records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    pub control: Vec<ControlRecord>,
+    pub control_records: Vec<ControlRecord>,
     /// The timestamp of the newest record that the snapshot covers, from its header.
     pub last_timestamp: Timestamp,
 }
@@ -63,7 +63,7 @@ impl SnapshotFile {
     /// Opens the file; `None` if it does not exist (any more).
     pub fn open_if_present(path: &Path) -> Result<Option<Self>> {
         let name = path.file_name().and_then(|name| name.to_str());
-        Ok(MetadataFile::checkpoint(path, name.and_then(checkpoint_id))?.map(Self))
+        Ok(MetadataFile::open_checkpoint(path, name.and_then(checkpoint_id))?.map(Self))
     }
 
     /// Sets the path that errors show for the file.
@@ -108,7 +108,7 @@ impl SnapshotFile {
             }
             let batch = match walk.next()? {
                 Ok(Item::Batch { batch, .. }) => Ok(batch),
-                Ok(Item::Damage(damage)) => Err(damaged(&damage)),
+                Ok(Item::Damage(damage)) => Err(damaged_fault(&damage)),
                 Err(fault) => Err(fault),
             };
             has_failed = batch.is_err();
@@ -147,13 +147,13 @@ impl SnapshotFile {
     }
 }
 
-fn damaged(damage: &Damage) -> StorageFault {
-    StorageFault::from_clause(FaultKind::Damaged, &damage.path, &damage.description)
+fn damaged_fault(damage: &Damage) -> StorageFault {
+    StorageFault::without_full_stop(FaultKind::Damaged, &damage.path, &damage.description)
 }
 
 /// Checks a whole checkpoint like [`SnapshotFile::verify`], for a file that is already open.
 pub(crate) fn verify(file: &MetadataFile) -> Result<Summary> {
-    summarize(file)?.map_err(|damage| damaged(&damage))
+    summarize(file)?.map_err(|damage| damaged_fault(&damage))
 }
 
 /// Reads a whole checkpoint. Returns its summary, or the first damage if it is not valid.
@@ -172,7 +172,7 @@ pub(crate) fn summarize(file: &MetadataFile) -> Result<std::result::Result<Summa
             if let wire::ControlRecord::SnapshotHeader(header) = &record {
                 summary.last_timestamp = Timestamp(header.last_contained_log_timestamp);
             }
-            summary.control.extend(control::from_wire(record));
+            summary.control_records.extend(control::from_wire(record));
         }
     }
     Ok(Ok(summary))
@@ -242,14 +242,14 @@ fn write_unsynced(dir: &Path, request: &SnapshotOrder, mut pace: Pace) -> Result
 pub struct SnapshotWriter {
     dir: PathBuf,
     id: OffsetAndEpoch,
-    temporary: TemporaryFile,
+    temporary_file: TemporaryFile,
     /// The timestamp that every batch of the snapshot gets.
     timestamp: Timestamp,
-    out: BufWriter<File>,
+    file_writer: BufWriter<File>,
     batch: BatchBuilder,
     /// The buffer into which each record is encoded, kept to avoid allocations.
     record_buffer: Vec<u8>,
-    /// The size of the file so far, including the bytes that `out` still buffers.
+    /// The size of the file so far, including the bytes that `file_writer` still buffers.
     bytes: u64,
 }
 
@@ -269,9 +269,9 @@ impl SnapshotWriter {
         let mut writer = Self {
             dir: dir.to_path_buf(),
             id,
-            temporary,
+            temporary_file: temporary,
             timestamp,
-            out: BufWriter::with_capacity(1 << 17, file),
+            file_writer: BufWriter::with_capacity(1 << 17, file),
             batch: BatchBuilder::control(Offset::ZERO, id.epoch, timestamp),
             record_buffer: Vec::new(),
             bytes: 0,
@@ -314,17 +314,17 @@ impl SnapshotWriter {
         let next_batch = BatchBuilder::data(next_offset, self.id.epoch, self.timestamp);
         let batch = std::mem::replace(&mut self.batch, next_batch).build();
         self.bytes += batch.size() as u64;
-        self.out
+        self.file_writer
             .write_all(batch.bytes())
-            .context("write", self.temporary.path())
+            .context("write", self.temporary_file.path())
     }
 
     /// Checks that the disk has space for the rest of the snapshot, and still some for the log.
     fn check_space(&self, bytes_expected: u64) -> Result<()> {
         let bytes_left = bytes_expected.saturating_sub(self.bytes);
         space::check(
-            self.out.get_ref(),
-            self.temporary.path(),
+            self.file_writer.get_ref(),
+            self.temporary_file.path(),
             bytes_left,
             space::LOCAL_SNAPSHOT_RESERVE_BYTES,
         )
@@ -339,9 +339,11 @@ impl SnapshotWriter {
         self.end_batch()?;
         self.check_space(bytes_expected)?;
 
-        if pace.is_due(self.bytes) {
-            self.out.flush().context("write", self.temporary.path())?;
-            return Ok(!pace.pause(self.out.get_ref(), self.bytes));
+        if pace.is_pause_due(self.bytes) {
+            self.file_writer
+                .flush()
+                .context("write", self.temporary_file.path())?;
+            return Ok(!pace.pause(self.file_writer.get_ref(), self.bytes));
         }
         Ok(!pace.is_cancelled())
     }
@@ -367,9 +369,11 @@ impl SnapshotWriter {
         self.push_control(&SnapshotFooter::default().into())?;
         self.end_batch()?;
 
-        self.out.flush().context("write", self.temporary.path())?;
-        self.temporary
-            .finish(self.out.get_ref(), &path(&self.dir, self.id))?;
+        self.file_writer
+            .flush()
+            .context("write", self.temporary_file.path())?;
+        self.temporary_file
+            .finish(self.file_writer.get_ref(), &path(&self.dir, self.id))?;
         Ok(self.bytes)
     }
 
@@ -382,8 +386,8 @@ impl SnapshotWriter {
     fn encoding_error(&self, fault: &RecordFault) -> StorageFault {
         let message = format!(
             "{} cannot be written: {fault}.",
-            self.temporary.path().display()
+            self.temporary_file.path().display()
         );
-        StorageFault::new(FaultKind::Unsupported, self.temporary.path(), message)
+        StorageFault::new(FaultKind::Unsupported, self.temporary_file.path(), message)
     }
 }

@@ -27,7 +27,7 @@ pub(crate) struct CancelOnDrop(
 /// Tells the writer of a snapshot when to pause, and whether the snapshot was cancelled.
 #[derive(Debug)]
 pub(crate) struct Pace {
-    cancelled: Receiver<Infallible>,
+    cancellation_receiver: Receiver<Infallible>,
     /// The size of the file at the last pause.
     bytes_at_last_pause: u64,
 }
@@ -36,7 +36,7 @@ pub(crate) struct Pace {
 pub(crate) fn pace() -> (CancelOnDrop, Pace) {
     let (sender, cancelled) = channel();
     let pace = Pace {
-        cancelled,
+        cancellation_receiver: cancelled,
         bytes_at_last_pause: 0,
     };
     (CancelOnDrop(sender), pace)
@@ -44,11 +44,11 @@ pub(crate) fn pace() -> (CancelOnDrop, Pace) {
 
 impl Pace {
     pub(super) fn is_cancelled(&self) -> bool {
-        self.cancelled.try_recv() == Err(TryRecvError::Disconnected)
+        self.cancellation_receiver.try_recv() == Err(TryRecvError::Disconnected)
     }
 
     /// Whether a pause is due, now that the file has reached the size `bytes`.
-    pub(super) const fn is_due(&self, bytes: u64) -> bool {
+    pub(super) const fn is_pause_due(&self, bytes: u64) -> bool {
         bytes - self.bytes_at_last_pause >= PORTION_BYTES
     }
 
@@ -62,7 +62,8 @@ impl Pace {
         // A simulation must not wait in real time.
         match file {
             File::Real(_) => {
-                self.cancelled.recv_timeout(PAUSE) == Err(RecvTimeoutError::Disconnected)
+                self.cancellation_receiver.recv_timeout(PAUSE)
+                    == Err(RecvTimeoutError::Disconnected)
             }
             File::Mounted(..) => self.is_cancelled(),
         }
@@ -77,10 +78,10 @@ mod tests {
     fn dropping_cancels_and_ends_a_pause() {
         let (cancel, mut pace) = pace();
         let file = File::Real(tempfile::tempfile().unwrap());
-        assert!(!pace.is_due(PORTION_BYTES - 1));
-        assert!(pace.is_due(PORTION_BYTES));
+        assert!(!pace.is_pause_due(PORTION_BYTES - 1));
+        assert!(pace.is_pause_due(PORTION_BYTES));
         assert!(!pace.pause(&file, PORTION_BYTES));
-        assert!(!pace.is_due(PORTION_BYTES + 1));
+        assert!(!pace.is_pause_due(PORTION_BYTES + 1));
         assert!(!pace.is_cancelled());
         drop(cancel);
         assert!(pace.is_cancelled());

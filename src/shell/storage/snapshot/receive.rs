@@ -17,7 +17,7 @@ use crate::storage::listing::checkpoint_name;
 #[derive(Debug)]
 pub(crate) struct IncomingSnapshot {
     id: OffsetAndEpoch,
-    temporary: TemporaryFile,
+    temporary_file: TemporaryFile,
     file: File,
     bytes: u64,
 }
@@ -78,7 +78,7 @@ impl IncomingSnapshot {
 
         let file = &incoming_snapshot.file;
         file.write_all_at(&part.bytes, incoming_snapshot.bytes)
-            .context("write", incoming_snapshot.temporary.path())?;
+            .context("write", incoming_snapshot.temporary_file.path())?;
         incoming_snapshot.bytes += part.bytes.len() as u64;
 
         match incoming_snapshot.bytes.cmp(&part.size) {
@@ -109,7 +109,7 @@ impl IncomingSnapshot {
         )?;
         Ok(Self {
             id: part.id,
-            temporary,
+            temporary_file: temporary,
             file,
             bytes: 0,
         })
@@ -132,10 +132,11 @@ impl IncomingSnapshot {
 
     /// Like [`Self::finish`], but does not fsync the directory. An error leaves no file.
     fn finish_unsynced(self, dir: &Path) -> Result<StoredSnapshot> {
-        let summary = SnapshotFile::open(self.temporary.path())?
+        let summary = SnapshotFile::open(self.temporary_file.path())?
             .with_expected_id(self.id)
             .verify()?;
-        self.temporary.finish(&self.file, &path(dir, self.id))?;
+        self.temporary_file
+            .finish(&self.file, &path(dir, self.id))?;
         Ok(StoredSnapshot {
             id: self.id,
             bytes: self.bytes,

@@ -8,7 +8,7 @@ use crate::storage::fs::{self, File, Mode, RemovablePath, atomic};
 /// The path of an unfinished snapshot. Dropping this deletes the file, unless it was finished.
 #[derive(Debug)]
 pub(super) struct TemporaryFile {
-    name: RemovablePath,
+    removable_path: RemovablePath,
     is_finished: bool,
 }
 
@@ -18,14 +18,14 @@ impl TemporaryFile {
         atomic::remove(&path)?;
         let file = File::open_as(&path, Mode::CreateNew(0o666)).context("create", &path)?;
         let temporary = Self {
-            name: file.name(path),
+            removable_path: file.removable_path(path),
             is_finished: false,
         };
         Ok((temporary, file))
     }
 
     pub(super) fn path(&self) -> &Path {
-        &self.name.path
+        &self.removable_path.path
     }
 
     /// Fsyncs the open temporary `file`, makes it read-only, and renames it to `final_path`. The
@@ -44,7 +44,7 @@ impl Drop for TemporaryFile {
     fn drop(&mut self) {
         if !self.is_finished {
             // If this fails, the next start deletes the file.
-            drop(self.name.remove());
+            drop(self.removable_path.remove());
         }
     }
 }

@@ -21,7 +21,7 @@ use kraftd_core::types::{Instant, NodeId, Offset, OffsetAndEpoch, Token};
 
 use self::job::Work;
 pub use self::job::{Job, JobKind, Reader};
-use self::retired::RetiredFiles;
+use self::retired::PendingDeletions;
 use super::fault::{FaultKind, Result, StorageFault};
 use super::formats::commit_file::{COMMIT_FILE, CommitFile, CommitMark};
 use super::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
@@ -30,16 +30,16 @@ use super::formats::vote_file::VoteFile;
 use super::formats::voters_file::VOTERS_FILE;
 use super::fs::lock::DirLock;
 use super::fs::{self, atomic};
-use super::log::clean::Retired;
+use super::log::clean::RenamedFiles;
 use super::log::{Log, SegmentLimits};
 use super::recovery::{OpenOptions, RecoveryPlan};
 use super::snapshot::pace::{CancelOnDrop, pace};
 use super::snapshot::receive::{IncomingSnapshot, PartOutcome};
 
 /// Queued appends share one fsync until they reach this size.
-const GROUP_BYTES_MAX: usize = 8 << 20;
+const APPEND_GROUP_BYTES_MAX: usize = 8 << 20;
 /// The maximum time between a write to `kraftd-commit` and its fsync.
-const MARK_SYNC_MS: u64 = 1000;
+const COMMIT_FILE_FSYNC_DELAY_MS: u64 = 1000;
 /// How long a segment stays on disk after it was renamed to `*.deleted`. This is Kafka's
 /// `file.delete.delay.ms`, which is fixed for the metadata log.
 const SEGMENT_DELETE_DELAY_MS: u64 = 60_000;
@@ -69,7 +69,7 @@ pub struct Store {
     vote_file: Option<VoteFile>,
     /// Whether `kraftd-voters` exists. A repair saves the known voters in that file, which is
     /// deleted once the node has recovered.
-    has_former_voters: bool,
+    has_voters_file: bool,
     node_id: Option<NodeId>,
     /// The content of `quorum-state`, once this process has written it.
     written_quorum_state: Option<QuorumState>,
@@ -80,7 +80,7 @@ pub struct Store {
     /// When to fsync `kraftd-commit` and to do the deferred writes of `leader-epoch-checkpoint` and
     /// `quorum-state`.
     deferred_writes_due: Option<Instant>,
-    retired: RetiredFiles,
+    pending_deletions: PendingDeletions,
     /// The snapshot that this node is fetching from the leader.
     fetched_snapshot: Option<IncomingSnapshot>,
     /// The handle of the last snapshot that this node began to write. Dropping it cancels the
@@ -115,13 +115,13 @@ impl Store {
             log,
             commit_file: CommitFile::open(&options.dir.join(COMMIT_FILE), commit_mark)?,
             vote_file: None,
-            has_former_voters: fs::exists(&options.dir.join(VOTERS_FILE)),
+            has_voters_file: fs::exists(&options.dir.join(VOTERS_FILE)),
             node_id: options.node_id,
             written_quorum_state: None,
             deferred_quorum_state: None,
             pending_commit: None,
             deferred_writes_due: None,
-            retired: RetiredFiles::default(),
+            pending_deletions: PendingDeletions::default(),
             fetched_snapshot: None,
             snapshot_write: None,
             _locks: locks,
@@ -177,9 +177,11 @@ impl Store {
                 return self.append_group(now, token, bytes, next_queued, on_completion);
             }
             Command::Truncate { token, end } => on_completion(self.truncate(token, end)?),
-            Command::MoveLogStart { token, to } => on_completion(self.move_start(now, token, to)?),
+            Command::MoveLogStart { token, to } => {
+                on_completion(self.advance_log_start(now, token, to)?)
+            }
             Command::DeleteSnapshot(id) => self.delete_snapshot(now, id)?,
-            Command::RestartLog { token, at } => on_completion(self.restart(now, token, at)?),
+            Command::RestartLog { token, at } => on_completion(self.restart_log(now, token, at)?),
             Command::SaveQuorumState { token, state } => {
                 on_completion(self.save_election_state(now, token, state)?)
             }
@@ -220,7 +222,7 @@ impl Store {
         let due_times = self
             .deferred_writes_due
             .into_iter()
-            .chain(self.retired.next_due());
+            .chain(self.pending_deletions.next_due());
         due_times.min()
     }
 
@@ -236,13 +238,13 @@ impl Store {
         {
             self.flush_deferred_writes()?;
         }
-        self.retired.delete_due(now);
+        self.pending_deletions.delete_due(now);
         Ok(())
     }
 
     fn schedule_deferred_writes(&mut self, now: Instant) {
         self.deferred_writes_due
-            .get_or_insert_with(|| now.plus_ms(MARK_SYNC_MS));
+            .get_or_insert_with(|| now.plus_ms(COMMIT_FILE_FSYNC_DELAY_MS));
     }
 
     /// Fsyncs `kraftd-commit`, and brings `leader-epoch-checkpoint` and `quorum-state` up to date.
@@ -294,7 +296,7 @@ impl Store {
     ) -> Result<Option<Command>> {
         let mut tokens = vec![first_token];
         let mut next_command = None;
-        while group_bytes < GROUP_BYTES_MAX
+        while group_bytes < APPEND_GROUP_BYTES_MAX
             && let Some(command) = next_queued()
         {
             match command {
@@ -325,7 +327,7 @@ impl Store {
     }
 
     fn truncate(&mut self, token: Token, end: Offset) -> Result<Completion> {
-        self.check_committed(end)?;
+        self.check_keeps_committed_records(end)?;
         let removed_bytes = self.log.truncate(end)?;
         self.durable_end = self.log.end();
         Ok(Completion::Truncated {
@@ -334,13 +336,13 @@ impl Store {
         })
     }
 
-    fn move_start(
+    fn advance_log_start(
         &mut self,
         now: Instant,
         token: Token,
         snapshot_id: OffsetAndEpoch,
     ) -> Result<Completion> {
-        let retired_files = self.log.move_start(snapshot_id)?;
+        let retired_files = self.log.advance_start_offset(snapshot_id)?;
         let removed_bytes = retired_files.log_bytes;
         self.delete_later(now, retired_files);
         Ok(Completion::LogStartMoved {
@@ -355,14 +357,14 @@ impl Store {
         Ok(())
     }
 
-    fn restart(
+    fn restart_log(
         &mut self,
         now: Instant,
         token: Token,
         snapshot_id: OffsetAndEpoch,
     ) -> Result<Completion> {
-        self.check_committed(snapshot_id.offset)?;
-        let retired_files = self.log.restart(snapshot_id)?;
+        self.check_keeps_committed_records(snapshot_id.offset)?;
+        let retired_files = self.log.restart_at_snapshot(snapshot_id)?;
         self.durable_end = self.log.end();
         self.delete_later(now, retired_files);
         Ok(Completion::LogRestarted { token })
@@ -385,7 +387,7 @@ impl Store {
         }
 
         // The voters that a repair saved are needed only until the node has recovered.
-        if state.loss.is_none() && std::mem::take(&mut self.has_former_voters) {
+        if state.loss.is_none() && std::mem::take(&mut self.has_voters_file) {
             atomic::remove(&self.dir.join(VOTERS_FILE))?;
         }
 
@@ -422,11 +424,13 @@ impl Store {
         voted_peer_id.is_some() && written_state.leader.is_none() && *state == state_as_follower
     }
 
-    fn delete_later(&mut self, now: Instant, retired: Retired) {
+    fn delete_later(&mut self, now: Instant, retired: RenamedFiles) {
         let deletion_time = now.plus_ms(self.snapshot_delete_delay_ms);
-        self.retired.add(retired.snapshot_files, deletion_time);
+        self.pending_deletions
+            .add(retired.snapshot_files, deletion_time);
         let deletion_time = now.plus_ms(SEGMENT_DELETE_DELAY_MS);
-        self.retired.add(retired.segment_files, deletion_time);
+        self.pending_deletions
+            .add(retired.segment_files, deletion_time);
     }
 
     /// Writes a part of a fetched snapshot. After the last part, a job checks the whole file.
@@ -474,7 +478,7 @@ impl Store {
     }
 
     /// Refuses a truncation to `end` that would remove committed records.
-    fn check_committed(&self, end: Offset) -> Result<()> {
+    fn check_keeps_committed_records(&self, end: Offset) -> Result<()> {
         let commit = self.commit_file.commit().offset;
         if end >= commit {
             return Ok(());

@@ -10,9 +10,9 @@ use crate::storage::fs::atomic;
 
 /// The files that were renamed to `*.deleted`, each with the time at which to delete it.
 #[derive(Debug, Default)]
-pub(super) struct RetiredFiles(Vec<(Instant, PathBuf)>);
+pub(super) struct PendingDeletions(Vec<(Instant, PathBuf)>);
 
-impl RetiredFiles {
+impl PendingDeletions {
     /// Schedules the deletion of the files for the time `due`.
     pub(super) fn add(&mut self, files: Vec<PathBuf>, due: Instant) {
         self.0.extend(files.into_iter().map(|file| (due, file)));

@@ -227,13 +227,17 @@ fn java_formatted_directories_have_bootstrap_records() {
         assert_eq!(!opened.bootstrap.records.is_empty(), records, "{name}");
         let is_voters = |record: &ControlRecord| matches!(record, ControlRecord::Voters(_));
         assert_eq!(
-            opened.bootstrap.control.iter().any(is_voters),
+            opened.bootstrap.control_records.iter().any(is_voters),
             voters,
             "{name}"
         );
         // Raft gets the same records at offset -1.
         let recovered = &opened.recovered.control;
-        assert_eq!(recovered.len(), opened.bootstrap.control.len(), "{name}");
+        assert_eq!(
+            recovered.len(),
+            opened.bootstrap.control_records.len(),
+            "{name}"
+        );
         assert!(
             recovered.iter().all(|(offset, _)| *offset == Offset(-1)),
             "{name}"

@@ -22,10 +22,10 @@ use super::recovery::OpenOptions;
 use super::store::{Job, JobKind, Reader, Store};
 
 /// The number of queued commands at which [`Disk::submit`] blocks.
-const COMMANDS_MAX: usize = 4096;
+const QUEUED_COMMANDS_MAX: usize = 4096;
 /// The number of queued reads at which [`Disk::submit`] blocks. The core never has that many
 /// outstanding.
-const READS_MAX: usize = 1024;
+const QUEUED_READS_MAX: usize = 1024;
 /// The increase of the nice value that lowers the priority of the thread that writes a snapshot. On
 /// Linux, each thread has its own nice value.
 const SNAPSHOT_NICE: i32 = 15;
@@ -63,7 +63,7 @@ impl Disk {
         let dir = store.dir().to_path_buf();
         let completions = Arc::new(Completions::new(on_completion));
 
-        let (reads, queued_reads) = sync_channel(READS_MAX);
+        let (reads, queued_reads) = sync_channel(QUEUED_READS_MAX);
         let read_completions = Arc::clone(&completions);
         let read_thread = spawn("kraftd-disk-read", &dir, move || {
             let _guard = PanicGuard(Arc::clone(&read_completions));
@@ -74,14 +74,14 @@ impl Disk {
 
         let reader = store.reader();
         let writer = Writer {
-            started: clock(),
+            started_at: clock(),
             completions,
             read_thread: Some((reads.clone(), JoinOnDrop::new(read_thread))),
             snapshot_thread: None,
-            check_thread: None,
+            snapshot_check_thread: None,
             store,
         };
-        let (commands, receiver) = sync_channel(COMMANDS_MAX);
+        let (commands, receiver) = sync_channel(QUEUED_COMMANDS_MAX);
         let thread = spawn("kraftd-disk", &dir, move || writer.run(&receiver))?;
         Ok(Self {
             commands,
@@ -119,14 +119,14 @@ fn clock() -> std::time::Instant {
 /// The state of the thread that writes to the disk.
 #[derive(Debug)]
 struct Writer {
-    started: std::time::Instant,
+    started_at: std::time::Instant,
     completions: Arc<Completions>,
     /// The queue and the handle of the thread that reads. Sending `None` ends that thread.
     read_thread: Option<(SyncSender<Option<Job>>, JoinOnDrop)>,
     /// The thread that writes a snapshot of this node's metadata.
     snapshot_thread: Option<JoinOnDrop>,
     /// The thread that checks a fetched snapshot.
-    check_thread: Option<JoinOnDrop>,
+    snapshot_check_thread: Option<JoinOnDrop>,
     /// This must be the last field, so that it is dropped after the threads above are joined.
     /// Dropping the store unlocks the directory, and no thread may write to it after that.
     store: Store,
@@ -156,7 +156,7 @@ impl Writer {
     }
 
     fn now(&self) -> Instant {
-        Instant(u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX))
+        Instant(u64::try_from(self.started_at.elapsed().as_millis()).unwrap_or(u64::MAX))
     }
 
     /// Executes commands in a loop. Returns true after [`Command::Close`], and false if the
@@ -184,7 +184,9 @@ impl Writer {
             let is_close = matches!(command, Command::Close);
             match &command {
                 Command::Close => self.finish_reads(),
-                Command::ReceiveSnapshot(part) if part.position == 0 => self.check_thread = None,
+                Command::ReceiveSnapshot(part) if part.position == 0 => {
+                    self.snapshot_check_thread = None
+                }
                 _ => {}
             }
 
@@ -205,7 +207,7 @@ impl Writer {
                     JobKind::Read => unreachable!("`submit` passes reads to their thread"),
                     JobKind::WriteSnapshot => self.write_snapshot(job),
                     JobKind::CheckSnapshot => {
-                        self.check_thread = Some(self.spawn_job("kraftd-received", job)?);
+                        self.snapshot_check_thread = Some(self.spawn_job("kraftd-received", job)?);
                     }
                 }
             }

@@ -332,7 +332,7 @@ impl FileChecker<'_> {
     fn contradictions(&self, state: &QuorumState, meta: Option<&MetaProperties>) -> Vec<String> {
         let mut problems = Vec::new();
         let log = &self.plan.log;
-        let mut control_records = log.control.iter().rev();
+        let mut control_records = log.control_records.iter().rev();
         let last_leader_change = control_records.find_map(|(offset, record)| match record {
             ControlRecord::LeaderChange { leader, .. } => {
                 Some((log.epoch_before(offset.next()), leader))

@@ -55,7 +55,7 @@ fn describe_missing(
 impl State for Metadata {
     fn replay(&mut self, record: &Record, offset: Offset) -> Result<(), Failure> {
         self.0.replay_record(record, offset).map_err(|error| {
-            let kind = if error.is_unknown_level() {
+            let kind = if error.is_unknown_feature_level() {
                 FailureKind::TooNew
             } else {
                 FailureKind::Invalid

@@ -61,7 +61,7 @@ pub fn verify<'a, S: State>(
             in_use = is_locked.unwrap_or_default();
             let read_result = MetaProperties::read(&root.join(META_PROPERTIES_FILE));
             meta = content_or_finding(&mut findings, "meta-properties", read_result)?;
-            let open_result = MetadataFile::checkpoint(&root.join(BOOTSTRAP_FILE), None);
+            let open_result = MetadataFile::open_checkpoint(&root.join(BOOTSTRAP_FILE), None);
             bootstrap = content_or_finding(&mut findings, "file", open_result)?.flatten();
         }
         // Open the source only for its error, in case the path is not a partition's directory.
@@ -74,7 +74,7 @@ pub fn verify<'a, S: State>(
         node_id: meta_properties.and_then(|meta| meta.node_id),
         cluster_id: meta_properties.and_then(|meta| meta.cluster_id.as_deref()),
         is_in_use: in_use,
-        read_all: true,
+        read_all_snapshots: true,
         ..ExamineOptions::default()
     };
     let mut plan = recovery::examine(&location.partition, examine_options)?;
@@ -95,7 +95,7 @@ pub fn verify<'a, S: State>(
     let mut report = Report {
         path: path.to_path_buf(),
         in_use,
-        log: describe_log(&plan),
+        log: summarize_log(&plan),
         ..Report::default()
     };
     findings.into_iter().for_each(|finding| report.add(finding));
@@ -135,7 +135,7 @@ fn add_recorded_loss(findings: &mut Vec<Finding>, plan: &RecoveryPlan) {
     ));
 }
 
-fn describe_log(plan: &RecoveryPlan) -> CheckedLog {
+fn summarize_log(plan: &RecoveryPlan) -> CheckedLog {
     let log = &plan.log;
     let segments = &plan.source.segments;
     CheckedLog {
@@ -143,8 +143,8 @@ fn describe_log(plan: &RecoveryPlan) -> CheckedLog {
         bytes: segments.iter().map(|file| file.bytes).sum(),
         start: log.start,
         end: log.end,
-        batches: log.batches,
-        records: log.records,
+        batches: log.batch_count,
+        records: log.record_count,
         epoch: log.last_epoch(),
     }
 }

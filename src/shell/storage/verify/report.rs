@@ -40,7 +40,7 @@ pub struct CheckedCheckpoint {
     /// Whether the checkpoint is complete, belongs to this log, and has a valid state.
     pub is_intact: bool,
     /// Whether replaying the log up to the checkpoint's end gives the same state.
-    pub equals_log: bool,
+    pub matches_log_state: bool,
 }
 
 /// The size and the offsets of the log that `fsck` has read.
@@ -71,7 +71,7 @@ pub struct Report {
     pub findings: Vec<Finding>,
     /// The number of further findings that were dropped because `findings` was full.
     pub omitted_findings: u64,
-    pub(super) worst: Option<Severity>,
+    pub(super) worst_severity: Option<Severity>,
 }
 
 impl Report {
@@ -89,7 +89,7 @@ impl Report {
     }
 
     pub(super) fn add(&mut self, finding: Finding) {
-        self.worst = self.worst.max(Some(finding.severity));
+        self.worst_severity = self.worst_severity.max(Some(finding.severity));
         if self.findings.len() < FINDINGS_MAX {
             self.findings.push(finding);
         } else {
@@ -109,7 +109,7 @@ impl Report {
 
     /// The severity of the worst finding, or [`Severity::Note`] if there is none.
     pub fn verdict(&self) -> Severity {
-        self.worst.unwrap_or(Severity::Note)
+        self.worst_severity.unwrap_or(Severity::Note)
     }
 }
 

@@ -178,7 +178,9 @@ impl<S: State> StateCheck<'_, S> {
         match difference {
             None => {
                 let checked_checkpoint = self.report.checkpoints.last_mut();
-                checked_checkpoint.expect("it was just loaded").equals_log = true;
+                checked_checkpoint
+                    .expect("it was just loaded")
+                    .matches_log_state = true;
             }
             Some(difference) => {
                 let what = format!(
@@ -254,7 +256,7 @@ impl<S: State> StateCheck<'_, S> {
             bytes: file.bytes,
             records,
             is_intact,
-            equals_log: false,
+            matches_log_state: false,
         });
         self.report_progress(file.bytes);
         Ok(if is_intact { state } else { None })
@@ -278,7 +280,7 @@ impl<S: State> StateCheck<'_, S> {
                     let replay_offset = snapshot_id.map_or(record.offset, |id| id.offset.prev());
                     (
                         record.offset,
-                        apply(&value, replay_offset, snapshot_id.is_some(), state),
+                        decode_and_apply(&value, replay_offset, snapshot_id.is_some(), state),
                     )
                 }
             };
@@ -331,7 +333,7 @@ impl<S: State> StateCheck<'_, S> {
 }
 
 /// Decodes a record and applies it to the state, if there is one.
-fn apply<S: State>(
+fn decode_and_apply<S: State>(
     value: &[u8],
     offset: Offset,
     in_checkpoint: bool,

@@ -75,7 +75,7 @@ pub(crate) fn decode(api: Api, version: i16, body: Bytes) -> Result<PeerAnswer, 
                 if VOTER_APIS.iter().all(is_served) {
                     Ok(PeerAnswer::Versions(kraft))
                 } else {
-                    Ok(PeerAnswer::NoController)
+                    Ok(PeerAnswer::NotAController)
                 }
             }
             Versions::Lower(_) => {

@@ -79,7 +79,10 @@ fn crash_ends_the_session_and_a_heartbeat_undoes_it() {
     let mut world = watched(Accepts);
     assert!(world.crash(2, only(2)));
     let epoch = crate::types::BrokerEpoch(world.epoch(2));
-    assert_eq!(world.soft.brokers.last_contact(NodeId(2), epoch), None);
+    assert_eq!(
+        world.soft.brokers.last_heartbeat_time(NodeId(2), epoch),
+        None
+    );
     assert!(!world.crash(3, only(3)), "more than a third");
     world.beats(&[2, 3]);
     assert_eq!(world.led_by(2), 1);

@@ -467,10 +467,10 @@ fn topic_defaults_equal_those_of_java() {
         };
         for (name, answer) in names.iter().zip(answers) {
             if let Some(key) = name.strip_prefix("topic:") {
-                let effective =
-                    topic::effective(topic::Layers::stored(&world.image, &world.settings), |_| {
-                        None
-                    });
+                let effective = topic::effective_configs(
+                    topic::Layers::stored(&world.image, &world.settings),
+                    |_| None,
+                );
                 let entry = effective.iter().find(|entry| entry.definition.name == key);
                 let used = entry.unwrap().parsed_value().unwrap().unwrap();
                 // With eligible leader replicas the value of all brokers takes precedence.

@@ -123,7 +123,7 @@ fn value_that_no_broker_reads_is_refused_unless_forwarded() {
 
 #[test]
 fn own_keys_are_hidden_from_brokers_of_3_9_and_still_count() {
-    let keys = keys::all().filter(|it| it.name.starts_with(own::PREFIX));
+    let keys = keys::all().filter(|it| it.name.starts_with(own::KRAFTD_CONFIG_PREFIX));
     for key in keys.filter(|it| it.mode != Mode::ReadOnly && it.name != LEADERSHIP) {
         let mut values = ["3", "true"].into_iter().chain(key.default);
         let (value, key) = (values.find(|it| key.read(it).is_ok()), key.name);

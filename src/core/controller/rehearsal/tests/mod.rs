@@ -1,7 +1,7 @@
 //! Decisions whose bounds are hard to see, in the order in which Java writes their records.
 
 use super::*;
-use crate::controller::partitions::leaders::CHECKS_MAX;
+use crate::controller::partitions::leaders::PARTITION_CHECKS_PER_STEP_MAX;
 use crate::controller::tests::{World, dir, partition};
 use crate::records::batch::BatchBuilder;
 use crate::records::{
@@ -58,7 +58,11 @@ fn rehearse(world: &World, batches: &[&[VersionedRecord]]) -> [u64; 3] {
     rehearsal.finish().unwrap();
     let counts = rehearsal.report.counts;
     assert_eq!(counts.decisions_not_compared, 0);
-    [counts.equal, counts.known, counts.different - counts.known]
+    [
+        counts.equal_records,
+        counts.known_differences,
+        counts.different_records - counts.known_differences,
+    ]
 }
 
 #[test]
@@ -93,10 +97,15 @@ fn replicas_in_a_lost_directory_leave_after_all_assignments() {
 
 #[test]
 fn unfencing_elects_more_leaders_than_one_step_checks() {
-    let mut world = world(vec![partition(&[1], &[1], -1); CHECKS_MAX + 1]);
+    let mut world = world(vec![
+        partition(&[1], &[1], -1);
+        PARTITION_CHECKS_PER_STEP_MAX + 1
+    ]);
     world.change(1, |it| it.fenced = 1);
     let mut log = vec![fence(&world, 1, -1)];
-    log.extend((0..=CHECKS_MAX as i32).map(|index| change(index, |it| it.leader = 1)));
+    log.extend(
+        (0..=PARTITION_CHECKS_PER_STEP_MAX as i32).map(|index| change(index, |it| it.leader = 1)),
+    );
     assert_eq!(rehearse(&world, &[&log]), [log.len() as u64, 0, 0]);
 }
 

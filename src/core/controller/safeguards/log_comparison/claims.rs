@@ -29,7 +29,7 @@ use std::collections::BTreeSet;
 use super::comparator::LogComparator;
 use super::waiting_election::PendingClaim;
 use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
-use crate::controller::partitions::leaders::CHECKS_MAX;
+use crate::controller::partitions::leaders::PARTITION_CHECKS_PER_STEP_MAX;
 use crate::controller::safeguards::{DecisionDraft, Safeguards};
 use crate::controller::{RECORDS_PER_OPERATION_MAX, View, levels};
 use crate::image::{FoundPartition, Image, ScanPosition, configs};
@@ -150,7 +150,9 @@ impl Safeguards {
             .partitions_without_leader_from(|replica| replica == id, from);
 
         for (checked, (position, partition)) in leaderless.enumerate() {
-            if draft.len() >= view.settings.changes_per_step || checked >= CHECKS_MAX {
+            if draft.len() >= view.settings.changes_per_step
+                || checked >= PARTITION_CHECKS_PER_STEP_MAX
+            {
                 return Some(position);
             }
             if let Some(choice) = self.comparisons.deferred_choice(&comparator, partition)

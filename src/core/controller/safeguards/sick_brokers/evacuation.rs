@@ -1,7 +1,7 @@
 //! Takes the partitions away from a quarantined broker, a bounded number in each controller step.
 
 use super::moves::FailoverPlanner;
-use crate::controller::partitions::leaders::{CHECKS_MAX, registration_change};
+use crate::controller::partitions::leaders::{PARTITION_CHECKS_PER_STEP_MAX, registration_change};
 use crate::image::{Broker, FoundPartition, PartitionKey, ScanPosition};
 use crate::records::VersionedRecord;
 use crate::types::Illness;
@@ -61,7 +61,7 @@ impl Evacuation {
             }
             _ if !is_hung => return EvacuationStatus::Finished,
             EvacuationStage::LeaveIsrs => {
-                let joined = image.partitions_with_member_from(id, self.position);
+                let joined = image.partitions_with_isr_or_elr_member_from(id, self.position);
                 let resume_at = add_changes(joined, records_max, records, |found| {
                     let isr_shrink = planner.plan_isr_shrink(found, id)?;
                     (!planner.is_at_min_isr(found)).then_some(isr_shrink)
@@ -106,7 +106,7 @@ fn add_changes<'a>(
     plan: impl Fn(FoundPartition<'a>) -> Option<VersionedRecord>,
 ) -> Option<ScanPosition> {
     for (examined, (position, found)) in partitions.enumerate() {
-        if records.len() >= records_max || examined >= CHECKS_MAX {
+        if records.len() >= records_max || examined >= PARTITION_CHECKS_PER_STEP_MAX {
             return Some(position);
         }
         records.extend(plan(found));

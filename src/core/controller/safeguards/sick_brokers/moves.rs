@@ -4,7 +4,7 @@
 use super::monitor::BrokerMonitor;
 use crate::controller::View;
 use crate::controller::configs::min_isr::MinIsrDefaults;
-use crate::controller::partitions::leaders::{CHECKS_MAX, ElectionConfigs};
+use crate::controller::partitions::leaders::{ElectionConfigs, PARTITION_CHECKS_PER_STEP_MAX};
 use crate::controller::partitions::partition_change::PartitionChangeBuilder;
 use crate::controller::partitions::rules::ElectionRules;
 use crate::controller::safeguards::SafeguardPolicy;
@@ -42,7 +42,7 @@ impl<'a> FailoverPlanner<'a> {
 
     /// Whether the broker keeps up with the metadata log, and is not in `kraftd.sick.brokers`.
     pub(super) fn is_healthy(&self, id: i32) -> bool {
-        self.is_applying_metadata(id) && !self.rules.sick.contains(id)
+        self.is_applying_metadata(id) && !self.rules.sick_brokers.contains(id)
     }
 
     /// Whether the ISR can lose a follower, and then still accept `acks=all` writes and still have
@@ -51,7 +51,7 @@ impl<'a> FailoverPlanner<'a> {
         let partition = found.state;
         let min_isr = self.min_isr_defaults.with_config(found.topic.config());
         let has_spare_under = |leader: &i32| {
-            let needed = min_isr.needed_with(*leader, partition.replicas().len());
+            let needed = min_isr.required_isr_size_with(*leader, partition.replicas().len());
             partition.isr().len() > needed.max(2)
         };
 
@@ -64,7 +64,7 @@ impl<'a> FailoverPlanner<'a> {
     /// restores no `acks=all` writes, and even stops them if that broker still replicates.
     pub(super) fn is_at_min_isr(&self, found: FoundPartition<'_>) -> bool {
         let min_isr = self.min_isr_defaults.with_config(found.topic.config());
-        found.state.isr().len() == min_isr.needed(found.state)
+        found.state.isr().len() == min_isr.required_isr_size(found.state)
     }
 
     /// Whether a leader that applies no metadata may still commit messages to this partition.
@@ -128,7 +128,7 @@ impl<'a> FailoverPlanner<'a> {
         self.view
             .image
             .partitions_with_leader_from(id, ScanPosition::default())
-            .take(CHECKS_MAX)
+            .take(PARTITION_CHECKS_PER_STEP_MAX)
             .any(|(_, found)| self.plan_leader_move(found, None).is_some())
     }
 
@@ -158,7 +158,7 @@ impl<'a> FailoverPlanner<'a> {
         } else {
             partition.isr()
         };
-        let successor = self.rules.best_ranked(partition.replicas(), |id| {
+        let successor = self.rules.best_ranked_replica(partition.replicas(), |id| {
             candidates.contains(&id)
                 && self.is_healthy(id)
                 && self.rules.image.may_lead(partition, id)

@@ -9,7 +9,7 @@ use super::evacuation::{Evacuation, EvacuationStatus};
 use super::fault_isolation::{FollowerFetchTest, FollowerFetchTestStatus};
 use super::moves::{FailoverPlanner, isr_without};
 use crate::controller::View;
-use crate::controller::partitions::leaders::CHECKS_MAX;
+use crate::controller::partitions::leaders::PARTITION_CHECKS_PER_STEP_MAX;
 use crate::image::{Broker, FoundPartition, ScanPosition};
 use crate::records::VersionedRecord;
 use crate::types::{BrokerEpoch, Illness, Instant};
@@ -175,7 +175,7 @@ impl Quarantine {
         }
 
         // A demoted broker gets no leaders back anyway: only the operator ends a demotion.
-        if planner.rules.demoted.contains(broker.id.0) {
+        if planner.rules.demoted_brokers.contains(broker.id.0) {
             return ReleaseDecision::Release;
         }
         if planner.has_movable_leadership(broker.id) {
@@ -283,7 +283,7 @@ fn choose_probation_partition<'a>(
         .partitions_with_isr_member_around(broker.id, ScanPosition::default())
         .map(|(_, found)| found)
         .filter(is_suitable)
-        .take(CHECKS_MAX)
+        .take(PARTITION_CHECKS_PER_STEP_MAX)
         .min_by_key(drawbacks)
 }
 
@@ -306,7 +306,7 @@ fn is_alone_in_all_isrs_it_leads(planner: &FailoverPlanner<'_>, broker: &Broker)
         .view
         .image
         .partitions_with_leader_from(broker.id, ScanPosition::default())
-        .take(CHECKS_MAX)
+        .take(PARTITION_CHECKS_PER_STEP_MAX)
         .map(|(_, found)| found.state)
         .filter(|partition| {
             let could_follow =

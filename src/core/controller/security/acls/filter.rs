@@ -49,7 +49,7 @@ impl<'a> Filter<'a> {
     }
 
     /// The type and the name of the resource, if only the ACLs of that one resource can match.
-    pub(super) fn resource(&self) -> Option<(i8, &'a str)> {
+    pub(super) fn single_resource(&self) -> Option<(i8, &'a str)> {
         // MATCH also finds the prefixed and wildcard ACLs that apply to the name.
         if self.resource_type == ANY || self.pattern_type == MATCH {
             return None;

@@ -12,17 +12,17 @@ use crate::types::{ApiError, Uuid};
 
 /// The maximum number of comparisons between a filter and an ACL in one request. That many take
 /// about a tenth of a second.
-const CHECKS_MAX: usize = 10_000_000;
+const ACL_COMPARISONS_MAX: usize = 10_000_000;
 
 /// An ACL with its id.
-type Entry<'a> = (&'a Uuid, &'a Arc<Acl>);
+type AclWithId<'a> = (&'a Uuid, &'a Arc<Acl>);
 
 /// The ACLs that match the filter, sorted by id. The search stops after one ACL more than a request
 /// may delete, which is enough to reject the request.
-pub(super) fn matching<'a>(acls: &'a Acls, filter: &Filter<'a>) -> Vec<Entry<'a>> {
-    let is_match = |(_, acl): &Entry<'_>| filter.matches(acl);
+pub(super) fn matching_acls_by_id<'a>(acls: &'a Acls, filter: &Filter<'a>) -> Vec<AclWithId<'a>> {
+    let is_match = |(_, acl): &AclWithId<'_>| filter.matches(acl);
     let count_max = RECORDS_PER_OPERATION_MAX + 1;
-    match filter.resource() {
+    match filter.single_resource() {
         Some((resource_type, name)) => {
             let resource_matches = acls
                 .with_resource_name(resource_type, name)
@@ -41,9 +41,12 @@ pub(super) fn matching<'a>(acls: &'a Acls, filter: &Filter<'a>) -> Vec<Entry<'a>
 }
 
 /// The matching ACLs, sorted by resource type and name.
-pub(super) fn in_order<'a>(acls: &'a Acls, filter: &Filter<'a>) -> impl Iterator<Item = &'a Acl> {
+pub(super) fn matching_acls_by_resource<'a>(
+    acls: &'a Acls,
+    filter: &Filter<'a>,
+) -> impl Iterator<Item = &'a Acl> {
     let resource_acls = filter
-        .resource()
+        .single_resource()
         .map(|(resource_type, name)| acls.with_resource_name(resource_type, name));
     let all_acls = resource_acls.is_none().then(|| acls.in_order());
     let resource_acls = resource_acls.into_iter().flatten().map(|(_, acl)| &**acl);
@@ -54,14 +57,14 @@ pub(super) fn in_order<'a>(acls: &'a Acls, filter: &Filter<'a>) -> impl Iterator
 /// Rejects a request whose filters would have to be compared with too many ACLs.
 ///
 /// # Errors
-/// `POLICY_VIOLATION` if that takes more than [`CHECKS_MAX`] comparisons.
+/// `POLICY_VIOLATION` if that takes more than [`PARTITION_CHECKS_PER_STEP_MAX`] comparisons.
 pub(super) fn check_cost<'f>(
     acls: &'f Acls,
     filters: impl Iterator<Item = Filter<'f>>,
 ) -> Result<(), ApiError> {
-    let mut checks_left = CHECKS_MAX;
+    let mut checks_left = ACL_COMPARISONS_MAX;
     for filter in filters {
-        let check_count = match filter.resource() {
+        let check_count = match filter.single_resource() {
             // The lookup of the resource counts as one check, even if it finds no ACL.
             Some((resource_type, name)) => {
                 1 + acls
@@ -127,7 +130,7 @@ mod tests {
                 for pattern in 1..=4 {
                     let filter = filter(kind, name, pattern);
                     let filter = Filter::from(&filter);
-                    let found = matching(&all, &filter);
+                    let found = matching_acls_by_id(&all, &filter);
                     let wanted = all.by_id().iter().filter(|(_, acl)| filter.matches(acl));
                     assert_eq!(found, wanted.collect::<Vec<_>>(), "{filter:?}");
                 }

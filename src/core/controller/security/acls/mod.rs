@@ -23,7 +23,7 @@ use self::filter::{
 };
 use super::authorize::cidr::CidrBlock;
 use super::authorize::{
-    CLUSTER, operation_name, pattern_name, permission_name, resource_type_name,
+    CLUSTER_RESOURCE_NAME, operation_name, pattern_type_name, permission_name, resource_type_name,
 };
 use crate::controller::response_size::{self, ResponseSize};
 use crate::controller::{
@@ -35,18 +35,18 @@ use crate::records::{Record, RemoveAccessControlEntryRecord, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, Uuid};
 use filter::Filter;
 
-const CLUSTER_TYPE: i8 = 4;
-const CIDR_UNSUPPORTED: &str =
+const CLUSTER_RESOURCE_TYPE: i8 = 4;
+const CIDR_UNSUPPORTED_MESSAGE: &str =
     "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.";
 /// The maximum number of ACLs in a DeleteAcls response. Each filter lists all ACLs that it matches,
 /// so the response can list more ACLs than are deleted.
 const MATCHES_PER_RESPONSE_MAX: usize = 10 * RECORDS_PER_OPERATION_MAX;
 
-fn no_authorizer() -> ApiError {
+fn no_authorizer_error() -> ApiError {
     ApiError::new(ErrorCode::SecurityDisabled, "No Authorizer is configured.")
 }
 
-fn invalid(message: impl Into<String>) -> ApiError {
+fn invalid_request(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
@@ -63,15 +63,18 @@ pub(in crate::controller) fn create(
     request: &km::CreateAclsRequest,
 ) -> Result<Decision, ApiError> {
     if view.settings.authorizer.is_none() {
-        return Err(no_authorizer());
+        return Err(no_authorizer_error());
     }
     check_item_limit(request.creations.len())?;
     if request.creations.iter().any(is_only_for_filters) {
         return Err(ErrorCode::UnknownServerError.into());
     }
 
-    let name_checked_acls: Vec<Result<Acl, ApiError>> =
-        request.creations.iter().map(check_name).collect();
+    let name_checked_acls: Vec<Result<Acl, ApiError>> = request
+        .creations
+        .iter()
+        .map(acl_with_checked_name)
+        .collect();
     let supports_cidr = levels::metadata_version(view.image).cidr_acls();
 
     let mut records: Vec<VersionedRecord> = Vec::new();
@@ -139,15 +142,15 @@ fn is_only_for_filters(acl: &AclCreation) -> bool {
 
 /// Checks the resource name, and converts the request's entry to an [`Acl`]. Kafka makes this check
 /// in its API layer, before all other checks.
-fn check_name(acl: &AclCreation) -> Result<Acl, ApiError> {
+fn acl_with_checked_name(acl: &AclCreation) -> Result<Acl, ApiError> {
     let name = acl.resource_name.as_str();
-    if acl.resource_type == CLUSTER_TYPE && name != CLUSTER {
-        return Err(invalid(
+    if acl.resource_type == CLUSTER_RESOURCE_TYPE && name != CLUSTER_RESOURCE_NAME {
+        return Err(invalid_request(
             "The only valid name for the CLUSTER resource is kafka-cluster",
         ));
     }
     if name.is_empty() {
-        return Err(invalid("Invalid empty resource name"));
+        return Err(invalid_request("Invalid empty resource name"));
     }
 
     Ok(Acl {
@@ -169,17 +172,20 @@ fn check_acl(acl: &Acl, supports_cidr: bool) -> Result<(), ApiError> {
             acl.resource_type,
             resource_type_name as fn(i8) -> _,
         ),
-        ("patternType", acl.pattern_type, pattern_name),
+        ("patternType", acl.pattern_type, pattern_type_name),
         ("operation", acl.operation, operation_name),
         ("permissionType", acl.permission_type, permission_name),
     ] {
         if code == UNKNOWN {
-            return Err(invalid(format!("Invalid {field} {}", name_of_code(code))));
+            return Err(invalid_request(format!(
+                "Invalid {field} {}",
+                name_of_code(code)
+            )));
         }
     }
 
     if !acl.principal.contains(':') {
-        return Err(invalid(format!(
+        return Err(invalid_request(format!(
             "Could not parse principal from `{}` (no colon is present separating the principal \
              type from the principal name)",
             acl.principal
@@ -190,7 +196,7 @@ fn check_acl(acl: &Acl, supports_cidr: bool) -> Result<(), ApiError> {
 
 fn check_host(host: &str, supports_cidr: bool) -> Result<(), ApiError> {
     if host.is_empty() {
-        return Err(invalid("Host pattern cannot be null or empty"));
+        return Err(invalid_request("Host pattern cannot be null or empty"));
     }
     if !host.contains('/') {
         return Ok(());
@@ -198,12 +204,14 @@ fn check_host(host: &str, supports_cidr: bool) -> Result<(), ApiError> {
     if !supports_cidr {
         return Err(ApiError::new(
             ErrorCode::UnsupportedVersion,
-            CIDR_UNSUPPORTED,
+            CIDR_UNSUPPORTED_MESSAGE,
         ));
     }
     match CidrBlock::parse(host) {
         Ok(_) => Ok(()),
-        Err(error) => Err(invalid(format!("Invalid CIDR notation '{host}': {error}"))),
+        Err(error) => Err(invalid_request(format!(
+            "Invalid CIDR notation '{host}': {error}"
+        ))),
     }
 }
 
@@ -218,7 +226,7 @@ pub(in crate::controller) fn delete(
     request: &km::DeleteAclsRequest,
 ) -> Result<Decision, ApiError> {
     if view.settings.authorizer.is_none() {
-        return Err(no_authorizer());
+        return Err(no_authorizer_error());
     }
     check_item_limit(request.filters.len())?;
     let acls = view.image.acls();
@@ -238,9 +246,9 @@ pub(in crate::controller) fn delete(
         }
 
         let mut matching_acls = Vec::new();
-        for (id, acl) in lookup::matching(acls, &filter) {
+        for (id, acl) in lookup::matching_acls_by_id(acls, &filter) {
             if deleted_ids.len() >= RECORDS_PER_OPERATION_MAX {
-                return Err(invalid(
+                return Err(invalid_request(
                     "Cannot remove more than 10000 acls in a single delete operation.",
                 ));
             }
@@ -296,7 +304,7 @@ pub fn describe(
     let filter = Filter::from(request);
     let mut resources: Vec<DescribeAclsResource> = Vec::new();
     let mut size = ResponseSize::default();
-    for acl in lookup::in_order(image.acls(), &filter) {
+    for acl in lookup::matching_acls_by_resource(image.acls(), &filter) {
         let entry = AclDescription::default()
             .with_principal(text(&acl.principal))
             .with_host(text(&acl.host))

@@ -53,10 +53,10 @@ impl CidrBlock {
 
         let mut network = 0;
         for octet in octets {
-            network = network << 8 | in_range(octet, 255)?;
+            network = network << 8 | check_at_most(octet, 255)?;
         }
         let mask = u32::MAX
-            .checked_shl(32 - in_range(prefix_length, 32)?)
+            .checked_shl(32 - check_at_most(prefix_length, 32)?)
             .unwrap_or(0);
         Ok(Self::V4(network & mask, mask))
     }
@@ -99,7 +99,7 @@ fn parse_digits(text: &str, max_digits: usize) -> Option<u32> {
     is_valid.then(|| text.parse().ok())?
 }
 
-fn in_range(number: u32, most: u32) -> Result<u32, CidrError<'static>> {
+fn check_at_most(number: u32, most: u32) -> Result<u32, CidrError<'static>> {
     if number > most {
         return Err(CidrError::OutOfRange { number, most });
     }

@@ -15,19 +15,19 @@ use crate::types::{ApiError, ErrorCode, OneLine, Principal};
 use cidr::CidrBlock;
 
 pub use crate::controller::settings::AuthorizerRules;
-pub use names::{operation_name, pattern_name, permission_name, resource_type_name};
+pub use names::{operation_name, pattern_type_name, permission_name, resource_type_name};
 
 /// The name of the logger for authorization decisions, the same as in Kafka.
-const AUDIT: &str = "kafka.authorizer.logger";
+const AUDIT_LOGGER: &str = "kafka.authorizer.logger";
 /// The name or host with which an ACL applies to every principal or every address.
 pub const WILDCARD: &str = "*";
 /// The code of the permission type ALLOW.
 pub const ALLOW: i8 = 3;
 /// The code of the operation ALL, with which an ACL applies to every operation.
-const ALL: i8 = 2;
+const OPERATION_ALL: i8 = 2;
 
 /// The name of the cluster resource.
-pub const CLUSTER: &str = "kafka-cluster";
+pub const CLUSTER_RESOURCE_NAME: &str = "kafka-cluster";
 
 /// An ACL operation. The discriminants are the codes of Kafka's protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,11 +105,11 @@ pub enum Resource<'a> {
 impl<'a> Resource<'a> {
     /// The code of the resource type in Kafka's protocol, and the resource's name.
     #[must_use]
-    pub const fn parts(self) -> (i8, &'a str) {
+    pub const fn type_and_name(self) -> (i8, &'a str) {
         match self {
             Self::Topic(name) => (2, name),
             Self::Group(name) => (3, name),
-            Self::Cluster => (4, CLUSTER),
+            Self::Cluster => (4, CLUSTER_RESOURCE_NAME),
             Self::TransactionalId(name) => (5, name),
             Self::DelegationToken(name) => (6, name),
             Self::User(name) => (7, name),
@@ -121,9 +121,9 @@ impl<'a> Resource<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Audit {
     /// Report both an approval and a denial.
-    Both,
+    AllowedAndDenied,
     /// Report only an approval, because the caller checks another permission after a denial.
-    Allowed,
+    AllowedOnly,
     /// Report neither an approval nor a denial.
     Nothing,
 }
@@ -136,7 +136,7 @@ pub struct Requester<'a> {
     /// The client's address; `None` for this process itself, which may do everything.
     pub address: Option<IpAddr>,
     /// The name of the request's API, which the authorizer logs.
-    pub request: &'a str,
+    pub api_name: &'a str,
 }
 
 impl<'a> Requester<'a> {
@@ -146,7 +146,7 @@ impl<'a> Requester<'a> {
         Self {
             principal: &context.principal,
             address: context.client_address,
-            request: context.request,
+            api_name: context.api_name,
         }
     }
 }
@@ -166,7 +166,7 @@ pub fn allows(
     };
 
     let principal = requester.principal;
-    let (resource_type, name) = resource.parts();
+    let (resource_type, name) = resource.type_and_name();
     let host = Host::new(address);
     let principal_text = principal.to_string();
     let resource_acls =
@@ -182,14 +182,14 @@ pub fn allows(
 impl AuthorizerRules {
     /// Whether the principal is a super user.
     #[must_use]
-    pub fn is_super(&self, principal: &Principal) -> bool {
+    pub fn is_super_user(&self, principal: &Principal) -> bool {
         self.super_users.contains(&principal.to_string())
     }
 }
 
 /// An authorization error with Kafka's message.
 #[must_use]
-pub fn denied(code: ErrorCode) -> ApiError {
+pub fn authorization_error(code: ErrorCode) -> ApiError {
     let resource_type = match code {
         ErrorCode::TopicAuthorizationFailed => "Topic",
         ErrorCode::GroupAuthorizationFailed => "Group",
@@ -203,7 +203,7 @@ pub fn denied(code: ErrorCode) -> ApiError {
 pub enum Reason<'a> {
     SuperUser,
     /// This ACL matches, and allows or denies the operation.
-    Entry(&'a Acl),
+    MatchingAcl(&'a Acl),
     /// No ACL matches. The flag says whether the operation is allowed anyway.
     Default(bool),
 }
@@ -212,7 +212,7 @@ impl Reason<'_> {
     pub const fn allows(self) -> bool {
         match self {
             Self::SuperUser => true,
-            Self::Entry(acl) => acl.permission_type == ALLOW,
+            Self::MatchingAcl(acl) => acl.permission_type == ALLOW,
             Self::Default(is_allowed) => is_allowed,
         }
     }
@@ -227,7 +227,7 @@ pub fn decide<'a>(
     operation: Operation,
     matches_host: impl Fn(&Acl) -> bool,
 ) -> Reason<'a> {
-    if rules.is_super(principal) {
+    if rules.is_super_user(principal) {
         return Reason::SuperUser;
     }
 
@@ -243,13 +243,13 @@ pub fn decide<'a>(
         }
         // One DENY overrides all ACLs that allow the operation.
         if acl.permission_type != ALLOW {
-            return Reason::Entry(acl);
+            return Reason::MatchingAcl(acl);
         }
         allowing_acl = Some(acl);
     }
 
     match allowing_acl {
-        Some(acl) => Reason::Entry(acl),
+        Some(acl) => Reason::MatchingAcl(acl),
         None => Reason::Default(!has_acls && rules.allow_everyone_if_no_acl_found),
     }
 }
@@ -291,7 +291,7 @@ impl Host {
 /// Whether the ACL applies to this operation. An ALLOW ACL also applies to implied operations, such
 /// as DESCRIBE for READ; a DENY ACL does not.
 pub fn matches_operation(acl: &Acl, operation: Operation) -> bool {
-    acl.operation == ALL
+    acl.operation == OPERATION_ALL
         || acl.operation == operation.code()
         || (acl.permission_type == ALLOW && operation.is_implied_by(acl.operation))
 }
@@ -323,9 +323,15 @@ fn log_decision(
     let build_line = || log_line(requester, address, (operation, resource), reason);
     // The macros build the text only if the level is enabled.
     match (reason.allows(), audit) {
-        (false, Audit::Both) => tracing::info!(target: AUDIT, "{}", build_line()),
-        (true, Audit::Both | Audit::Allowed) => tracing::debug!(target: AUDIT, "{}", build_line()),
-        (_, Audit::Allowed | Audit::Nothing) => tracing::trace!(target: AUDIT, "{}", build_line()),
+        (false, Audit::AllowedAndDenied) => {
+            tracing::info!(target: AUDIT_LOGGER, "{}", build_line())
+        }
+        (true, Audit::AllowedAndDenied | Audit::AllowedOnly) => {
+            tracing::debug!(target: AUDIT_LOGGER, "{}", build_line())
+        }
+        (_, Audit::AllowedOnly | Audit::Nothing) => {
+            tracing::trace!(target: AUDIT_LOGGER, "{}", build_line())
+        }
     }
 }
 
@@ -336,14 +342,16 @@ fn log_line(
     (operation, resource): (Operation, Resource<'_>),
     reason: Reason<'_>,
 ) -> String {
-    let (resource_type, name) = resource.parts();
+    let (resource_type, name) = resource.type_and_name();
     let verdict = if reason.allows() { "Allowed" } else { "Denied" };
     let Requester {
-        principal, request, ..
+        principal,
+        api_name: request,
+        ..
     } = requester;
     let host = host_text(address.to_canonical());
     let operation = operation_name(operation.code());
-    let kind = names::resource_word(resource_type);
+    let kind = names::resource_type_log_name(resource_type);
     let rule = rule_text(reason);
 
     let text = format!(
@@ -359,12 +367,12 @@ fn rule_text(reason: Reason<'_>) -> String {
         Reason::SuperUser => "SuperUser".into(),
         Reason::Default(true) => "DefaultAllow".into(),
         Reason::Default(false) => "DefaultDeny".into(),
-        Reason::Entry(acl) => format!(
+        Reason::MatchingAcl(acl) => format!(
             "MatchingAcl(acl=StandardAcl[resourceType={}, resourceName={}, patternType={}, \
              principal={}, host={}, operation={}, permissionType={}])",
             resource_type_name(acl.resource_type),
             acl.resource_name,
-            pattern_name(acl.pattern_type),
+            pattern_type_name(acl.pattern_type),
             acl.principal,
             acl.host,
             operation_name(acl.operation),
@@ -378,7 +386,7 @@ impl View<'_> {
     /// Only committed ACLs count.
     #[must_use]
     pub fn allows(&self, context: &Context, operation: Operation, resource: Resource<'_>) -> bool {
-        self.allows_with(context, operation, resource, Audit::Both)
+        self.allows_with(context, operation, resource, Audit::AllowedAndDenied)
     }
 
     /// [`Self::allows`] with control over the audit log.
@@ -407,7 +415,7 @@ mod tests {
         Requester {
             principal,
             address: Some(address.parse().unwrap()),
-            request: "CreateTopics",
+            api_name: "CreateTopics",
         }
     }
 
@@ -481,7 +489,13 @@ mod tests {
                     };
                     let access = (operation(requested), resource(resource_kind, resource_name));
                     let requester = requester(&principal, address);
-                    let ours = allows(Some(&rules), acls.acls(), requester, access, Audit::Both);
+                    let ours = allows(
+                        Some(&rules),
+                        acls.acls(),
+                        requester,
+                        access,
+                        Audit::AllowedAndDenied,
+                    );
                     let known = acls.acls().by_id();
                     assert_eq!(ours, answer == "ALLOWED", "{line}\n{rules:?}\n{known:?}");
                     count[usize::from(ours)] += 1;
@@ -518,10 +532,28 @@ mod tests {
         let principal = Principal::default();
         let mut requester = requester(&principal, "127.0.0.1");
         let access = (Operation::Create, Resource::Cluster);
-        assert!(allows(None, &acls, requester, access, Audit::Both));
-        assert!(!allows(Some(&rules), &acls, requester, access, Audit::Both));
+        assert!(allows(
+            None,
+            &acls,
+            requester,
+            access,
+            Audit::AllowedAndDenied
+        ));
+        assert!(!allows(
+            Some(&rules),
+            &acls,
+            requester,
+            access,
+            Audit::AllowedAndDenied
+        ));
         requester.address = None;
-        assert!(allows(Some(&rules), &acls, requester, access, Audit::Both));
+        assert!(allows(
+            Some(&rules),
+            &acls,
+            requester,
+            access,
+            Audit::AllowedAndDenied
+        ));
     }
 
     #[test]
@@ -536,7 +568,7 @@ mod tests {
             permission_type: 2,
         };
         assert_eq!(
-            rule_text(Reason::Entry(&acl)),
+            rule_text(Reason::MatchingAcl(&acl)),
             "MatchingAcl(acl=StandardAcl[resourceType=TOPIC, resourceName=a, patternType=PREFIXED, \
              principal=User:u, host=*, operation=DESCRIBE_CONFIGS, permissionType=DENY])"
         );
@@ -559,7 +591,7 @@ mod tests {
             permission_type: 2,
         };
         for reason in [
-            Reason::Entry(&acl),
+            Reason::MatchingAcl(&acl),
             Reason::Default(false),
             Reason::SuperUser,
         ] {

@@ -24,7 +24,7 @@ pub fn resource_type_name(code: i8) -> &'static str {
 }
 
 /// The name of a resource type as Kafka's authorizer logs it.
-pub(super) fn resource_word(code: i8) -> &'static str {
+pub(super) fn resource_type_log_name(code: i8) -> &'static str {
     const NAMES: [&str; 8] = [
         "Unknown",
         "Any",
@@ -39,7 +39,7 @@ pub(super) fn resource_word(code: i8) -> &'static str {
 }
 
 /// The name of a pattern type.
-pub fn pattern_name(code: i8) -> &'static str {
+pub fn pattern_type_name(code: i8) -> &'static str {
     name_at(&[UNKNOWN, "ANY", "MATCH", "LITERAL", "PREFIXED"], code)
 }
 

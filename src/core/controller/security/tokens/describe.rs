@@ -112,7 +112,7 @@ fn describe_token(
         .with_principal_name(name)
         .with_issue_timestamp(token.issued_at.0)
         .with_expiry_timestamp(token.expires_at.0)
-        .with_max_timestamp(token.max_at.0)
+        .with_max_timestamp(token.max_expires_at.0)
         .with_token_id(text(id))
         .with_hmac(Bytes::from(hmac))
         .with_renewers(renewers.collect());

@@ -29,15 +29,15 @@ pub fn password(secret: &TokenSecret, id: &str) -> String {
 
 /// An index from HMAC to token id, which is updated only when a request needs it.
 #[derive(Default)]
-pub(super) struct Hmacs {
-    ids: BTreeMap<[u8; HMAC_BYTES], String>,
+pub(super) struct HmacIndex {
+    token_ids_by_hmac: BTreeMap<[u8; HMAC_BYTES], String>,
     /// The tokens that the index contained after its last update.
-    indexed: Tokens,
+    indexed_tokens: Tokens,
 }
 
 type Tokens = OrderedMap<String, Arc<DelegationToken>>;
 
-impl Hmacs {
+impl HmacIndex {
     /// Returns the id and the token that have this HMAC. If the HMAC is not in the index, the index
     /// is updated first, which costs nothing while the tokens are unchanged.
     pub(super) fn find<'a>(
@@ -47,10 +47,10 @@ impl Hmacs {
         hmac: &[u8],
     ) -> Option<(String, &'a DelegationToken)> {
         let wanted_hmac = <[u8; HMAC_BYTES]>::try_from(hmac).ok()?;
-        if !self.ids.contains_key(&wanted_hmac) {
+        if !self.token_ids_by_hmac.contains_key(&wanted_hmac) {
             self.update(secret, tokens);
         }
-        let id = self.ids.get(&wanted_hmac)?;
+        let id = self.token_ids_by_hmac.get(&wanted_hmac)?;
         Some((id.clone(), tokens.get(id)?))
     }
 
@@ -64,17 +64,17 @@ impl Hmacs {
 
         // The old and the new token map share their unchanged chunks, so only the other chunks are
         // compared.
-        for (id, _) in self.indexed.unshared(tokens) {
+        for (id, _) in self.indexed_tokens.unshared(tokens) {
             if !tokens.contains_key(id) {
-                self.ids.remove(&hmac_of(id));
+                self.token_ids_by_hmac.remove(&hmac_of(id));
             }
         }
-        for (id, _) in tokens.unshared(&self.indexed) {
-            if !self.indexed.contains_key(id) {
-                self.ids.insert(hmac_of(id), id.clone());
+        for (id, _) in tokens.unshared(&self.indexed_tokens) {
+            if !self.indexed_tokens.contains_key(id) {
+                self.token_ids_by_hmac.insert(hmac_of(id), id.clone());
             }
         }
-        self.indexed = tokens.clone();
+        self.indexed_tokens = tokens.clone();
         computed_count
     }
 }
@@ -90,7 +90,7 @@ mod tests {
             requester: "User:a".into(),
             renewers: Vec::new(),
             issued_at: Timestamp(0),
-            max_at: Timestamp(9),
+            max_expires_at: Timestamp(9),
             expires_at: Timestamp(9),
         })
     }
@@ -101,11 +101,11 @@ mod tests {
         let of =
             |numbers: std::ops::Range<u32>| numbers.map(|number| (format!("{number:05}"), token()));
         let mut tokens: Tokens = of(0..1_000).collect();
-        let mut hmacs = Hmacs::default();
+        let mut hmacs = HmacIndex::default();
         assert_eq!(hmacs.update(&secret, &tokens), 1_000);
         assert_eq!(hmacs.update(&secret, &tokens), 0);
         assert!(hmacs.find(&secret, &tokens, &[7; HMAC_BYTES]).is_none());
-        assert_eq!(hmacs.indexed.unshared(&tokens).count(), 0);
+        assert_eq!(hmacs.indexed_tokens.unshared(&tokens).count(), 0);
 
         // One token is new, one is renewed (with the same HMAC), and one is deleted.
         let before = tokens.clone();
@@ -113,7 +113,7 @@ mod tests {
             tokens.insert(id, token);
         }
         tokens.remove("00500");
-        let found = |hmacs: &mut Hmacs, tokens: &Tokens, id: &str| {
+        let found = |hmacs: &mut HmacIndex, tokens: &Tokens, id: &str| {
             let found = hmacs.find(&secret, tokens, &hmac(&secret, id));
             found.map(|(id, _)| id)
         };
@@ -121,10 +121,10 @@ mod tests {
         assert_eq!(hmacs.update(&secret, &tokens), 2);
         assert_eq!(found(&mut hmacs, &tokens, "01000").unwrap(), "01000");
         assert_eq!(found(&mut hmacs, &tokens, "00500"), None);
-        assert_eq!(hmacs.ids.len(), tokens.len());
+        assert_eq!(hmacs.token_ids_by_hmac.len(), tokens.len());
         // An earlier state, as after the loss of uncommitted records.
         assert_eq!(hmacs.update(&secret, &before), 2);
         assert_eq!(found(&mut hmacs, &before, "00500").unwrap(), "00500");
-        assert_eq!(hmacs.ids.len(), before.len());
+        assert_eq!(hmacs.token_ids_by_hmac.len(), before.len());
     }
 }

@@ -28,11 +28,11 @@ pub use hmacs::password;
 pub use crate::controller::settings::TokenSecret;
 
 /// The maximum number of expired tokens that one call of [`remove_expired`] removes.
-const REMOVALS_MAX: usize = 1_000;
+const REMOVALS_PER_CALL_MAX: usize = 1_000;
 /// The maximum number of tokens that one call of [`remove_expired`] checks for expiry.
-const CHECKS_MAX: usize = 10_000;
+const EXPIRY_CHECKS_PER_CALL_MAX: usize = 10_000;
 /// The only principal type that the renewers of a token may have.
-const USER: &str = "User";
+const USER_PRINCIPAL_TYPE: &str = "User";
 
 /// Whether the client may send delegation token requests, by the Java controller's rule. The client
 /// must be authenticated; for a forwarded request, the broker has checked that. It must not have
@@ -71,7 +71,7 @@ fn may_renew(token: &DelegationToken, principal: &Principal) -> bool {
 }
 
 fn is_expired(token: &DelegationToken, now: Timestamp) -> bool {
-    token.max_at < now || token.expires_at < now
+    token.max_expires_at < now || token.expires_at < now
 }
 
 fn token_record(id: &str, token: &DelegationToken, expires_at: i64) -> VersionedRecord {
@@ -115,7 +115,7 @@ fn create_response(
 /// The response to a CreateDelegationToken request that was rejected before the controller
 /// processed it.
 #[must_use]
-pub fn refused_create(version: i16, code: ErrorCode) -> m::CreateDelegationTokenResponse {
+pub fn create_error_response(version: i16, code: ErrorCode) -> m::CreateDelegationTokenResponse {
     let anonymous = Principal::default();
     create_response(version, &anonymous, &anonymous, code)
 }
@@ -190,7 +190,7 @@ pub(in crate::controller) fn create(
     let renewers = &request.renewers;
     if renewers
         .iter()
-        .any(|renewer| &*renewer.principal_type != USER)
+        .any(|renewer| &*renewer.principal_type != USER_PRINCIPAL_TYPE)
     {
         return controller_rejection(ErrorCode::InvalidPrincipalType);
     }
@@ -208,10 +208,10 @@ pub(in crate::controller) fn create(
         requester: requester.to_string(),
         renewers: renewers
             .iter()
-            .map(|renewer| format!("{USER}:{}", renewer.principal_name.as_str()))
+            .map(|renewer| format!("{USER_PRINCIPAL_TYPE}:{}", renewer.principal_name.as_str()))
             .collect(),
         issued_at: view.now.wall,
-        max_at: Timestamp(max_expires_at),
+        max_expires_at: Timestamp(max_expires_at),
         expires_at: Timestamp(expires_at),
     };
 
@@ -284,7 +284,7 @@ pub(in crate::controller) fn renew(
 
     let period_ms = capped_period_ms(view.settings.tokens.expiry_time_ms, request.renew_period_ms);
     let expires_at = token
-        .max_at
+        .max_expires_at
         .0
         .min(view.now.wall.0.saturating_add(period_ms));
     let records = vec![token_record(&id, token, expires_at)];
@@ -323,7 +323,7 @@ pub(in crate::controller) fn expire(
         return Decision::reply_only(reply(ErrorCode::DelegationTokenExpired, 0));
     }
     let requested_expires_at = now.0.saturating_add(request.expiry_time_period_ms);
-    let expires_at = token.max_at.0.min(requested_expires_at);
+    let expires_at = token.max_expires_at.0.min(requested_expires_at);
     let records = vec![token_record(&id, token, expires_at)];
     Decision::atomic(records, reply(ErrorCode::None, expires_at))
 }
@@ -334,7 +334,7 @@ pub(in crate::controller) fn remove_expired(
     view: &View<'_>,
     soft: &mut SoftState,
 ) -> Vec<VersionedRecord> {
-    let last_checked_id = soft.tokens.resume_after.take();
+    let last_checked_id = soft.tokens.last_checked_token_id.take();
     let start_bound = last_checked_id
         .as_deref()
         .map_or(Bound::Unbounded, Bound::Excluded);
@@ -346,15 +346,15 @@ pub(in crate::controller) fn remove_expired(
             tracing::info!("Removing expired delegation token {id} of {}", token.owner);
             records.push(removal_record(id));
         }
-        if records.len() == REMOVALS_MAX || checked_count == CHECKS_MAX {
+        if records.len() == REMOVALS_PER_CALL_MAX || checked_count == EXPIRY_CHECKS_PER_CALL_MAX {
             // The time of the next check stays unchanged, so the check runs again at once and
             // continues after this token.
-            soft.tokens.resume_after = Some(id.clone());
+            soft.tokens.last_checked_token_id = Some(id.clone());
             return records;
         }
     }
 
     let interval_ms = view.settings.tokens.check_interval_ms;
-    soft.tokens.next_check = view.now.instant.plus_ms(interval_ms);
+    soft.tokens.next_expiry_check_at = view.now.instant.plus_ms(interval_ms);
     records
 }

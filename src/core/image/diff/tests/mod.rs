@@ -168,7 +168,7 @@ fn flat_diff(diff: &Diff<'_>) -> FlatDiff {
     ));
     both!(diff.tokens, |key| ("token", key), |value| value);
     both!(diff.transaction, |_key| "transaction", |value| (
-        value.begin,
+        value.begin_offset,
         value.name
     ));
     map_diff(&old, &new)
@@ -384,12 +384,12 @@ fn images_share_unchanged_memory() {
     let mut moved = change();
     (moved.topic_id, moved.partition_id, moved.leader) = (Uuid::from_u128(1_000), 70, 3);
     after.replay(&moved.into(), Offset(2)).expect("a known row");
-    let slots = before.topics.differing(&after.topics).count();
+    let slots = before.topics.unshared_topic_pairs(&after.topics).count();
     assert_eq!(slots, 8, "one chunk of topics");
     let rows: usize = before
         .topics
-        .differing(&after.topics)
-        .filter_map(|(old, new)| Some(old?.differing(new?).count()))
+        .unshared_topic_pairs(&after.topics)
+        .filter_map(|(old, new)| Some(old?.unshared_indexes(new?).count()))
         .sum();
     assert_eq!(rows, 36, "one chunk of rows: 64 to 99");
     let diff = before.diff(&after);

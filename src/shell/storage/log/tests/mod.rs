@@ -86,7 +86,7 @@ fn removed_replaced_or_foreign_log_rejects_appends() {
     for (words, change) in changes {
         let dir = tempfile::tempdir().unwrap();
         let mut log = filled(dir.path(), 3);
-        change(&log.active.path);
+        change(&log.active_segment.path);
         let refusal = log.append(batch(3, 1, 100).into_bytes()).unwrap_err();
         assert!(refusal.to_string().contains(words), "{refusal}");
     }
@@ -166,7 +166,7 @@ fn read_starts_with_batch_of_offset() {
     let all = reader
         .read(Offset(0), Offset(i64::MAX), usize::MAX)
         .unwrap();
-    assert_eq!(all.len() as u64, log.active.bytes());
+    assert_eq!(all.len() as u64, log.active_segment.bytes());
 }
 
 #[test]

@@ -332,7 +332,7 @@ fn damaged_checkpoint_is_skipped() {
     for target in [Target::Newest, Target::Offset(Offset(19))] {
         let replay = source.replay(target).unwrap();
         assert_eq!(replay.checkpoint(), Some(id(6, 1)));
-        assert_eq!(replay.skipped().len(), 1);
+        assert_eq!(replay.checkpoint_faults().len(), 1);
         assert_eq!(offsets(replay).len(), 1 + 14);
     }
     fs::remove_file(dir.path().join("00000000000000000000.log")).unwrap();
@@ -406,7 +406,7 @@ fn java_directories_are_replayed_completely() {
             let java = fixture(&format!("{version}/lived/{name}"));
             let source = Source::open(java.path()).unwrap();
             let replay = source.replay(Target::Newest).unwrap();
-            assert!(replay.damage().is_none() && replay.skipped().is_empty());
+            assert!(replay.damage().is_none() && replay.checkpoint_faults().is_empty());
             let last = replay.last_offset();
             let steps: Vec<ReplayedRecord> = replay.map(Result::unwrap).collect();
             assert!(!steps.is_empty(), "{version} {name}");
@@ -425,6 +425,6 @@ fn replay_returns_epoch_and_time_of_newest_record() {
             step.unwrap();
         }
         let newest = (Epoch(1), Timestamp(newest));
-        assert_eq!(replay.newest(), Some(newest), "{target}");
+        assert_eq!(replay.last_epoch_and_time(), Some(newest), "{target}");
     }
 }

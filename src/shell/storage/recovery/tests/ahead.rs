@@ -106,7 +106,8 @@ fn snapshots_of_all_releases_are_accepted() {
         for file in &source.checkpoints {
             if let Some(around) = log.timestamps_at_snapshots.get(&file.offset()) {
                 let summary = snapshot::verify(file).unwrap();
-                let finding = snapshots::check_name(file, file.id().unwrap(), &summary, *around);
+                let finding =
+                    snapshots::check_not_renamed(file, file.id().unwrap(), &summary, *around);
                 assert_eq!(finding, None);
                 compared += 1;
             }

@@ -18,7 +18,7 @@ use crate::tests::seeded_config;
 
 /// The end of the last batch of the newest segment.
 fn end_of_log(dir: &Path) -> Offset {
-    let last = *listing::list(dir).unwrap().logs.last().unwrap();
+    let last = *listing::list(dir).unwrap().segment_bases.last().unwrap();
     let mut bytes = bytes::Bytes::from(fs::read(log_path(dir, last)).unwrap());
     let mut end = last;
     while let Some(batch) = Batch::take_from(&mut bytes).unwrap() {
@@ -188,7 +188,7 @@ impl Run {
     fn crash(&mut self, at: u64) {
         let last = *listing::list(&self.options.dir)
             .unwrap()
-            .logs
+            .segment_bases
             .last()
             .unwrap();
         let first = last.0 as usize;

@@ -302,7 +302,7 @@ fn invalid_indexes_are_rebuilt() {
 #[test]
 fn missing_segment_is_refused() {
     let (_dir, options) = segmented();
-    assert_eq!(listing::list(&options.dir).unwrap().logs.len(), 3);
+    assert_eq!(listing::list(&options.dir).unwrap().segment_bases.len(), 3);
     fs::remove_file(log_path(&options.dir, Offset(10))).unwrap();
     refused(
         &options,
@@ -418,7 +418,7 @@ fn interrupted_restart_is_repeated() {
             (recovered.log_start, recovered.log_end),
             (Offset(40), Offset(40))
         );
-        assert_eq!(listing::list(&again.dir).unwrap().logs.len(), 1);
+        assert_eq!(listing::list(&again.dir).unwrap().segment_bases.len(), 1);
     }
 }
 

@@ -118,7 +118,7 @@ fn lost_end_of_a_java_log_is_torn_unless_the_node_knows_of_others() {
         let (_dir, mut options) = first_voter(&[voter_set(&[1, 2])]);
         follow(&options, leader);
         options.repair.has_peers = true;
-        options.repair.has_certain_peers = has_certain_peers;
+        options.repair.definitely_has_peers = has_certain_peers;
         damage(&log_file(&options), |bytes| bytes[4096..].fill(0));
         match expected {
             Some(ids) => assert_eq!(repaired(&options), ids),
@@ -130,7 +130,10 @@ fn lost_end_of_a_java_log_is_torn_unless_the_node_knows_of_others() {
 #[test]
 fn power_cut_during_the_first_change_of_the_voters_is_no_loss() {
     let (_dir, mut options) = first_voter(&[voter_set(&[1, 2])]);
-    (options.repair.has_peers, options.repair.has_certain_peers) = (true, true);
+    (
+        options.repair.has_peers,
+        options.repair.definitely_has_peers,
+    ) = (true, true);
     committed(&options, 20, 1);
     zero_page(&options);
     let found = open(&options).unwrap().1;

@@ -54,7 +54,7 @@ fn written_snapshot_is_complete_and_read_only() {
     assert_eq!(mode & 0o777, 0o400);
     let file = SnapshotFile::open(&path).unwrap();
     let summary = file.verify().unwrap();
-    assert_eq!(summary.control, [ControlRecord::KraftVersion(1)]);
+    assert_eq!(summary.control_records, [ControlRecord::KraftVersion(1)]);
     assert_eq!(summary.last_timestamp, Timestamp(7));
     let batches: Vec<Batch> = file.batches().map(Result::unwrap).collect();
     assert!(batches.iter().all(|batch| batch.epoch() == Epoch(5)));

@@ -57,10 +57,10 @@ fn java_directories_have_no_findings_and_stay_unchanged() {
             assert!(checkpoint.is_intact, "{path}");
             let is_first = checkpoint.id.offset == Offset::ZERO || Some(checkpoint.id) == first;
             assert!(
-                checkpoint.equals_log || is_first,
+                checkpoint.matches_log_state || is_first,
                 "{path} is not the log's state"
             );
-            checkpoints += usize::from(checkpoint.equals_log);
+            checkpoints += usize::from(checkpoint.matches_log_state);
         }
         if let Ok(state) = fs::read(partition(dir.path()).join("quorum-state")) {
             assert!(!state.is_empty() && report.log.end > Offset::ZERO, "{name}");

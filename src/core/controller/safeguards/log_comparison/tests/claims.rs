@@ -145,7 +145,7 @@ fn change_that_keeps_the_claim_keeps_the_wait() {
 fn waiting_for_unclean_election() -> World {
     let mut world = offline_with_key();
     world.config(keys::TOPIC, "t", UNCLEAN_ELECTION_CONFIG, "true");
-    world.soft.handovers.elect_later();
+    world.soft.handovers.queue_leaderless_elections();
     (0..20).for_each(|_| drop(world.advance(answering)));
     assert_eq!(world.led_by(-1), 5);
     world

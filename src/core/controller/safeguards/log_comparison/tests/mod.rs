@@ -238,7 +238,7 @@ fn request_does_not_wait_for_the_comparison_of_a_later_one() {
 fn replica_with_a_proof_follows_a_stopped_choice() {
     let mut world = offline_with_key();
     world.config(BROKER, "", UNCLEAN_ELECTION_CONFIG, "true");
-    world.soft.handovers.elect_later();
+    world.soft.handovers.queue_leaderless_elections();
     (0..20).for_each(|_| drop(world.advance(answering)));
     world.change(1, |it| it.fenced = 1);
     (0..500).for_each(|_| drop(world.advance(|_| None)));
@@ -272,7 +272,7 @@ fn brokers_that_have_answered_get_a_second_wait_for_the_proof() {
     ] {
         let mut world = offline();
         world.config(BROKER, "", UNCLEAN_ELECTION_CONFIG, "true");
-        world.soft.handovers.elect_later();
+        world.soft.handovers.queue_leaderless_elections();
         while world.led_by(-1) > 0 {
             world.advance(if world.now_ms < 7_000 { early } else { late });
             assert!(world.now_ms < 20_000);
@@ -363,7 +363,7 @@ fn changed_configuration_applies_to_a_running_wait() {
     for (key, value, leader) in [(COMPARE_MS, "0", 2), (UNCLEAN_ELECTION_CONFIG, "false", -1)] {
         let mut world = offline_with_key();
         world.config(BROKER, "", UNCLEAN_ELECTION_CONFIG, "true");
-        world.soft.handovers.elect_later();
+        world.soft.handovers.queue_leaderless_elections();
         (0..20).for_each(|_| drop(world.advance(answering)));
         assert_eq!(world.note_kinds(), [NoteKind::Comparing, NoteKind::Awaited]);
         world.config(BROKER, "", key, value);

@@ -141,7 +141,7 @@ fn event_during_the_wait_voids_the_answers_that_it_outdates() {
     for (name, event, leader, end_s) in rows {
         let mut world = offline_with_key();
         world.config(BROKER, "", UNCLEAN_ELECTION_CONFIG, "true");
-        world.soft.handovers.elect_later();
+        world.soft.handovers.queue_leaderless_elections();
         assert_eq!(world.elected_by(2, answering), 2);
 
         event(&mut world);

@@ -284,9 +284,9 @@ fn expired_tokens_are_removed_in_steps() {
         removed.push(records.len());
     }
     assert_eq!(removed.iter().sum::<usize>(), 2_250);
-    assert_eq!(removed.iter().max(), Some(&REMOVALS_MAX));
+    assert_eq!(removed.iter().max(), Some(&REMOVALS_PER_CALL_MAX));
     assert_eq!(world.image.tokens().len(), 250);
-    assert_eq!(world.soft.tokens.next_check.0, 7_200_000);
+    assert_eq!(world.soft.tokens.next_expiry_check_at.0, 7_200_000);
 }
 
 #[test]
