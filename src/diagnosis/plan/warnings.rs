@@ -10,8 +10,10 @@ use kraftd_core::keys::{BROKER_PARTITIONS_MAX, DISK_WARN};
 use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{bytes, count};
 
+use super::model::{LoadChange, Reassignment, Request, partitions_message};
 use super::placement::{Placement, PlannedBroker};
-use super::{DiskSpace, LoadChange, Reassignment, Request, partitions_message, racks};
+use super::racks;
+use super::space::DiskSpace;
 use crate::facts::listed::{LISTED_MAX, PartitionList};
 use crate::facts::subject::brokers_have;
 use crate::remedies::FEWER_REPLICAS_WARNING;

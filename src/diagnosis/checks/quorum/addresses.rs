@@ -2,7 +2,7 @@
 
 use kraftd_common::reason::CallStep;
 
-use super::voters::FATAL_FAULT_WARNING;
+use super::reachability::FATAL_FAULT_WARNING;
 use crate::facts::members::Quorum;
 use crate::facts::voter::{Answer, AnswerRoute};
 use crate::{Check, Finding};

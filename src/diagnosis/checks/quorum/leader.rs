@@ -6,10 +6,10 @@ use kraftd_core::types::conflict::HistoryConflict;
 use kraftd_core::types::format::{count, list};
 use kraftd_core::types::{Offset, majority};
 
-use super::voters::{
-    TOLERATED_DELAY_MS, advice_for_wrong_process, is_unreachable_from_all_peers,
-    other_directory_finding, port_symptom, recovering_finding,
+use super::reachability::{
+    TOLERATED_DELAY_MS, advice_for_wrong_process, is_unreachable_from_all_peers, port_symptom,
 };
+use super::voters::{other_directory_finding, recovering_finding};
 use crate::checks::histories::{self, ConflictSide};
 use crate::facts::members::{Controller, Quorum};
 use crate::facts::since::Since;

@@ -3,6 +3,7 @@
 
 mod addresses;
 mod leader;
+mod reachability;
 mod voters;
 
 use kraftd_core::node::Status;
@@ -37,10 +38,11 @@ pub fn compare_controllers(quorum: &Quorum<'_>, local_status: Option<&Status>) -
         if !quorum.is_outside_network {
             let members = quorum.members.iter();
             findings.extend(
-                members.filter_map(|member| voters::unreachable_member_finding(quorum, member)),
+                members
+                    .filter_map(|member| reachability::unreachable_member_finding(quorum, member)),
             );
         }
-        voters::warn_of_fatal_faults(quorum, local_status, &mut findings);
+        reachability::warn_of_fatal_faults(quorum, local_status, &mut findings);
         return findings;
     }
 
@@ -67,7 +69,7 @@ pub fn compare_controllers(quorum: &Quorum<'_>, local_status: Option<&Status>) -
     // In a new cluster, the voters have empty logs, so starting one cannot lose metadata and needs
     // no warning.
     if phase != QuorumPhase::Forming {
-        voters::warn_of_fatal_faults(quorum, local_status, &mut findings);
+        reachability::warn_of_fatal_faults(quorum, local_status, &mut findings);
     }
     findings
 }
@@ -201,7 +203,7 @@ fn add_voter_fault_times(findings: &mut [Finding], quorum: &Quorum<'_>, status: 
         finding.since = Some(Since::exactly(fault.since));
         if needs_command && finding.remedies.is_empty() {
             needs_command = false;
-            let command = Action::CompareControllers(voters::address_for_kafka_tools(quorum));
+            let command = Action::CompareControllers(reachability::address_for_kafka_tools(quorum));
             finding.remedies.push(command.into());
         }
     }

@@ -1,0 +1,95 @@
+//! What `status` says about the elections that `elect` or the controller can make.
+
+use super::*;
+
+#[test]
+fn status_guesses_the_last_replica_in_sync_and_never_a_new_one() {
+    let mut cluster = Scene::new().cluster;
+    assert_eq!(
+        cluster.commands("broker-down"),
+        ["kraftd elect --bootstrap-server b2:9092"]
+    );
+    cluster.return_on_new_disk();
+    cluster.reassign("t", &[4, 1, 2, 3], 4);
+    for (id, may_lose) in [
+        (3, MayLose::Messages),
+        (2, MayLose::Messages),
+        (4, MayLose::All),
+    ] {
+        let remedy = cluster.last_remedy();
+        assert!(
+            matches!(remedy.action, Action::ElectUnclean(_, it) if it == id),
+            "{remedy:?}"
+        );
+        assert_eq!(remedy.may_lose, may_lose);
+        let it = cluster.verdict(Scope::Topic("t")).explanations.remove(0);
+        assert_eq!(
+            it.remedies
+                .iter()
+                .any(|it| it.action == Action::StartBroker(3)),
+            id != 3
+        );
+        cluster.change_broker(id, 1, 0);
+    }
+}
+
+#[test]
+fn status_shows_the_comparisons_of_the_controller() {
+    let (mut scene, numbers) = (Scene::new(), "t-0: broker 2 has not answered");
+    let cluster = &mut scene.cluster;
+    cluster.take_offline("t", &[], 1);
+    cluster.change_broker(1, -1, 0);
+    cluster.note_comparison(false);
+    assert!(
+        cluster
+            .finding("comparing-replicas")
+            .advice
+            .contains(numbers)
+    );
+    assert_eq!(cluster.commands("comparing-replicas"), [""; 0]);
+    assert_eq!(cluster.last_remedy().action, Action::AwaitComparison);
+    assert_eq!(scene.outcome(), Outcome::Skipped(Obstacle::Comparing(1)));
+
+    let mut cluster = Scene::new().cluster;
+    cluster.return_on_new_disk();
+    cluster.note(1, NoteKind::NewDisk, "");
+    cluster.note_comparison(true);
+    let advice = cluster.finding("disk-replaced").advice;
+    assert!(advice.contains(numbers) && advice.ends_with("#a-disk-was-replaced."));
+    assert!(cluster.explained("t")[0].ends_with("So far, broker 2 has not answered."));
+}
+
+#[test]
+fn missing_access_is_advice_where_a_partition_has_several_replicas() {
+    for (kind, detail, cure) in [
+        (
+            NoteKind::NoListener,
+            "",
+            "Set kraftd.broker.client.listener",
+        ),
+        (
+            NoteKind::NoListener,
+            "INNER",
+            "kraftd.broker.client.listener to a listener",
+        ),
+        (
+            NoteKind::QueryRejected,
+            "wrong password",
+            "kraftd.broker.client.config",
+        ),
+        (NoteKind::QueryDenied, "orders", "`kraftd protections`"),
+        (NoteKind::QueryFailed, "timeout", "Open that port"),
+    ] {
+        let mut cluster = Cluster::new("--");
+        cluster.note(2, kind, detail);
+        cluster.topic("single", &[&[2]]);
+        assert!(!cluster.checks().contains(&"comparison-blind"));
+        cluster.topic("t", &[&[1, 2]]);
+        let it = cluster.finding("comparison-blind");
+        assert!(
+            it.text.contains(detail) && it.advice.contains(cure),
+            "{it:?}"
+        );
+        assert_eq!(cluster.verdict(Scope::Cluster).severity, Severity::Healthy);
+    }
+}
