@@ -3,7 +3,6 @@
 use kraftd_core::controller::partitions::election::Election;
 use kraftd_core::controller::partitions::partition_change::PartitionChangeBuilder;
 use kraftd_core::controller::partitions::rules::ElectionRules;
-use kraftd_core::controller::partitions::stop::allows_unclean;
 use kraftd_core::image::{FoundPartition, Image};
 use kraftd_core::records::Record;
 use kraftd_core::types::{Note, NoteKind};
@@ -99,7 +98,7 @@ pub(crate) fn is_being_compared(subject: &Subject<'_>, partition: FoundPartition
         && notes.any(|note| {
             elected_leader(hypothetical_change(rules, partition), Election::Online).is_some()
                 || (rules.image.may_lead(partition.state, note.broker.0)
-                    && allows_unclean(image)(partition.topic.config()))
+                    && subject.facts.allows_unclean(image)(partition.topic.config()))
                 || reported_log_ends(subject, partition, NoteKind::Comparing).is_some()
         })
 }

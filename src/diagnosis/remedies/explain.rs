@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use kraftd_core::controller::partitions::election::Election;
 use kraftd_core::controller::partitions::replica::ReplicaPhase;
 use kraftd_core::controller::partitions::rules::ElectionRules;
-use kraftd_core::controller::partitions::stop::allows_unclean;
 use kraftd_core::image::{BrokerPhase, FoundPartition, Partition};
 use kraftd_core::types::format::age_ms;
 use kraftd_core::types::{NodeId, NoteKind};
@@ -108,7 +107,7 @@ fn controller_action_text(subject: &Subject<'_>, partition: FoundPartition<'_>) 
     let text = if is_being_compared(subject, partition) {
         " The controller is comparing its replicas.".to_owned()
     } else if let Some(id) = unclean_winner
-        && allows_unclean(subject.image())(partition.topic.config())
+        && subject.facts.allows_unclean(subject.image())(partition.topic.config())
     {
         let compares_logs =
             !subject.quorum().is_led_by_java() && subject.safeguard_policy().compare_ms() != 0;

@@ -8,12 +8,13 @@ use indexmap::IndexSet;
 use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 use kraftd_core::controller::partitions::rules::ElectionRules;
 use kraftd_core::controller::partitions::stop::{
-    ForecastState, StopEffect, StopForecast, StopOutcome, allows_unclean,
+    ForecastState, StopEffect, StopForecast, StopOutcome,
 };
 use kraftd_core::image::{FoundPartition, TopicRef};
 use kraftd_core::types::Diagnosis;
 
 use crate::facts::by_shape::ShapeCache;
+use crate::facts::cluster::ClusterFacts;
 use crate::facts::listed::PartitionList;
 
 /// Every [`StopOutcome`] with its JSON key, in the order of the enum: the worst outcome first.
@@ -71,6 +72,7 @@ pub(super) struct Forecast {
 impl Forecast {
     /// Forecasts the stop of `nodes`. Each list of partitions gets at most `list_limit` names.
     pub(super) fn new(
+        facts: &ClusterFacts,
         rules: ElectionRules<'_>,
         min_isr_defaults: &MinIsrDefaults,
         nodes: &BTreeSet<i32>,
@@ -78,7 +80,7 @@ impl Forecast {
         list_limit: usize,
     ) -> Self {
         let ids = Vec::from_iter(nodes.iter().copied());
-        let allows_unclean = allows_unclean(rules.image);
+        let allows_unclean = facts.allows_unclean(rules.image);
         let is_stopping = |id| ids.contains(&id);
         let is_silent = |id| brokers.silent.contains(&id);
         let is_starting = |id| brokers.starting.contains(&id);

@@ -104,6 +104,7 @@ impl StopCost {
         };
         let min_isr_defaults = &subject.counts.default_min_isr;
         let forecast = Forecast::new(
+            subject.facts,
             subject.election_rules(),
             min_isr_defaults,
             &nodes,
@@ -168,6 +169,7 @@ impl Question<'_> {
                 sick_diagnoses: &sick_diagnoses,
             };
             Forecast::new(
+                evidence.facts,
                 quorum.election_rules(image),
                 &min_isr_defaults,
                 &nodes,

@@ -1,5 +1,7 @@
 //! `can-stop`. `compat/drills/maintenance.rs` compares its forecast with real stops.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use super::*;
@@ -177,6 +179,52 @@ fn unclean_election_is_never_accepted() {
     assert_eq!(cluster.brief(accepting(&[1])), "no losesData [2]");
     cluster.set(configs::TOPIC, "t", UNCLEAN_ELECTION_CONFIG, "false");
     assert_eq!(cluster.brief(accepting(&[1])), "no goesOffline [2]");
+}
+
+#[test]
+fn unclean_elections_in_the_config_of_the_active_controller_count() {
+    let mut cluster = cluster("---");
+    cluster.topic("t", &[&[1, 2]]);
+    let enabled = BTreeMap::from([(UNCLEAN_ELECTION_CONFIG.to_owned(), "true".to_owned())]);
+
+    // The static config of a standby decides no election.
+    let settings = &mut cluster.facts.controller_settings;
+    settings.insert(12, enabled.clone());
+    assert_eq!(
+        cluster.brief(accepting(&[1, 2])),
+        "yes goesOffline unavoidable []"
+    );
+
+    cluster.facts.controller_settings.insert(11, enabled);
+    assert_eq!(cluster.brief(accepting(&[1, 2])), "no final losesData []");
+
+    // Each dynamic layer overrides those below it.
+    cluster.set(configs::BROKER, "", UNCLEAN_ELECTION_CONFIG, "false");
+    assert_eq!(
+        cluster.brief(accepting(&[1, 2])),
+        "yes goesOffline unavoidable []"
+    );
+    cluster.set(configs::BROKER, "11", UNCLEAN_ELECTION_CONFIG, "true");
+    assert_eq!(cluster.brief(accepting(&[1, 2])), "no final losesData []");
+    cluster.set(configs::TOPIC, "t", UNCLEAN_ELECTION_CONFIG, "false");
+    assert_eq!(
+        cluster.brief(accepting(&[1, 2])),
+        "yes goesOffline unavoidable []"
+    );
+}
+
+#[test]
+fn offline_partition_awaits_an_unclean_election_that_a_static_config_enables() {
+    let mut cluster = cluster("---");
+    cluster.topic("t", &[&[1, 2]]);
+    cluster.take_offline("t", &[1], 1);
+    cluster.change_broker(1, 1, 0);
+    let outlook = "will elect broker 2 by itself";
+    assert!(!cluster.explained("t")[0].contains(outlook));
+
+    let enabled = BTreeMap::from([(UNCLEAN_ELECTION_CONFIG.to_owned(), "true".to_owned())]);
+    cluster.facts.controller_settings.insert(11, enabled);
+    assert!(cluster.explained("t")[0].contains(outlook));
 }
 
 #[test]
