@@ -10,7 +10,7 @@ use kraftd_core::types::format::{EXAMPLES_MAX, count, form, number};
 
 use super::table::Check;
 use crate::facts::condition::Condition;
-use crate::facts::layout::{THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
+use crate::facts::layout::{THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS, throttle_rate};
 use crate::facts::listed::PartitionList;
 use crate::facts::progress;
 use crate::facts::since::Since;
@@ -125,21 +125,10 @@ fn lowest_throttle(subject: &Subject<'_>, reassigning: &PartitionList) -> Option
         }
     }
 
-    // A resource whose name is not a broker id is the cluster-wide default.
-    let is_applicable_resource = |name: &str| {
-        name.parse().map_or(!throttled_brokers.is_empty(), |id| {
-            throttled_brokers.contains(&id)
-        })
-    };
-    let broker_configs = subject
-        .image()
-        .configs_of(configs::BROKER)
-        .filter(|(name, _)| is_applicable_resource(name));
-    let rates = broker_configs
-        .flat_map(|(_, config)| INTER_BROKER_THROTTLE_KEYS.map(|key| config.get(key)));
-    rates
-        .filter_map(|rate| rate?.trim().parse::<u64>().ok())
-        .min()
+    let rates = throttled_brokers.into_iter().flat_map(|id| {
+        INTER_BROKER_THROTTLE_KEYS.map(|key| throttle_rate(subject.image(), id, key))
+    });
+    rates.flatten().min()
 }
 
 /// Returns advice that describes the progress of the slowest target brokers, and says what to do.

@@ -10,7 +10,7 @@ use kraftd_core::types::{Diagnosis, Illness};
 use crate::checks::table::{Check, CheckTrait};
 use crate::facts::cluster::ClusterFacts;
 use crate::facts::condition::Condition;
-use crate::facts::layout::{THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
+use crate::facts::layout::{THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS, throttle_rate};
 use crate::facts::listed::{PartitionList, PartitionName};
 use crate::facts::subject::Subject;
 use crate::finding::Finding;
@@ -184,18 +184,7 @@ fn likeliest_load<'a>(
 /// the ISR. Kafka throttles even a new replica that has joined the ISR, whenever that replica is
 /// behind the leader.
 fn throttle_on_in_sync_follower(image: &Image, id: i32) -> Option<u64> {
-    let rate = image
-        .configs_of(configs::BROKER)
-        .find_map(|(name, config)| {
-            // The cluster-wide default has an empty name.
-            let applies_to_broker = name.is_empty() || name.parse() == Ok(id);
-            let rate = config
-                .get(FOLLOWER_THROTTLE_RATE_KEY)?
-                .trim()
-                .parse::<u64>()
-                .ok();
-            if applies_to_broker { rate } else { None }
-        })?;
+    let rate = throttle_rate(image, id, FOLLOWER_THROTTLE_RATE_KEY)?;
 
     let throttles_in_sync_replica = |(topic, config): (&str, &ConfigMap)| {
         let throttled_replicas = config

@@ -8,8 +8,9 @@ use indexmap::IndexMap;
 use kraftd_core::controller::configs::min_isr::MinIsr;
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::controller::partitions::stop::{allows_unclean, is_true};
-use kraftd_core::image::{Image, Partition, TopicRef};
+use kraftd_core::image::{ConfigResource, Image, Partition, TopicRef};
 use kraftd_core::keys::{self, TOPIC};
+use kraftd_core::types::NodeId;
 use smallvec::SmallVec;
 
 /// The internal topics on which all consumer groups or all transactions depend.
@@ -32,6 +33,17 @@ pub const THROTTLE_RATE_KEYS: [&str; 3] = [
     "follower.replication.throttled.rate",
     "replica.alter.log.dirs.io.max.bytes.per.second",
 ];
+
+/// The rate in bytes/s that the throttle config `key` sets for broker `id`. The broker's own value
+/// overrides the cluster default.
+pub(crate) fn throttle_rate(image: &Image, id: i32, key: &str) -> Option<u64> {
+    let layers = [
+        image.node_config(NodeId(id)),
+        image.config(&ConfigResource::all_brokers()),
+    ];
+    let mut values = layers.into_iter().filter_map(|configs| configs?.get(key));
+    values.find_map(|value| value.trim().parse().ok())
+}
 
 /// A risk in the replica assignment or in the configs of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

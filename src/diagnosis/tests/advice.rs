@@ -161,6 +161,24 @@ fn throttles_are_leftovers_only_without_a_reassignment() {
 }
 
 #[test]
+fn default_throttle_applies_only_to_brokers_without_their_own() {
+    let mut cluster = Cluster::new("--");
+    cluster.topic("t", &[&[1]]);
+    cluster.set(configs::TOPIC, "t", THROTTLED_REPLICAS_KEYS[0], "0:1");
+    cluster.reassign("t", &[1, 2], 2);
+    let rate = "leader.replication.throttled.rate";
+    cluster.set(configs::BROKER, "", rate, "1000");
+
+    cluster.set(configs::BROKER, "1", rate, "20000");
+    let text = cluster.finding("reassigning").text;
+    assert!(text.contains("throttle of 1,000 bytes/s"), "{text}");
+
+    cluster.set(configs::BROKER, "2", rate, "30000");
+    let text = cluster.finding("reassigning").text;
+    assert!(text.contains("throttle of 20,000 bytes/s"), "{text}");
+}
+
+#[test]
 fn throttle_belongs_to_its_topic_and_is_removed_only_from_a_running_broker() {
     let mut cluster = Cluster::new("---");
     cluster.set(configs::BROKER, "", MIN_ISR, "1");

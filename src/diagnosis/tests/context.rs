@@ -234,6 +234,28 @@ fn stall_of_a_throttled_follower_in_the_isr_gets_no_lower_throttle() {
 }
 
 #[test]
+fn throttle_of_a_broker_overrides_the_cluster_default() {
+    let mut cluster = Cluster::settled();
+    let diagnosis = Diagnosis {
+        broker: NodeId(3),
+        illness: Illness::Lagging,
+        peers: vec![NodeId(2)],
+    };
+    cluster.facts.quorum.broker_notes.push(diagnosis.note());
+    cluster.topic("archive", &[&[1]]);
+    cluster.reassign("archive", &[1, 3], 3);
+    cluster.set(configs::TOPIC, "t", THROTTLED_REPLICAS_KEYS[1], "0:3");
+
+    cluster.set(configs::BROKER, "", THROTTLE_RATE_KEYS[1], "9000");
+    let text = cluster.finding("broker-sick").text;
+    assert!(text.contains("throttle of 9,000 bytes/s"), "{text}");
+
+    cluster.set(configs::BROKER, "3", THROTTLE_RATE_KEYS[1], "1000");
+    let text = cluster.finding("broker-sick").text;
+    assert!(text.contains("throttle of 1,000 bytes/s"), "{text}");
+}
+
+#[test]
 fn one_line_names_what_is_missing_and_what_would_add_it() {
     let mut cluster = Cluster::settled();
     cluster.facts.quorum.leader = Some(NodeId(11));
