@@ -35,7 +35,7 @@ use crate::finding::Finding;
 /// verdict.
 pub(crate) struct OperationContext {
     pub(crate) quorum_phase: QuorumPhase,
-    /// Whether this node has had its present leader for only a few seconds.
+    /// Whether this node has learned of a new leader, or lost its leader, in the last few seconds.
     has_new_leader: bool,
     /// The phase of each controller, by node id.
     controller_phases: BTreeMap<i32, NodePhase>,

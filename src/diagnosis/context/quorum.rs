@@ -131,7 +131,7 @@ fn lacks_majority(status: &Status) -> bool {
     status.is_voter() && voter_count - missing_count < majority(voter_count)
 }
 
-/// Whether this node has had its present leader for only a few seconds.
+/// Whether this node has learned of a new leader, or lost its leader, in the last few seconds.
 pub(super) fn has_new_leader(facts: &ClusterFacts, now: Timestamp) -> bool {
     let node = facts.local_node.as_ref();
     node.is_some_and(|node| age_ms(node.status.leader_since, now) < NEW_LEADER_GRACE_MS)
