@@ -109,7 +109,7 @@ fn check(source: Option<&PathBuf>, file: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Like [`write`], but to stdout. No byte leaves before the whole backup is verified.
+/// Like [`write()`], but to stdout. No byte leaves before the whole backup is verified.
 fn stream(origin: Origin, cluster_id: Option<&str>) -> anyhow::Result<(String, Past)> {
     let dir = archive::temporary_dir()?;
     let file = dir.path().join("backup");

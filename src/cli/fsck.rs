@@ -76,7 +76,7 @@ fn stray_notes(path: &Path) -> anyhow::Result<Vec<Finding>> {
 
 /// Reports a full volume. That is only a note: the verdict and the exit code are about the files.
 fn full_volume_note(path: &Path, volume: Volume) -> Option<Finding> {
-    full_volume::finding(volume).map(|finding| note(path, &finding))
+    full_volume::full_volume_finding(volume).map(|finding| note(path, &finding))
 }
 
 fn note(path: &Path, finding: &kraftd_diagnosis::Finding) -> Finding {

@@ -101,8 +101,8 @@ pub(super) fn print_found(code: ExitCode, text: &[u8]) -> ExitCode {
     print_then(code, |out| out.write_all(text))
 }
 
-/// Like [`print`], for prose and tables: escapes each line, and wraps it in a terminal. JSON, shell
-/// scripts and text with colour must not pass through here.
+/// Like [`print()`], for prose and tables: escapes each line, and wraps it in a terminal. JSON,
+/// shell scripts and text with colour must not pass through here.
 pub(super) fn print_lines(write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> ExitCode {
     print(|out| write_lines(out, fit::width_of(&Term::stdout()), write))
 }

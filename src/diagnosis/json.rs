@@ -59,7 +59,7 @@ pub fn status_document<'a>(
     // The values that can be long are null here. `with_streamed_values` fills them in while the
     // JSON is written.
     let mut affected_lists = verdict.affected_partitions.iter().flatten();
-    let short_values = json!({
+    let unstreamed_fields = json!({
         "clusterId": source["clusterId"],
         "nodeId": source["nodeId"],
         "version": env!("CARGO_PKG_VERSION"),
@@ -96,7 +96,7 @@ pub fn status_document<'a>(
     );
     let explanations = ("explanations", Json::array(explanations));
     Json::with_streamed_values(
-        short_values,
+        unstreamed_fields,
         [
             ("findings", findings),
             ("affected", affected_partitions),
@@ -163,7 +163,7 @@ fn finding_json<'a>(finding: &'a Finding, bootstrap: Bootstrap<'a>) -> Json<'a> 
     });
     let actions = finding.remedies.iter().map(|remedy| remedy.action.name());
 
-    let short_values = json!({
+    let unstreamed_fields = json!({
         "check": finding.check.name(),
         "severity": finding.severity.key(),
         "since": iso_start_time(finding.since),
@@ -181,7 +181,7 @@ fn finding_json<'a>(finding: &'a Finding, bootstrap: Bootstrap<'a>) -> Json<'a> 
     });
     let topics = Json::array(finding.topics.iter().map(|topic| Json::Text(topic)));
     Json::with_streamed_values(
-        short_values,
+        unstreamed_fields,
         [
             ("commands", Json::array(finding.commands(bootstrap))),
             ("topics", topics),

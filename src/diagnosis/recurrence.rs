@@ -75,7 +75,7 @@ impl Recurrences {
     }
 
     /// The problems that have ended and come back, and were last seen within
-    /// [`RECURRENCE_WINDOW_MS`].
+    /// `RECURRENCE_WINDOW_MS`.
     pub fn recurring_problems(&self, now: Timestamp) -> Vec<PastProblem> {
         let occurrences = self.occurrences.values();
         let recurring_occurrences =

@@ -116,8 +116,8 @@ impl NewQuorumPlan {
         })
     }
 
-    /// The path of the compared copy and the changes that only it has, if that copy is newer than
-    /// the source.
+    /// The changes that the recovery would lose. If a copy in `--compare` is newer than the
+    /// metadata that is kept, returns that copy's path and the changes that only it has.
     pub(crate) fn lost_changes(&self) -> Option<(&Path, Changes<'_>)> {
         let (path, compared_copy) = self.newest_compared_copy.as_ref()?;
         let changes = Changes {

@@ -25,11 +25,11 @@ pub(super) fn source_directory_finding(subject: &Subject<'_>) -> Option<Finding>
     let SourceKind::Files { volume, .. } = subject.facts.source.kind else {
         return None;
     };
-    finding(volume?)
+    full_volume_finding(volume?)
 }
 
 /// Reports a full volume. Returns `None` if the volume has enough space.
-pub fn finding(Volume { total, free }: Volume) -> Option<Finding> {
+pub fn full_volume_finding(Volume { total, free }: Volume) -> Option<Finding> {
     let disk = Disk {
         total,
         free,

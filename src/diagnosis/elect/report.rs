@@ -606,7 +606,7 @@ impl Report {
             .pending_reorders
             .iter()
             .map(|reorder| reorder.partition.to_string());
-        let short_values = json!({
+        let unstreamed_fields = json!({
             "summary": self.summary(),
             "executed": self.is_executed,
             "partitions": null,
@@ -618,7 +618,7 @@ impl Report {
             "refusal": restore_result.refusal,
         });
         Json::with_streamed_values(
-            short_values,
+            unstreamed_fields,
             [(
                 "partitions",
                 Json::array(self.elections.iter().map(PartitionElection::json)),

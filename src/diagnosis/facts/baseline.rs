@@ -34,7 +34,7 @@ impl Baseline {
     }
 
     /// A placeholder for a snapshot that is missing or corrupt. Its end offset is the highest
-    /// possible, so [`Self::precedes`] keeps it from being used as evidence about any record.
+    /// possible, so `precedes` keeps it from being used as evidence about any record.
     pub fn unavailable() -> Self {
         Self::new(Offset(i64::MAX))
     }

@@ -115,7 +115,7 @@ pub struct QuorumView {
     /// The state of each protection, as each kraftd controller has reported it, by controller id.
     pub protections: BTreeMap<NodeId, Arc<[Standing]>>,
     /// For a `can-stop` request, the nodes that have shown no sign of life since the request began;
-    /// see [`crate::stop::Proof`].
+    /// see [`crate::stop::LivenessProof`].
     pub unproven_nodes: BTreeSet<NodeId>,
     /// Whether the leader's list of observers is current and complete, so that a broker that is not
     /// in the list is not fetching.

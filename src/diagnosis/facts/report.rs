@@ -16,7 +16,7 @@ const REPORT_BYTES_MAX: usize = 64 * 1024;
 /// kraftd 0.4.0 silently truncates its list of volumes to this length.
 const LEGACY_DISKS_MAX: usize = 20;
 
-/// Encodes the facts about the brokers in at most [`REPORT_BYTES_MAX`] bytes. The result is empty
+/// Encodes the facts about the brokers in at most `REPORT_BYTES_MAX` bytes. The result is empty
 /// if there is no broker. `open_controller` is the id of the reporting controller if that
 /// controller has no authorizer, and `None` otherwise.
 pub fn encode(brokers: &Brokers, warn_percent: i64, open_controller: Option<NodeId>) -> Bytes {

@@ -294,10 +294,10 @@ impl AccessDoubts {
     /// Recomputes which credentials and ACLs are unconfirmed, counting only the access tests in
     /// `trials`. This iterates over all topic groups.
     pub fn reset_to_trials(&mut self, trials: &BTreeMap<i32, Trial>) {
-        let unconfirmed_terms = self
+        let unconfirmed_hashes = self
             .all_hashes()
             .filter(|terms| !has_passed(trials, *terms));
-        self.unconfirmed_hashes = unconfirmed_terms.collect();
+        self.unconfirmed_hashes = unconfirmed_hashes.collect();
     }
 
     /// The hashes of all credentials and ACLs that need an access test, whether or not they have
@@ -312,11 +312,11 @@ impl AccessDoubts {
         &'a self,
         trials: &'a BTreeMap<i32, Trial>,
     ) -> impl Iterator<Item = Option<&'a str>> {
-        let unconfirmed_terms = self
+        let unconfirmed_hashes = self
             .unconfirmed_hashes
             .iter()
             .filter(|terms| !has_passed(trials, **terms));
-        unconfirmed_terms.map(|terms| Some(&*self.groups.get(terms)?.test_topic_name))
+        unconfirmed_hashes.map(|terms| Some(&*self.groups.get(terms)?.test_topic_name))
     }
 }
 

@@ -463,7 +463,7 @@ impl Answer {
 
         // The values that can be long are null here. `with_streamed_values` fills them in while the
         // JSON is written.
-        let short_values = json!({
+        let unstreamed_fields = json!({
             "answer": self.reply.title().to_lowercase(),
             "text": null,
             "final": self.is_final,
@@ -479,7 +479,7 @@ impl Answer {
         let outcomes = Json::object(lists.map(|(key, list)| (key, partition_names_json(list))));
         let changes = Json::array(changes);
         Json::with_streamed_values(
-            short_values,
+            unstreamed_fields,
             [("text", text), ("outcomes", outcomes), ("changes", changes)],
         )
     }

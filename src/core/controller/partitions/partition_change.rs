@@ -42,7 +42,7 @@ pub struct PartitionChangeBuilder<'a> {
     partition: FoundPartition<'a>,
     old: Partition<'a>,
     rules: ElectionRules<'a>,
-    /// Decides which brokers may lead, in place of [`Image::may_lead`].
+    /// Decides which brokers may lead, in place of `Image::may_lead`.
     may_lead: Option<&'a dyn Fn(i32) -> bool>,
     min_isr: usize,
     /// The new directory of each replica whose directory changes, by broker id.

@@ -349,7 +349,8 @@ impl Rehearsal {
         true
     }
 
-    /// Compares the records of one decision that is not about a broker.
+    /// Compares the logged records of one decision with those that kraftd would have written.
+    /// Changes of a broker's registration, such as a fencing, are compared separately.
     fn compare_decision(&mut self, cause: &DecisionCause, records: &[LoggedRecord]) {
         let result = self.best_result(*cause, records);
         self.report.count_decision(cause);

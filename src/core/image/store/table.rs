@@ -6,7 +6,7 @@
 //! chunk if they are shared: a few hundred pointers for a million values. A table with one chunk
 //! has no branches, so that small topics need little memory.
 //!
-//! [`OrderedMap`]: super::OrderedMap
+//! [`OrderedMap`]: crate::image::OrderedMap
 
 use std::sync::Arc;
 

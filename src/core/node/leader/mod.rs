@@ -408,7 +408,7 @@ impl Node {
 
         let records = self.with_soft_state(now, controller::periodic::run);
         self.send_requested_probes(now, effects);
-        self.append_periodic_records(now, records, effects);
+        self.append_task_records(now, records, effects);
     }
 
     /// Passes evidence for or against a broker's crash to crash detection, and writes the records
@@ -440,7 +440,7 @@ impl Node {
         let records = self.with_soft_state(now, |view, soft| signs::observe(view, soft, signal));
         self.counters.crashed_brokers += u64::from(!records.is_empty());
         self.send_requested_probes(now, effects);
-        self.append_periodic_records(now, records, effects);
+        self.append_task_records(now, records, effects);
     }
 
     /// Passes a broker's response about the log ends of its replicas to the safeguards.
@@ -489,7 +489,7 @@ impl Node {
     /// All voters run the same logic. So if this node's last leadership ended for the same reason,
     /// the next leader would fail too, and the cluster would be without a controller for a long
     /// time. In that case this node skips the task and stays active.
-    pub(super) fn append_periodic_records(
+    pub(super) fn append_task_records(
         &mut self,
         now: Now,
         records: Vec<VersionedRecord>,

@@ -6,8 +6,7 @@
 //! 1. It waits until the next fetch of each active broker shows that the broker has received the
 //!    commit.
 //! 2. It waits [`apply_wait_ms`] more. Another thread of the broker applies the records, and no
-//! request
-//!    shows when it is done.
+//!    request shows when it is done.
 //!
 //! `kraftd.broker.propagation.wait.ms` limits both stages together, which also bounds the number of
 //! held responses. The write is already committed, so its response never changes. If this node

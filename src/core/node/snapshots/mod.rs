@@ -78,8 +78,9 @@ impl Node {
         if self.is_stopping || self.is_halted || image.open_transaction().is_some() {
             return;
         }
-        // After a loss of metadata, the activation changes the epochs of every partition. A
-        // snapshot that is written meanwhile would keep a whole second image in memory.
+        // Write no snapshot while this leader becomes the active controller. If the quorum has lost
+        // records, the leader then raises the epochs of every partition. The snapshot's image would
+        // share no memory with the new one, and so double the memory.
         if matches!(self.leader_stage, LeaderStage::Activating { .. }) {
             return;
         }

@@ -8,8 +8,7 @@ impl Bench {
     fn run_periodic_work(&mut self, records: Vec<VersionedRecord>) {
         let now = self.now();
         let mut effects = Vec::new();
-        self.node
-            .append_periodic_records(now, records, &mut effects);
+        self.node.append_task_records(now, records, &mut effects);
         self.take(effects);
     }
 

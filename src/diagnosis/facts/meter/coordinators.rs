@@ -21,6 +21,7 @@ use crate::facts::fact::Fact;
 use crate::facts::missing::MissingReasons;
 use crate::facts::subject::Subject;
 
+/// The name of these facts in the report that the leader sends with its local status.
 const REPORT_PART_NAME: &str = "coordinators";
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const QUERY_INTERVAL_MS: u64 = 30_000;

@@ -20,6 +20,7 @@ use crate::facts::fact::Fact;
 use crate::facts::missing::MissingReasons;
 use crate::facts::subject::Subject;
 
+/// The name of these facts in the report that the leader sends with its local status.
 const REPORT_PART_NAME: &str = "disks";
 /// How long a process must have measured to have its own growth rates. Before that, it may have
 /// only one sample of each disk.

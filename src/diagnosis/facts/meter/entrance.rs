@@ -14,6 +14,7 @@ use crate::facts::fact::Fact;
 use crate::facts::missing::MissingReasons;
 use crate::facts::subject::Subject;
 
+/// The name of these facts in the report that the leader sends with its local status.
 const REPORT_PART_NAME: &str = "certificate";
 /// The interval between two test connections. It is long because each connection costs the broker a
 /// handshake and an authentication, and the broker logs each failed one.

@@ -16,6 +16,7 @@ use crate::facts::missing::MissingReasons;
 use crate::facts::settings::{self, AUTHORIZER, controller_address_config};
 use crate::facts::subject::Subject;
 
+/// The name of these facts in the report that the leader sends with its local status.
 const REPORT_PART_NAME: &str = "settings";
 const PORT_REPORT_PART_NAME: &str = "port";
 /// How the quorum leader's report spells each way in which a connection to a broker's port can
@@ -252,6 +253,7 @@ impl ReportedFact for BrokerConfigGauge {
     }
 }
 
+/// Why the configs of some brokers are unknown.
 pub(in crate::facts) fn missing_broker_configs(subject: &Subject<'_>) -> MissingReasons {
     subject.missing_at_brokers(|broker| broker.settings.gap())
 }

@@ -25,6 +25,7 @@ use crate::facts::fact::Fact;
 use crate::facts::missing::{MissingReasons, missing_metadata_log};
 use crate::facts::subject::Subject;
 
+/// The name of these facts in the report that the leader sends with its local status.
 const REPORT_PART_NAME: &str = "in-force";
 /// The time that a broker gets to apply a config change. The broker's metadata shows a change
 /// before the change takes effect.
@@ -35,7 +36,7 @@ const REREAD_INTERVAL_MS: u64 = 10_000;
 const SCAN_INTERVAL_MS: u64 = 60_000;
 /// The interval between two queries of the broker-level configs.
 const BROKER_CONFIGS_INTERVAL_MS: u64 = 3_600_000;
-/// The most topics in one query by a controller or observer.
+/// The maximum number of topics in one query at the steady pace of a controller or observer.
 const STEADY_TOPICS_PER_QUERY_MAX: usize = 50;
 /// The minimum time between two config queries by a controller or observer, across all brokers.
 const QUERY_SPACING_MS: u64 = 1_000;
@@ -363,8 +364,8 @@ impl EffectiveConfigGauge {
     ) {
         let offset = answer.offset;
 
-        // A response with the broker's configs and their synonyms shows the values that its dynamic
-        // configs override.
+        // This response includes the synonyms of the broker's configs. For each config that
+        // differs, store the value that the broker would use without its dynamic override.
         if *question == Question::BROKER {
             let broker_defaults = self.broker_differences().iter().map(|difference| {
                 let default = defaults::value_without_dynamic_config(&answer.broker, difference);

@@ -22,6 +22,7 @@ use crate::facts::subject::Subject;
 /// A JVM is slow after its start, so a broker is not reported as slow for this long after it has
 /// registered or changed its phase.
 pub(crate) const WARM_UP_MS: u64 = 30_000;
+/// The name of these facts in the report that the leader sends with its local status.
 const REPORT_PART_NAME: &str = "replication";
 
 /// The state of the offset queries to one broker.

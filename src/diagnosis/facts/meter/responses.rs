@@ -15,6 +15,7 @@ use crate::facts::fact::Fact;
 use crate::facts::missing::MissingReasons;
 use crate::facts::subject::Subject;
 
+/// The name of these facts in the report that the leader sends with its local status.
 const REPORT_PART_NAME: &str = "responses";
 /// A response is slow if it takes at least this long, and at least `SLOWER_THAN_PEERS_FACTOR` times
 /// the median of the other brokers.

@@ -19,6 +19,7 @@ use crate::facts::fact::Fact;
 use crate::facts::missing::MissingReasons;
 use crate::facts::subject::Subject;
 
+/// The name of these facts in the report that the leader sends with its local status.
 const REPORT_PART_NAME: &str = "transactions";
 /// A transaction counts as hanging only this long after its timeout. The coordinator needs that
 /// time: it looks for expired transactions every 10 s, and then writes their abort markers.

@@ -218,7 +218,7 @@ impl UsageTrend {
     }
 
     /// The mean growth rate during the last `span_ms`, whether steady or not, capped at
-    /// [`Self::rate_before_deletion`].
+    /// [`Self::rate`].
     pub(super) fn mean_rate(&self, span_ms: u64) -> i64 {
         let Some(last) = self.recent_samples.back() else {
             return 0;

@@ -28,8 +28,8 @@ const PARKED_LOG_PREFIX: &str = "__cluster_metadata-";
 pub struct Replacement<'a> {
     /// The node's metadata log directory.
     pub root: &'a Path,
-    /// The path of the node's `server.properties` with links resolved, so that a link keeps
-    /// pointing to the file.
+    /// The path of the node's `server.properties` with symlinks resolved, so that the new file
+    /// replaces the symlink's target and not the symlink.
     pub config_path: &'a Path,
     pub owner: Option<Owner>,
     /// The partition's directory with the new log, of which the node gets a copy.

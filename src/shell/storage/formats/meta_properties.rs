@@ -43,11 +43,11 @@ impl MetaProperties {
         }
     }
 
-    /// Reads the file in the log directory `dir`. `None` if it does not exist. An error names
-    /// `config_name` as the config that points to `dir`.
+    /// Reads the file in the log directory `dir`. `None` if it does not exist. `config_name` is the
+    /// config that points to `dir`, for the error message.
     ///
     /// # Errors
-    /// When [`Self::read`] fails, and `Identity` if `dir` is a file.
+    /// `FaultKind::Identity` if `dir` is a file, and any error of [`Self::read`].
     pub(crate) fn read_from_log_dir(dir: &Path, config_name: &str) -> Result<Option<Self>> {
         if fs::exists(dir) && !fs::is_dir(dir) {
             let message = format!("{config_name} points to {}, which is a file", dir.display());

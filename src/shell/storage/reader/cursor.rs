@@ -48,8 +48,9 @@ impl Cursor {
             .as_ref()
             .map(|(segment, _)| segment.offset());
         let base = segment_bases.filter(|base| *base <= start_offset).max();
-        // If that is the segment that is already open, reopen it only if it has no committed record
-        // yet. A truncation may have replaced such a segment with a new file of the same name.
+        // Reopen the segment that is already open only if `start_offset` is its base offset. Then
+        // it had no committed record so far, so a truncation may have replaced it with a new file
+        // of the same name.
         let Some(base) = base.filter(|base| Some(*base) != current_base || *base == start_offset)
         else {
             return Ok(batches);

@@ -57,7 +57,7 @@ pub(super) fn matching_acls_by_resource<'a>(
 /// Rejects a request whose filters would have to be compared with too many ACLs.
 ///
 /// # Errors
-/// `POLICY_VIOLATION` if that takes more than [`PARTITION_CHECKS_PER_STEP_MAX`] comparisons.
+/// `POLICY_VIOLATION` if that takes more than [`ACL_COMPARISONS_MAX`] comparisons.
 pub(super) fn check_cost<'f>(
     acls: &'f Acls,
     filters: impl Iterator<Item = Filter<'f>>,
