@@ -28,8 +28,8 @@
 //!    `shell/storage/log/mod.rs` write and fsync the segment. Meanwhile, the other voters fetch the
 //!    batch (`core/raft/leader/serve.rs`).
 //! 6. After the fsync, the store reports `Completion::Appended`. `runtime/shell.rs` sends it to the
-//!    node as an event, and `handle_disk_completion` in `core/node/core.rs` tells Raft that the
-//!    batch is on the local disk.
+//!    node as an event, and `core/node/completions.rs` tells Raft that the batch is on the local
+//!    disk.
 //! 7. Once a majority has the batch on disk, `advance_high_watermark` in `core/raft/leader/mod.rs`
 //!    commits it. `handle_commit` in `core/node/load/replay.rs` publishes the new committed image
 //!    and calls `release_committed_replies` in `core/node/leader/replies.rs`. `submit.rs` returns

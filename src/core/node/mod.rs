@@ -24,6 +24,7 @@
 //! * A committed record that cannot be replayed stops the process: a restart is safe, a wrong image
 //!   is not. Only [`Node::observer`], which decides nothing, skips it.
 
+mod completions;
 mod core;
 mod disk;
 mod elections;
