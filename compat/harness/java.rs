@@ -1,6 +1,8 @@
 //! The jars of real releases, downloaded by Maven once, and commands that run their main classes.
 
 use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
@@ -70,6 +72,14 @@ pub(crate) fn exporter_jar(version: &str) -> PathBuf {
     compat().join(format!(
         "java/jars/{name}/jmx_prometheus_javaagent-{version}.jar"
     ))
+}
+
+/// The class path of a release, with each jar listed as by Kafka's scripts.
+pub(crate) fn listed_class_path(release: &str) -> OsString {
+    prepare(release);
+    let jars = fs::read_dir(compat().join("java/jars").join(release)).expect("the jars");
+    let paths = jars.map(|jar| jar.expect("an entry").path());
+    std::env::join_paths(paths).expect("paths without a colon")
 }
 
 /// The variable that gives a JVM more options.

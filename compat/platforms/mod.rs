@@ -2,6 +2,7 @@
 //! real API server, and adds a roll under load and a renewed certificate.
 
 mod exporter;
+mod log4j;
 mod old_clients;
 
 use std::fs;

@@ -9,20 +9,21 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use kraftd_core::keys::loggers::{Level, Loggers};
 use kraftd_core::types::OneLine;
-use kraftd_shell::config::log4j::Logging;
+use kraftd_shell::config::log4j::{Logging, Outputs};
 use tracing::field::Field;
 use tracing::level_filters::LevelFilter;
 use tracing::{Event, Metadata, Subscriber};
 use tracing_subscriber::filter::{FilterFn, Targets};
 use tracing_subscriber::fmt::format::Writer;
-use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter};
 use tracing_subscriber::layer::{Layer, SubscriberExt};
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use super::usage::LogArgs;
-use crate::runtime::{LogLevels, stderr};
+use crate::runtime::LogLevels;
+use crate::runtime::stderr::{self, LogLine};
 
 /// The prefixes of module paths that logger names omit: users know the modules as `kraftd::raft` or
 /// `kraftd::http`.
@@ -35,9 +36,14 @@ const PARTS: [&str; 3] = ["kraftd_core::", "kraftd_shell::", "kraftd::observer::
 /// The level, the filter or the format is invalid, or the log thread cannot be started.
 pub(super) fn start(args: &LogArgs, log4j: Option<&Logging>) -> anyhow::Result<LogLevels> {
     let environment = std::env::var("RUST_LOG").ok();
-    let loggers = match log4j {
-        Some(log4j) if args.log_level.is_none() && environment.is_none() => log4j.loggers.clone(),
-        _ => loggers(args.log_level.as_deref(), environment.as_deref())?,
+    let (loggers, thresholds) = match log4j {
+        Some(log4j) if args.log_level.is_none() && environment.is_none() => {
+            (log4j.loggers.clone(), Thresholds::of(&log4j.outputs))
+        }
+        _ => {
+            let loggers = loggers(args.log_level.as_deref(), environment.as_deref())?;
+            (loggers, Thresholds::NONE)
+        }
     };
 
     let format = args
@@ -45,7 +51,7 @@ pub(super) fn start(args: &LogArgs, log4j: Option<&Logging>) -> anyhow::Result<L
         .clone()
         .or_else(|| std::env::var("KRAFTD_LOG_FORMAT").ok());
     let lines = tracing_subscriber::fmt::layer()
-        .with_writer(|| stderr::LogLine)
+        .with_writer(thresholds)
         .with_ansi(false)
         .log_internal_errors(false);
     let lines = match format.as_deref() {
@@ -58,8 +64,8 @@ pub(super) fn start(args: &LogArgs, log4j: Option<&Logging>) -> anyhow::Result<L
 
     let no_thread = "cannot start the log thread";
     stderr::start().context(no_thread)?;
-    if let Some(directory) = log4j.and_then(|log4j| log4j.directory.as_ref()) {
-        stderr::copy_to_file(directory).context(no_thread)?;
+    if let Some(file) = log4j.and_then(|log4j| log4j.outputs.file.as_ref()) {
+        stderr::copy_to_file(file).context(no_thread)?;
     }
 
     let (filter, handle) = reload::Layer::new(filter(&loggers));
@@ -73,6 +79,41 @@ pub(super) fn start(args: &LogArgs, log4j: Option<&Logging>) -> anyhow::Result<L
         }
     };
     Ok(LogLevels::new(loggers, Box::new(show)))
+}
+
+/// The most verbose level that each output takes, whatever the levels of the loggers are.
+struct Thresholds {
+    stderr: LevelFilter,
+    file: LevelFilter,
+}
+
+impl Thresholds {
+    const NONE: Self = Self {
+        stderr: LevelFilter::TRACE,
+        file: LevelFilter::TRACE,
+    };
+
+    const fn of(outputs: &Outputs) -> Self {
+        Self {
+            stderr: to_filter(outputs.stderr_threshold),
+            file: to_filter(outputs.file_threshold),
+        }
+    }
+}
+
+impl MakeWriter<'_> for Thresholds {
+    type Writer = LogLine;
+
+    fn make_writer(&self) -> LogLine {
+        LogLine::FOR_ALL
+    }
+
+    fn make_writer_for(&self, event: &Metadata<'_>) -> LogLine {
+        LogLine {
+            is_for_stderr: *event.level() <= self.stderr,
+            is_for_file: *event.level() <= self.file,
+        }
+    }
 }
 
 /// The levels from the command line or, without them, from the environment.

@@ -1,27 +1,44 @@
-//! `server.log`, which is rolled by size. Its disk may also have the metadata log, so all files
+//! The log file, which is rolled by size. Its disk may also have the metadata log, so all files
 //! together have a limit.
+//!
+//! A broker on the same host can have the same file, if both use Kafka's stock log4j config. Such a
+//! file is never renamed: the broker would keep writing to the renamed one, which a later roll
+//! deletes. The broker's log4j rolls that file, and kraftd follows.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-const NAME: &str = "server.log";
+use tokio::time::Instant;
+
 const FILE_BYTES_MAX: u64 = 10 << 20;
-/// The older files are `server.log.1` to this number. Cleanup jobs for Kafka's `server.log.*` find
-/// them, and the Java controller's own files, which end with a date, are never touched.
+/// The older files end with `.1` to this number. Cleanup jobs for Kafka's `server.log.*` find them,
+/// and the Java controller's own files, which end with a date, are never touched.
 const ROLLED_FILES_MAX: u32 = 9;
+/// How long the file counts as shared after the last sign of another writer. A broker at the level
+/// INFO logs at least its hourly snapshot.
+const SHARED_TIME: Duration = Duration::from_secs(2 * 3_600);
 
 /// Appends whole lines to the file. Each write opens it anew, so that it may be moved or deleted.
 pub(super) struct LogFile {
     path: PathBuf,
     is_failing: bool,
+    /// The length of the file after our last write.
+    known_length: Option<u64>,
+    other_writer_seen_at: Option<Instant>,
+    has_reported_sharing: bool,
 }
 
 impl LogFile {
-    pub(super) fn new(directory: &Path) -> Self {
+    pub(super) fn new(path: &Path) -> Self {
         Self {
-            path: directory.join(NAME),
+            path: path.to_owned(),
             is_failing: false,
+            known_length: None,
+            other_writer_seen_at: None,
+            has_reported_sharing: false,
         }
     }
 
@@ -36,17 +53,52 @@ impl LogFile {
         }
     }
 
-    fn append(&self, lines: &[u8]) -> io::Result<()> {
+    fn append(&mut self, lines: &[u8]) -> io::Result<()> {
         let mut file = self.open()?;
-        let mut length = file.metadata()?.len();
-        if length > 0 && length + lines.len() as u64 > FILE_BYTES_MAX {
-            self.roll()?;
-            (file, length) = (self.open()?, 0);
+        let metadata = file.metadata()?;
+        let mut length = metadata.len();
+
+        // Bytes that are not ours also reveal a writer that `/proc` hides: one of another user or
+        // container. At our start, only a file beyond our limit proves such bytes.
+        if length > self.known_length.unwrap_or(FILE_BYTES_MAX) {
+            self.other_writer_seen_at = Some(Instant::now());
         }
 
-        // A full disk can take a part of a line, to which the next one would be joined.
-        file.write_all(lines)
-            .inspect_err(|_| drop(file.set_len(length)))
+        let is_full = length > 0 && length + lines.len() as u64 > FILE_BYTES_MAX;
+        if is_full && !self.is_shared() && is_written_by_other_process(&self.path, &metadata) {
+            self.other_writer_seen_at = Some(Instant::now());
+        }
+        if is_full && self.is_shared() {
+            self.report_sharing();
+        } else if is_full {
+            self.roll()?;
+            file = self.open()?;
+            length = 0;
+        }
+
+        // A full disk can take a part of a line, to which the next one would be joined. In a shared
+        // file, cutting that part off could also cut the lines of the other process.
+        let written = file.write_all(lines);
+        if written.is_err() && !self.is_shared() {
+            drop(file.set_len(length));
+        }
+        self.known_length = Some(length + lines.len() as u64);
+        written
+    }
+
+    fn is_shared(&self) -> bool {
+        self.other_writer_seen_at
+            .is_some_and(|at| at.elapsed() < SHARED_TIME)
+    }
+
+    fn report_sharing(&mut self) {
+        if !std::mem::replace(&mut self.has_reported_sharing, true) {
+            let path = self.path.display();
+            tracing::warn!(
+                "Not rolling {path} for now, because another process has written to it. If a \
+                 broker shares this file, give the controller its own LOG_DIR"
+            );
+        }
     }
 
     /// Gives each file the next number, which replaces the oldest one.
@@ -60,6 +112,32 @@ impl LogFile {
         }
         fs::rename(&self.path, rolled(1))
     }
+}
+
+/// Whether `/proc` shows another process that has the file open for writing. Readers, such as a log
+/// shipper, follow a rename by themselves.
+fn is_written_by_other_process(path: &Path, file: &Metadata) -> bool {
+    const OWNER_MAY_WRITE: u32 = 0o200;
+    let entries = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten();
+    let own_id = std::process::id();
+
+    let processes = entries(PathBuf::from("/proc")).filter(|entry| {
+        let id = entry.file_name().to_string_lossy().parse::<u32>();
+        id.is_ok_and(|id| id != own_id)
+    });
+    let mut descriptors = processes.flat_map(|process| entries(process.path().join("fd")));
+
+    // The name comes first, so that no call waits for the hung disk of an unrelated file. The
+    // permissions of a descriptor's link show how the file was opened.
+    descriptors.any(|descriptor| {
+        let link = descriptor.path();
+        let is_same = |other: Metadata| (other.dev(), other.ino()) == (file.dev(), file.ino());
+        fs::read_link(&link).is_ok_and(|target| target.file_name() == path.file_name())
+            && descriptor
+                .metadata()
+                .is_ok_and(|own| own.mode() & OWNER_MAY_WRITE != 0)
+            && fs::metadata(&link).is_ok_and(is_same)
+    })
 }
 
 impl Write for LogFile {
@@ -87,18 +165,64 @@ impl Write for LogFile {
 
 #[cfg(test)]
 mod tests {
+    use std::process::{Command, Stdio};
+
     use super::*;
+
+    const NAME: &str = "server.log";
+
+    /// Stands for 10 MiB of our own lines.
+    fn fill(log: &mut LogFile) {
+        log.open().unwrap().set_len(FILE_BYTES_MAX).unwrap();
+        log.known_length = Some(FILE_BYTES_MAX);
+    }
+
+    #[test]
+    fn file_is_rolled_beside_a_reader_but_not_beside_a_silent_writer() {
+        for is_writer in [true, false] {
+            let dir = tempfile::tempdir().unwrap();
+            let path = dir.path().join(NAME);
+            let mut log = LogFile::new(&path);
+            fill(&mut log);
+            let opened = File::options().read(true).append(is_writer).open(&path);
+            let mut other = Command::new("cat");
+            let other = other.stdin(Stdio::piped()).stdout(opened.unwrap());
+            let mut other = other.spawn().unwrap();
+
+            log.write_all(b"line\n").unwrap();
+            other.wait().unwrap();
+
+            assert_eq!(dir.path().join("server.log.1").exists(), !is_writer);
+            assert!(fs::read(path).unwrap().ends_with(b"line\n"));
+        }
+    }
+
+    #[test]
+    fn file_with_lines_of_a_hidden_writer_is_rolled_only_after_they_end() {
+        let dir = tempfile::tempdir().unwrap();
+        let rolled = dir.path().join("server.log.1");
+        let mut log = LogFile::new(&dir.path().join(NAME));
+        fill(&mut log);
+
+        log.open().unwrap().write_all(b"of a broker\n").unwrap();
+        log.write_all(b"first\n").unwrap();
+        assert!(!rolled.exists());
+
+        log.other_writer_seen_at = Instant::now().checked_sub(SHARED_TIME);
+        log.write_all(b"second\n").unwrap();
+        assert!(rolled.exists());
+    }
 
     #[test]
     fn ten_files_are_kept_beside_those_of_java() {
         let dir = tempfile::tempdir().unwrap();
         let of_java = dir.path().join("server.log.2027-01-02-10");
         fs::write(&of_java, "old\n").unwrap();
-        let mut log = LogFile::new(dir.path());
+        let mut log = LogFile::new(&dir.path().join(NAME));
 
         for number in 0..15 {
             log.write_all(format!("{number}\n").as_bytes()).unwrap();
-            log.open().unwrap().set_len(FILE_BYTES_MAX).unwrap();
+            fill(&mut log);
         }
 
         let start = |name: &str| fs::read(dir.path().join(name)).unwrap()[..2].to_vec();
@@ -113,7 +237,7 @@ mod tests {
     fn lines_are_dropped_while_the_file_cannot_be_written() {
         let dir = tempfile::tempdir().unwrap();
         let directory = dir.path().join("logs");
-        let mut log = LogFile::new(&directory);
+        let mut log = LogFile::new(&directory.join(NAME));
 
         fs::write(&directory, "a file in the place of the directory").unwrap();
         log.write_all(b"lost\n").unwrap();

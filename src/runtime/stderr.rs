@@ -46,12 +46,12 @@ pub fn start() -> io::Result<()> {
     Ok(())
 }
 
-/// Writes all further lines to `server.log` in this directory, too.
+/// Writes all further lines to this file, too.
 ///
 /// # Errors
 /// The system cannot start a thread.
-pub fn copy_to_file(directory: &Path) -> io::Result<()> {
-    spawn_writer("log-file", &LOG_FILE, LogFile::new(directory))
+pub fn copy_to_file(path: &Path) -> io::Result<()> {
+    spawn_writer("log-file", &LOG_FILE, LogFile::new(path))
 }
 
 fn spawn_writer(
@@ -77,20 +77,32 @@ fn spawn_writer(
     Ok(())
 }
 
-fn add_to_all(line: &[u8], bytes_max: usize) {
-    STDERR.add(line, bytes_max);
-    if LOG_FILE.lock().has_writer {
-        LOG_FILE.add(line, bytes_max);
+/// Writes log lines to some of the outputs; each write is one line.
+#[derive(Debug)]
+pub struct LogLine {
+    pub is_for_stderr: bool,
+    pub is_for_file: bool,
+}
+
+impl LogLine {
+    pub const FOR_ALL: Self = Self {
+        is_for_stderr: true,
+        is_for_file: true,
+    };
+
+    fn add(&self, line: &[u8], bytes_max: usize) {
+        if self.is_for_stderr {
+            STDERR.add(line, bytes_max);
+        }
+        if self.is_for_file && LOG_FILE.lock().has_writer {
+            LOG_FILE.add(line, bytes_max);
+        }
     }
 }
 
-/// Writes log lines to stderr; each write is one line.
-#[derive(Debug)]
-pub struct LogLine;
-
 impl Write for LogLine {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        add_to_all(line, PENDING_BYTES_MAX);
+        self.add(line, PENDING_BYTES_MAX);
         Ok(line.len())
     }
 
@@ -103,7 +115,7 @@ impl Write for LogLine {
 pub fn say(text: &str) {
     let line = format!("{text}\n");
     if STDERR.lock().has_writer {
-        add_to_all(line.as_bytes(), IMPORTANT_BYTES_MAX);
+        LogLine::FOR_ALL.add(line.as_bytes(), IMPORTANT_BYTES_MAX);
     } else {
         // stderr may be closed.
         let _ = io::stderr().write_all(line.as_bytes());

@@ -12,6 +12,8 @@ pub const ROOT: &str = "root";
 const KRAFTD: &str = "kraftd";
 /// The parent of `kraftd.controller` and `kraftd.node`: Java has one package for both.
 const CONTROLLER: &str = "org.apache.kafka.controller";
+const AUDIT: &str = "kraftd.audit";
+const CONTROL_MANAGERS: &str = "kraftd.controller";
 const NODE: &str = "kraftd.node";
 const SERVER: &str = "kraftd.server";
 
@@ -89,7 +91,7 @@ const KNOWN: [Known; 14] = [
         java: &["kafka", "org.apache.kafka"],
     },
     Known {
-        name: "kraftd.audit",
+        name: AUDIT,
         parent: KRAFTD,
         package: "",
         java: &[],
@@ -101,7 +103,7 @@ const KNOWN: [Known; 14] = [
         java: &[],
     },
     Known {
-        name: "kraftd.controller",
+        name: CONTROL_MANAGERS,
         parent: CONTROLLER,
         package: "org.apache.kafka.controller.",
         java: &[
@@ -309,8 +311,9 @@ impl Loggers {
             let level = inherited_level(configured, known.name).or_else(|| java_levels.max());
 
             // Without a level of its own, a logger follows later changes of its parent.
+            // The audit logger always keeps its own, because it also follows a later row.
             if let Some(level) = level
-                && level != loggers.level(known.name)
+                && (level != loggers.level(known.name) || known.name == AUDIT)
             {
                 loggers.own.insert(known.name.to_owned(), level);
             }
@@ -390,6 +393,11 @@ impl Loggers {
             }
             if let Some(level) = self.own.get(name) {
                 return *level;
+            }
+            // The Java controller logs the administrative changes in its control managers, so an
+            // operator who wants these lines has set the level there.
+            if name == AUDIT {
+                return self.level(KRAFTD).max(self.level(CONTROL_MANAGERS));
             }
             name = self.parent(name);
         }
@@ -547,6 +555,27 @@ mod tests {
         ] {
             assert_eq!(levels[name], level, "{name}");
         }
+    }
+
+    #[test]
+    fn audit_lines_follow_the_controllers_package_unless_they_have_a_level() {
+        let audit_level = |root, configured: &[(&str, Level)]| {
+            let configured = configured
+                .iter()
+                .map(|(name, level)| (name.to_string(), *level));
+            Loggers::of_log4j(root, &configured.collect()).levels()[AUDIT]
+        };
+        let info = Level::Info;
+        let warn = Level::Warn;
+        let class = "org.apache.kafka.controller.AclControlManager";
+        assert_eq!(audit_level(warn, &[]), warn);
+        assert_eq!(audit_level(warn, &[(CONTROLLER, info)]), info);
+        assert_eq!(audit_level(warn, &[(class, info)]), info);
+        assert_eq!(audit_level(info, &[(CONTROLLER, warn)]), info);
+        assert_eq!(
+            audit_level(warn, &[(CONTROLLER, info), (AUDIT, warn)]),
+            warn
+        );
     }
 
     #[test]

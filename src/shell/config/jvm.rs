@@ -96,6 +96,14 @@ impl Options {
         self.property(name).map(str::to_owned).or(own)
     }
 
+    /// The class path on the command line. Kafka's scripts list each jar in it.
+    #[must_use]
+    pub fn class_path(&self) -> Option<&str> {
+        let is_flag = |word: &str| matches!(word, "-cp" | "-classpath" | "--class-path");
+        let pair = self.0.windows(2).rfind(|pair| is_flag(&pair[0]))?;
+        Some(&pair[1])
+    }
+
     /// The jar and the argument of each `-javaagent`.
     pub fn agents(&self) -> impl Iterator<Item = (&str, &str)> {
         let agents = self.words().filter_map(|it| it.strip_prefix("-javaagent:"));

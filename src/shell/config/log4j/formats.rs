@@ -2,25 +2,34 @@
 
 use std::collections::BTreeMap;
 
+use super::variables::Variables;
+use crate::config::jvm::Options;
 use crate::config::yaml::Node;
 
 type Properties = BTreeMap<String, String>;
 
-/// A config in any format, with its variables not yet expanded.
+/// The filter of log4j 2 that lets events from some level on pass.
+const THRESHOLD_FILTER: &str = "ThresholdFilter";
+
+/// A config in any format, with its variables expanded.
 #[derive(Default)]
 pub(super) struct Written {
-    pub(super) variables: BTreeMap<String, String>,
     pub(super) root: Logger,
     /// The level of each named logger.
     pub(super) levels: BTreeMap<String, String>,
     pub(super) appenders: BTreeMap<String, Appender>,
+    /// The filters that apply to all appenders.
+    pub(super) filters: Filters,
 }
 
 #[derive(Default)]
 pub(super) struct Logger {
     pub(super) level: Option<String>,
-    pub(super) appenders: Vec<String>,
+    pub(super) appenders: References,
 }
+
+/// The names of appenders, each with the least level that the reference lets pass.
+pub(super) type References = Vec<(String, Option<String>)>;
 
 #[derive(Default)]
 pub(super) struct Appender {
@@ -28,14 +37,52 @@ pub(super) struct Appender {
     pub(super) kind: String,
     pub(super) file: Option<String>,
     /// The appenders to which an asynchronous one passes its events.
-    pub(super) targets: Vec<String>,
+    pub(super) targets: References,
+    pub(super) filters: Filters,
 }
 
-pub(super) fn properties(properties: Properties) -> Written {
+#[derive(Default)]
+pub(super) struct Filters {
+    /// The least level that passes.
+    pub(super) threshold: Option<String>,
+    /// Whether some filter decides by anything else, such as the text of a line.
+    pub(super) has_other: bool,
+}
+
+impl Filters {
+    /// Adds a filter of log4j 2. `option` reads one of its options.
+    fn add(&mut self, kind: &str, option: impl Fn(&str) -> Option<String>) {
+        let denies = |name| option(name).map(|result| result.eq_ignore_ascii_case("deny"));
+
+        // With other results than its default ones, this filter can also drop the severe events.
+        let is_threshold = kind.eq_ignore_ascii_case(THRESHOLD_FILTER)
+            && denies("onMatch") != Some(true)
+            && denies("onMismatch") != Some(false);
+        if is_threshold {
+            self.threshold = option("level").or_else(|| Some("ERROR".to_owned()));
+        } else {
+            self.has_other = true;
+        }
+    }
+}
+
+pub(super) fn properties(mut properties: Properties, options: &Options) -> Written {
     let of_log4j_1 = ["log4j.rootLogger", "log4j.rootCategory", "log4j.appender."];
     let is_of_log4j_1 = |key: &String| of_log4j_1.iter().any(|start| key.starts_with(start));
-    if properties.keys().any(is_of_log4j_1) {
-        log4j_1(properties)
+    let is_log4j_1 = properties.keys().any(is_of_log4j_1);
+
+    // In log4j 1, any property of the file can serve as a variable.
+    let prefix = if is_log4j_1 { "" } else { "property." };
+    let defined = below(&properties, prefix).map(|(name, value)| (name.to_owned(), value.clone()));
+    let variables = Variables::new(options, defined.collect());
+
+    // Expand before the values are split: one variable can hold a level and an appender.
+    for value in properties.values_mut() {
+        *value = variables.expand(value);
+    }
+
+    if is_log4j_1 {
+        log4j_1(&properties)
     } else {
         log4j_2(&properties)
     }
@@ -46,8 +93,8 @@ fn below<'a>(
     properties: &'a Properties,
     prefix: &str,
 ) -> impl Iterator<Item = (&'a str, &'a String)> {
-    let all = properties.iter();
-    all.filter_map(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
+    let from_prefix = properties.range(prefix.to_owned()..);
+    from_prefix.map_while(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
 }
 
 /// Reads `LEVEL, APPENDER, ...`.
@@ -55,73 +102,70 @@ fn level_and_appenders(text: &str) -> Logger {
     let mut words = text.split(',').map(|word| word.trim().to_owned());
     Logger {
         level: words.next(),
-        appenders: words.collect(),
+        appenders: words.map(|name| (name, None)).collect(),
     }
 }
 
-fn log4j_1(properties: Properties) -> Written {
+fn log4j_1(properties: &Properties) -> Written {
     let mut written = Written::default();
+    written.filters.threshold = properties.get("log4j.threshold").cloned();
     let root = properties.get("log4j.rootLogger");
     if let Some(root) = root.or_else(|| properties.get("log4j.rootCategory")) {
         written.root = level_and_appenders(root);
     }
 
-    let loggers = below(&properties, "log4j.logger.").chain(below(&properties, "log4j.category."));
+    let loggers = below(properties, "log4j.logger.").chain(below(properties, "log4j.category."));
     for (name, text) in loggers {
         let level = level_and_appenders(text).level.unwrap_or_default();
         written.levels.insert(name.to_owned(), level);
     }
 
-    for (key, value) in below(&properties, "log4j.appender.") {
+    for (key, value) in below(properties, "log4j.appender.") {
         let (name, option) = key.split_once('.').unwrap_or((key, ""));
         let appender = written.appenders.entry(name.to_owned()).or_default();
-        if option.is_empty() {
-            appender.kind.clone_from(value);
-        } else if option.eq_ignore_ascii_case("file") {
-            appender.file = Some(value.clone());
+        match option.to_lowercase().as_str() {
+            "" => appender.kind.clone_from(value),
+            "file" => appender.file = Some(value.clone()),
+            "threshold" => appender.filters.threshold = Some(value.clone()),
+            other => appender.filters.has_other |= other.starts_with("filter."),
         }
     }
-
-    // Any property of the file can serve as a variable.
-    written.variables = properties;
     written
 }
 
 fn log4j_2(properties: &Properties) -> Written {
-    let variables = below(properties, "property.");
     let mut written = Written {
-        variables: variables
-            .map(|(name, value)| (name.to_owned(), value.clone()))
-            .collect(),
         root: logger_of_log4j_2(properties, "rootLogger"),
+        filters: filters_of_log4j_2(properties, "filter."),
         ..Written::default()
     };
 
     // An id groups the properties of one logger or appender, and one of these has its name.
-    for (id, name) in names_by_id(properties, "logger.") {
+    for (id, name) in ids_with(properties, "logger.", ".name") {
         if let Some(level) = logger_of_log4j_2(properties, &id).level {
             written.levels.insert(name, level);
         }
     }
-    for (id, name) in names_by_id(properties, "appender.") {
+    for (id, name) in ids_with(properties, "appender.", ".name") {
         let option = |option: &str| properties.get(&format!("{id}.{option}")).cloned();
         let appender = Appender {
             kind: option("type").unwrap_or_default(),
             file: option("fileName"),
             targets: references(properties, &id),
+            filters: filters_of_log4j_2(properties, &format!("{id}.filter.")),
         };
         written.appenders.insert(name, appender);
     }
     written
 }
 
-/// Each `PREFIX.ID` with the value of its `name`.
-fn names_by_id(properties: &Properties, prefix: &str) -> Vec<(String, String)> {
-    let names = below(properties, prefix).filter_map(|(key, name)| {
-        let id = key.strip_suffix(".name")?;
-        Some((format!("{prefix}{id}"), name.trim().to_owned()))
+/// For each property `PREFIX ID SUFFIX`: its key without the suffix, and its value.
+fn ids_with(properties: &Properties, prefix: &str, suffix: &str) -> Vec<(String, String)> {
+    let found = below(properties, prefix).filter_map(|(key, value)| {
+        let id = key.strip_suffix(suffix)?;
+        Some((format!("{prefix}{id}"), value.clone()))
     });
-    names.collect()
+    found.collect()
 }
 
 fn logger_of_log4j_2(properties: &Properties, id: &str) -> Logger {
@@ -135,50 +179,94 @@ fn logger_of_log4j_2(properties: &Properties, id: &str) -> Logger {
 }
 
 /// The appenders that the properties of a logger or appender refer to.
-fn references(properties: &Properties, id: &str) -> Vec<String> {
-    let prefix = format!("{id}.");
-    let references = below(properties, &prefix).filter(|(key, _)| key.ends_with(".ref"));
-    references.map(|(_, name)| name.clone()).collect()
+fn references(properties: &Properties, id: &str) -> References {
+    let references = ids_with(properties, &format!("{id}."), ".ref").into_iter();
+    let level_of = |reference: &str| properties.get(&format!("{reference}.level")).cloned();
+    Vec::from_iter(references.map(|(reference, name)| (name, level_of(&reference))))
 }
 
-pub(super) fn tree(document: &Node) -> Written {
-    let config = document.get("Configuration");
-    let text = |node: &Node, key: &str| node.get(key).text().map(str::to_owned);
-    let references = |node: &Node| {
-        let references = node.get("AppenderRef").items().iter();
-        Vec::from_iter(references.filter_map(|reference| text(reference, "ref")))
-    };
-    let mut written = Written::default();
-
-    for property in config.get("Properties").get("Property").items() {
-        let variable = text(property, "name").zip(text(property, "value"));
-        written.variables.extend(variable);
+fn filters_of_log4j_2(properties: &Properties, prefix: &str) -> Filters {
+    let mut filters = Filters::default();
+    for (id, kind) in ids_with(properties, prefix, ".type") {
+        filters.add(&kind, |option| {
+            properties.get(&format!("{id}.{option}")).cloned()
+        });
     }
+    filters
+}
 
-    for (kind, appenders) in config.get("Appenders").entries() {
+pub(super) fn tree(document: &Node, options: &Options) -> Written {
+    let config = field(document, "Configuration");
+    let defined = field(field(config, "Properties"), "Property").items();
+    let defined = defined.iter().filter_map(|property| {
+        let text = |key| field(property, key).text().map(str::to_owned);
+        text("name").zip(text("value"))
+    });
+    let reader = TreeReader(Variables::new(options, defined.collect()));
+
+    let mut written = Written {
+        filters: reader.filters(config),
+        ..Written::default()
+    };
+    for (kind, appenders) in field(config, "Appenders").entries() {
         for node in appenders.items() {
             let appender = Appender {
-                kind: text(node, "type").unwrap_or_else(|| kind.to_owned()),
-                file: text(node, "fileName"),
-                targets: references(node),
+                kind: reader.text(node, "type").unwrap_or_else(|| kind.to_owned()),
+                file: reader.text(node, "fileName"),
+                targets: reader.references(node),
+                filters: reader.filters(node),
             };
-            written
-                .appenders
-                .insert(text(node, "name").unwrap_or_default(), appender);
+            let name = reader.text(node, "name").unwrap_or_default();
+            written.appenders.insert(name, appender);
         }
     }
 
     // Each kind of logger also has an asynchronous form, such as `AsyncRoot`.
-    for (kind, loggers) in config.get("Loggers").entries() {
+    for (kind, loggers) in field(config, "Loggers").entries() {
         for node in loggers.items() {
-            let level = text(node, "level");
+            let level = reader.text(node, "level");
             if kind.to_lowercase().ends_with("root") {
-                let appenders = references(node);
+                let appenders = reader.references(node);
                 written.root = Logger { level, appenders };
             } else {
-                written.levels.extend(text(node, "name").zip(level));
+                written.levels.extend(reader.text(node, "name").zip(level));
             }
         }
     }
     written
+}
+
+/// The value of a key. Log4j accepts a key in any case.
+fn field<'a>(node: &'a Node, key: &str) -> &'a Node {
+    let mut entries = node.entries();
+    let found = entries.find(|(name, _)| name.eq_ignore_ascii_case(key));
+    found.map_or(&Node::Null, |(_, value)| value)
+}
+
+/// Reads the nodes of a config in YAML or JSON.
+struct TreeReader<'a>(Variables<'a>);
+
+impl TreeReader<'_> {
+    fn text(&self, node: &Node, key: &str) -> Option<String> {
+        field(node, key).text().map(|text| self.0.expand(text))
+    }
+
+    fn references(&self, node: &Node) -> References {
+        let read = |reference| Some((self.text(reference, "ref")?, self.text(reference, "level")));
+        let references = field(node, "AppenderRef").items();
+        references.iter().filter_map(read).collect()
+    }
+
+    /// The filters of an appender or of the whole config. Several stand together below `Filters`.
+    fn filters(&self, node: &Node) -> Filters {
+        let mut filters = Filters::default();
+        for (kind, nodes) in node.entries().chain(field(node, "Filters").entries()) {
+            if kind.to_lowercase().ends_with("filter") {
+                for filter in nodes.items() {
+                    filters.add(kind, |option| self.text(filter, option));
+                }
+            }
+        }
+        filters
+    }
 }

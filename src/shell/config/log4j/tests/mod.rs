@@ -55,7 +55,7 @@ fn read_file(name: &str, text: &str) -> Result<Logging, Error> {
 }
 
 #[test]
-fn each_format_gives_the_same_levels_and_directory() {
+fn each_format_gives_the_same_levels_and_file() {
     for (name, text) in [
         ("a.properties", LOG4J_1),
         ("b.properties", LOG4J_2),
@@ -71,34 +71,129 @@ fn each_format_gives_the_same_levels_and_directory() {
             assert_eq!(levels["kraftd.raft"], Level::Debug, "{name}");
             assert_eq!(levels["kraftd.controller"], Level::Warn, "{name}");
             assert!(!logging.loggers.has("kafka.controller"), "{name}");
-            assert_eq!(logging.directory, Some("/logs".into()), "{name}");
+            assert_eq!(
+                logging.outputs.file,
+                Some("/logs/server.log".into()),
+                "{name}"
+            );
+            assert_eq!(logging.outputs.unsupported, [], "{name}");
         }
     }
 }
 
 #[test]
-fn directory_is_that_of_the_file_of_the_root_logger() {
-    let directory = |old: &str, new: &str| {
-        let logging = read_file("a.properties", &LOG4J_1.replace(old, new));
-        logging.unwrap().directory
-    };
+fn file_is_that_of_the_root_logger() {
+    for (old, new, expected) in [
+        (
+            "${kafka.logs.dir}/server",
+            "/var/log/a",
+            Some("/var/log/a.log"),
+        ),
+        (
+            "${kafka.logs.dir}/server",
+            "${unknown}/a",
+            Some("/logs/server.log"),
+        ),
+        (
+            "WARN, console, main",
+            "${root}\nroot=WARN,main",
+            Some("/logs/server.log"),
+        ),
+        ("console, main", "console", None),
+        ("DailyRollingFileAppender", "ConsoleAppender", None),
+        ("${kafka.logs.dir}/server.log", "/dev/stdout", None),
+    ] {
+        let logging = read_file("a.properties", &LOG4J_1.replace(old, new)).unwrap();
+        assert_eq!(logging.outputs.file, expected.map(PathBuf::from), "{new}");
+        assert_eq!(logging.loggers.root(), Level::Warn, "{new}");
+    }
+}
+
+#[test]
+fn thresholds_apply_in_each_format() {
+    use Level::{Error, Info, Trace};
+    let filter = "appender.b.filter.t.type=ThresholdFilter\nappender.b.filter.t.level=error";
+    let of_yaml = |old, new| ("c.yaml", YAML.replace(old, new));
+    let with = |text: &str, line: &str| ("a.properties", format!("{text}{line}"));
+
+    for ((name, text), file, stderr) in [
+        (
+            with(LOG4J_1, "log4j.appender.main.Threshold=ERROR"),
+            Error,
+            Trace,
+        ),
+        (
+            with(LOG4J_1, "log4j.appender.console.threshold=info"),
+            Trace,
+            Info,
+        ),
+        (with(LOG4J_1, "log4j.threshold=INFO"), Info, Info),
+        (with(LOG4J_2, filter), Error, Trace),
+        (
+            with(LOG4J_2, "rootLogger.appenderRef.a.level=info"),
+            Trace,
+            Info,
+        ),
+        (
+            of_yaml("{ref: main}", "{ref: main, level: INFO}"),
+            Info,
+            Trace,
+        ),
+        (
+            of_yaml(
+                "name: rolling,",
+                "name: rolling, ThresholdFilter: {level: info},",
+            ),
+            Info,
+            Trace,
+        ),
+    ] {
+        let outputs = read_file(name, &text).unwrap().outputs;
+        assert_eq!(
+            (outputs.file_threshold, outputs.stderr_threshold),
+            (file, stderr),
+            "{text}"
+        );
+        assert_eq!(outputs.unsupported, [], "{text}");
+    }
+}
+
+#[test]
+fn other_outputs_and_filters_of_the_root_logger_are_named() {
+    let more = "log4j.appender.errors=org.apache.log4j.FileAppender
+        log4j.appender.errors.File=errors.log
+        log4j.appender.errors.Threshold=ERROR
+        log4j.appender.syslog=org.apache.log4j.net.SyslogAppender
+        log4j.appender.main.filter.1=org.apache.log4j.varia.StringMatchFilter";
+    let text = LOG4J_1.replace("console, main", "errors, main, syslog") + more;
+    let outputs = read_file("a.properties", &text).unwrap().outputs;
+
+    assert_eq!(outputs.file, Some("/logs/server.log".into()));
+    let appender = |name: &str| Unsupported::Appender(name.to_owned());
     assert_eq!(
-        directory("${kafka.logs.dir}", "/var/log"),
-        Some("/var/log".into())
+        outputs.unsupported,
+        [Unsupported::Filter, appender("syslog"), appender("errors")]
     );
-    assert_eq!(
-        directory("${kafka.logs.dir}", "${unknown}"),
-        Some("/logs".into())
-    );
-    assert_eq!(directory("console, main", "console"), None);
-    assert_eq!(
-        directory("DailyRollingFileAppender", "ConsoleAppender"),
-        None
-    );
-    assert_eq!(
-        directory("${kafka.logs.dir}/server.log", "/dev/stdout"),
-        None
-    );
+}
+
+#[test]
+fn class_path_decides_between_the_options_of_both_versions() {
+    let both = "-Dlog4j2.configurationFile=new -Dlog4j.configuration=old";
+    for (options, expected) in [
+        (format!("{both} -cp libs/log4j-core-2.25.3.jar"), "new"),
+        (format!("{both} -cp libs/reload4j-1.2.25.jar"), "old"),
+        (both.to_owned(), "new"),
+        (
+            "-Dlog4j.configuration=old -cp log4j-core.jar".to_owned(),
+            "old",
+        ),
+    ] {
+        assert_eq!(
+            location(&Options::of(&options)),
+            Some(expected),
+            "{options}"
+        );
+    }
 }
 
 #[test]
