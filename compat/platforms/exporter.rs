@@ -81,6 +81,13 @@ fn scrapes(cluster: &mut Cluster, kind: Kind, version: &str) -> Vec<BTreeSet<Str
         scrape(port)
     });
     let scrapes = scrapes.collect();
+    for path in ["/", "/metrics/", "/-/healthy"] {
+        let (status, body) = http_get(port, path).expect("a response");
+        assert_eq!(status, 200, "{kind:?} at {path}");
+        if path == "/metrics/" || (path == "/" && version.starts_with("0.")) {
+            assert!(body.contains("\n# TYPE "), "{kind:?} at {path}: {body}");
+        }
+    }
     assert_eq!(cluster[CONTROLLER].lines_with("is skipped"), [""; 0]);
     cluster.stop(CONTROLLER);
     scrapes

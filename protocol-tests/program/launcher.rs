@@ -143,8 +143,13 @@ fn controller_runs_in_this_process_with_the_port_of_the_exporter() {
     assert!(line.contains("/java\0") && line.contains("\0kafka.Kafka\0"));
     until_ready(&http);
     node.signal(Signal::QUIT);
-    assert!(get(&http, "/metrics").contains("kafka_controller_"));
-    assert!(get(&http, "/api/v1/status").starts_with("HTTP/1.0 401"));
+    for path in ["/metrics", "/metrics/", "/"] {
+        assert!(get(&http, path).contains("kafka_controller_"), "{path}");
+    }
+    assert!(get(&http, "/-/healthy").starts_with("HTTP/1.0 200"));
+    for path in ["/api/v1/status", "/?view=topics", "/page/events"] {
+        assert!(get(&http, path).starts_with("HTTP/1.0 401"), "{path}");
+    }
     node.stop_with_log();
 }
 
@@ -203,9 +208,13 @@ const LOG4J: &str = "log4j.rootLogger=INFO, file\nlog4j.logger.org.apache.kafka.
     log4j.appender.file.File=${kafka.logs.dir}/server.log\n";
 
 impl Machine {
-    /// Runs the controller with [`LOG4J`] until it is ready, and returns its stderr.
     fn run_with_log4j(&self, variables: &[(&str, &str)]) -> String {
-        fs::write(self.dir.path().join("log4j"), LOG4J).unwrap();
+        self.run_with(LOG4J, variables)
+    }
+
+    /// Runs the controller with a log4j config until it is ready, and returns its stderr.
+    fn run_with(&self, log4j: &str, variables: &[(&str, &str)]) -> String {
+        fs::write(self.dir.path().join("log4j"), log4j).unwrap();
         let http = format!("{HOST}:{}", free_port());
         let options = "-Dkafka.logs.dir=logs -Dlog4j.configuration=file:log4j";
         let words = format!("{options} {LOGIN} kafka.Kafka server --http {http}");
@@ -234,6 +243,23 @@ fn log4j_config_gives_the_levels_and_a_log_that_outlives_restarts() {
     let third = machine.run_with_log4j(&[]);
     assert_eq!(text("server.log").lines().count(), third.lines().count());
     assert!(text("server.log.1").contains("(raft)"));
+}
+
+#[test]
+fn appender_gives_the_name_and_the_threshold_of_the_file() {
+    let machine = Machine::new();
+    let log4j = LOG4J.replace("server.log", "kraft.log") + "log4j.appender.file.Threshold=WARN";
+
+    let stderr = machine.run_with(&log4j, &[]);
+
+    let logs = machine.dir.path().join("logs");
+    let in_file = fs::read_to_string(logs.join("kraft.log")).unwrap();
+    assert!(
+        in_file.contains(" WARN ") && !in_file.contains(" INFO "),
+        "{in_file}"
+    );
+    assert!(stderr.contains(" INFO "), "{stderr}");
+    assert_eq!(fs::read_dir(logs).unwrap().count(), 1);
 }
 
 #[test]

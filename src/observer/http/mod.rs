@@ -12,6 +12,7 @@ mod api;
 mod can_stop;
 mod document;
 mod events;
+mod exporter_paths;
 mod facts;
 mod guesses;
 mod listener;

@@ -22,7 +22,7 @@ use super::reader::{Metadata, Reader};
 use super::response::{self, Error, Response};
 use super::settings::{LISTENER, Level};
 use super::workers::Workers;
-use super::{api, can_stop, document, events, metrics, page, permission};
+use super::{api, can_stop, document, events, exporter_paths, metrics, page, permission};
 use crate::observer::source::past::{parse_after, parse_at};
 use crate::observer::tree::json;
 
@@ -70,15 +70,24 @@ impl Service {
     }
 
     pub(super) async fn respond(&self, request: &Parts, client: &Client) -> Response {
-        let path = request.uri.path();
+        let path = self.exporter_route(request).unwrap_or(request.uri.path());
         let headers = &request.headers;
         let is_stream = matches!(path, "/api/v1/changes" | "/page/events");
-        match self.admit(request, client).await {
+        match self.admit(path, request, client).await {
             Ok(response) => response,
             Err(error) if is_stream && events::must_retry(&error, headers) => events::retry(&error),
             Err(error) if path == "/" => page::failure(&error),
             Err(error) => error.response(),
         }
+    }
+
+    /// The route that stands for a path of the exporter whose port this node serves.
+    fn exporter_route(&self, request: &Parts) -> Option<&'static str> {
+        let settings = &self.access.settings;
+        if !settings.is_of_exporter {
+            return None;
+        }
+        exporter_paths::route(request, settings.anonymous)
     }
 
     /// Why the node is not ready yet. No credentials can be checked yet, so only a node that is
@@ -94,10 +103,11 @@ impl Service {
         }
     }
 
-    async fn admit(&self, request: &Parts, client: &Client) -> Result<Response, Error> {
-        // Scrapers use names that the node cannot know, such as those of services.
+    async fn admit(&self, path: &str, request: &Parts, client: &Client) -> Result<Response, Error> {
+        // Scrapers and an exporter's probes use names that the node cannot know, such as those of
+        // services.
         let is_open = self.access.settings.anonymous >= Level::Metrics;
-        if !(is_open && request.uri.path() == "/metrics") {
+        if !(is_open && (path == "/metrics" || self.exporter_route(request).is_some())) {
             self.access.check_host(&request.headers)?;
         }
         check_site(&request.headers)?;
@@ -107,7 +117,7 @@ impl Service {
         }
 
         // Assets have no data, and the page that reports a failure needs them.
-        if let Some(asset) = page::asset(request.uri.path()) {
+        if let Some(asset) = page::asset(path) {
             return Ok(asset);
         }
 
@@ -118,7 +128,7 @@ impl Service {
             .filter(|own| own.live.status().role != RoleName::Unreported);
         let substitute = self.substitute.load_full();
         let reader = substitute.as_ref().or(own.as_ref());
-        let level = match request.uri.path() {
+        let level = match path {
             "/livez" => return Ok(api::live(reader.map(Arc::as_ref))),
             "/readyz" => return Ok(api::ready(reader.map(Arc::as_ref), self.why_starting())),
             "/metrics" => Level::Metrics,
@@ -142,15 +152,13 @@ impl Service {
             .await?;
         client.is_admitted.store(true, Relaxed);
 
-        let needs_log = LOG_ROUTES
-            .iter()
-            .any(|route| request.uri.path().starts_with(route));
+        let needs_log = LOG_ROUTES.iter().any(|route| path.starts_with(route));
         let reader = if needs_log {
             own.ok_or_else(|| Error::unavailable(NEEDS_LOG))?
         } else {
             reader
         };
-        self.route(request, Arc::clone(reader)).await
+        self.route(path, request, Arc::clone(reader)).await
     }
 
     fn rules(&self, reader: &Reader) -> Option<AuthorizerRules> {
@@ -164,12 +172,17 @@ impl Service {
         Some(rules)
     }
 
-    async fn route(&self, request: &Parts, reader: Arc<Reader>) -> Result<Response, Error> {
+    async fn route(
+        &self,
+        path: &str,
+        request: &Parts,
+        reader: Arc<Reader>,
+    ) -> Result<Response, Error> {
         let query = |known| Query::parse(request.uri.query(), known);
         let live = Arc::clone(&reader.live);
         let facts = self.facts(&reader);
 
-        match request.uri.path() {
+        match path {
             "/" => {
                 if live.status().log_end == Offset::ZERO && self.obstacle.load().is_some() {
                     return Err(Error::unavailable(self.why_starting()));

@@ -36,6 +36,8 @@ pub struct Settings {
     pub(super) assumed_rules: AuthorizerRules,
     /// The rule file of the JMX exporter whose JVM this process replaces.
     pub(super) rule_file: Option<Arc<RuleFile>>,
+    /// Whether the address is that of a Java plugin for metrics, which kraftd replaces.
+    pub(super) is_of_exporter: bool,
     hosts: Vec<String>,
     tls: Option<Tls>,
 }
@@ -229,6 +231,7 @@ impl Settings {
                 assumed_rules: assumed_rules(&global),
                 acceptance: acceptance?,
                 rule_file: rule_file(&mut findings),
+                is_of_exporter: exporter.is_some(),
                 tls,
             }),
             findings,

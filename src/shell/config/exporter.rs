@@ -12,6 +12,7 @@ use super::model::Exporter;
 use super::properties;
 use super::unknown::REPORTER_LISTENER as LISTENER;
 use super::values::Values;
+use super::yaml::{self, Node};
 
 const AGENT: &str = "-javaagent";
 const JMX_PORT: &str = "com.sun.management.jmxremote.port";
@@ -138,33 +139,35 @@ impl<'a> Agent<'a> {
         })
     }
 
-    /// The exporter's address, and why its metrics may not be meant for everyone. The reason is
-    /// searched in the words of the rule file, so that the port also stays closed if the file is no
-    /// valid YAML.
+    /// The exporter's address, and why its metrics may not be meant for everyone. If the rule file
+    /// cannot be parsed, it may ask for a protection, so that is a reason too.
     fn exporter(self) -> (Exporter, Option<String>) {
-        let host = self.host;
-        let port = self.port;
-        let file = self.rule_file;
-
-        let text = properties::read_text(Path::new(file));
-        let is_protected = text.as_ref().map(|text| {
-            let lines = text.lines().filter(|line| !line.trim().starts_with('#'));
-            let mut words = lines.flat_map(|line| line.split(|c: char| !c.is_alphabetic()));
-            words.any(|word| word == "httpServer")
-                && words.any(|word| matches!(word, "authentication" | "ssl"))
-        });
-
         let exporter = Exporter {
             origin: AGENT,
-            address: format!("http://{host}:{port}"),
+            address: format!("http://{}:{}", self.host, self.port),
         };
-        let obstacle = match is_protected {
-            Ok(false) => None,
-            Ok(true) => Some(format!("{} requires TLS or authentication", quote(file))),
-            Err(why) => Some(format!("{} cannot be read: {why}", quote(file))),
+
+        let file = quote(self.rule_file);
+        let obstacle = match properties::read_text(Path::new(self.rule_file)) {
+            Err(why) => Some(format!("{file} cannot be read: {why}")),
+            Ok(text) => match yaml::parse(&text) {
+                Err(why) => Some(format!(
+                    "kraftd cannot tell whether {file} requires TLS or authentication ({why})"
+                )),
+                Ok(rules) => wants_protection(&rules)
+                    .then(|| format!("{file} requires TLS or authentication")),
+            },
         };
         (exporter, obstacle)
     }
+}
+
+/// Whether a rule file asks for TLS or authentication on the agent's port. A key without a value
+/// counts too: with such a file, the agent does not start.
+#[must_use]
+pub fn wants_protection(rule_file: &Node) -> bool {
+    let mut options = rule_file.get("httpServer").entries();
+    options.any(|(key, _)| matches!(key, "authentication" | "ssl"))
 }
 
 #[cfg(test)]
@@ -193,8 +196,24 @@ mod tests {
             assert_eq!(read(given), Some((address.to_owned(), false)));
         }
         assert_eq!(read("host"), None);
-        std::fs::write(&file, "httpServer:\n  authentication:\n    basic: {}").unwrap();
-        assert!(read("1").unwrap().1);
+
+        for (text, is_closed) in [
+            ("httpServer:\n  authentication:\n    basic: {}", true),
+            (
+                "a: &a {authentication: {basic: {}}}\nhttpServer: {<<: *a}",
+                true,
+            ),
+            ("httpServer:\n  ssl:\n", true),
+            ("rules: [", true),
+            (
+                "httpServer: {threads: {}}\nssl: false\nrules: [{pattern: authentication}]",
+                false,
+            ),
+            ("httpServer: {Authentication: {basic: {}}}", false),
+        ] {
+            std::fs::write(&file, text).unwrap();
+            assert_eq!(read("1").unwrap().1, is_closed, "{text}");
+        }
     }
 
     #[test]

@@ -16,6 +16,10 @@ const DEPTH_MAX: usize = 64;
 /// The estimated memory of a document with its aliases expanded, and that of an empty node.
 const BYTES_MAX: usize = 16 << 20;
 const NODE_BYTES: usize = 64;
+/// The most text that is parsed again, in total, after lines were indented.
+const REPARSED_BYTES_MAX: usize = 16 << 20;
+/// An indentation that is deeper than that of any real file.
+const CONTINUATION_SPACES: usize = 128;
 
 /// A value in a document.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,12 +55,13 @@ impl fmt::Display for Error {
 impl std::error::Error for Error {}
 
 impl Node {
-    /// The value of a key of a map, in any case; [`Self::Null`] if there is none.
+    /// The value of a key of a map; [`Self::Null`] if there is none.
     #[must_use]
     pub fn get(&self, key: &str) -> &Self {
-        let mut entries = self.entries();
-        let found = entries.find(|(name, _)| name.eq_ignore_ascii_case(key));
-        found.map_or(&Self::Null, |(_, value)| value)
+        match self {
+            Self::Map(map) => map.get(key).unwrap_or(&Self::Null),
+            _ => &Self::Null,
+        }
     }
 
     /// The entries of a map.
@@ -129,6 +134,49 @@ const NO_ANCHOR: usize = 0;
 /// # Errors
 /// The text is not YAML, or exceeds a limit.
 pub fn parse(text: &str) -> Result<Node, Error> {
+    let mut text = text.to_owned();
+    let mut reparsed_bytes = 0;
+    loop {
+        let result = parse_strictly(&text);
+
+        // Java's parser lets a quoted text, a `[...]` or a `{...}` continue without indentation.
+        // Spaces before such a line change no value.
+        if let Err(Error::Syntax(error)) = &result
+            && reparsed_bytes < REPARSED_BYTES_MAX
+            && let Some(start) = unindented_continuation(&text, error)
+        {
+            text.insert_str(start, &" ".repeat(CONTINUATION_SPACES));
+            reparsed_bytes += text.len();
+        } else {
+            return result;
+        }
+    }
+}
+
+/// The position in `text` of the line whose missing indentation has caused the error. The parser's
+/// errors have no kinds, only messages.
+fn unindented_continuation(text: &str, error: &ScanError) -> Option<usize> {
+    let lines_before = match error.info() {
+        "invalid indentation" | "invalid indentation in flow construct" => {
+            error.marker().line().saturating_sub(1)
+        }
+        // This error names the line with the opening quote.
+        "invalid indentation in quoted scalar" => error.marker().line(),
+        _ => return None,
+    };
+
+    let mut start = 0;
+    for (index, line) in text.split_inclusive('\n').enumerate() {
+        let spaces = line.bytes().take_while(|byte| *byte == b' ').count();
+        if index >= lines_before && spaces < CONTINUATION_SPACES && !line.trim().is_empty() {
+            return Some(start);
+        }
+        start += line.len();
+    }
+    None
+}
+
+fn parse_strictly(text: &str) -> Result<Node, Error> {
     // JSON may be indented with tabs, which YAML does not allow.
     let is_json = text.trim_start().starts_with('{');
     let letters = text.chars().map(|letter| match letter {
@@ -238,9 +286,18 @@ mod tests {
             "base: &base\r\n  a: 1\r\n  b:\r\nown:\r\n  <<: *base\r\n  a: 2\r\n  a: 0.50\r\n";
         let tree = parse(yaml).unwrap();
         assert_eq!(tree, parse(json).unwrap());
-        assert_eq!(tree.get("Own").get("a").text(), Some("0.50"));
+        assert_eq!(tree.get("own").get("a").text(), Some("0.50"));
+        assert_eq!(*tree.get("Own"), Node::Null);
         assert_eq!(parse("# nothing\n").unwrap(), Node::Null);
         assert!(matches!(parse("a: 1\nb:\tc\t\n"), Err(Error::Tab(2))));
+    }
+
+    #[test]
+    fn lists_and_quoted_texts_continue_without_indentation() {
+        let loose = "a:\n  b: [\n\"x\",\ny\n]\n  c:\n  - d: 'one\ntwo\n three'\n    e: f\n";
+        let strict = "a: {b: [x, y], c: [{d: one two three, e: f}]}";
+        assert_eq!(parse(loose).unwrap(), parse(strict).unwrap());
+        assert!(parse("a:\n  b: 'one\ntwo\n").is_err());
     }
 
     #[test]

@@ -32,6 +32,13 @@ impl Text {
     pub(super) fn typed(&mut self, name: &str, kind: &str, help: &str) -> &mut Self {
         let name = format!("{}{name}", self.prefix);
         if name != self.name && !self.reserved.contains(&name) {
+            // A summary or histogram owns the names of its parts. If a rule declares such a part as
+            // a metric of its own, Go's parser would reject the whole scrape.
+            let is_taken = |part| self.reserved.contains(&format!("{name}{part}"));
+            let has_lost_part = matches!(kind, "summary" | "histogram")
+                && ["_bucket", "_count", "_sum"].into_iter().any(is_taken);
+            let kind = if has_lost_part { "untyped" } else { kind };
+
             let _ = writeln!(self.out, "# HELP {name} {help}.\n# TYPE {name} {kind}");
         }
         self.name = name;
@@ -109,5 +116,17 @@ mod tests {
             r#"a_total{b="\"\\\n"} 1"#,
         ];
         assert!(text.out.lines().eq(lines), "{}", text.out);
+    }
+
+    #[test]
+    fn summary_is_untyped_if_a_rule_has_one_of_its_parts() {
+        let mut text = Text::default();
+        text.reserved.insert("a_count".to_owned());
+        for (name, kind) in [("a", "summary"), ("b", "summary")] {
+            text.typed(name, kind, "Help").sample("_count", &[], 1);
+        }
+        let lines = text.out.lines().filter(|line| !line.starts_with("# HELP"));
+        let expected = ["# TYPE a untyped", "# TYPE b summary", "b_count 1"];
+        assert!(lines.eq(expected), "{}", text.out);
     }
 }

@@ -56,11 +56,37 @@ impl Pattern {
 
 /// The pattern in the syntax of `regex`, with the same groups.
 pub fn translate(pattern: &str) -> Result<String, SyntaxError> {
-    let ast = Parser::new().parse(&with_escaped_dashes(pattern));
+    let ast = Parser::new().parse(&with_escaped_dashes(&without_quoting(pattern)));
     let ast = ast.map_err(|error| SyntaxError::Parse(error.kind().clone()))?;
     let mut translator = Translator::default();
     translator.add(&ast)?;
     Ok(translator.text)
+}
+
+/// Replaces each `\Q...\E`, which `regex` lacks, by the escapes of its characters. Without the
+/// `\E`, the quoted part ends with the pattern.
+fn without_quoting(pattern: &str) -> String {
+    let mut plain = String::with_capacity(pattern.len());
+    let mut letters = pattern.chars();
+    while let Some(letter) = letters.next() {
+        if letter == '\\'
+            && let Some(rest) = letters.as_str().strip_prefix('Q')
+        {
+            let (quoted, after) = rest.split_once(r"\E").unwrap_or((rest, ""));
+            for letter in quoted.chars() {
+                let _ = write!(plain, r"\x{{{:x}}}", u32::from(letter));
+            }
+            letters = after.chars();
+            continue;
+        }
+
+        // The second character of an escape begins no quoted part, as in `\\Q`.
+        plain.push(letter);
+        if letter == '\\' {
+            plain.extend(letters.next());
+        }
+    }
+    plain
 }
 
 /// Escapes each `-` after a predefined class. Java takes the one in `[\w-.]` literally, and `regex`

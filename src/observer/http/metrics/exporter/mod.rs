@@ -4,6 +4,7 @@
 //! as the operator's version of the agent does. Nothing in the file can stop the controller.
 
 mod families;
+mod keys;
 mod rules;
 mod samples;
 #[cfg(test)]
@@ -117,8 +118,11 @@ fn read(path: &Path) -> (Option<Rules>, Vec<Finding>) {
         Ok((rules, skipped)) => {
             let fix = "rewrite that rule if an alert or a dashboard needs the controller metrics \
                 that it matches";
-            let warnings = skipped.iter().map(|rule| warning(rule.to_string(), fix));
-            (Some(rules), warnings.collect())
+            let of_rules = skipped.iter().map(|rule| warning(rule.to_string(), fix));
+            let of_keys = rules.ignored_keys.iter();
+            let of_keys = of_keys.map(|key| warning(key.to_string(), key.fix()));
+            let warnings = of_rules.chain(of_keys).collect();
+            (Some(rules), warnings)
         }
         Err(error) => {
             let rule = format!("the JMX exporter's rules in this file are not applied: {error}");

@@ -6,9 +6,10 @@ use std::path::Path;
 use kraftd_core::types::quote;
 use kraftd_shell::config::java_pattern::{self, Replacement};
 use kraftd_shell::config::yaml::{self, Node};
-use kraftd_shell::config::{ReadError, read_text};
+use kraftd_shell::config::{ReadError, exporter, read_text};
 use regex::{Regex, RegexBuilder};
 
+use super::keys::{self, IgnoredKey};
 use crate::observer::http::metrics::mbean::ObjectName;
 
 /// The maximum number of rules, because each scrape tries each rule on each attribute. Public files
@@ -16,6 +17,13 @@ use crate::observer::http::metrics::mbean::ObjectName;
 const RULES_MAX: usize = 1_000;
 /// The maximum memory of one compiled pattern. Matching takes a time that is linear in this size.
 const PATTERN_BYTES_MAX: usize = 256 << 10;
+/// The maximum size of the texts of one rule. It applies before the pattern is translated, which
+/// needs a multiple of its size.
+const RULE_BYTES_MAX: usize = 8 << 10;
+/// The maximum numbers of labels, and of references such as `$1`, in one rule. Each one adds to
+/// every sample of the rule. Public rules have fewer than ten of each.
+const LABELS_MAX: usize = 64;
+const REFERENCES_MAX: usize = 64;
 
 /// The content of a rule file.
 #[derive(Debug)]
@@ -28,6 +36,7 @@ pub(super) struct Rules {
     included: Option<Vec<NamePattern>>,
     excluded: Vec<NamePattern>,
     pub(super) rules: Vec<Rule>,
+    pub(super) ignored_keys: Vec<IgnoredKey>,
 }
 
 #[derive(Debug)]
@@ -85,6 +94,7 @@ enum RuleError {
     NoMap,
     Syntax(java_pattern::SyntaxError),
     TooLarge,
+    TooLong,
     /// This text refers to a group that the pattern lacks.
     Reference(String),
     /// The field of this name has an invalid value.
@@ -106,6 +116,11 @@ impl fmt::Display for SkippedRule {
             RuleError::TooLarge => {
                 write!(f, "its pattern needs over {} KiB", PATTERN_BYTES_MAX >> 10)
             }
+            RuleError::TooLong => write!(
+                f,
+                "it has over {} KiB of text, {LABELS_MAX} labels or {REFERENCES_MAX} references",
+                RULE_BYTES_MAX >> 10
+            ),
             RuleError::Reference(text) => {
                 write!(f, "\"{}\" refers to no capture group", quote(text))
             }
@@ -157,9 +172,9 @@ impl Rules {
             let texts = list.items().iter().filter_map(Node::text);
             Some(Vec::from_iter(texts.map(NamePattern::parse)))
         };
-        let is_set = |key: &&str| *file.get("httpServer").get(key) != Node::Null;
         let rules = Self {
-            wants_protection: ["authentication", "ssl"].iter().any(is_set),
+            wants_protection: exporter::wants_protection(&file),
+            ignored_keys: keys::ignored(&file),
             has_lowercase_names: file.get("lowercaseOutputName").is_true(),
             has_lowercase_label_names: file.get("lowercaseOutputLabelNames").is_true(),
             included: names(["includeObjectNames", "whitelistObjectNames"]),
@@ -180,6 +195,9 @@ impl Rule {
     fn read(node: &Node) -> Result<Self, RuleError> {
         if !matches!(node, Node::Map(_)) {
             return Err(RuleError::NoMap);
+        }
+        if is_too_long(node) {
+            return Err(RuleError::TooLong);
         }
         let pattern = compile(node.get("pattern").text().unwrap_or_default())?;
 
@@ -215,6 +233,20 @@ impl Rule {
             pattern,
         })
     }
+}
+
+fn is_too_long(rule: &Node) -> bool {
+    let labels = rule.get("labels");
+    let fields = rule.entries().chain(labels.entries());
+    let texts = fields.flat_map(|(key, value)| [key, value.text().unwrap_or_default()]);
+
+    let mut bytes = 0;
+    let mut references = 0;
+    for text in texts {
+        bytes += text.len();
+        references += text.matches('$').count();
+    }
+    bytes > RULE_BYTES_MAX || references > REFERENCES_MAX || labels.entries().count() > LABELS_MAX
 }
 
 /// Compiles the pattern of a rule. As in the agent, a greedy prefix precedes it, which decides what

@@ -92,6 +92,56 @@ fn each_rule_that_cannot_be_applied_gets_one_warning() {
 }
 
 #[test]
+fn huge_rule_is_skipped_before_it_is_compiled() {
+    let labels = String::from_iter((0..65).map(|number| format!("l{number}: a, ")));
+    for rule in [
+        format!("{{pattern: '{}', name: a}}", ".".repeat(1_000_000)),
+        format!(
+            "{{pattern: '(.*)', name: a, labels: {{b: '{}'}}}}",
+            "$1".repeat(65)
+        ),
+        format!("{{pattern: Size, name: a, labels: {{{labels}}}}}"),
+    ] {
+        let files = Files::new(&format!("rules:\n- {rule}\n{GOOD_RULE}"), "");
+        assert!(files.warnings[0].contains("it has over 8 KiB of text"));
+        assert_eq!(files.samples()[0], "good_Size 7");
+    }
+}
+
+#[test]
+fn key_without_an_effect_gets_a_warning() {
+    for (line, words) in [
+        (
+            "LowercaseOutputName: true",
+            Some("differs from lowercaseOutputName"),
+        ),
+        (
+            "inferCounterTypeFromName: true",
+            Some("option inferCounterTypeFromName"),
+        ),
+        ("metricCustomizers: [{}]", Some("option metricCustomizers")),
+        (
+            "inferCounterTypeFromName: false\nstartDelaySeconds: 0",
+            None,
+        ),
+    ] {
+        let files = Files::new(&format!("{line}\nrules:\n{GOOD_RULE}"), "");
+        assert_eq!(files.warnings.len(), words.iter().len(), "{line}");
+        assert!(words.is_none_or(|words| files.warnings[0].contains(words)));
+        assert_eq!(files.samples()[0], "good_Size 7");
+    }
+}
+
+#[test]
+fn quoted_part_of_a_pattern_is_literal() {
+    let rules = r"rules:
+- {pattern: '\Qkafka.l.g', name: never}
+- {pattern: '\\Qkafka', name: never}
+- {pattern: '\Qkafka.log<\Etype=(\w+)', name: of_$1}";
+    assert_eq!(Files::new(rules, "").samples(), ["of_Log 7"]);
+}
+
+#[test]
 fn pattern_that_would_backtrack_without_end_is_applied() {
     let rule = r"- {pattern: '((.*)*)*[\w-.]+X$', name: never}";
     let files = Files::new(&format!("rules:\n{rule}\n{GOOD_RULE}"), "");
