@@ -1,5 +1,6 @@
 //! `kraftd protections`: which protections each voter has, or a controller's file would have.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -158,24 +159,24 @@ fn text(table: &ProtectionTable, is_of_file: bool) -> String {
         out.row_with_prose(&cells, protection.purpose());
     }
 
-    for gap in table.missing_protections() {
+    // Several protections can have the same fix, such as an ACL that the operator adds only once.
+    let mut printed_remedies = BTreeSet::new();
+    let missing = table
+        .missing_protections()
+        .into_iter()
+        .map(|gap| (gap, ":"));
+    let limited = table
+        .limited_protections()
+        .into_iter()
+        .map(|gap| (gap, ", but"));
+    for (gap, link) in missing.chain(limited) {
+        let state = gap.shared_state;
         out.row("");
-        out.prose(
-            0,
-            &format!("{}: {}.", gap.headline(), gap.shared_state.reason),
-        );
-        if !gap.shared_state.remedy.is_empty() {
-            out.prose(2, &gap.shared_state.remedy);
-        }
-    }
-    for limit in table.limited_protections() {
-        out.row("");
-        out.prose(
-            0,
-            &format!("{}, but {}.", limit.headline(), limit.shared_state.reason),
-        );
-        for remedy in limit.shared_state.remedy.lines() {
-            out.prose(2, remedy);
+        out.prose(0, &format!("{}{link} {}.", gap.headline(), state.reason));
+        for remedy in state.remedy.lines() {
+            if printed_remedies.insert(remedy) {
+                out.prose(2, remedy);
+            }
         }
     }
 

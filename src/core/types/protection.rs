@@ -155,6 +155,9 @@ pub struct Trial {
     pub is_complete: bool,
     pub shows_disks: Option<bool>,
     pub shows_settings: Option<bool>,
+    /// The sampled topics on which the principal lacks READ, if another denial has ended the
+    /// queries before they could try that.
+    pub further_denied_reads: Vec<String>,
     /// Those of [`Sample::check_resources`] that the broker has denied.
     pub denied_to_checks: Option<CheckResources>,
     /// Whether the broker denies a resource that no ACL matches: `allow.everyone.if.no.acl.found`

@@ -65,6 +65,20 @@ struct Limitation {
     remedy: String,
 }
 
+impl Limitation {
+    /// Adds another missing permission, unless the remedy already grants it. Each remedy ends with
+    /// a command, so they are joined by a line break.
+    fn add(&mut self, other: &Self) {
+        if self.reason.is_empty() {
+            self.reason.clone_from(&other.reason);
+            self.remedy.clone_from(&other.remedy);
+        } else if !self.remedy.contains(&other.remedy) {
+            self.reason = format!("{}, and {}", self.reason, other.reason);
+            self.remedy = format!("{}\n{}", self.remedy, other.remedy);
+        }
+    }
+}
+
 /// The result of checking one precondition of a protection. It is `Ok` if the precondition is met.
 type CheckResult = Result<(), UnmetCondition>;
 
@@ -139,6 +153,16 @@ impl ProtectionEvidence<'_> {
                 let reason = format!("{PROTECTIONS}=false");
                 make_standing(Force::Unused, reason, SAME_MODE_REMEDY.to_owned())
             }
+            // This protection needs the most permissions. It names all that are missing, so that
+            // the operator can add the ACLs in one round.
+            Err(UnmetCondition {
+                force: Force::Off,
+                reason,
+                remedy,
+            }) if protection == Protection::OutageReport => {
+                let all = self.with_missing_permissions(Limitation { reason, remedy });
+                make_standing(Force::Off, all.reason, all.remedy)
+            }
             Err(shortfall) => make_standing(shortfall.force, shortfall.reason, shortfall.remedy),
         }
     }
@@ -149,22 +173,56 @@ impl ProtectionEvidence<'_> {
                 reason: exemption.description(),
                 remedy: CrashDetectionExemption::RATIONALE.to_owned(),
             }),
-            // Each remedy ends with a command, so the remedies are joined by a line break.
-            Protection::OutageReport => {
-                let limitations = [
-                    self.topic_config_limitation(),
-                    self.probe_group_limitation(),
-                ];
-                limitations
-                    .into_iter()
-                    .flatten()
-                    .reduce(|first, second| Limitation {
-                        reason: format!("{}, and {}", first.reason, second.reason),
-                        remedy: format!("{}\n{}", first.remedy, second.remedy),
-                    })
-            }
+            Protection::OutageReport => Some(self.with_missing_permissions(Limitation::default())),
             _ => None,
         }
+    }
+
+    /// Adds the permissions on the cluster, and those of the checks, that brokers have denied.
+    fn with_missing_permissions(&self, mut missing: Limitation) -> Limitation {
+        let others = [
+            self.cluster_limitation(),
+            self.topic_config_limitation(),
+            self.probe_group_limitation(),
+        ];
+        for other in others.iter().flatten() {
+            missing.add(other);
+        }
+        missing
+    }
+
+    /// Describes that brokers deny the description of their log directories or their config.
+    fn cluster_limitation(&self) -> Option<Limitation> {
+        let denying_brokers = self.brokers_whose_test(Trial::denies_cluster);
+        if denying_brokers.is_empty() {
+            return None;
+        }
+
+        let reason = format!(
+            "{} denied the controller DESCRIBE or DESCRIBE_CONFIGS on the cluster",
+            brokers_have(&denying_brokers)
+        );
+        let remedy = self.acl_remedy(|advisor| advisor.remedy_for_cluster());
+        Some(Limitation { reason, remedy })
+    }
+
+    /// Describes that brokers deny READ on topics. The reason lacks its subject and verb.
+    fn read_limitation(&self) -> Option<Limitation> {
+        let denials = self
+            .trials()
+            .flat_map(|trial| [trial.denied_topics(), &trial.further_denied_reads]);
+        let topics = BTreeSet::from_iter(denials.flatten().map(String::as_str));
+        if topics.is_empty() {
+            return None;
+        }
+
+        let names = examples(&Vec::from_iter(&topics), topics.len());
+        let reason = format!(
+            "READ on the {} {names}",
+            form(topics.len(), "topic", "topics")
+        );
+        let remedy = self.acl_remedy(|advisor| advisor.remedy_for_topics(Operation::Read, &topics));
+        Some(Limitation { reason, remedy })
     }
 
     /// Describes the limitation that brokers deny DESCRIBE_CONFIGS on some topics, which the check
@@ -431,17 +489,8 @@ impl ProtectionEvidence<'_> {
 
     /// Checks that each broker lets the controller describe its log directories and its config.
     fn check_cluster_access(&self) -> CheckResult {
-        let denying_brokers = self.brokers_whose_test(Trial::denies_cluster);
-        if !denying_brokers.is_empty() {
-            let reason = format!(
-                "{} denied the controller DESCRIBE or DESCRIBE_CONFIGS on the cluster",
-                brokers_have(&denying_brokers)
-            );
-            return unmet_condition(
-                Force::Off,
-                reason,
-                self.acl_remedy(|advisor| advisor.remedy_for_cluster()),
-            );
+        if let Some(denial) = self.cluster_limitation() {
+            return unmet_condition(Force::Off, denial.reason, denial.remedy);
         }
         self.check_all_brokers_tested(|trial| trial.shows_disks.is_some())
     }
@@ -495,22 +544,25 @@ impl ProtectionEvidence<'_> {
                  its advertised host name."
                     .to_owned(),
             ),
-            (Obstacle::Query(QueryFailure::Unidentified), _) => (
-                "denied the controller DESCRIBE_CONFIGS on the cluster".to_owned(),
-                self.acl_remedy(|advisor| advisor.remedy_for_cluster()),
-            ),
+            (Obstacle::Query(QueryFailure::Unidentified), _) => {
+                let mut denial = Limitation {
+                    reason: "denied the controller DESCRIBE_CONFIGS on the cluster".to_owned(),
+                    remedy: self.acl_remedy(|advisor| advisor.remedy_for_cluster()),
+                };
+                if let Some(reads) = self.read_limitation() {
+                    denial.add(&reads);
+                }
+                (denial.reason, denial.remedy)
+            }
             (Obstacle::Query(QueryFailure::Failed(why)), _) => (
                 format!("not responded to the controller ({why})"),
                 format!("Open that port, or name another listener in {BROKER_CLIENT_LISTENER}."),
             ),
             (Obstacle::NoDescribe(_) | Obstacle::NoRead(_), _) => {
-                let denied_names = self.trials().flat_map(Trial::denied_topics);
-                let topics = BTreeSet::from_iter(denied_names.map(String::as_str));
-                let names = examples(&Vec::from_iter(&topics), topics.len());
-                let noun = form(topics.len(), "topic", "topics");
+                let denial = self.read_limitation().unwrap_or_default();
                 (
-                    format!("denied the controller READ on the {noun} {names}"),
-                    self.acl_remedy(|advisor| advisor.remedy_for_topics(Operation::Read, &topics)),
+                    format!("denied the controller {}", denial.reason),
+                    denial.remedy,
                 )
             }
         };

@@ -104,7 +104,7 @@ impl ProtectionTable {
     }
 
     /// The state of one protection at each voter.
-    fn states_of(&self, protection: Protection) -> impl Iterator<Item = (NodeId, &Standing)> {
+    pub fn states_of(&self, protection: Protection) -> impl Iterator<Item = (NodeId, &Standing)> {
         self.states_by_voter
             .iter()
             .map(move |(id, voter_states)| (*id, &voter_states[protection as usize]))

@@ -6,7 +6,6 @@
 //! known to be false.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use kraftd_core::controller::safeguards::queried_partition;
@@ -406,7 +405,8 @@ impl PermissionAdvisor<'_> {
         }
     }
 
-    /// The advice if brokers have denied `operation` on the `denied_topics`.
+    /// The advice if brokers have denied `operation` on the `denied_topics`, with a line for each
+    /// command.
     pub(super) fn remedy_for_topics(
         &self,
         operation: Operation,
@@ -435,29 +435,40 @@ impl PermissionAdvisor<'_> {
             }
         }
 
-        let Some(widest_pattern) = patterns.last() else {
-            return why_no_acl_helps.unwrap_or_else(|| self.already_allowed_advice());
-        };
+        // An ACL for all topics makes the narrower ones needless.
+        if patterns.contains(&Pattern::All) {
+            patterns = BTreeSet::from([Pattern::All]);
+        }
 
-        // One `kafka-acls.sh` command cannot name both prefixes and literal topics. So it includes
-        // only the patterns of the widest kind: the wildcard, else the prefixes, else the literal
-        // names.
-        let mut options = format!("--operation {operation:?}");
-        for pattern in &patterns {
-            let name = match (pattern, widest_pattern) {
-                (Pattern::All, _) => WILDCARD,
-                (Pattern::Prefixed(prefix), Pattern::Prefixed(_)) => prefix.0,
-                (Pattern::Literal(name), Pattern::Literal(_)) => name,
-                _ => continue,
+        let mut literal_options = String::new();
+        let mut prefixed_options = String::new();
+        for pattern in patterns.iter().rev() {
+            if literal_options.len() + prefixed_options.len() >= OPTIONS_BYTES_MAX {
+                break;
+            }
+            let (options, name) = match pattern {
+                Pattern::All => (&mut literal_options, WILDCARD),
+                Pattern::Literal(name) => (&mut literal_options, *name),
+                Pattern::Prefixed(prefix) => (&mut prefixed_options, prefix.0),
             };
-            if options.len() < OPTIONS_BYTES_MAX {
-                let _ = write!(options, " --topic {}", word(name));
+            options.insert_str(0, &format!(" --topic {}", word(name)));
+        }
+
+        // One `kafka-acls.sh` command cannot name both prefixes and literal topics.
+        let mut lines = Vec::from_iter(why_no_acl_helps);
+        for (topics, pattern_type) in [
+            (literal_options, ""),
+            (prefixed_options, " --resource-pattern-type prefixed"),
+        ] {
+            if !topics.is_empty() {
+                let options = format!("--operation {operation:?}{topics}{pattern_type}");
+                lines.push(self.add_acl_advice(&options));
             }
         }
-        if matches!(widest_pattern, Pattern::Prefixed(_)) {
-            options += " --resource-pattern-type prefixed";
+        if lines.is_empty() {
+            return self.already_allowed_advice();
         }
-        self.add_acl_advice(&options)
+        lines.join("\n")
     }
 
     fn add_acl_advice(&self, options: &str) -> String {

@@ -97,6 +97,59 @@ fn printed_acl_is_never_the_first_on_an_open_resource() {
 }
 
 #[test]
+fn prefixes_and_literal_topics_get_a_command_each() {
+    let remedy = remedy("x+a x+t.", "a t.u", "on on on");
+    let options = remedy
+        .lines()
+        .filter_map(|line| line.split("User:k ").nth(1));
+    let prefixed = "--operation Read --topic t. --resource-pattern-type prefixed";
+    assert!(
+        options.eq(["--operation Read --topic a", prefixed]),
+        "{remedy}"
+    );
+}
+
+#[test]
+fn one_result_names_all_missing_acls() {
+    let mut cluster = with_acls("x+a");
+    cluster.topic("a", &[&[1]]);
+    let topics = vec!["a".to_owned()];
+
+    // The second is how a broker of Kafka 3.9 begins.
+    for obstacle in [
+        Obstacle::NoDescribe(topics.clone()),
+        Obstacle::Query(QueryFailure::Unidentified),
+    ] {
+        let table = table_after(
+            &cluster,
+            Trial {
+                obstacle: Some(obstacle),
+                shows_settings: Some(false),
+                further_denied_reads: topics.clone(),
+                denied_to_checks: Some(CheckResources {
+                    topics: topics.clone(),
+                    group: Some("kraftd-probe-trial"),
+                }),
+                denies_unlisted: Some(true),
+                ..Trial::default()
+            },
+        );
+
+        let gaps = table.missing_protections();
+        let lines = gaps.iter().flat_map(|gap| gap.shared_state.remedy.lines());
+        let options =
+            BTreeSet::from_iter(lines.filter_map(|line| line.split("--operation ").last()));
+        let expected = [
+            "Describe --group kraftd-probe- --resource-pattern-type prefixed",
+            "DescribeConfigs --cluster",
+            "DescribeConfigs --topic '*'",
+            "Read --topic '*'",
+        ];
+        assert_eq!(options, expected.into());
+    }
+}
+
+#[test]
 fn denial_gets_no_acl_that_could_harm_or_would_not_help() {
     for (acls, denied, keys, expected) in [
         ("", "a", "? ? off", "the first ACL on a topic"),

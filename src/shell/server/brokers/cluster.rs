@@ -7,6 +7,7 @@ use bytes::BytesMut;
 use kafka_protocol::messages as m;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use kraftd_core::controller::security::authorize::Operation;
 use kraftd_core::records::{AccessControlEntryRecord, PartitionRecord};
 use kraftd_core::types::ErrorCode;
 
@@ -17,8 +18,6 @@ use crate::server::peer::errors::PeerError;
 use crate::wire::raft::client_requests as apis;
 use crate::wire::shapes;
 
-/// The bit of DESCRIBE_CONFIGS among the authorized operations.
-const MAY_DESCRIBE_CONFIGS: i32 = 1 << 10;
 /// The code in an ACL filter that matches any value.
 const ANY: i8 = 1;
 
@@ -113,14 +112,16 @@ impl Connection {
             .collect())
     }
 
-    /// Those of `names` on which the user lacks DESCRIBE_CONFIGS. The broker logs no denial of it.
-    pub(super) async fn list_topics_without_settings(
+    /// Those of `names` on which the user may not do `operation`. The response has a bit for each
+    /// authorized operation, so the broker logs no denial of it.
+    pub(super) async fn list_topics_without(
         &mut self,
+        operation: Operation,
         names: &[String],
     ) -> Result<Vec<String>, PeerError> {
         let response = self.list_named(names).await?;
         let closed = response.topics.iter().filter(|topic| {
-            topic.topic_authorized_operations & MAY_DESCRIBE_CONFIGS == 0
+            topic.topic_authorized_operations & (1 << operation as i32) == 0
                 && topic.error_code != ErrorCode::UnknownTopicOrPartition.code()
         });
         Ok(closed

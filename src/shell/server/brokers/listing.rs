@@ -11,6 +11,7 @@ use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use kraftd_common::directory::Directory;
 use kraftd_common::layers::{Layer, Layers, Place, Question};
 use kraftd_common::reason::{Reason, Right};
+use kraftd_core::controller::security::authorize::Operation;
 use kraftd_core::image::configs;
 use kraftd_core::records::PartitionRecord;
 use kraftd_core::types::ids::{DIR_LOST, DIR_UNASSIGNED};
@@ -181,7 +182,9 @@ impl Connection {
         &mut self,
         question: &Question,
     ) -> Result<BTreeMap<String, Result<Layers, ErrorCode>>, PeerError> {
-        let closed = self.list_topics_without_settings(&question.topics).await?;
+        let closed = self
+            .list_topics_without(Operation::DescribeConfigs, &question.topics)
+            .await?;
         let open = question.topics.iter().filter(|name| !closed.contains(name));
         let open = Vec::from_iter(open.cloned());
         let mut found = self.list_settings(configs::TOPIC, &open, question).await?;

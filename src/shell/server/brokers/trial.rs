@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kraftd_common::reason::{Reason, Right};
+use kraftd_core::controller::security::authorize::Operation;
 use kraftd_core::image::Broker;
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd, QueriedPartition, QueryFailure};
 use kraftd_core::types::protection::{CheckResources, Obstacle, Sample, Terms, Trial};
@@ -11,6 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::log_ends::{self, Identified, Recipient};
 use super::probe;
+use crate::server::peer::connection::Connection;
 use crate::server::peer::errors::PeerError;
 use crate::server::peer::shared::PeerSettings;
 use crate::wire::log_ends::Edge;
@@ -54,17 +56,49 @@ impl Trier {
         }
 
         let listener = self.listener.as_deref();
-        match Recipient::of(broker, &self.settings, &self.cluster_id, listener) {
-            None => trial.obstacle = Some(Obstacle::NoListener),
-            Some(to) => {
-                if let Err(failure) = self.query(&to, sample, &mut trial).await {
-                    trial.obstacle = Some(Obstacle::Query(failure));
-                    let has_proof = trial.denies_cluster() && sample.is_cluster_unlisted;
-                    trial.denies_unlisted = has_proof.then_some(true);
-                }
+        let Some(to) = Recipient::of(broker, &self.settings, &self.cluster_id, listener) else {
+            trial.obstacle = Some(Obstacle::NoListener);
+            return trial;
+        };
+        if let Err(failure) = self.query(&to, sample, &mut trial).await {
+            let is_unidentified = failure == QueryFailure::Unidentified;
+            trial.obstacle = Some(Obstacle::Query(failure));
+            let has_proof = trial.denies_cluster() && sample.is_cluster_unlisted;
+            trial.denies_unlisted = has_proof.then_some(true);
+
+            // The further denials only complete the advice, so a failure changes nothing.
+            if is_unidentified {
+                let _ = self.query_unidentified(&to, sample, &mut trial).await;
             }
         }
         trial
+    }
+
+    /// Finds the other missing permissions at a broker that does not tell its id. A broker of Kafka
+    /// 3.9 does so only with DESCRIBE_CONFIGS on the cluster. Only denials count here, because
+    /// another broker may be responding.
+    async fn query_unidentified(
+        &self,
+        to: &Recipient,
+        sample: &Sample,
+        trial: &mut Trial,
+    ) -> Result<(), PeerError> {
+        let limit = log_ends::RESPONSE_BYTES_MAX;
+        let connection = &mut Connection::open_limited(&self.settings, &to.address, limit).await?;
+        if !has_caught_up(connection, sample).await? {
+            return Ok(());
+        }
+
+        trial.further_denied_reads = denied_reads(connection, sample).await?;
+        if trial.denies_unlisted.is_none() && sample.probe.is_some() {
+            trial.denies_unlisted = denies_unlisted(connection, sample, trial).await?;
+        }
+        if self.reads_disks
+            && let Some(resources) = &sample.check_resources
+        {
+            trial.denied_to_checks = Some(denied_to_checks(connection, resources).await?);
+        }
+        Ok(())
     }
 
     async fn query(
@@ -74,7 +108,7 @@ impl Trier {
         trial: &mut Trial,
     ) -> Result<(), QueryFailure> {
         let mut open = log_ends::open(&self.settings, to, log_ends::RESPONSE_BYTES_MAX).await?;
-        let is_current = has_caught_up(&mut open, sample).await?;
+        let is_current = has_caught_up(&mut open.connection, sample).await?;
         let read = read_logs(&mut open, sample, trial).await?;
         if is_current {
             trial.is_complete = read.len() == sample.terms.len();
@@ -91,14 +125,20 @@ impl Trier {
         }
         // After a query of the disks without an answer, the connection is of no use.
         if !self.reads_disks || trial.shows_disks.is_some() {
-            trial.denies_unlisted = denies_unlisted(&mut open, sample, trial).await?;
+            trial.denies_unlisted = denies_unlisted(&mut open.connection, sample, trial).await?;
         }
 
-        // These permissions are only advice, so they come last, and a failure is no obstacle.
-        if trial.shows_disks == Some(true)
+        // These denials are only for the advice, so they come last, and a failure is no obstacle.
+        // They are tried also after another denial, so that the advice has all ACLs at once.
+        let connection = &mut open.connection;
+        if trial.shows_disks.is_some()
             && let Some(resources) = &sample.check_resources
         {
-            trial.denied_to_checks = denied_to_checks(&mut open, resources).await.ok();
+            trial.denied_to_checks = denied_to_checks(connection, resources).await.ok();
+        }
+        if matches!(trial.obstacle, Some(Obstacle::NoDescribe(_))) && !trial.has_hung {
+            let denied = denied_reads(connection, sample).await;
+            trial.further_denied_reads = denied.unwrap_or_default();
         }
         Ok(())
     }
@@ -106,10 +146,9 @@ impl Trier {
 
 /// Those of `resources` on which the broker denies the queries of the checks.
 async fn denied_to_checks(
-    open: &mut Identified,
+    connection: &mut Connection,
     resources: &CheckResources,
 ) -> Result<CheckResources, PeerError> {
-    let connection = &mut open.connection;
     let mut denied = CheckResources::default();
 
     // A broker before Kafka 4.0 gets no such query, neither here nor from the check.
@@ -120,10 +159,33 @@ async fn denied_to_checks(
         }
     }
 
-    for batch in resources.topics.chunks(TOPICS_PER_REQUEST) {
-        let topics = connection.list_topics_without_settings(batch).await?;
-        denied.topics.extend(topics);
-        if denied.topics.len() >= DENIED_TOPICS_MAX {
+    denied.topics =
+        denied_topics(connection, Operation::DescribeConfigs, &resources.topics).await?;
+    Ok(denied)
+}
+
+/// The sampled topics on which the broker denies READ.
+async fn denied_reads(
+    connection: &mut Connection,
+    sample: &Sample,
+) -> Result<Vec<String>, PeerError> {
+    let topics = sample
+        .partitions
+        .iter()
+        .map(|partition| partition.topic.to_string());
+    denied_topics(connection, Operation::Read, &Vec::from_iter(topics)).await
+}
+
+/// Those of `topics` on which the broker denies `operation`.
+async fn denied_topics(
+    connection: &mut Connection,
+    operation: Operation,
+    topics: &[String],
+) -> Result<Vec<String>, PeerError> {
+    let mut denied = Vec::new();
+    for batch in topics.chunks(TOPICS_PER_REQUEST) {
+        denied.extend(connection.list_topics_without(operation, batch).await?);
+        if denied.len() >= DENIED_TOPICS_MAX {
             break;
         }
     }
@@ -133,7 +195,7 @@ async fn denied_to_checks(
 /// Whether the broker denies access to resources that have no ACL; `None` if that is unknown. A
 /// broker logs each denial, so the probe topic is queried only after another denial.
 async fn denies_unlisted(
-    open: &mut Identified,
+    connection: &mut Connection,
     sample: &Sample,
     trial: &Trial,
 ) -> Result<Option<bool>, PeerError> {
@@ -156,17 +218,17 @@ async fn denies_unlisted(
     }];
 
     // A broker that still has a removed ACL would deny the topic for that reason.
-    if !has_caught_up(open, sample).await? {
+    if !has_caught_up(connection, sample).await? {
         return Ok(None);
     }
-    let ends = log_ends::sample(&mut open.connection, &probe, Edge::End).await?;
+    let ends = log_ends::sample(connection, &probe, Edge::End).await?;
     Ok(Some(ends == [Err(NoLogEnd::Denied)]))
 }
 
 /// Waits a moment for the broker to apply the ACLs of the sample.
-async fn has_caught_up(open: &mut Identified, sample: &Sample) -> Result<bool, PeerError> {
+async fn has_caught_up(connection: &mut Connection, sample: &Sample) -> Result<bool, PeerError> {
     for _ in 0..CATCH_UP_TRIES {
-        if open.connection.describe_features().await?.epoch >= sample.offset.0 {
+        if connection.describe_features().await?.epoch >= sample.offset.0 {
             return Ok(true);
         }
         sleep(CATCH_UP_PAUSE).await;
