@@ -136,6 +136,27 @@ fn damaged_source_has_no_backup_and_its_loss_is_listed() {
 }
 
 #[test]
+fn preview_begins_with_the_losses_and_counts_the_effects_of_a_stop() {
+    let dir = tempfile::tempdir().unwrap();
+    fixture::copy(&fixtures().join("4.4.0/example"), &dir.path().join("old"));
+    let checkpoint = "old/__cluster_metadata-0/00000000000000000152-0000000001.checkpoint";
+
+    let report = run_in(
+        &dir,
+        0,
+        &format!("recover old --from {checkpoint} --to new --dry-run"),
+    );
+
+    let start = "Every change after offset 151 (2027-01-02T22:06:44.960Z) is lost.
+old is newer. Recover from it to keep these changes:
+  topic orders: min.insync.replicas 2 -> 3
+  9 partitions have another leader, ISR or directory (stopping the brokers causes that too)
+  1 broker stopped or started
+11 changes in all";
+    assert!(report.starts_with(start), "{report}");
+}
+
+#[test]
 fn json_distinguishes_no_loss_from_unknown_loss() {
     let dir = with_old("4.4.0", "dynamic-stopped");
     let backup = json(&dir, "backup old file");

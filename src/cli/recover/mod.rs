@@ -6,6 +6,7 @@ pub(super) mod apply;
 mod content;
 mod copies;
 mod folder;
+mod losses;
 mod node_files;
 mod plan;
 mod ports;

@@ -12,6 +12,7 @@ use kraftd_shell::storage::backup::rebuild::Quorum;
 use serde_json::json;
 
 use super::content::NewQuorumPlan;
+use super::losses::Losses;
 use crate::cli::verified;
 use crate::observer::tree::iso_time;
 
@@ -72,32 +73,31 @@ impl NewQuorumPlan {
         Ok(())
     }
 
-    /// Prints the facts of a recovery, and what it loses.
+    /// Prints what a recovery loses, and then its facts.
     pub(super) fn print(&self, out: &mut dyn Write) -> io::Result<()> {
-        self.print_facts(out)?;
+        self.print_losses(out)?;
+        writeln!(out)?;
+        self.print_facts(out)
+    }
 
+    fn print_losses(&self, out: &mut dyn Write) -> io::Result<()> {
         let last_record = self.kept_metadata.provenance;
         if let Some(id) = self.combined_node() {
             return writeln!(
                 out,
-                "\nThis moves the controller out of node {id}, which was the only voter.\n\
+                "This moves the controller out of node {id}, which was the only voter.\n\
                  All metadata is kept if that node has not run since {}.\n\
                  Do not use an older copy of its directory: brokers would discard newer topics.",
                 iso_time(last_record.time)
             );
         }
 
+        let time = iso_time(last_record.time);
         writeln!(
             out,
-            "\nEvery change after offset {} ({}) is lost.\n\
-             Brokers no longer serve the topics and replicas that were added later, and a leader\n\
-             that was replaced later can lead again, without the newer messages.\n\
-             Stop all brokers first: a running broker DELETES the newer topics. Only a\n\
-             stopped one keeps their partition directories as *-stray.",
-            last_record.offset,
-            iso_time(last_record.time)
+            "Every change after offset {} ({time}) is lost.",
+            last_record.offset
         )?;
-
         match self.lost_changes() {
             Some((path, changes)) => {
                 let path = path.display();
@@ -105,17 +105,27 @@ impl NewQuorumPlan {
                     out,
                     "{path} is newer. Recover from it to keep these changes:"
                 )?;
-                changes.write_text(out)
+                Losses::of(changes)?.print(out)?;
             }
-            None if self.newest_compared_copy.is_some() => writeln!(
-                out,
-                "No directory or backup in --compare has later changes."
-            ),
+            None if self.newest_compared_copy.is_some() => {
+                writeln!(
+                    out,
+                    "No directory or backup in --compare has later changes."
+                )?;
+            }
             None => writeln!(
                 out,
                 "To list such changes, pass the log directory of a broker with --compare."
-            ),
+            )?,
         }
+
+        writeln!(
+            out,
+            "\nBrokers no longer serve the topics and replicas that were added later, and a\n\
+             leader that was replaced later can lead again, without the newer messages.\n\
+             Stop all brokers first: a running broker DELETES the newer topics. Only a\n\
+             stopped one keeps their partition directories as *-stray."
+        )
     }
 
     pub(super) fn print_json(&self, is_dry_run: bool, out: &mut dyn Write) -> io::Result<()> {
