@@ -204,7 +204,7 @@ fn wrong_usage_answered_with_a_suggestion() {
         (&["dump", source, "--type", "zzz"], 2, "valid types: "),
         (&["-daemon", "f"], 2, "stays in the foreground"),
         (&["stat", "x"], 2, "did you mean the command 'state'?"),
-        (&["stat"], 1, "did you mean the command 'state'?"),
+        (&["stat"], 2, "did you mean the command 'state'?"),
         (
             &["frobnicate", "f"],
             2,
@@ -212,7 +212,7 @@ fn wrong_usage_answered_with_a_suggestion() {
         ),
         (
             &["frobnicate"],
-            1,
+            2,
             "'frobnicate' is neither a command nor a file",
         ),
         (&["diff", source], 2, "kraftd diff SOURCE --from"),
@@ -328,14 +328,30 @@ fn unknown_command_names_the_alternative_unless_it_is_a_file() {
     let dir = tempfile::tempdir().unwrap();
     let output = |words: &[&str]| run(kraftd(words).current_dir(dir.path()));
     for (words, code, hint) in [
-        (&["restore"][..], 1, "`kraftd recover BACKUP --to NEW_DIR`"),
+        (&["restore"][..], 2, "`kraftd recover BACKUP --to NEW_DIR`"),
         (&["restore", "metadata.tgz"], 2, "`kraftd recover BACKUP"),
         (&["help", "restore"], 2, "`kraftd recover BACKUP"),
-        (&["topics"], 1, "kafka-topics.sh manages topics"),
+        (&["topics"], 2, "kafka-topics.sh manages topics"),
         (&["topics", "--list"], 2, "`kraftd state SOURCE topics`"),
-        (&["kafka-dump-log.sh"], 1, "`kraftd dump PATH`"),
-        (&["Statsu"], 1, "did you mean the command 'status'?"),
+        (&["kafka-dump-log.sh"], 2, "`kraftd dump PATH`"),
+        (&["Statsu"], 2, "did you mean the command 'status'?"),
         (&["topics.properties"], 1, "cannot be read"),
+        (&["start", "topics"], 1, "cannot be read"),
+        (
+            &["can-stop", "11,12", "--bootstrap-server", "a:1"],
+            2,
+            "write `--node 11,12`",
+        ),
+        (
+            &["quorum", "--bootstrap-controller", "a:1", "describe"],
+            2,
+            "omit `describe`",
+        ),
+        (
+            &["status", "orders", "--bootstrap-server", "a:1"],
+            2,
+            "put its flag before it",
+        ),
     ] {
         assert_eq!(output(words).assert(code, hint).out, "", "{words:?}");
     }

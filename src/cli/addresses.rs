@@ -42,7 +42,8 @@ impl RemoteArgs {
 pub(super) struct FetchArgs {
     #[command(flatten)]
     pub(super) remote: RemoteArgs,
-    /// The cluster id, if the principal lacks ALTER on the cluster, which looking it up needs.
+    /// The cluster id. Without --bootstrap-server, looking it up needs ALTER on the cluster and
+    /// metadata.version 3.7.
     #[arg(long, value_name = "ID", allow_hyphen_values = true)]
     pub(super) cluster_id: Option<String>,
 }

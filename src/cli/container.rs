@@ -30,7 +30,7 @@ struct Format {
 }
 
 /// Formats new directories and runs the controller.
-pub(super) fn run(mut args: StartArgs, all: fn() -> clap::Command) -> anyhow::Result<ExitCode> {
+pub(super) fn run(mut args: StartArgs) -> anyhow::Result<ExitCode> {
     // The metadata contains credentials.
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o027));
     let default = if Path::new(MOUNTED_FILE).exists() {
@@ -52,7 +52,7 @@ pub(super) fn run(mut args: StartArgs, all: fn() -> clap::Command) -> anyhow::Re
     let level =
         variable("KAFKA_LOG4J_ROOT_LOGLEVEL").map(|it| it.to_lowercase().replace("fatal", "error"));
     args.logs.log_level = args.logs.log_level.or(level);
-    start::run(&args, &platform, all)
+    start::run(&args, &platform)
 }
 
 /// Reads the properties in the environment that `overrides` do not set. The image writes its

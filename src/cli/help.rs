@@ -21,7 +21,7 @@ pub(super) struct HelpArgs {
 pub(super) fn run(args: &HelpArgs, all: &clap::Command) -> ExitCode {
     let text = match text(&args.words, all.clone()) {
         Ok(text) => text,
-        Err(error) => return usage(&error, all),
+        Err(error) => return usage(&error),
     };
     let text = match fit::width_of(&Term::stdout()) {
         Some(width) if args.words == ["json"] => fit_keys(&text, width),

@@ -1,5 +1,6 @@
-//! The hint for a first argument that is neither a command nor a file.
+//! The hints for words of a command line that are neither a command, an option nor a file.
 
+use std::ffi::OsString;
 use std::path::Path;
 
 use kraftd_core::types::{OneLine, edit_distance};
@@ -80,8 +81,34 @@ const ALTERNATIVES: [(&[&str], &str); 16] = [
     ),
 ];
 
+/// The message for a command line with a known slip. `arguments` begin with the program's name.
+pub(super) fn for_arguments(arguments: &[OsString], all: &clap::Command) -> Option<String> {
+    let words = Vec::from_iter(arguments.iter().skip(1).map(|word| word.to_string_lossy()));
+    let command = words.first()?;
+
+    // A word after a flag may be that flag's value.
+    let pairs = words.windows(2).filter(|pair| !pair[0].starts_with('-'));
+    let mut loose_words = pairs.map(|pair| &*pair[1]);
+    let is_node_list = |word: &&str| {
+        word.split(',').all(|id| id.parse::<u32>().is_ok()) && !Path::new(word).exists()
+    };
+
+    match &**command {
+        "can-stop" => {
+            let ids = loose_words.find(is_node_list)?;
+            Some(format!("node ids need their flag: write `--node {ids}`"))
+        }
+        // The habit from kafka-metadata-quorum.sh.
+        "quorum" => loose_words.any(|word| word == "describe").then(|| {
+            "`kraftd quorum` always describes the quorum: omit `describe` and its options"
+                .to_owned()
+        }),
+        word => unknown_command(word, all),
+    }
+}
+
 /// The message for `word`, or `None` if it is a command, an option or a path.
-pub(super) fn unknown_command(word: &str, all: &clap::Command) -> Option<String> {
+fn unknown_command(word: &str, all: &clap::Command) -> Option<String> {
     if word.starts_with('-') || all.find_subcommand(word).is_some() || Path::new(word).exists() {
         return None;
     }

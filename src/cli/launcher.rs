@@ -53,7 +53,7 @@ struct Server {
 }
 
 /// Runs the arguments of `java`.
-pub(super) fn run(line: &[String], all: fn() -> clap::Command) -> anyhow::Result<ExitCode> {
+pub(super) fn run(line: &[String]) -> anyhow::Result<ExitCode> {
     let words = match jvm::split(line).1 {
         [class, words @ ..] if class == "kafka.Kafka" && !words.is_empty() => words,
         _ => return Ok(hand_over()),
@@ -70,15 +70,19 @@ pub(super) fn run(line: &[String], all: fn() -> clap::Command) -> anyhow::Result
         ..Platform::default()
     };
     match log4j::read(jvm::options()) {
-        Ok(logging) => platform.log4j = logging,
+        Ok(logging) => {
+            let unsupported = logging.iter().flat_map(|log4j| &log4j.outputs.unsupported);
+            platform.warnings = unsupported.map(ToString::to_string).collect();
+            platform.log4j = logging;
+        }
         Err(error) => {
             let effect = "kraftd logs only to stderr, and takes its levels from RUST_LOG";
-            platform.warning = Some(format!("{error:#}. {effect}"));
+            platform.warnings.push(format!("{error:#}. {effect}"));
         }
     }
 
     match Server::try_parse_from(words) {
-        Ok(server) => start::run(&server.args, &platform, all),
+        Ok(server) => start::run(&server.args, &platform),
         Err(error) => bail!("{}", error.to_string().trim()),
     }
 }

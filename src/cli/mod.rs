@@ -208,15 +208,21 @@ pub fn main() -> ExitCode {
 
 fn run() -> anyhow::Result<ExitCode> {
     if let Some(line) = jvm::command_line() {
-        return launcher::run(&line, command);
+        return launcher::run(&line);
     }
 
-    let arguments = env::args_os().collect();
+    // The parser would take a mistyped command for the FILE of `kraftd FILE`.
+    let arguments = Vec::from_iter(env::args_os());
+    if let Some(hint) = hint::for_arguments(&arguments, &command()) {
+        report::note(&hint);
+        return Ok(ExitCode::from(usage::WRONG_USAGE));
+    }
+
     let line = variables::complete(&command(), arguments, |name| env::var_os(name))?;
     let parsed = command().try_get_matches_from(line.words);
     let cli = match parsed.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
-        Err(error) => return Ok(usage(&error, &command())),
+        Err(error) => return Ok(usage(&error)),
     };
     if let Some(name) = line.profile {
         report::note(&format!("using the profile {name}"));
@@ -228,8 +234,8 @@ fn run() -> anyhow::Result<ExitCode> {
 fn dispatch(chosen: Command) -> anyhow::Result<ExitCode> {
     let as_storage_tool = |error| anyhow::Error::new(StorageToolError(error));
     match chosen {
-        Command::Start(args) => start::run(&args, &Platform::default(), command),
-        Command::Container(args) => container::run(args, command),
+        Command::Start(args) => start::run(&args, &Platform::default()),
+        Command::Container(args) => container::run(args),
         Command::Observe(args) => observe::run(&args),
         Command::Status(args) => status::run(&args),
         Command::History(args) => history::run(&args),

@@ -3,14 +3,13 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use anyhow::{Context as _, bail};
+use anyhow::Context as _;
 use kraftd_core::keys::HTTP_LISTENER;
 use kraftd_core::raft::RecoveryOptions;
 use kraftd_core::types::conflict::Choice;
 use kraftd_shell::config::log4j::Logging;
 use kraftd_shell::config::{Finding, Override, PropertyOrigin};
 
-use super::hint::unknown_command;
 use super::usage::StartArgs;
 use super::{configuration, logging, report};
 use crate::runtime;
@@ -23,8 +22,8 @@ pub(super) struct Platform {
     pub(super) greeting: Option<String>,
     /// What the log4j config of the replaced JVM asks for.
     pub(super) log4j: Option<Logging>,
-    /// A warning that follows the greeting.
-    pub(super) warning: Option<String>,
+    /// The warnings that follow the greeting.
+    pub(super) warnings: Vec<String>,
     /// The properties that environment variables set.
     pub(super) variables: Vec<Override>,
     /// The last line of a refusal.
@@ -73,11 +72,7 @@ impl Platform {
 }
 
 /// Runs the controller of a server.properties file.
-pub(super) fn run(
-    args: &StartArgs,
-    platform: &Platform,
-    all: fn() -> clap::Command,
-) -> anyhow::Result<ExitCode> {
+pub(super) fn run(args: &StartArgs, platform: &Platform) -> anyhow::Result<ExitCode> {
     let file = args
         .file
         .as_ref()
@@ -86,18 +81,13 @@ pub(super) fn run(
     if let Some(greeting) = &platform.greeting {
         tracing::info!("{greeting}");
     }
-    if let Some(warning) = &platform.warning {
+    for warning in &platform.warnings {
         tracing::warn!("{warning}");
     }
 
     let (loaded, secured) = match configuration::load_with(file, &platform.overrides(args)) {
         Ok(loaded) => loaded,
-        Err(findings) => {
-            if let Some(hint) = file.to_str().and_then(|word| unknown_command(word, &all())) {
-                bail!(hint);
-            }
-            return Ok(platform.refuse(&findings, file));
-        }
+        Err(findings) => return Ok(platform.refuse(&findings, file)),
     };
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");

@@ -8,7 +8,6 @@ use std::process::ExitCode;
 use clap::Args;
 use kraftd_core::types::conflict::Choice;
 
-use super::hint::unknown_command;
 use super::report;
 
 /// Parses an argument of `--override`. Java accepts a key without `=` and sets it to an empty
@@ -66,6 +65,9 @@ pub(super) struct LogArgs {
     pub(super) log_format: Option<String>,
 }
 
+/// The exit code for a wrong command line.
+pub(super) const WRONG_USAGE: u8 = 2;
+
 /// Commands of `kafka-storage.sh`, whose exit code for wrong usage is 1.
 const STORAGE_COMMANDS: [&str; 5] = [
     "format",
@@ -107,7 +109,7 @@ fn split_credential(error: &clap::Error, words: &[OsString]) -> Option<String> {
 }
 
 /// Prints help, or the error in the command line.
-pub(super) fn usage(error: &clap::Error, all: &clap::Command) -> ExitCode {
+pub(super) fn usage(error: &clap::Error) -> ExitCode {
     let word = std::env::args_os()
         .nth(1)
         .map(|it| it.to_string_lossy().into_owned());
@@ -115,9 +117,7 @@ pub(super) fn usage(error: &clap::Error, all: &clap::Command) -> ExitCode {
     let advice = if is_daemon {
         Some(NO_DAEMON.to_owned())
     } else {
-        let unknown = word.as_deref().and_then(|it| unknown_command(it, all));
-        unknown
-            .or_else(|| invalid_override(error))
+        invalid_override(error)
             .or_else(|| split_credential(error, &Vec::from_iter(std::env::args_os())))
     };
     match advice {
@@ -133,17 +133,27 @@ pub(super) fn usage(error: &clap::Error, all: &clap::Command) -> ExitCode {
              profile with `kraftd profile save`.",
         );
     }
+    let has_two_sources = error.kind() == clap::error::ErrorKind::ArgumentConflict
+        && error
+            .context()
+            .any(|(_, argument)| argument.to_string().contains("[SOURCE]"));
+    if has_two_sources {
+        report::note(
+            "a word without a flag counts as SOURCE, a log directory or a backup. If you mean a \
+             topic or a node, put its flag before it.",
+        );
+    }
 
     if !error.use_stderr() {
         return ExitCode::SUCCESS;
     }
     let Some(word) = word else {
-        return ExitCode::from(2);
+        return ExitCode::from(WRONG_USAGE);
     };
     if STORAGE_COMMANDS.contains(&word.as_str()) {
         ExitCode::FAILURE
     } else {
-        ExitCode::from(2)
+        ExitCode::from(WRONG_USAGE)
     }
 }
 

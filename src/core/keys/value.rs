@@ -131,6 +131,26 @@ impl Key {
         }
     }
 
+    /// What the invalid `text` should have been: the end of a sentence with "must be". A range
+    /// would not explain what is wrong with `9s` or `1,000`.
+    #[must_use]
+    pub fn expected_instead_of(&self, text: &str) -> String {
+        let text = trim(text);
+        let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
+        let is_whole = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+        if is_whole || self.kind.range().is_none() {
+            return self.valid_values();
+        }
+
+        match self.name.rsplit('.').next().unwrap_or_default() {
+            "ms" => "a whole number of milliseconds, in digits only".to_owned(),
+            unit @ ("seconds" | "minutes" | "hours" | "bytes") => {
+                format!("a whole number of {unit}, in digits only")
+            }
+            _ => "a whole number, in digits only".to_owned(),
+        }
+    }
+
     /// What a valid value is: the end of a sentence with "must be".
     #[must_use]
     pub fn valid_values(&self) -> String {

@@ -377,7 +377,8 @@ checks! {
         /// `__consumer_offsets` or `__transaction_state` was deleted in the last 24 hours. A topic
         /// older than the retained metadata log is reported only once it is created again.
         InternalTopicDeleted "internal-topic-deleted" Cluster [History];
-        /// The cluster has a feature level that this release does not know.
+        /// The cluster has a feature level that this release does not know, or records that it
+        /// cannot read.
         NewerKafka "newer-kafka" Source [] => KraftViewIncomplete;
         /// All nodes support a newer `metadata.version`.
         UpgradeAvailable "upgrade-available" Upgrades [Log Leader];

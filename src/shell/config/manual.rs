@@ -27,7 +27,7 @@ They are dynamic, except for `log.flush.scheduler.interval.ms` and those in hour
 ## Broker configs
 
 Only brokers read Kafka's other configs, such as `broker.rack`. kraftd ignores them, and
-warns unless the value is the default or comes from one of Kafka's example files.
+lists them in a note.
 ";
 
 /// The tables: reader, title, and the scope that rows do not repeat.
@@ -48,7 +48,8 @@ const LISTS: [(Reader, &str, &str); 3] = [
     (
         Reader::Java,
         "Configs without effect",
-        "Unlike the Java controller, kraftd ignores these, and warns about non-default values:",
+        "Unlike the Java controller, kraftd ignores these. It warns only about a Java class\n\
+         that it cannot load, and lists the others in a note:",
     ),
     (
         Reader::Plugins,

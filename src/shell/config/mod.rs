@@ -43,6 +43,7 @@ mod scope;
 mod secret_names;
 mod slips;
 mod source;
+mod suggestion;
 mod unknown;
 mod unresolved;
 mod unused;

@@ -10,6 +10,7 @@ use super::limits::too_small;
 use super::listeners::ParsedEndpoint;
 use super::model::SecurityProtocol;
 use super::review::{INTER_BROKER, INTER_BROKER_PROTOCOL, PROTOCOL_MAP, Purpose, Review};
+use super::suggestion::with_suggestion;
 use super::values::{correction, is_default, usage};
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
@@ -186,11 +187,11 @@ impl Review<'_> {
                 severity: if is_specific { Unsupported } else { Warning },
                 kind: FindingKind::Unknown,
                 rule: UNREAD.to_owned(),
-                fix: "correct the name or remove it".to_owned(),
+                fix: with_suggestion(base, "correct the name or remove it"),
             });
         };
         let Ok(value) = key.read(text) else {
-            let rule = format!("must be {}", key.valid_values());
+            let rule = format!("must be {}", key.expected_instead_of(text));
             return problem(Error, rule, correction(key));
         };
         let prefixed = Prefixed {

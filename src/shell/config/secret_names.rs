@@ -123,9 +123,18 @@ fn is_misspelt(name: &str) -> bool {
 
 fn is_near_known(name: &str) -> bool {
     let known = keys::all().map(|key| key.name).chain(OF_CLIENTS);
-    let mut of_similar_length = known.filter(|known| known.len().abs_diff(name.len()) <= EDITS_MAX);
-    of_similar_length.any(|known| {
+    nearest(known, name).is_some()
+}
+
+/// The one of the `known` names that `name` misspells with the fewest edits.
+pub(super) fn nearest(
+    known: impl Iterator<Item = &'static str>,
+    name: &str,
+) -> Option<&'static str> {
+    let of_similar_length = known.filter(|known| known.len().abs_diff(name.len()) <= EDITS_MAX);
+    let near = of_similar_length.filter_map(|known| {
         let limit = EDITS_MAX.min(known.len() / 4);
-        edit_distance(known, name, limit).is_some()
-    })
+        Some((edit_distance(known, name, limit)?, known))
+    });
+    near.min().map(|(_, known)| known)
 }

@@ -10,6 +10,7 @@ use super::finding::{Finding, FindingKind, Severity, Usage, shown_value};
 use super::pairs::Pairs;
 use super::provided::Provided;
 use super::secret_names::PEM_MARK;
+use super::suggestion::with_suggestion;
 use super::{unknown, unused};
 
 /// The keys without a default that a file must set, and how.
@@ -74,7 +75,7 @@ impl Values {
                     Reader::Brokers | Reader::Validation => Severity::Warning,
                     _ => Severity::Error,
                 };
-                let rule = format!("must be {}", key.valid_values());
+                let rule = format!("must be {}", key.expected_instead_of(text));
                 findings.push(self.finding(severity, key.name, &rule, &correction(key)));
             }
             _ => {}
@@ -130,7 +131,7 @@ impl Values {
                 }
                 Usage::Unknown(severity, rule, fix) => findings.push(Finding {
                     kind: FindingKind::Unknown,
-                    ..self.finding(severity, name, rule, fix)
+                    ..self.finding(severity, name, rule, &with_suggestion(name, fix))
                 }),
             }
         }

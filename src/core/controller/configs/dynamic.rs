@@ -76,7 +76,7 @@ fn parse_dynamic_value(name: &str, value: &str) -> Result<Option<Value>, String>
     };
 
     match key.read(value) {
-        Err(_) => Err(format!("it must be {}", key.valid_values())),
+        Err(_) => Err(format!("it must be {}", key.expected_instead_of(value))),
         Ok(Value::Number(number))
             if let Some(minimum) = key.required
                 && number < minimum.least =>

@@ -121,7 +121,7 @@ fn no_finding_repeats_the_joined_value_of_any_config() {
 #[test]
 fn invalid_joined_value_keeps_its_name_and_its_rule() {
     let found = findings("num.partitions=3\\\r\n  hush", &[]);
-    let expected = "num.partitions=[hidden]: must be from 1 to 2147483647";
+    let expected = "num.partitions=[hidden]: must be a whole number, in digits only";
     assert_eq!(found[0].problem(), expected);
 
     let replaced = findings("num.partitions=3\\\n  hush", &["num.partitions=0"]);

@@ -238,7 +238,7 @@ fn value_from_a_provider_is_shown_as_it_is_written() {
         "num.partitions=${env:KRAFTD_RECORD}",
     ]);
     let text = texts(&findings.unwrap_err());
-    let expected = "num.partitions=${env:KRAFTD_RECORD}: must be from 1 to 2147483647";
+    let expected = "num.partitions=${env:KRAFTD_RECORD}: must be a whole number, in digits only";
     assert!(text.contains(expected), "{text}");
     assert!(!text.contains("env.example"));
 }
@@ -452,5 +452,46 @@ fn no_warning_advises_to_remove_a_key_that_brokers_may_need() {
             text.contains(" only ") && !text.contains("remove"),
             "{line}: {text}"
         );
+    }
+}
+
+#[test]
+fn slip_in_a_number_or_a_name_is_named() {
+    let findings = |line| match load_lines(&[line]) {
+        Ok(loaded) => texts(&loaded.warnings),
+        Err(findings) => texts(&findings),
+    };
+    for (line, words) in [
+        (
+            "broker.session.timeout.ms=9s",
+            "must be a whole number of milliseconds, in digits only",
+        ),
+        (
+            "socket.request.max.bytes=100MB",
+            "must be a whole number of bytes, in digits only",
+        ),
+        (
+            "num.partitions=1,000",
+            "must be a whole number, in digits only",
+        ),
+        ("num.partitions=3000000000", "must be from 1 to 2147483647"),
+        (
+            "min.insync.replica=2",
+            "(did you mean min.insync.replicas?)",
+        ),
+        (
+            "kraftd.protection.enable=false",
+            "(did you mean kraftd.protections.enable?)",
+        ),
+        ("Num.Partitions=2", "(did you mean num.partitions?)"),
+        (
+            "listener.name.controller.ssl.keystore.locaton=a",
+            "mean ssl.keystore.location?",
+        ),
+    ] {
+        assert!(findings(line).contains(words), "{}", findings(line));
+    }
+    for line in ["ssl.key.passwordab", "my.plugin.option=1"] {
+        assert!(!findings(line).contains("did you mean"), "{line}");
     }
 }
