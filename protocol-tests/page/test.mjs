@@ -40,10 +40,15 @@ async function inspect(page, name, fullPage = true) {
   await page.screenshot({ path: `${OUT}/${name}.png`, fullPage });
   const { violations } = await page.evaluate(() => axe.run({ preload: false }));
   assert.deepEqual(violations.map((it) => `${name}: ${it.id} ${it.nodes[0].html}`), []);
-  const tooWide = await page.$$eval('html, section', (all) =>
+  const tooWide = await page.$$eval('html, section, header nav', (all) =>
     all.filter((it) => it.scrollWidth > it.clientWidth).map((it) => it.textContent.slice(0, 20)));
   assert.deepEqual(tooWide, [], name);
 }
+
+/** The short config values that take more than one line. */
+const brokenValues = (page) => page.$$eval('td.value', (cells) => cells
+  .filter((cell) => cell.textContent.length < 40 && cell.offsetHeight > 30)
+  .map((cell) => cell.textContent));
 
 async function timed(t, name, work) {
   const start = performance.now();
@@ -98,9 +103,16 @@ test('three voters', async (t) => {
     await page.emulateMedia({ colorScheme: 'light' });
     await inspect(page, 'calm');
     await page.setViewportSize({ width: 375, height: 800 });
+    await sees('.foot', 'Protections that are on at every voter');
     await inspect(page, 'phone');
-    await tab('Changes');
-    await inspect(page, 'changes-phone');
+    assert.ok(await page.isVisible('.bar .mono'), 'the cluster id');
+    for (const name of await page.locator('header nav a').allTextContents()) {
+      await tab(name);
+      await inspect(page, `${name.toLowerCase()}-phone`);
+      assert.deepEqual(await brokenValues(page), [], name);
+    }
+    await tab('Quorum');
+    await sees('#protections tr', /replaced-disks\s*on/);
     await page.setViewportSize(DESKTOP);
     for (const name of (await page.locator('header nav a').allTextContents()).reverse()) {
       await tab(name);
@@ -117,6 +129,10 @@ test('three voters', async (t) => {
     await page.keyboard.type('k\n');
     await sees('.title', 'checkout.orders');
     await inspect(page, 'topic');
+    await page.setViewportSize({ width: 375, height: 800 });
+    await inspect(page, 'topic-phone');
+    assert.deepEqual(await brokenValues(page), []);
+    await page.setViewportSize(DESKTOP);
     await page.keyboard.press('?');
     await sees('#keys', 'Next row');
     for (const text of ['History', 'User:billing', 'Quorum']) {

@@ -23,20 +23,23 @@ use super::throttles::{Throttles, named};
 /// Changes of partitions without a cause are one line if they happen within this time.
 const GROUP_MS: u64 = 2_000;
 
-/// The effects that are counted, each a noun and what follows it.
+/// The effects that are counted, each a noun and what follows it. They count changes, not
+/// partitions: one ISR can expand twice.
 const EFFECTS: [(&str, &str); 11] = [
     ("leader", " moved"),
     ("partition", " offline"),
     ("leader", " elected"),
     ("partition", " added"),
     ("replica list", " changed"),
-    ("ISR", " shrank"),
-    ("ISR", " grew"),
+    ("ISR shrink", ""),
+    ("ISR expansion", ""),
     ("other partition change", ""),
     ("reassignment", " began"),
     ("reassignment", " completed"),
     ("reassignment", " cancelled"),
 ];
+const LEADER_MOVED: usize = 0;
+const ISR_SHRINK: usize = 5;
 const BEGAN: usize = 8;
 const COMPLETED: usize = 9;
 const CANCELLED: usize = 10;
@@ -151,9 +154,9 @@ fn effect(change: &PartitionChange) -> usize {
         ([None, _], _) => 3,
         ([Some(0..), Some(-1)], _) => return 1,
         ([Some(-1), Some(0..)], _) => return 2,
-        _ if change.fields.contains(&PartitionField::Leader) => 0,
+        _ if change.fields.contains(&PartitionField::Leader) => LEADER_MOVED,
         _ if change.fields.contains(&PartitionField::Replicas) => 4,
-        (_, (true, false)) => 5,
+        (_, (true, false)) => ISR_SHRINK,
         (_, (false, true)) => 6,
         _ => 7,
     };
@@ -194,6 +197,8 @@ struct Draft {
     /// Whether the line begins with a cause. If not, it has only changes of partitions.
     has_cause: bool,
     effects: [usize; EFFECTS.len()],
+    /// How many changes of partitions the line has. One change can have two effects.
+    change_count: usize,
     /// The topics whose replicas have changed.
     moved: BTreeSet<String>,
     throttles: Option<Throttles>,
@@ -225,6 +230,7 @@ impl Draft {
             began: event.time,
             has_cause: event.change.partition().is_none(),
             effects: [0; EFFECTS.len()],
+            change_count: 0,
             moved: BTreeSet::new(),
             throttles: Throttles::of(&event.change),
             rescues: None,
@@ -281,6 +287,12 @@ impl Draft {
         );
         let effect = effect(change);
         self.effects[effect] += 1;
+        self.change_count += 1;
+        // A leader that fails also leaves the ISR.
+        if effect == LEADER_MOVED && change.isr_change() == (true, false) {
+            self.effects[ISR_SHRINK] += 1;
+        }
+
         if effect >= BEGAN || change.fields.contains(&PartitionField::Replicas) {
             self.moved.insert(change.topic.clone());
         }
@@ -290,7 +302,7 @@ impl Draft {
     }
 
     fn finish(self) -> Line {
-        let total: usize = self.effects.iter().sum();
+        let total = self.change_count;
         let mut line = self.line;
 
         let counted = self.effects.iter().zip(EFFECTS).filter(|it| *it.0 > 0);

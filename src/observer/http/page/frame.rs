@@ -8,8 +8,8 @@ use super::parts::{Page, prose, state};
 use super::{timeline, verdict};
 
 const VIEWS: [&str; 10] = [
-    "Quorum", "Brokers", "Topics", "Configs", "Features", "Quotas", "ACLs", "Users", "Tokens",
-    "Changes",
+    "Changes", "Quorum", "Brokers", "Topics", "Configs", "Features", "Quotas", "ACLs", "Users",
+    "Tokens",
 ];
 const KEYS: [(&str, &str); 7] = [
     ("/", "Search"),
@@ -117,7 +117,7 @@ fn header(page: &Page<'_>) -> Markup {
                 @if let Some(name) = page.cluster_name {
                     b title={ "Cluster id " (status.cluster_id) } { (name) }
                 } @else {
-                    span.mono.dim.wider title="Cluster id; kraftd.http.cluster.name sets a name" {
+                    span.mono.dim title="Cluster id; kraftd.http.cluster.name sets a name" {
                         (status.cluster_id)
                     }
                 }

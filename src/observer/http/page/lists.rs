@@ -28,7 +28,12 @@ pub(super) fn configs(page: &Page<'_>, size: Size) -> Markup {
     let table = Table::new(
         "Configs",
         size,
-        ["Type|dim wide", "Name|name", "Config|mono", "Value|mono"],
+        [
+            "Type|dim wide",
+            "Name|name",
+            "Config|mono",
+            "Value|mono value",
+        ],
     );
     table.render(page, found, |(kind, name, key, value)| {
         let value = if is_secret_config(kind, key) {

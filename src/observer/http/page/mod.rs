@@ -10,6 +10,7 @@ mod lists;
 mod nodes;
 mod partitions;
 mod parts;
+mod protections;
 mod recent_changes;
 mod timeline;
 mod topics;
@@ -132,7 +133,10 @@ fn view(page: &Page<'_>) -> Result<Markup, Error> {
         "quorum" if brokers.is_some() => nodes::quorum(page, Size::Full),
         "" => overview(page),
         "search" => search(page),
-        "quorum" => html! { (nodes::quorum(page, Size::Full)) (nodes::controllers(page)) },
+        "quorum" => html! {
+            (nodes::quorum(page, Size::Full)) (protections::section(page))
+            (nodes::controllers(page))
+        },
         "brokers" => nodes::brokers(page, Size::Full),
         "broker" => nodes::one(page)?,
         "topics" => html! {

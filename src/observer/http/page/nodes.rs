@@ -14,7 +14,7 @@ use kraftd_diagnosis::{Check, Scope, Subject, Verdict, health};
 use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, address, ago, is_blank, optional, prose, state, text};
-use super::{changes, partitions, verdict};
+use super::{changes, partitions, protections, verdict};
 use crate::observer::history::filter::Filter;
 use crate::observer::http::response::Error;
 use crate::observer::http::workers::in_parallel;
@@ -106,6 +106,11 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
     ];
     let table = Table {
         total: Some(count(status.voters.len(), "voter")),
+        foot: if size == Size::Preview {
+            protections::summary(page)
+        } else {
+            None
+        },
         ..Table::new("Quorum", size, columns).note(note)
     };
     table.render(page, replicas, |(it, kind)| replica(page, it, kind))

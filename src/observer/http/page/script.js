@@ -141,10 +141,13 @@ function submit(form) {
 async function copy(button) {
   const code = button.previousElementSibling;
   getSelection().selectAllChildren(code);
-  // Browsers have no clipboard API on plain HTTP outside loopback.
-  if (navigator.clipboard) await navigator.clipboard.writeText(code.textContent);
-  else document.execCommand('copy');
-  button.textContent = 'Copied';
+  try {
+    await navigator.clipboard.writeText(code.textContent);
+    button.textContent = 'Copied';
+  } catch {
+    // Browsers have no clipboard API on plain HTTP outside loopback, and can deny its use.
+    button.textContent = document.execCommand('copy') ? 'Copied' : 'Selected';
+  }
 }
 
 addEventListener('popstate', () => {

@@ -289,7 +289,7 @@ fn configuration(page: &Page<'_>, topic: &str) -> Markup {
         let table = Table::new(
             title,
             Size::Fixed,
-            ["Config|mono", "Value|mono", "Source|name"],
+            ["Config|mono", "Value|mono value", "Source|name"],
         );
         table.render_rows(page, rows, rows.len())
     };

@@ -1,7 +1,7 @@
 //! The banner and the findings, in the sentences of `kraftd status`.
 
 use kraftd_core::types::NodeId;
-use kraftd_core::types::format::{EXAMPLES_MAX, clock, count, number};
+use kraftd_core::types::format::{EXAMPLES_MAX, clock, count};
 use kraftd_diagnosis::diagnose;
 use kraftd_diagnosis::remedies::explain::Explanation;
 use kraftd_diagnosis::remedies::{Bootstrap, SharedRemedy};
@@ -194,7 +194,7 @@ fn advice(page: &Page<'_>, verdict: &Verdict) -> Markup {
         @if let Some(first) = advice.first() {
             details #advice.box {
                 summary {
-                    b { "Advice" } " " span.total { (number(advice.len())) } " "
+                    b { "Advice" } " " span.total { (count(advice.len(), "finding")) } " "
                     span.dim.first { (first.text) }
                 }
                 ul.findings { (limited(advice.iter().map(|found| item(page, found)), ADVICE_MAX)) }

@@ -1,0 +1,91 @@
+//! Which protections are on, as `kraftd protections` shows it. Nothing for an earlier state: the
+//! log does not record that.
+
+use kraftd_core::types::format::{form, list};
+use kraftd_core::types::protection::{Force, Protection};
+use kraftd_diagnosis::Severity;
+use kraftd_diagnosis::protections::ProtectionTable;
+use maud::{Markup, html};
+
+use super::parts::{Page, Size, Table, prose, state};
+
+/// The states at all voters. `None` unless some voter has reported its protections, which only
+/// kraftd does.
+fn table_of(page: &Page<'_>) -> Option<ProtectionTable> {
+    let quorum = &page.facts.seen.cluster.quorum;
+    let is_known = !page.is_past() && !quorum.protections.is_empty() && !quorum.voters.is_empty();
+    is_known.then(|| ProtectionTable::from_quorum(quorum))
+}
+
+/// The ids of the voters at which a protection has this state.
+fn voters_with(table: &ProtectionTable, protection: Protection, force: Force) -> Vec<i32> {
+    let states = table.states_of(protection);
+    Vec::from_iter(
+        states
+            .filter(|(_, own)| own.force == force)
+            .map(|(id, _)| id.0),
+    )
+}
+
+/// The line of the overview. It names a protection only if it is on at every voter, because any of
+/// them can become the leader.
+pub(super) fn summary(page: &Page<'_>) -> Option<Markup> {
+    let table = table_of(page)?;
+    let is_on = |protection: &Protection| {
+        table
+            .states_of(*protection)
+            .all(|(_, own)| own.force == Force::On)
+    };
+    let names = Protection::ALL
+        .into_iter()
+        .filter(is_on)
+        .map(Protection::name);
+    let names = Vec::from_iter(names);
+
+    Some(html! {
+        a href="?view=quorum#protections" { "Protections" } " that are on at every voter: "
+        @if names.is_empty() { "none" } @else { (list(names)) } "."
+    })
+}
+
+pub(super) fn section(page: &Page<'_>) -> Markup {
+    let Some(table) = table_of(page) else {
+        return Markup::default();
+    };
+
+    let columns = ["Protection", "State|name", "What it does|name dim wide"];
+    let mut section = Table::new("Protections", Size::Fixed, columns);
+    if !table.missing_protections().is_empty() {
+        section = section.foot(prose(
+            "`kraftd protections` shows the reasons and the fixes.",
+        ));
+    }
+    let rows = section.render(page, Protection::ALL, |protection| {
+        [
+            html! { b { (protection.name()) } },
+            states(page, &table, protection),
+            html! { (protection.purpose()) },
+        ]
+    });
+    html! { div #protections { (rows) } }
+}
+
+/// Each state that a protection has, with its voters unless all have it.
+fn states(page: &Page<'_>, table: &ProtectionTable, protection: Protection) -> Markup {
+    let groups = Force::ALL.map(|force| (force, voters_with(table, protection, force)));
+    html! {
+        @for (force, ids) in groups.iter().filter(|(_, ids)| !ids.is_empty()) {
+            div {
+                @match force {
+                    Force::On => (state(page.fine(), force.name())),
+                    Force::Off => (state(Severity::Degraded, force.name())),
+                    Force::Unknown => (state(Severity::Unknown, force.name())),
+                    Force::Unused => span.state { (force.name()) },
+                }
+                @if ids.len() < table.states_by_voter.len() {
+                    " at " (form(ids.len(), "voter", "voters")) " " (list(ids))
+                }
+            }
+        }
+    }
+}
