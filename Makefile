@@ -177,6 +177,7 @@ ALL := test ci upgrade rustdoc macos sim-fixed 'model-twins STEPS=4' power \
   'scenes S=outages GROUP=suite' \
   'scenes S=watched T=kraftd/outage' \
   'scenes S=slips T=switch/' \
+  'scenes S=slips T=four_stages KAFKA=3.9.2' \
   'scenes S=runbooks' \
   'scenes S=platforms GROUP=ci STRIMZI=full COMPAT_THREADS=1' \
   'scenes S=kerberos' \

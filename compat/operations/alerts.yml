@@ -205,3 +205,19 @@ tests:
       - expr: count(ALERTS{alertstate="firing"})
         eval_time: 35m
         exp_samples: [{value: 8}]
+
+  - name: an unexplained difference of a rehearsal fires only while a Java controller leads
+    interval: 30s
+    input_series:
+      - {series: 'kraftd_rehearsed_records_total{job="java",result="different"}', values: '0x10 1x30'}
+      - {series: 'kraftd_info{job="java",instance="voter",mode="controller"}', values: '1x40'}
+      - {series: 'kafka_controller_kafkacontroller_activecontrollercount{job="java",instance="voter"}', values: '0x40'}
+      - {series: 'kafka_controller_kafkacontroller_activecontrollercount{job="java",instance="jvm"}', values: '1x40'}
+      - {series: 'kraftd_rehearsed_records_total{job="known",result="known"}', values: '0x10 1x30'}
+      - {series: 'kraftd_rehearsed_records_total{job="kraftd",result="unexplained"}', values: '0x10 1x30'}
+      - {series: 'kraftd_info{job="kraftd",instance="voter",mode="controller"}', values: '1x40'}
+      - {series: 'kafka_controller_kafkacontroller_activecontrollercount{job="kraftd",instance="voter"}', values: '0x8 1x4 0x27'}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="KraftRehearsalDiffers",alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{job="java"}', value: 1}]

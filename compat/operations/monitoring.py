@@ -115,6 +115,10 @@ def check_healthy(cluster, kraftd_leads):
     queries = [re.sub(r' [<>=]+ [\d.]+$', '', rule['query']) for rule in group['rules']]
     # These have a series only during their trouble.
     queries = [query for query in queries if not re.search('culprits|findings|full_sec', query)]
+    if kraftd_leads:
+        [of_rehearsal] = [query for query in queries if 'rehearsed' in query]
+        queries.remove(of_rehearsal)
+        cluster.until('the rehearsal has no alert now', lambda: cluster.query(of_rehearsal))
     cluster.expect(f'{len(queries)} alert queries have a value', *queries)
     cluster.until('no alert is active', lambda: cluster.query('ALERTS'))
     for node in HTTP_NODES:
@@ -137,7 +141,7 @@ def monitoring():
     cluster.kill(2)
     cluster.start_kraftd(2)
     voters = ','.join(map(cluster.address, [1, 2, JAVA_VOTER]))
-    cluster.start('observer', f'kraftd observe --dir observer --bootstrap-controller {voters} '
+    cluster.start('observer', f'kraftd observe --rehearse --dir observer --bootstrap-controller {voters} '
                   f'--http {cluster.address("observer", "http")}')
     broker = cluster.address(BROKER)
     cluster.start_java(BROKER, 'process.roles=broker', f'listeners=PLAINTEXT://{broker}',

@@ -23,8 +23,11 @@ BLOCKS = {key: block for page in PAGES for key, block in blocks(page).items()}
 RELEASE = KAFKA.rsplit(".", 1)[0]
 if RELEASE == "3.9":
     del BLOCKS["Make a static quorum dynamic", 0], BLOCKS["Remove a voter", 1]
-REPLACE, SWITCH = "1. Replace the controllers", "2. Turn the protections on"
-CALM, PROTECTED = (REPLACE, 2), (SWITCH, 2)
+# compat/slips/stages.rs goes through the stages that a test cluster can skip.
+BLOCKS = {key: block for key, block in BLOCKS.items()
+          if key[0] not in ("1. Shadow the Java controller", "3. Let kraftd lead")}
+REPLACE, SWITCH = "2. Run one kraftd voter", "Turn the protections on"
+CALM, REPLACED, PROTECTED = (REPLACE, 2), ("4. Replace the other controllers", 0), (SWITCH, 2)
 AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 executed = set()
 # Marks words of kraftd: `make quick` fails if the product no longer has them.
@@ -291,7 +294,7 @@ def switch(nodes, given, at):
     assert "Healthy" in first.step("Save a profile", **given)
     first.step(REPLACE, BACKUP="backup")
     assert phrase("no PLAINTEXT listener") in first.step(REPLACE, 1, code=2)
-    mode, login, keys = re.findall("```properties\n(.*?)```", (ROOT / "docs/guide/switch.md").read_text(), re.S)
+    mode, _, _, login, keys = re.findall("```properties\n(.*?)```", (ROOT / "docs/guide/switch.md").read_text(), re.S)
 
     def roll(check_after_first):
         for node in nodes:
@@ -306,7 +309,7 @@ def switch(nodes, given, at):
             file.write(mode)
         assert phrase("the protections off") in node.step(REPLACE, 1).splitlines()[-1]
     roll(lambda: "All voters have " + phrase("the protections off") in sh("kraftd protections", None))
-    print(first.step(REPLACE, 3))
+    print(first.step(*REPLACED))
     answers = [sh("kraftd status --json"), sh(
         f"kraftd status --json --bootstrap-controller {addresses(nodes)} --command-config controllers.properties")]
     for node in nodes:
@@ -328,6 +331,7 @@ def switch(nodes, given, at):
     def try_login():
         output = first.step(SWITCH, 1, code=None)
         acls = list(re.finditer("--add --allow-principal User:kraftd (.*)", output))
+        assert not (acls and added), f"a second round of ACLs: {output}"
         for acl in acls:
             assert acl[1] not in added, output
             added.append(acl[1])

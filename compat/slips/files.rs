@@ -15,12 +15,15 @@ pub(super) const ADMIN: &str = "admin";
 pub(super) const METADATA: &str = "__cluster_metadata-0";
 
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
-/// Short timeouts and few threads, and three defaults for topics.
-const COMMON: [&str; 13] = [
-    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-    "auto.create.topics.enable=false",
+/// They make a slip quick.
+pub(super) const SHORT_TIMEOUTS: [&str; 2] = [
     "broker.heartbeat.interval.ms=250",
     "broker.session.timeout.ms=5000",
+];
+/// Few threads, and three defaults for topics.
+const COMMON: [&str; 11] = [
+    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "auto.create.topics.enable=false",
     "log.cleaner.dedupe.buffer.size=2097152",
     "log.index.size.max.bytes=4096",
     // The retention deletes a restored segment whose time index is wrong.
@@ -44,13 +47,19 @@ pub(super) fn write(path: &Path, lines: &[String]) {
 }
 
 /// All nodes that a procedure can have. The files list these voters.
-pub(super) fn nodes(quorum: Voters, roles: Roles, kind: Kind, voters: &[i32]) -> Cluster {
+pub(super) fn nodes(
+    quorum: Voters,
+    roles: Roles,
+    kind: Kind,
+    voters: &[i32],
+    timeouts: &[&str],
+) -> Cluster {
     let mut cluster = Builder::new(quorum)
         .nodes(roles, Kind::Java(release()), &BROKERS)
         .nodes(Roles::Controller, kind, &CONTROLLERS)
         .http()
         .client_listener("CLIENT")
-        .lines(&COMMON)
+        .lines(&[&COMMON, timeouts].concat())
         .broker_lines(&[
             "inter.broker.listener.name=CLIENT",
             "sasl.enabled.mechanisms=SCRAM-SHA-512",

@@ -1,5 +1,6 @@
 //! Runs the `sh` blocks of the guide as they stand, and the commands that kraftd prints.
 
+use std::process::Command;
 use std::time::Duration;
 
 use super::files::{ADMIN, CONTROLLERS, write};
@@ -20,12 +21,19 @@ impl Trial {
     }
 
     pub(super) fn command(&mut self, script: &str, id: i32, more: &[(&str, &str)]) -> Answer {
+        let ended = run(self.shell(id, more).args([LIMITED, script]));
+        let (script, code, text) = (script.trim(), ended.code, ended.out + &ended.err);
+        self.note(format!("{id}$ {script} {more:?}\n{text}exit {code:?}"));
+        if code == Some(0) { Ok(text) } else { Err(text) }
+    }
+
+    /// A shell on a node, with the guide's variables. Its next argument is the script.
+    pub(super) fn shell(&self, id: i32, more: &[(&str, &str)]) -> Command {
         let cluster = &self.cluster;
         let controller_login = cluster.path("logins/controllers.properties");
         write(&controller_login, &self.controller_login_lines());
         let mut shell = shell(&cluster.path(""), tool_script);
         shell
-            .args([LIMITED, script])
             .env("KRAFTD_PROFILES", cluster.path("profiles"))
             .env("CONTROLLERS", cluster.quorum_addresses(&self.voters))
             .env("BROKER", cluster.addresses(&self.brokers))
@@ -41,10 +49,7 @@ impl Trial {
             .env("CLUSTER_ID", CLUSTER_ID)
             .env("ID", id.to_string())
             .envs(more.iter().copied());
-        let ended = run(&mut shell);
-        let (script, code, text) = (script.trim(), ended.code, ended.out + &ended.err);
-        self.note(format!("{id}$ {script} {more:?}\n{text}exit {code:?}"));
-        if code == Some(0) { Ok(text) } else { Err(text) }
+        shell
     }
 
     /// Repeats a command that only reads until it succeeds, or else returns its last failure.

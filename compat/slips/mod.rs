@@ -15,6 +15,7 @@ mod recovery;
 mod secured;
 mod setup;
 mod short_stop;
+mod stages;
 mod switch;
 mod trial;
 mod voters;
@@ -62,6 +63,7 @@ fn slips() -> Vec<Slip> {
         slip("majority/old-voter-returns", Harmless, majority::old_voter_returns),
         slip("majority/older-copy-chosen", Refused, majority::older_copy_chosen),
         slip("majority/newer-copy-not-named", Cured, majority::newer_copy_not_named),
+        slip("switch/first-stages-skipped", Harmless, switch::first_stages_skipped),
         slip("switch/key-skipped", Refused, switch::key_skipped),
         slip("switch/key-left", Refused, switch::key_left),
         slip("switch/login-skipped", Refused, switch::login_skipped),
@@ -111,11 +113,11 @@ fn combined_node_moves_and_goes_back_with_its_old_file() {
 }
 
 #[runs::in_promises]
-fn guide_switches_from_java_and_turns_the_protections_on() {
+fn guide_switches_in_four_stages_and_turns_the_protections_on() {
     let slip = Slip {
         name: "switch",
         expected: Harmless,
-        play: switch::without_a_slip,
+        play: stages::all_four,
     };
     slip.judge();
 }

@@ -1,6 +1,7 @@
 //! Slips in "Switch to kraftd" and in "Back to Java".
 
 use std::fs;
+use std::time::Duration;
 
 use super::files::{ADMIN, BROKERS, CONTROLLERS};
 use super::guide::{Block, block};
@@ -8,22 +9,23 @@ use super::record::Answer;
 use super::recovery::Recovery;
 use super::trial::{Trial, java};
 use crate::harness::security::password;
-use crate::harness::{Kind, Voters};
+use crate::harness::{Kind, Voters, until};
 
-const STEP_1: &str = "1. Replace the controllers";
-const STEP_2: &str = "2. Turn the protections on";
-const CHECKLIST: Block = block("switch.md", STEP_1, 0);
-const CHECK: Block = block("switch.md", STEP_1, 1);
-const CALM: Block = block("switch.md", STEP_1, 2);
-const REPLACED: Block = block("switch.md", STEP_1, 3);
-const LOGIN: Block = block("switch.md", STEP_2, 0);
-const TRY_LOGIN: Block = block("switch.md", STEP_2, 1);
-pub(super) const PROTECTIONS: Block = block("switch.md", STEP_2, 2);
+pub(super) const STAGE_2: &str = "2. Run one kraftd voter";
+const PROTECT: &str = "Turn the protections on";
+pub(super) const CHECKLIST: Block = block("switch.md", STAGE_2, 0);
+const CHECK: Block = block("switch.md", STAGE_2, 1);
+pub(super) const CALM: Block = block("switch.md", STAGE_2, 2);
+pub(super) const REPLACED: Block = block("switch.md", "4. Replace the other controllers", 0);
+const LOGIN: Block = block("switch.md", PROTECT, 0);
+const TRY_LOGIN: Block = block("switch.md", PROTECT, 1);
+pub(super) const PROTECTIONS: Block = block("switch.md", PROTECT, 2);
 const SNAPSHOT: Block = block("back-to-java.md", "Go back to Java", 0);
 
 const ACLS: &str = "org.apache.kafka.tools.AclCommand";
-const JAVA_MODE: &str = "kraftd.protections.enable=false\n";
-const GRANTS_MAX: usize = 10;
+pub(super) const JAVA_MODE: &str = "kraftd.protections.enable=false\n";
+/// For the brokers to apply new ACLs, and for the voters to notice them.
+const GRANT_MAX: Duration = Duration::from_secs(120);
 const FIRST: i32 = CONTROLLERS[0];
 const FORMAT: &str = r#"kraftd format -c "$CONFIG" -t "$CLUSTER_ID""#;
 
@@ -45,7 +47,7 @@ fn prepare(size: usize) -> Trial {
     trial
 }
 
-/// Creates the user of step 2, and returns the two settings for the controllers.
+/// Creates the controllers' user, and returns the two settings for the controllers.
 pub(super) fn create_login(trial: &mut Trial) -> [String; 2] {
     let secret = password("kraftd");
     let answer = trial.step(LOGIN, FIRST, &[("SECRET", &secret)]);
@@ -57,25 +59,26 @@ pub(super) fn create_login(trial: &mut Trial) -> [String; 2] {
     ]
 }
 
-fn edit_files(trial: &Trial, edit: impl Fn(String) -> String) {
+pub(super) fn edit_files(trial: &Trial, edit: impl Fn(String) -> String) {
     for config in trial.voters.iter().map(|id| trial.cluster.config_path(*id)) {
         let text = fs::read_to_string(&config).expect("a file");
         fs::write(config, edit(text)).expect("a writable file");
     }
 }
 
-fn remove_key(trial: &Trial) {
+pub(super) fn remove_key(trial: &Trial) {
     edit_files(trial, |text| text.replace(JAVA_MODE, ""));
 }
 
-fn give_login(trial: &mut Trial) {
+pub(super) fn give_login(trial: &mut Trial) {
     let lines = create_login(trial).join("\n");
     edit_files(trial, |text| format!("{text}{lines}\n"));
     let answer = grant(trial, |trial| trial.step(TRY_LOGIN, FIRST, &[]));
     answer.expect("a login with all rights");
 }
 
-/// Repeats a block, and adds the ACLs that its output names, until it names none.
+/// Adds the ACLs that the output of a block names. They must be all that are missing. Returns the
+/// first later output that names none.
 pub(super) fn grant(trial: &mut Trial, mut block: impl FnMut(&mut Trial) -> Answer) -> Answer {
     let (broker, login) = (
         trial.cluster.addresses(&trial.brokers),
@@ -85,32 +88,40 @@ pub(super) fn grant(trial: &mut Trial, mut block: impl FnMut(&mut Trial) -> Answ
         "--bootstrap-server {broker} --command-config {}",
         login.display()
     );
-    for _ in 0..GRANTS_MAX {
-        // The ACLs for the checks are advice, so a block that succeeds can name one too.
-        let answer = block(trial);
-        let (Ok(text) | Err(text)) = &answer;
-        let Some(options) = text
-            .lines()
-            .find_map(|line| Some(&line[line.find("--add ")?..]))
-        else {
-            return answer;
-        };
 
-        let words = trial.command(
-            &format!("printf '%s\\n' {connection} {options}"),
-            FIRST,
-            &[],
-        )?;
+    // The ACLs for the checks are advice, so a block that succeeds can name one too.
+    let named_acls = |answer: &Answer| {
+        let (Ok(text) | Err(text)) = answer;
+        let options = text
+            .lines()
+            .filter_map(|line| Some(&line[line.find("--add ")?..]));
+        Vec::from_iter(options.map(str::to_owned))
+    };
+    let mut answer = block(trial);
+    let missing = named_acls(&answer);
+    for options in &missing {
+        let script = format!("printf '%s\\n' {connection} {options}");
+        let words = trial.command(&script, FIRST, &[])?;
         let added = trial
             .cluster
             .driver
             .tool(ACLS, &Vec::from_iter(words.lines()));
         assert_eq!(added.code, 0, "{added:?}");
     }
-    block(trial)
+
+    until("the ACLs have their effect", GRANT_MAX, || {
+        answer = block(trial);
+        let named = named_acls(&answer);
+        assert!(
+            named.iter().all(|acl| missing.contains(acl)),
+            "a second round: {named:?}"
+        );
+        named.is_empty() && answer.is_ok()
+    });
+    answer
 }
 
-fn check(trial: &mut Trial) -> Answer {
+pub(super) fn check(trial: &mut Trial) -> Answer {
     let voters = trial.voters.clone().into_iter();
     voters.map(|id| trial.step(CHECK, id, &[])).collect()
 }
@@ -123,14 +134,14 @@ fn restart(trial: &mut Trial, ids: &[i32]) {
     }
 }
 
-/// The rest of step 1, for the controllers that still run Java.
+/// The last stage, for the controllers that still run Java.
 fn finish(mut trial: Trial, ids: &[i32]) -> Trial {
     restart(&mut trial, ids);
     trial.step(REPLACED, FIRST, &[]).expect("Java's elections");
     trial
 }
 
-/// The end of step 2.
+/// The end of "Turn the protections on".
 fn protect(mut trial: Trial) -> Trial {
     restart(&mut trial, &[FIRST]);
     trial
@@ -139,7 +150,7 @@ fn protect(mut trial: Trial) -> Trial {
     trial
 }
 
-pub(super) fn without_a_slip() -> Trial {
+pub(super) fn first_stages_skipped() -> Trial {
     let mut trial = finish(prepare(1), &[FIRST]);
     remove_key(&trial);
     give_login(&mut trial);

@@ -8,7 +8,7 @@ use std::{env, fs, thread};
 
 use rustix::process::Signal;
 
-use super::files::{BROKERS, CONTROLLERS, nodes, write};
+use super::files::{BROKERS, CONTROLLERS, SHORT_TIMEOUTS, nodes, write};
 use super::record::{Answer, Record};
 use crate::harness::{
     Cluster, JAVA_STARTED, Kind, Roles, Server, Timeout, Voters, http_get, phrase, release, run,
@@ -39,13 +39,27 @@ pub(super) struct Trial {
 impl Trial {
     pub(super) fn combined(size: usize, quorum: Voters) -> Self {
         let ids = &BROKERS[..size];
-        Self::new(nodes(quorum, Roles::Combined, Kind::Kraftd, ids), ids, ids)
+        Self::new(
+            nodes(quorum, Roles::Combined, Kind::Kraftd, ids, &SHORT_TIMEOUTS),
+            ids,
+            ids,
+        )
     }
 
     /// Separate controllers and one broker.
     pub(super) fn separate(kind: Kind, size: usize, quorum: Voters) -> Self {
         let ids = &CONTROLLERS[..size];
-        Self::new(nodes(quorum, Roles::Broker, kind, ids), &BROKERS[..1], ids)
+        Self::new(
+            nodes(quorum, Roles::Broker, kind, ids, &SHORT_TIMEOUTS),
+            &BROKERS[..1],
+            ids,
+        )
+    }
+
+    /// Three Java controllers and three brokers, with Kafka's default timeouts.
+    pub(super) fn of_six_java_nodes() -> Self {
+        let cluster = nodes(Voters::Static, Roles::Broker, java(), &CONTROLLERS, &[]);
+        Self::new(cluster, &BROKERS, &CONTROLLERS)
     }
 
     fn new(mut cluster: Cluster, brokers: &[i32], voters: &[i32]) -> Self {

@@ -327,6 +327,20 @@ groups:
           summary: 'A kraftd protection is not in effect on a voter of {{ $labels.job }}'
           description: Run `kraftd protections`, which shows the reason and the fix.
 
+      - alert: KraftRehearsalDiffers
+        # Only `kraftd observe --rehearse` has the counter. A rehearsal cannot judge the decisions
+        # of a kraftd leader, so the alert is silent if one has led in that time.
+        expr: >-
+          (sum by (job) (increase(kraftd_rehearsed_records_total{result=~"different|unexplained"}[30m]))
+          unless on (job) (max_over_time(kafka_controller_kafkacontroller_activecontrollercount[35m]) == 1
+          and on (job, instance) max_over_time(kraftd_info{mode="controller"}[35m]))) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/guide/alerts.md#kraftrehearsaldiffers
+          summary: 'kraftd cannot reproduce a decision of the Java controller of {{ $labels.job }}'
+          description: The cluster is not affected. The observer's log shows the decision.
+
       - alert: KraftCertificateExpires
         # Less than 14 days and less than a fifth of its lifetime are left.
         expr: kraftd_certificate_expiry_seconds / clamp_max(kraftd_certificate_lifetime_seconds / 5, 14 * 86400) < 1

@@ -79,7 +79,7 @@ impl Listeners {
         let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/guide/switch.md"));
         let page = page.expect("the page");
         let (_, section) = page
-            .split_once("## 2. Turn the protections on")
+            .split_once("## Turn the protections on")
             .expect("the section");
         let block = section
             .split("```")

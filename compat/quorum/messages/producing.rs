@@ -5,14 +5,14 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use super::check::{Message, check};
-use crate::harness::{Builder, Cluster, Kind, Voters, extends_cluster, until, until_ok};
+use crate::harness::{Builder, Cluster, Driver, Kind, Voters, extends_cluster, until, until_ok};
 use crate::quorum::recovery::stop_and_back_up;
 
 pub(crate) const BROKERS: [i32; 3] = [100, 101, 102];
 /// Every order of the brokers, so each one leads two partitions and is next in line for two.
 const REPLICAS: &str = "100,101,102;101,102,100;102,100,101;100,102,101;101,100,102;102,101,100";
-pub(super) const PARTITIONS: usize = 6;
-const TOPIC: &str = "numbered";
+pub(crate) const PARTITIONS: usize = 6;
+pub(crate) const TOPIC: &str = "numbered";
 const RELEASE: &str = "4.4.0";
 /// The producer sends a message to each partition, and then pauses.
 const PAUSE_MS: u32 = 50;
@@ -50,7 +50,7 @@ pub(super) type Partitions = BTreeMap<i32, Partition>;
 
 /// What the producer has reported so far.
 #[derive(Default)]
-pub(super) struct Produced {
+pub(crate) struct Produced {
     pub(super) sent: usize,
     pub(super) retried: usize,
     pub(super) acknowledged: Vec<Message>,
@@ -122,14 +122,31 @@ impl Producing {
         partitions
     }
 
-    /// Waits until each partition has acknowledged messages that were sent after this call.
+    /// See [`Produced::until_progress`].
     #[track_caller]
     pub(crate) fn until_progress(&mut self) {
-        self.collect();
-        let (first, known) = (self.produced.sent, self.produced.acknowledged.len());
+        self.produced.until_progress(&mut self.cluster.driver);
+    }
+
+    /// See [`Produced::expect_kept`].
+    #[track_caller]
+    pub(crate) fn expect_messages_kept(&mut self) -> Vec<(Message, i32)> {
+        let brokers = self.cluster.bootstrap();
+        self.produced
+            .expect_kept(&mut self.cluster.driver, &brokers)
+    }
+}
+
+/// In each function, `driver` runs the job `numbered` on [`TOPIC`].
+impl Produced {
+    /// Waits until each partition has acknowledged messages that were sent after this call.
+    #[track_caller]
+    pub(crate) fn until_progress(&mut self, driver: &mut Driver) {
+        self.collect(driver);
+        let (first, known) = (self.sent, self.acknowledged.len());
         until("acknowledgements on every partition", TIMEOUT, || {
-            self.collect();
-            let new = &self.produced.acknowledged[known..];
+            self.collect(driver);
+            let new = &self.acknowledged[known..];
             (0..).take(PARTITIONS).all(|index| {
                 let counts = |it: &&Message| it.partition == index && it.number >= first;
                 new.iter().filter(counts).count() >= PROGRESS
@@ -140,52 +157,50 @@ impl Producing {
     /// Stops the producer, and compares its acknowledgements with the topic. Returns the topic's
     /// messages, each with the leader epoch in which it was written.
     #[track_caller]
-    pub(crate) fn expect_messages_kept(&mut self) -> Vec<(Message, i32)> {
-        self.stop_producer();
-        let read = self.read();
-        let messages: Vec<Message> = read.iter().map(|it| it.0).collect();
-        assert_eq!(check(&self.produced.acknowledged, &messages), Ok(()));
-        read
-    }
-
-    /// Stops the producer and waits until all its messages are acknowledged.
-    #[track_caller]
-    fn stop_producer(&mut self) {
-        self.driver.job(&["numbered-stop"]);
+    pub(crate) fn expect_kept(
+        &mut self,
+        driver: &mut Driver,
+        brokers: &str,
+    ) -> Vec<(Message, i32)> {
+        driver.job(&["numbered-stop"]);
         until("all messages are acknowledged", TIMEOUT, || {
-            self.collect();
-            self.produced.acknowledged.len() == self.produced.sent
+            self.collect(driver);
+            self.acknowledged.len() == self.sent
         });
+
+        let read = read(driver, brokers);
+        let messages: Vec<Message> = read.iter().map(|it| it.0).collect();
+        assert_eq!(check(&self.acknowledged, &messages), Ok(()));
+        read
     }
 
     /// Adds the producer's new outcomes. Panics if a message has failed.
     #[track_caller]
-    fn collect(&mut self) {
-        for line in self.driver.job(&["numbered-report"]) {
+    fn collect(&mut self, driver: &mut Driver) {
+        for line in driver.job(&["numbered-report"]) {
             match line.split(' ').collect::<Vec<_>>()[..] {
                 ["acknowledged", partition, offset, number] => {
-                    let message = message(partition, offset, number);
-                    self.produced.acknowledged.push(message);
+                    self.acknowledged.push(message(partition, offset, number));
                 }
-                ["sent", count] => self.produced.sent = parse(count),
-                ["retried", count] => self.produced.retried = parse(count),
+                ["sent", count] => self.sent = parse(count),
+                ["retried", count] => self.retried = parse(count),
                 _ => panic!("the producer reports: {line}"),
             }
         }
     }
+}
 
-    /// All messages in the order of reading, each with the leader epoch in which it was written.
-    #[track_caller]
-    fn read(&mut self) -> Vec<(Message, i32)> {
-        let lines = self.job("numbered-read", &[TOPIC, &PARTITIONS.to_string()]);
-        let parsed = lines.iter().map(|line| {
-            let [partition, offset, number, epoch] = line.split(' ').collect::<Vec<_>>()[..] else {
-                panic!("not a message: {line}");
-            };
-            (message(partition, offset, number), parse(epoch))
-        });
-        parsed.collect()
-    }
+/// All messages in the order of reading, each with the leader epoch in which it was written.
+#[track_caller]
+fn read(driver: &mut Driver, brokers: &str) -> Vec<(Message, i32)> {
+    let lines = driver.job(&["numbered-read", brokers, TOPIC, &PARTITIONS.to_string()]);
+    let parsed = lines.iter().map(|line| {
+        let [partition, offset, number, epoch] = line.split(' ').collect::<Vec<_>>()[..] else {
+            panic!("not a message: {line}");
+        };
+        (message(partition, offset, number), parse(epoch))
+    });
+    parsed.collect()
 }
 
 fn message(partition: &str, offset: &str, number: &str) -> Message {
