@@ -153,7 +153,7 @@ pub(crate) const SCRIPTS: [(&str, &str); 14] = [
 /// them.
 pub(crate) fn shell(dir: &Path, body: impl Fn(&str) -> String) -> Command {
     let bin = dir.join("bin");
-    std::fs::create_dir_all(&bin).expect("a writable directory");
+    fs::create_dir_all(&bin).expect("a writable directory");
     let own = (
         "kraftd",
         format!("exec {} \"$@\"", word(&kraftd_path().to_string_lossy())),

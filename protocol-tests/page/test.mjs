@@ -103,9 +103,9 @@ test('three voters', async (t) => {
     await page.emulateMedia({ colorScheme: 'light' });
     await inspect(page, 'calm');
     await page.setViewportSize({ width: 375, height: 800 });
-    await sees('.foot', 'Protections that are on at every voter');
+    await sees('.foot', /Protections on: [^;]*replaced-disks/);
     await inspect(page, 'phone');
-    assert.ok(await page.isVisible('.bar .mono'), 'the cluster id');
+    assert.ok(await page.isVisible('.bar [title^="Cluster id"]'), 'the name of the cluster');
     for (const name of await page.locator('header nav a').allTextContents()) {
       await tab(name);
       await inspect(page, `${name.toLowerCase()}-phone`);

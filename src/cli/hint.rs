@@ -83,17 +83,19 @@ const ALTERNATIVES: [(&[&str], &str); 16] = [
 
 /// The message for a command line with a known slip. `arguments` begin with the program's name.
 pub(super) fn for_arguments(arguments: &[OsString], all: &clap::Command) -> Option<String> {
-    let words = Vec::from_iter(arguments.iter().skip(1).map(|word| word.to_string_lossy()));
-    let command = words.first()?;
+    // A word that is not UTF-8 can only be a path.
+    let words = arguments.iter().skip(1).map(|word| word.to_str());
+    let words: Vec<&str> = words.collect::<Option<_>>()?;
+    let command = *words.first()?;
 
     // A word after a flag may be that flag's value.
     let pairs = words.windows(2).filter(|pair| !pair[0].starts_with('-'));
-    let mut loose_words = pairs.map(|pair| &*pair[1]);
+    let mut loose_words = pairs.map(|pair| pair[1]);
     let is_node_list = |word: &&str| {
         word.split(',').all(|id| id.parse::<u32>().is_ok()) && !Path::new(word).exists()
     };
 
-    match &**command {
+    match command {
         "can-stop" => {
             let ids = loose_words.find(is_node_list)?;
             Some(format!("node ids need their flag: write `--node {ids}`"))

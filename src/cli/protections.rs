@@ -173,7 +173,14 @@ fn text(table: &ProtectionTable, is_of_file: bool) -> String {
         let state = gap.shared_state;
         out.row("");
         out.prose(0, &format!("{}{link} {}.", gap.headline(), state.reason));
-        for remedy in state.remedy.lines() {
+        let remedies = state.remedy.lines();
+        if remedies
+            .clone()
+            .any(|remedy| printed_remedies.contains(remedy))
+        {
+            out.prose(2, "This also needs the fix above.");
+        }
+        for remedy in remedies {
             if printed_remedies.insert(remedy) {
                 out.prose(2, remedy);
             }

@@ -70,7 +70,9 @@ impl Service {
     }
 
     pub(super) async fn respond(&self, request: &Parts, client: &Client) -> Response {
-        let path = self.exporter_route(request).unwrap_or(request.uri.path());
+        let path = self
+            .exporter_route(request)
+            .unwrap_or_else(|| request.uri.path());
         let headers = &request.headers;
         let is_stream = matches!(path, "/api/v1/changes" | "/page/events");
         match self.admit(path, request, client).await {

@@ -27,24 +27,42 @@ fn voters_with(table: &ProtectionTable, protection: Protection, force: Force) ->
     )
 }
 
-/// The line of the overview. It names a protection only if it is on at every voter, because any of
-/// them can become the leader.
+/// The state of a protection in the whole quorum. It is on only if it is on at every voter, because
+/// any of them can become the leader.
+fn overall_state(table: &ProtectionTable, protection: Protection) -> Force {
+    let voter_count = |force| voters_with(table, protection, force).len();
+    let on_count = voter_count(Force::On);
+
+    if on_count == table.states_by_voter.len() {
+        Force::On
+    } else if on_count == 0 && voter_count(Force::Unused) > 0 {
+        Force::Unused
+    } else if voter_count(Force::Off) + voter_count(Force::Unused) > 0 {
+        Force::Off
+    } else {
+        Force::Unknown
+    }
+}
+
+/// The line of the overview.
 pub(super) fn summary(page: &Page<'_>) -> Option<Markup> {
     let table = table_of(page)?;
-    let is_on = |protection: &Protection| {
-        table
-            .states_of(*protection)
-            .all(|(_, own)| own.force == Force::On)
-    };
-    let names = Protection::ALL
-        .into_iter()
-        .filter(is_on)
-        .map(Protection::name);
-    let names = Vec::from_iter(names);
+    let mut groups = Vec::new();
+    for force in [Force::On, Force::Off, Force::Unknown] {
+        let has_state = |protection: &Protection| overall_state(&table, *protection) == force;
+        let names = Protection::ALL
+            .into_iter()
+            .filter(has_state)
+            .map(Protection::name);
+        let names = Vec::from_iter(names);
+        if !names.is_empty() {
+            groups.push(format!("{}: {}", force.name(), list(names)));
+        }
+    }
 
     Some(html! {
-        a href="?view=quorum#protections" { "Protections" } " that are on at every voter: "
-        @if names.is_empty() { "none" } @else { (list(names)) } "."
+        a href="?view=quorum#protections" { "Protections" } " "
+        @if groups.is_empty() { "are turned off" } @else { (groups.join("; ")) } "."
     })
 }
 
