@@ -8,7 +8,7 @@ spec:
     spec:
       containers:
         - name: kraftd-observer
-          image: kraftd:0.7.0
+          image: kraftd:0.8.0
           args:
             - observe
             - --source=/var/lib/kafka/data
