@@ -174,7 +174,7 @@ fn the_guide_starts_a_cluster_and_restores_its_backup() {
     let of_the_broker = format!("DIR=data-{BROKER} BACKUP=broker.tgz");
     site.step_with(BROKER, &of_the_broker, block(BACKUP_PAGE, BACK_UP, 1));
     let report = site.restore("old.tgz");
-    assert!(report.contains("topics/byName/payments"), "{report}");
+    assert!(report.contains("topic payments created"), "{report}");
     let controllers = site.start_controllers();
     let broker = site.start(BROKER, start_broker);
     site.step(1, block(BACKUP_PAGE, RESTORE, 3));

@@ -570,7 +570,7 @@ class Disaster:
         variables = {"NEW": "new", "VOTERS": f"1,{voters(others)}", "OTHER": self.broker.dir}
         for number in [0, 1]:
             report = survivor.step("Lost majority", number, **variables)
-            assert re.findall(r"^\+ topics/byName/(\w+) ", report, re.M) == ["lost"], report
+            assert re.findall(r"^  topic (\w+) created", report, re.M) == ["lost"], report
         self.resume("[kept]", "new", java=2, is_lossy=True)
 
     def move(self):
