@@ -69,7 +69,8 @@ class Cluster:
             'global': {'scrape_interval': '1s', 'evaluation_interval': '1s'},
             'rule_files': [str(RULES)],
             'scrape_configs': [{'job_name': 'kafka', 'static_configs': [{'targets': targets}]}]}))
-        self.start('prometheus', 'prometheus --config.file=prometheus.yml '
+        # Debian's build stores in /var/lib by default, where a run would see the series of the last.
+        self.start('prometheus', 'prometheus --config.file=prometheus.yml --storage.tsdb.path=series '
                    f'--web.listen-address={self.address("prometheus", "http")}')
 
     def get(self, name, path):
