@@ -1,7 +1,6 @@
 //! "Switch to kraftd" without a slip: the four stages and then the protections, on a secured
 //! cluster, while a producer writes.
 
-use std::fs;
 use std::os::unix::fs::symlink;
 use std::process::Command;
 use std::time::Duration;
@@ -10,7 +9,7 @@ use serde_json::Value;
 
 use super::files::{ADMIN, BROKERS, CONTROLLERS};
 use super::guide::{Block, block};
-use super::switch::{self, CALM, CHECKLIST, JAVA_MODE, PROTECTIONS, REPLACED, STAGE_2};
+use super::switch::{self, CALM, CHECKLIST, JAVA_MODE, PROTECTIONS, REPLACED, STAGE_2, edit_file};
 use super::trial::{Trial, java};
 use crate::harness::{
     Driver, Kind, Server, free_port, http_get, kraftd_path, phrase, release, until,
@@ -139,7 +138,7 @@ impl Switch {
         let leader = self.leader();
         let follower = CONTROLLERS.into_iter().find(|id| *id != leader);
         let voter = follower.expect("a follower");
-        self.edit(voter, |text| text + &AVOID.properties());
+        edit_file(&self.trial, voter, |text| text + &AVOID.properties());
         self.restart_as_kraftd(voter);
 
         // The guide lets the operator restart the Java leader.
@@ -153,7 +152,7 @@ impl Switch {
 
     /// Stage 3.
     fn let_it_lead(&mut self, voter: i32) {
-        self.edit(voter, |text| {
+        edit_file(&self.trial, voter, |text| {
             text.replace(&AVOID.properties(), &PREFER.properties())
         });
         self.restart_as_kraftd(voter);
@@ -178,7 +177,9 @@ impl Switch {
         for id in CONTROLLERS.into_iter().filter(|id| *id != voter) {
             self.restart_as_kraftd(id);
         }
-        self.edit(voter, |text| text.replace(&PREFER.properties(), ""));
+        edit_file(&self.trial, voter, |text| {
+            text.replace(&PREFER.properties(), "")
+        });
         self.restart_as_kraftd(voter);
         self.run(REPLACED, voter);
     }
@@ -214,12 +215,19 @@ impl Switch {
     fn restart_broker(&mut self, id: i32) {
         let ids = id.to_string();
         let variables = [("IDS", &*ids), ("RESTART", "true")];
-        // Each broker has the only replica of one of the trial's topics.
-        let script = RESTART_BROKERS
-            .text()
-            .replace("--wait", "--allow-unavoidable --wait");
+
+        // Each broker has the only replica of one of the trial's topics, so the loop refuses.
+        let as_printed = RESTART_BROKERS.text();
+        let answer = self.trial.command(&as_printed, id, &variables);
+        let refusal = answer.expect_err("a partition would go offline");
+        assert!(
+            refusal.contains(phrase("To accept that, pass --allow-unavoidable")),
+            "{refusal}"
+        );
+
+        let as_advised = as_printed.replace("--wait", "--allow-unavoidable --wait");
         self.trial
-            .command(&script, id, &variables)
+            .command(&as_advised, id, &variables)
             .expect("the broker can stop");
 
         self.trial.stop(&[id]);
@@ -237,12 +245,6 @@ impl Switch {
         let table = self.run(CALM, id);
         let row = table.lines().find(|row| row.starts_with(&format!("{id} ")));
         assert!(row.is_some_and(|row| row.contains(" kraftd ")), "{table}");
-    }
-
-    fn edit(&self, id: i32, edit: impl FnOnce(String) -> String) {
-        let path = self.trial.cluster.config_path(id);
-        let text = fs::read_to_string(&path).expect("a file");
-        fs::write(path, edit(text)).expect("a writable file");
     }
 
     fn leader(&mut self) -> i32 {

@@ -60,10 +60,15 @@ pub(super) fn create_login(trial: &mut Trial) -> [String; 2] {
 }
 
 pub(super) fn edit_files(trial: &Trial, edit: impl Fn(String) -> String) {
-    for config in trial.voters.iter().map(|id| trial.cluster.config_path(*id)) {
-        let text = fs::read_to_string(&config).expect("a file");
-        fs::write(config, edit(text)).expect("a writable file");
+    for id in &trial.voters {
+        edit_file(trial, *id, &edit);
     }
+}
+
+pub(super) fn edit_file(trial: &Trial, id: i32, edit: impl FnOnce(String) -> String) {
+    let config = trial.cluster.config_path(id);
+    let text = fs::read_to_string(&config).expect("a file");
+    fs::write(config, edit(text)).expect("a writable file");
 }
 
 pub(super) fn remove_key(trial: &Trial) {
