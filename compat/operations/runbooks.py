@@ -718,6 +718,7 @@ def brokers():
                            KRAFTD_BOOTSTRAP_SERVER=",".join(it.broker for it in nodes.values()))
         for id, node in nodes.items():
             until("a request", lambda: Path(f"restart-{id}").exists() or loop.done())
+            assert not loop.done(), loop.result()
             stop(node.process)
             node.start()
             Path(f"restart-{id}").unlink()
