@@ -3,14 +3,14 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use bytes::{Buf as _, Bytes};
-use kafka_protocol::records::RecordBatchDecoder;
+use bytes::Buf as _;
 use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::types::{Epoch, Offset, Timestamp};
 
 /// From the header of a batch.
 pub(crate) struct Batch {
     pub(crate) position: usize,
+    pub(crate) first: i64,
     /// The offset after its records.
     pub(crate) end: i64,
     pub(crate) epoch: i32,
@@ -43,6 +43,7 @@ pub(crate) fn batches(segment: &Path) -> Vec<Batch> {
         let end = first + i64::from(header.get_i32()) + 1;
         all.push(Batch {
             position,
+            first,
             end,
             epoch,
             bytes: 12 + i64::from(length),
@@ -52,35 +53,38 @@ pub(crate) fn batches(segment: &Path) -> Vec<Batch> {
     all
 }
 
-/// The offset and the timestamp of each message.
-pub(crate) fn timestamps(segment: &Path) -> Vec<(i64, i64)> {
-    let mut bytes = Bytes::from(fs::read(segment).unwrap_or_default());
-    let mut all = Vec::new();
-    // The last batch can be incomplete.
-    while let Ok(batch) = RecordBatchDecoder::decode(&mut bytes) {
-        all.extend(
-            batch
-                .records
-                .iter()
-                .map(|record| (record.offset, record.timestamp)),
-        );
-    }
-    all
-}
-
 /// Loses the end of the segment before the last one, as a power cut does just after a roll. The
 /// last segment stays, but is empty.
 pub(crate) fn leave_hole(folder: &Path, from: i64) {
+    cut_previous_segment(folder, from);
+    let (_, last) = list(folder).pop().expect("a segment");
+    truncate(&last, 0);
+}
+
+/// Loses the end of the segment before the last one.
+pub(crate) fn cut_previous_segment(folder: &Path, from: i64) {
     let all = list(folder);
-    let [.., (_, old), (_, new)] = &all[..] else {
+    let [.., (_, previous), _] = &all[..] else {
         panic!("no roll in {all:?}");
     };
-    let lost = batches(old).into_iter().find(|batch| batch.end > from);
-    for (segment, length) in [(old, lost.expect("a longer segment").position), (new, 0)] {
-        let file = fs::File::options().write(true).open(segment);
-        file.and_then(|file| file.set_len(length as u64))
-            .expect("a writable file");
-    }
+    let lost = batches(previous).into_iter().find(|batch| batch.end > from);
+    truncate(previous, lost.expect("a longer segment").position);
+}
+
+pub(crate) fn lose_last_segment(folder: &Path) {
+    let (_, last) = list(folder).pop().expect("a segment");
+    fs::remove_file(last).expect("a writable folder");
+}
+
+fn truncate(segment: &Path, length: usize) {
+    let file = fs::File::options().write(true).open(segment);
+    file.and_then(|file| file.set_len(length as u64))
+        .expect("a writable file");
+}
+
+/// The broker will recover all its segments, as if it had flushed none.
+pub(crate) fn forget_flushes(disk: &Path) {
+    fs::write(disk.join("recovery-point-offset-checkpoint"), "0\n0\n").expect("a writable disk");
 }
 
 /// Appends messages as a leader has them before a follower fetches.
@@ -100,10 +104,7 @@ pub(crate) fn add_tail(folder: &Path, count: usize) {
 pub(crate) fn cut(folder: &Path, end: i64) {
     let (_, segment) = list(folder).pop().expect("a segment");
     let torn = batches(&segment).into_iter().find(|it| it.end > end);
-    let length = torn.expect("a longer log").position as u64 + 30;
-    let file = fs::File::options().write(true).open(segment);
-    file.and_then(|it| it.set_len(length))
-        .expect("a writable file");
+    truncate(&segment, torn.expect("a longer log").position + 30);
 }
 
 /// The same within the last batch, which can be in an earlier segment.

@@ -4,7 +4,7 @@
 //! `compat/brokers/log_ends/files.rs` compares the answers with those of Java brokers.
 
 use kraftd_core::types::log_end::{
-    Details, EpochEnd, LogEnd, NoLogEnd, Questions, SearchResult, TimeSearch,
+    BatchSpan, Details, EpochEnd, FoundBatch, LogEnd, LogSize, NoLogEnd, Questions, first_retained,
 };
 use kraftd_core::types::proof::Proof;
 
@@ -20,8 +20,16 @@ pub(crate) struct Entry {
     pub is_unseen: bool,
     /// It was in the unflushed end of a segment, and the next segment has survived.
     pub is_missing: bool,
-    pub timestamp: i64,
+    /// Compaction has removed its batch from this replica.
+    pub is_cleaned: bool,
+    /// The size of the batch that ends with it; 0 if the batch continues.
     pub bytes: i64,
+}
+
+impl Entry {
+    const fn is_stored(&self) -> bool {
+        !self.is_missing && !self.is_cleaned
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,46 +40,45 @@ pub(crate) struct TrueLog {
     /// As the broker reports it.
     pub watermark: usize,
     pub is_compacted: bool,
+    /// A search by time finds nothing: the messages have no timestamps, or Kafka searches a segment
+    /// below the log start.
+    pub is_unsearchable: bool,
 }
 
 impl TrueLog {
-    fn kept(&self) -> impl DoubleEndedIterator<Item = (usize, &Entry)> + Clone {
+    pub(crate) fn kept(&self) -> impl DoubleEndedIterator<Item = (usize, &Entry)> + Clone {
         self.entries.iter().enumerate().skip(self.start)
     }
 
     /// The messages that a consumer could read.
     fn stored(&self) -> impl Iterator<Item = (usize, &Entry)> + Clone {
-        self.kept().filter(|(_, entry)| !entry.is_missing)
+        self.kept().filter(|(_, entry)| entry.is_stored())
     }
 
-    fn first_since(&self, timestamp: i64) -> Option<(usize, &Entry)> {
-        self.stored()
-            .find(|(_, entry)| entry.timestamp >= timestamp)
-    }
-
-    fn newest(&self) -> Option<(usize, &Entry)> {
-        let highest = self.stored().map(|(_, entry)| entry.timestamp).max()?;
-        self.first_since(highest)
-    }
-
-    fn search(&self, search: TimeSearch) -> SearchResult {
-        let found = match search {
-            _ if self.is_compacted => return SearchResult::Unknown,
-            TimeSearch::Newest => self.newest(),
-            TimeSearch::FirstSince(timestamp) => self.first_since(timestamp),
+    /// Kafka's answer to a Fetch from this offset with the replica id -3.
+    fn batch_from(&self, offset: i64) -> FoundBatch {
+        if !(self.start as i64..=self.entries.len() as i64).contains(&offset) {
+            return FoundBatch::Failed;
+        }
+        let mut later = self.stored().filter(|(at, _)| *at as i64 >= offset);
+        let Some((last_offset, last)) = later.find(|(_, entry)| entry.bytes > 0) else {
+            return FoundBatch::NoBatch;
         };
-        found.map_or(SearchResult::NoMessage, |(offset, entry)| {
-            SearchResult::Found {
-                offset: offset as i64,
-                timestamp: entry.timestamp,
-            }
+
+        let earlier = self.entries[self.start..last_offset].iter().rev();
+        let in_batch = earlier.take_while(|entry| entry.is_stored() && entry.bytes == 0);
+        FoundBatch::Stored(BatchSpan {
+            base_offset: (last_offset - in_batch.count()) as i64,
+            last_offset: last_offset as i64,
+            epoch: last.epoch,
         })
     }
 
-    /// `None` unless it can be compared between replicas.
-    fn size_bytes(&self) -> Option<i64> {
-        let is_whole = self.start == 0 && !self.is_compacted;
-        is_whole.then(|| self.stored().map(|(_, entry)| entry.bytes).sum())
+    fn size(&self) -> LogSize {
+        if self.start > 0 || self.is_compacted {
+            return LogSize::Incomparable;
+        }
+        LogSize::Bytes(self.stored().map(|(_, entry)| entry.bytes).sum())
     }
 
     /// Kafka's answer to a Fetch with this last epoch; `None` for OFFSET_OUT_OF_RANGE.
@@ -113,9 +120,11 @@ impl TrueLog {
             .iter()
             .filter(|epoch| Some(**epoch) < last_epoch);
         let retained = self.kept().find(|(_, entry)| !entry.is_expired);
-        let first_retained = retained.map_or(self.entries.len(), |(offset, _)| offset);
-        let searches = questions.searches.iter();
-        let has_search = !questions.searches.is_empty();
+        let found = match retained {
+            Some((offset, _)) if !self.is_unsearchable => Some(offset as i64),
+            _ => None,
+        };
+        let batch_offsets = questions.batch_offsets.iter();
         Some(Details {
             first_epoch: self.kept().next().and_then(seen),
             last_epoch,
@@ -126,11 +135,11 @@ impl TrueLog {
                 .collect::<Option<_>>()?,
             first_retained: questions
                 .wants_first_retained
-                .then_some(first_retained as i64),
-            searches: searches
-                .map(|search| (*search, self.search(*search)))
+                .then(|| first_retained(self.start as i64, found)),
+            size: questions.wants_size.then(|| self.size()),
+            batches: batch_offsets
+                .map(|offset| (*offset, self.batch_from(*offset)))
                 .collect(),
-            size_bytes: if has_search { self.size_bytes() } else { None },
         })
     }
 
@@ -153,17 +162,22 @@ impl TrueLog {
     /// `docs/protection-rules.md` lists as invisible.
     pub(crate) fn has_visible_hole(&self, choice: &Self) -> bool {
         let lacking = self.lacks_of(choice);
-        let is_prefix = self.shared(choice) == choice.entries.len();
-        if lacking.is_empty() || !is_prefix || self.is_compacted || choice.is_compacted {
+        if lacking.is_empty() {
             return false;
         }
+        let shared = self.shared(choice);
+        let is_prefix = shared == choice.entries.len();
 
-        let lacks_newest = choice.newest().is_some_and(|(offset, newest)| {
-            let substitute = self.first_since(newest.timestamp);
-            lacking.contains(&offset) && substitute.is_none_or(|(other, _)| other > offset)
-        });
-        let sizes = self.size_bytes().zip(choice.size_bytes());
-        lacks_newest || sizes.is_some_and(|(own, other)| own < other)
+        // If the choice has a gap at its end that this log fills, the hole ends before that.
+        let has_last_offset = is_prefix && self.entries[shared - 1].is_stored();
+        let last_shared = choice.stored().take_while(|(at, _)| *at < shared).last();
+        let lacks_last = last_shared.is_some_and(|(offset, _)| lacking.contains(&offset));
+
+        let is_smaller = match (self.size(), choice.size()) {
+            (LogSize::Bytes(own), LogSize::Bytes(other)) => own < other,
+            _ => false,
+        };
+        (lacks_last && !has_last_offset) || (is_prefix && is_smaller)
     }
 
     /// Whether the offsets of this log let it replace `choice` with the proof.

@@ -64,7 +64,7 @@ impl Replica {
             is_expired: history.expired >> bit & 1 == 1,
             is_unseen: self.unseen >> bit & 1 == 1,
             is_missing: self.missing >> bit & 1 == 1,
-            timestamp: bit.into(),
+            is_cleaned: (self.unseen & history.cleaned) >> bit & 1 == 1,
             bytes: 1,
         });
         TrueLog {
@@ -72,6 +72,8 @@ impl Replica {
             start: (self.log & self.deleted).count_ones() as usize,
             watermark: (self.log & self.committed).count_ones() as usize,
             is_compacted: history.cleaned != 0,
+            // The first segment stays on disk for a while after its deletion.
+            is_unsearchable: self.log & self.deleted != 0,
         }
     }
 }

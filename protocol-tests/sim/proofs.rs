@@ -3,7 +3,7 @@
 
 use kraftd_core::types::SplitMix;
 use kraftd_core::types::damage::damage;
-use kraftd_core::types::holes::has_hole;
+use kraftd_core::types::holes::find_veto;
 use kraftd_core::types::log_end::LogEnd;
 use kraftd_core::types::log_end::Questions;
 use kraftd_core::types::proof::{Open, Proof, prove};
@@ -63,6 +63,7 @@ fn history(rng: &mut SplitMix) -> [TrueLog; 3] {
     }
     replicas.map(|replica| TrueLog {
         is_compacted,
+        is_unsearchable: rng.below(4) == 0,
         ..replica.truth()
     })
 }
@@ -97,12 +98,17 @@ pub(crate) fn check(rng: &mut SplitMix, counts: &mut Counts) {
             for is_unclean in [false, true] {
                 let proof_and_veto = |one: &LogEnd, other: &LogEnd| {
                     let proof = prove(one, other, is_unclean)?;
-                    Ok((proof, proof.is_some() && has_hole(one, other)?))
+                    Ok((proof, proof.is_some() && find_veto(one, other)?.is_some()))
                 };
                 match settle([rival, choice], proof_and_veto) {
-                    Some((_, true)) => {
+                    Some((Some(proof), true)) => {
+                        // `kraftd rehearse` checks a rescue record with the proof alone.
                         law!(
-                            overrulings_proven::has_any_hole(rival),
+                            rival.replaces(choice, proof),
+                            "{proof:?} does not let {rival:?} replace {choice:?}"
+                        );
+                        law!(
+                            overrulings_proven::may_be_vetoed(rival, choice),
                             "{rival:?} is intact, but vetoed for {choice:?}"
                         );
                         *counts.entry(VETOED).or_default() += 1;
@@ -111,7 +117,7 @@ pub(crate) fn check(rng: &mut SplitMix, counts: &mut Counts) {
                         let event = overrulings_proven::holds((rival, choice), proof, is_unclean);
                         *counts.entry(event).or_default() += 1;
                     }
-                    Some((None, false)) => overrulings_proven::is_no_better(rival, choice),
+                    Some((None, _)) => overrulings_proven::is_no_better(rival, choice),
                     None => {}
                 }
             }
@@ -126,6 +132,11 @@ pub(crate) fn check(rng: &mut SplitMix, counts: &mut Counts) {
             law!(
                 is_covered || settle([rival, choice], damage) != Some(None),
                 "elect sees no damage in {rival:?} for {choice:?}"
+            );
+            law!(
+                !overrulings_proven::has_evident_hole(rival, choice)
+                    || settle([rival, choice], damage) != Some(None),
+                "elect sees no hole in {rival:?} for {choice:?}"
             );
         }
     }

@@ -1,18 +1,16 @@
 //! The answers of brokers, compared with those that the model of the simulation and the twins gives
 //! for their files. `LOG_ENDS=record` writes the fixtures.
 
-use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::net::{TcpListener, TcpStream};
-use std::path::PathBuf;
 use std::{fs, thread};
 
 use kraftd_core::types::Uuid;
 use kraftd_core::types::cleanup::Cleanup;
-use kraftd_core::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, Questions, TimeSearch};
+use kraftd_core::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, Questions};
 
 use super::client::{TIMEOUT, query, until_led};
-use super::pair::{self, A, B};
+use super::pair::{self, A, B, folder};
 use super::true_log::{Entry, TrueLog};
 use crate::brokers::segments;
 use crate::harness::{Cluster, OLDEST, phrase, read_frame, release, rows, until};
@@ -69,18 +67,12 @@ fn answers_agree_with_the_files() {
     }
 }
 
-fn folder(cluster: &Cluster, id: i32, topic: &str) -> PathBuf {
-    cluster.log_dir(id).join(format!("{topic}-0"))
-}
-
 /// An offset that compaction has removed has the epoch of its time.
 fn in_files(cluster: &Cluster, id: i32, topic: &str) -> TrueLog {
     let all = segments::list(&folder(cluster, id, topic));
     let batches = Vec::from_iter(all.iter().flat_map(|(_, file)| segments::batches(file)));
     let start = all.first().map_or(0, |(first, _)| *first);
     let is_compacted = topic == "compacted";
-    let timestamps =
-        BTreeMap::from_iter(all.iter().flat_map(|(_, file)| segments::timestamps(file)));
     let entry = |offset: i64| {
         let batch = batches.iter().find(|batch| batch.end > offset);
         let written = batch.filter(|_| !is_compacted).map(|batch| batch.epoch);
@@ -90,7 +82,7 @@ fn in_files(cluster: &Cluster, id: i32, topic: &str) -> TrueLog {
             is_expired: false,
             is_unseen: false,
             is_missing: false,
-            timestamp: timestamps.get(&offset).copied().unwrap_or(-1),
+            is_cleaned: batch.is_none_or(|batch| offset < batch.first),
             bytes: batch
                 .filter(|batch| batch.end == offset + 1)
                 .map_or(0, |batch| batch.bytes),
@@ -102,6 +94,7 @@ fn in_files(cluster: &Cluster, id: i32, topic: &str) -> TrueLog {
         start: start as usize,
         watermark: 0,
         is_compacted,
+        is_unsearchable: false,
     }
 }
 
@@ -162,11 +155,8 @@ fn partitions(cluster: &Cluster, id: i32, leader: i32) -> Vec<QueriedPartition> 
         partition.questions = Some(Box::new(Questions {
             epochs: vec![0, 1],
             wants_first_retained: true,
-            searches: vec![
-                TimeSearch::Newest,
-                TimeSearch::FirstSince(1),
-                TimeSearch::FirstSince(i64::MAX),
-            ],
+            wants_size: true,
+            batch_offsets: vec![0, 25, 60],
             cleanup: Cleanup::of_topic(value),
         }));
         match &*partition.topic {

@@ -2,7 +2,8 @@
 
 use kraftd_core::types::NodeId;
 use kraftd_core::types::log_end::{
-    LogAnswer, LogEnd, LogQuery, NoLogEnd, QueriedPartition, QueryFailure, Responder, Wanted,
+    FoundBatch, LogAnswer, LogEnd, LogQuery, LogSize, NoLogEnd, QueriedPartition, QueryFailure,
+    Responder, Wanted,
 };
 
 use super::broker::Broker;
@@ -16,7 +17,30 @@ pub(crate) struct Answered {
     pub logs: Vec<TrueLog>,
 }
 
+/// What keeps the checks for a hole from running, although the broker answers all else.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum CheckFault {
+    SizesDenied,
+    BatchesFail,
+    BatchesNeverArrive,
+}
+
 impl Answered {
+    pub(crate) fn spoil_checks(&mut self, fault: CheckFault) {
+        let logs = self.answer.ends.iter_mut().flatten().flatten();
+        for details in logs.filter_map(|log| log.details.as_deref_mut()) {
+            match fault {
+                CheckFault::SizesDenied => details.size = details.size.and(Some(LogSize::Denied)),
+                CheckFault::BatchesFail => {
+                    for (_, found) in &mut details.batches {
+                        *found = FoundBatch::Failed;
+                    }
+                }
+                CheckFault::BatchesNeverArrive => details.batches.clear(),
+            }
+        }
+    }
+
     pub(crate) fn failure(query: LogQuery, why: QueryFailure) -> Self {
         let answer = LogAnswer {
             query,

@@ -288,8 +288,8 @@ impl Replica {
             is_expired: offset < wear.expired,
             is_unseen: wear.unseen.contains(&offset),
             is_missing: wear.missing.contains(&offset),
-            // The clocks of producers differ, so timestamps repeat and go back.
-            timestamp: offset as i64 + message.producer_id.rem_euclid(4),
+            // Compaction keeps the newest message of each key.
+            is_cleaned: offset < wear.cleaned && message.producer_id % 2 == 0,
             bytes: 70 + message.producer_id.rem_euclid(3),
         });
         let watermark = self.high_watermark.min(self.log.len());
@@ -300,6 +300,7 @@ impl Replica {
                 .checkpoint
                 .map_or(watermark, |stored| stored.min(watermark)),
             is_compacted: wear.is_compacted,
+            is_unsearchable: false,
         }
     }
 

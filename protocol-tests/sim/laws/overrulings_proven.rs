@@ -1,6 +1,6 @@
 //! Another replica than Kafka's choice leads only if one of the two proofs holds for the true logs.
 //! This law has no exception. It reads the messages, not the numbers in the brokers' answers.
-//! Nor does a replica lead whose hole the timestamps or the sizes of the logs reveal.
+//! Nor does a replica lead whose hole the last shared message or the sizes of the logs reveal.
 //!
 //! In return, a replica that plainly has all messages of the leader and more is not ignored.
 
@@ -19,12 +19,8 @@ pub(crate) fn holds(
         leader.replaces(choice, proof) && (is_unclean || proof == Proof::Contains),
         "{proof:?} does not let {leader:?} replace {choice:?}"
     );
-    // A broker that has lost its epochs cannot show that one log continues the other.
-    let are_epochs_known = [leader, choice]
-        .iter()
-        .all(|log| log.entries.iter().all(|entry| !entry.is_unseen));
     law!(
-        !(leader.has_visible_hole(choice) && (proof == Proof::Contains || are_epochs_known)),
+        !has_evident_hole(leader, choice),
         "{leader:?} replaces {choice:?} despite its hole"
     );
     match proof {
@@ -37,8 +33,34 @@ pub(crate) fn holds(
     }
 }
 
-pub(crate) fn has_any_hole(log: &TrueLog) -> bool {
-    log.entries.iter().any(|entry| entry.is_missing)
+/// A broker that has lost its epochs cannot show where two logs diverge.
+fn are_epochs_known(rival: &TrueLog, choice: &TrueLog) -> bool {
+    let mut entries = rival.entries.iter().chain(&choice.entries);
+    entries.all(|entry| !entry.is_unseen)
+}
+
+pub(crate) fn has_evident_hole(rival: &TrueLog, choice: &TrueLog) -> bool {
+    rival.has_visible_hole(choice)
+        && (are_epochs_known(rival, choice) || rival.replaces(choice, Proof::Contains))
+}
+
+/// An intact rival fails the checks only if the logs diverge earlier than their epochs prove. In a
+/// compacted log, an epoch that the rival never had looks like one that it has missed.
+pub(crate) fn may_be_vetoed(rival: &TrueLog, choice: &TrueLog) -> bool {
+    let have_diverged = rival.shared(choice) < choice.entries.len();
+    let last_epoch = choice.entries.last().map(|last| last.epoch);
+    let knows_last_epoch = rival
+        .kept()
+        .any(|(_, entry)| Some(entry.epoch) == last_epoch);
+    let is_parting_unsure =
+        !are_epochs_known(rival, choice) || (rival.is_compacted && !knows_last_epoch);
+    has_any_gap(rival) || (have_diverged && is_parting_unsure)
+}
+
+/// Nothing tells a gap of the log cleaner from a hole.
+fn has_any_gap(log: &TrueLog) -> bool {
+    let mut entries = log.entries.iter();
+    entries.any(|entry| entry.is_missing || entry.is_cleaned)
 }
 
 /// `other` has answered in time, and has not been elected.
@@ -48,7 +70,7 @@ pub(crate) fn is_no_better(other: &TrueLog, leader: &TrueLog) {
     };
     law!(
         !(is_plain(other) && is_plain(leader) && other.replaces(leader, Proof::Contains))
-            || has_any_hole(other),
+            || has_any_gap(other),
         "{leader:?} leads, and erases messages of {other:?}"
     );
 }

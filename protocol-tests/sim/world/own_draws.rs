@@ -6,6 +6,7 @@ use kraftd_core::controller::Settings;
 use kraftd_core::keys::{COMPARE_MS, CRASH_DETECTION, SICK_ACTION};
 use kraftd_core::types::SplitMix;
 
+use crate::brokers::answers::CheckFault;
 use crate::brokers::metadata::FetchVersion;
 use crate::brokers::replica::Lag;
 use crate::chance::{Chance, pick, rate};
@@ -82,6 +83,9 @@ pub(super) struct Queries {
     pub proofs_from: u64,
     /// The next such question moves that time so far ahead.
     pub proof_delay_ms: Option<u64>,
+    pub check_fault: Option<CheckFault>,
+    /// How long each answer with batches takes.
+    pub batch_delay_ms: u64,
     /// Each query to these brokers fails until these times.
     pub mute_until: BTreeMap<i32, u64>,
     /// These brokers reject the controller's login.
@@ -120,6 +124,8 @@ impl Queries {
             exchanged: [0; 2],
             proofs_from: 0,
             proof_delay_ms: None,
+            check_fault: None,
+            batch_delay_ms: 0,
             mute_until: BTreeMap::new(),
             refusing: BTreeSet::new(),
             has_refusals: Chance(400).hits(&mut rng),

@@ -69,13 +69,19 @@ impl World {
             }
             wait_ms += self.queries.proofs_from.saturating_sub(self.now);
         }
-        let answered = match broker {
+        if query.partitions.iter().any(|one| one.asks_for_batches()) {
+            wait_ms += self.queries.batch_delay_ms;
+        }
+        let mut answered = match broker {
             None => Answered::failure(query, QueryFailure::Failed("no connection".into())),
             Some(_) if is_rejected || self.queries.refusing.contains(&responder) => {
                 Answered::failure(query, QueryFailure::Rejected("wrong password".into()))
             }
             Some(broker) => broker.answer(query, is_denied, quota),
         };
+        if let Some(fault) = self.queries.check_fault {
+            answered.spoil_checks(fault);
+        }
         match &answered.answer.ends {
             Err(why) if why.to_string().contains("leads to") => {
                 self.count("query at another broker")

@@ -9,6 +9,7 @@ use super::metadata::Record;
 use super::rescue::Rescue;
 use super::tagged::{self, nullable, small};
 use crate::types::Uuid;
+use crate::types::holes::Veto;
 use crate::types::ids::{base64url, parse_base64url};
 
 const VERSION: u64 = 1;
@@ -65,12 +66,13 @@ impl Standing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Doubt {
     NoProof,
+    Denied,
     NoAnswer,
     Down,
 }
 
 impl Doubt {
-    pub const ALL: [Self; 3] = [Self::NoProof, Self::NoAnswer, Self::Down];
+    pub const ALL: [Self; 4] = [Self::NoProof, Self::Denied, Self::NoAnswer, Self::Down];
 
     #[must_use]
     pub const fn clause(self) -> &'static str {
@@ -78,6 +80,7 @@ impl Doubt {
             Self::NoProof => {
                 "another replica's log was longer or newer, but could not be proven more complete"
             }
+            Self::Denied => "a broker denied the controller a query about its log",
             Self::NoAnswer => "a running broker did not respond",
             Self::Down => "a replica was down or still starting",
         }
@@ -90,6 +93,18 @@ pub struct Compared {
     /// The end of the replica's log, if the broker has reported it.
     pub end: Option<i64>,
     pub standing: Standing,
+    /// The check that has kept the replica from leading, if one has.
+    pub veto: Option<Veto>,
+}
+
+impl Compared {
+    fn doubt(self) -> Option<Doubt> {
+        if self.veto == Some(Veto::Denied) {
+            Some(Doubt::Denied)
+        } else {
+            self.standing.doubt()
+        }
+    }
 }
 
 /// The comparison of the replicas' logs before an election. Its `Display` has a clause for each
@@ -111,10 +126,12 @@ impl Comparison {
         let fields = tagged::read(record, tagged::COMPARISON, VERSION)?;
         let replicas = fields["replicas"].as_array()?.iter().map(|replica| {
             let mut standings = Standing::ALL.into_iter();
+            let mut vetoes = Veto::ALL.into_iter();
             Some(Compared {
                 broker: small(&replica["broker"])?,
                 end: nullable(replica.get("endOffset")?, Value::as_i64)?,
                 standing: standings.find(|known| replica["result"] == known.name())?,
+                veto: vetoes.find(|known| replica["veto"] == known.name()),
             })
         });
         Some(Self {
@@ -146,10 +163,8 @@ impl Comparison {
     /// more than the leader.
     #[must_use]
     pub fn doubt(&self) -> Option<Doubt> {
-        let replicas = self.replicas.iter();
-        replicas
-            .filter_map(|replica| replica.standing.doubt())
-            .min()
+        let replicas = self.replicas.iter().copied();
+        replicas.filter_map(Compared::doubt).min()
     }
 
     /// How the comparison has ended, as a clause.
@@ -166,7 +181,12 @@ impl Comparison {
     pub fn json(&self) -> Value {
         let replicas = self.replicas.iter().map(|replica| {
             let result = replica.standing.name();
-            json!({"broker": replica.broker, "endOffset": replica.end, "result": result})
+            let mut fields =
+                json!({"broker": replica.broker, "endOffset": replica.end, "result": result});
+            if let Some(veto) = replica.veto {
+                fields["veto"] = veto.name().into();
+            }
+            fields
         });
         json!({
             "version": VERSION,
@@ -191,7 +211,11 @@ impl fmt::Display for Comparison {
                     "was elected without having responded".into()
                 }
                 (None, Standing::Down) => "was down or still starting".into(),
+                (None, _) if replica.veto == Some(Veto::Denied) => "was not compared".into(),
                 (None, _) => "did not respond".into(),
+                (Some(end), _) if let Some(veto) = replica.veto => {
+                    format!("ended at {end} but {}", describe_veto(veto))
+                }
                 (Some(end), Standing::Unproven) => {
                     format!("ended at {end} but was not proven more complete")
                 }
@@ -207,6 +231,15 @@ impl fmt::Display for Comparison {
     }
 }
 
+/// What a veto means for the replica, as a predicate.
+const fn describe_veto(veto: Veto) -> &'static str {
+    match veto {
+        Veto::Hole => "lacked earlier messages",
+        Veto::Denied => "could not be checked for lack of a permission",
+        Veto::Failed => "could not be checked because a query failed",
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::Standing::*;
@@ -218,6 +251,7 @@ mod tests {
             broker,
             end: (!matches!(standing, Silent | Down | Skipped)).then_some(50 * i64::from(broker)),
             standing,
+            veto: (standing == Unfinished && broker == 3).then_some(Veto::Denied),
         });
         Comparison {
             topic_id: Uuid::from_u128(7),
@@ -232,7 +266,8 @@ mod tests {
         for (standings, doubt) in [
             ([Answered, Answered, Answered], None),
             ([Answered, Silent, Unproven], Some(Doubt::NoProof)),
-            ([Answered, Down, Unfinished], Some(Doubt::NoAnswer)),
+            ([Answered, Unfinished, Down], Some(Doubt::NoAnswer)),
+            ([Answered, Silent, Unfinished], Some(Doubt::Denied)),
             ([Silent, Skipped, Down], Some(Doubt::NoAnswer)),
             ([Skipped, Down, Down], Some(Doubt::Down)),
         ] {

@@ -81,10 +81,11 @@ impl Cleanup {
         self.policy.is_none_or(|policy| policy.compacts)
     }
 
-    /// Whether an intact replica surely has each message from its log start on, on its own disk.
+    /// Whether the log is known to be compacted or tiered, so that intact replicas can differ in
+    /// size. An unknown policy waives no check.
     #[must_use]
-    pub fn keeps_all_locally(self) -> bool {
-        !self.may_compact() && !self.is_tiered
+    pub fn has_uneven_sizes(self) -> bool {
+        self.is_tiered || self.policy.is_some_and(|policy| policy.compacts)
     }
 
     /// The age at which a message surely expires.
@@ -112,16 +113,16 @@ mod tests {
     }
 
     #[test]
-    fn only_a_plain_topic_keeps_all_messages_locally() {
+    fn sizes_differ_only_in_a_topic_that_is_known_as_compacted_or_tiered() {
         let usual = "log.cleanup.policy=delete";
-        for (topic, broker, keeps_all) in [
-            ("", usual, true),
+        for (topic, broker, is_uneven) in [
+            ("", usual, false),
             ("", "", false),
-            ("cleanup.policy=compact,delete", usual, false),
-            ("remote.storage.enable=true", usual, false),
+            ("cleanup.policy=compact,delete", usual, true),
+            ("remote.storage.enable=true", usual, true),
         ] {
             let both = Cleanup::of_topic(values(topic)).or(Cleanup::of_broker(values(broker)));
-            assert_eq!(both.keeps_all_locally(), keeps_all, "{topic} {broker}");
+            assert_eq!(both.has_uneven_sizes(), is_uneven, "{topic} {broker}");
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::holes::has_hole;
+use super::holes::{Veto, find_veto};
 use super::log_end::LogEnd;
 use super::proof::{Open, Pair, prove};
 
@@ -18,8 +18,9 @@ pub struct Damage {
     /// Whether the answers show where the logs diverge. If not, `dropped` is empty if the epochs
     /// show no difference, and else the whole log.
     pub is_compared: bool,
-    /// The elected replica has a hole, at unknown offsets. `dropped` is then the whole log.
-    pub has_hole: bool,
+    /// Why the elected replica may lack messages at unknown offsets. `dropped` is then the whole
+    /// log.
+    pub veto: Option<Veto>,
 }
 
 impl Damage {
@@ -31,7 +32,7 @@ impl Damage {
             trimmed: 0..0,
             revived: 0..0,
             is_compared: false,
-            has_hole: false,
+            veto: None,
         }
     }
 }
@@ -42,18 +43,25 @@ impl Damage {
 /// # Errors
 /// A fact is missing.
 pub fn damage(rival: &LogEnd, choice: &LogEnd) -> Result<Option<Damage>, Open> {
-    if has_hole(rival, choice) == Ok(true) {
-        return Ok(Some(Damage {
-            has_hole: true,
-            ..Damage::of_whole_log(choice)
-        }));
+    if let Some(damage) = damage_by_offsets(rival, choice)? {
+        return Ok(Some(damage));
     }
+
+    // Offsets and epochs show no damage, but they would not show a hole either.
+    let veto = find_veto(rival, choice)?;
+    Ok(veto.map(|veto| Damage {
+        veto: Some(veto),
+        ..Damage::of_whole_log(choice)
+    }))
+}
+
+fn damage_by_offsets(rival: &LogEnd, choice: &LogEnd) -> Result<Option<Damage>, Open> {
     if prove(rival, choice, true)?.is_some() {
         return Ok(None);
     }
 
     let pair = Pair::new(rival, choice)?;
-    let is_prefix = choice.end <= rival.end && pair.is_prefix()?;
+    let is_prefix = pair.continues_choice()?;
     let shared_end = if is_prefix {
         Some(choice.end)
     } else {
@@ -66,7 +74,7 @@ pub fn damage(rival: &LogEnd, choice: &LogEnd) -> Result<Option<Damage>, Open> {
         is_compared: is_prefix
             || !(rival.has_records() && choice.has_records())
             || shared_end.is_some_and(|end| end < choice.end),
-        has_hole: false,
+        veto: None,
     };
 
     let ranges = [&damage.dropped, &damage.trimmed, &damage.revived];

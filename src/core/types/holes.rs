@@ -1,185 +1,385 @@
-//! Finds holes in a log whose offsets and epochs make it look more complete than it is.
+//! Demands evidence that a log has the messages which its offsets and epochs promise.
 //!
 //! Kafka creates a new segment first, and flushes the old one later. If the power fails in between,
 //! the old segment can lose its last batches while the new one survives. Kafka's recovery accepts
-//! that gap, so the replica has the highest end offset, and lacks messages below it.
+//! that *hole*, so the replica has the highest end offset, and lacks messages below it.
 //!
-//! Two checks compare such a *rival* with Kafka's *choice*. Neither reads a message:
+//! A *rival* must therefore pass two checks before it replaces Kafka's *choice*:
 //!
-//! * The rival must have the choice's newest message. ListOffsets finds that message by its
-//!   timestamp, whatever retention has deleted, and wherever the segments begin.
 //! * If both logs start at offset 0, the longer one must have more bytes. With a later start, a
 //!   size also counts the deleted part of the first segment, which differs between replicas.
+//!   Compacted and tiered logs differ in size by design.
+//! * The rival must return a batch that covers the last message of the choice, with the same leader
+//!   epoch. Where the logs diverge, that is the last message before they do. Checksums are not
+//!   compared, because the log cleaner changes them.
 //!
-//! Compaction and tiered storage remove messages from intact logs, so neither check applies there.
-//! A check without its facts finds nothing. `docs/protection-rules.md` lists the holes that remain.
+//! A check that cannot run is a veto too. `docs/protection-rules.md` lists the holes that remain.
 
 use std::cmp::Ordering;
 
-use super::log_end::{Details, LogEnd, Question, SearchResult, TimeSearch};
-use super::proof::{Open, covers};
+use super::log_end::{BatchSpan, FoundBatch, LogEnd, LogSize, Question};
+use super::proof::{Open, Pair};
 
-/// Whether `rival` lacks messages that `choice` has, although its offsets and epochs cover them.
+/// Why a rival may not replace Kafka's choice, whatever its offsets and epochs prove.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Veto {
+    /// The rival lacks messages of the choice. In a compacted topic, its cleaner may have removed
+    /// them, but nothing shows that.
+    Hole,
+    /// A broker has denied a query for lack of a permission.
+    Denied,
+    /// A broker has answered a query with another error.
+    Failed,
+}
+
+impl Veto {
+    pub const ALL: [Self; 3] = [Self::Hole, Self::Denied, Self::Failed];
+
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Hole => "hole",
+            Self::Denied => "denied",
+            Self::Failed => "failed",
+        }
+    }
+}
+
+/// Why a check has not passed.
+enum Unpassed {
+    Vetoed(Veto),
+    Open(Open),
+}
+
+impl Unpassed {
+    const fn ask_rival(question: Question) -> Self {
+        Self::Open(Open {
+            rival: Some(question),
+            choice: None,
+        })
+    }
+
+    const fn ask_choice(question: Question) -> Self {
+        Self::Open(Open {
+            rival: None,
+            choice: Some(question),
+        })
+    }
+}
+
+/// Checks `rival` against `choice`. Only `Ok(None)` lets the rival replace the choice.
 ///
 /// # Errors
-/// A broker must answer a question first. If it does not, the rival counts as having no hole.
-pub fn has_hole(rival: &LogEnd, choice: &LogEnd) -> Result<bool, Open> {
-    let (Some(rival_details), Some(choice_details)) = (&rival.details, &choice.details) else {
-        return Ok(false);
+/// A broker must answer a question first.
+pub fn find_veto(rival: &LogEnd, choice: &LogEnd) -> Result<Option<Veto>, Open> {
+    match check(rival, choice) {
+        Ok(()) => Ok(None),
+        Err(Unpassed::Vetoed(veto)) => Ok(Some(veto)),
+        Err(Unpassed::Open(open)) => Err(open),
+    }
+}
+
+fn check(rival: &LogEnd, choice: &LogEnd) -> Result<(), Unpassed> {
+    if !choice.has_records() {
+        return Ok(());
+    }
+    let shared_end = Pair::new(rival, choice).and_then(|pair| pair.shared_end());
+    let Some(shared_end) = shared_end.map_err(Unpassed::Open)? else {
+        // No epoch is common to both logs, so the rival claims none of the choice's messages.
+        return Ok(());
     };
-    let may_be_compacted = rival_details.may_be_compacted || choice_details.may_be_compacted;
-    if may_be_compacted || !choice.has_records() || !covers(rival, choice) {
-        return Ok(false);
+
+    // The sizes come first, because their veto saves the transfer of a batch.
+    if shared_end == choice.end {
+        check_sizes(rival, choice)?;
+    }
+    check_last_message(rival, choice, shared_end)
+}
+
+/// Replicas store the same bytes for the same messages. `rival` claims all offsets of `choice`.
+fn check_sizes(rival: &LogEnd, choice: &LogEnd) -> Result<(), Unpassed> {
+    if rival.start > 0 || choice.start > 0 {
+        return Ok(());
     }
 
-    let newest = search(choice_details, TimeSearch::Newest).map_err(|question| Open {
-        choice: Some(question),
-        rival: None,
-    })?;
-    let SearchResult::Found { offset, timestamp } = newest else {
-        return Ok(false);
+    let (Some(rival_size), Some(choice_size)) = (rival.size(), choice.size()) else {
+        let question = |log: &LogEnd| log.size().is_none().then_some(Question::Size);
+        return Err(Unpassed::Open(Open {
+            rival: question(rival),
+            choice: question(choice),
+        }));
     };
+
+    let veto = match (rival_size, choice_size) {
+        (LogSize::Incomparable, _) | (_, LogSize::Incomparable) => None,
+        (LogSize::Denied, _) | (_, LogSize::Denied) => Some(Veto::Denied),
+        (LogSize::Failed, _) | (_, LogSize::Failed) => Some(Veto::Failed),
+        (LogSize::Bytes(rival_bytes), LogSize::Bytes(choice_bytes)) => {
+            let has_offsets_without_bytes = rival_bytes == choice_bytes && rival.end > choice.end;
+            (rival_bytes < choice_bytes || has_offsets_without_bytes).then_some(Veto::Hole)
+        }
+    };
+    veto.map_or(Ok(()), |veto| Err(Unpassed::Vetoed(veto)))
+}
+
+/// Checks that `rival` has the last message that `choice` has below `shared_end`.
+fn check_last_message(rival: &LogEnd, choice: &LogEnd, shared_end: i64) -> Result<(), Unpassed> {
     // The proofs decide about messages that a replica has deleted on purpose.
-    if offset < rival.start.max(choice.start) {
-        return Ok(false);
+    let shared_start = rival.start.max(choice.start);
+    if shared_end <= shared_start {
+        return Ok(());
     }
 
-    // An intact rival finds that same message, or an earlier one that the choice has deleted.
-    let first_since = TimeSearch::FirstSince(timestamp);
-    let in_rival = search(rival_details, first_since).map_err(|question| Open {
-        choice: None,
-        rival: Some(question),
-    })?;
-    let lacks_newest = match in_rival {
-        SearchResult::Found { offset: found, .. } => found > offset,
-        SearchResult::NoMessage => true,
-        SearchResult::Unknown => false,
-    };
+    // Usually the choice's last offset holds a message whose epoch we know already, and one batch
+    // of the rival is enough.
+    if shared_end == choice.end
+        && let Some(epoch) = choice.last_epoch()
+        && has_message(rival, shared_end - 1, epoch)?
+    {
+        return Ok(());
+    }
 
-    // Replicas store the same bytes for the same messages.
-    let is_too_small = match compare_sizes(rival, choice) {
-        Some(Ordering::Less) => true,
-        Some(Ordering::Equal) => rival.end > choice.end,
-        Some(Ordering::Greater) | None => false,
+    // The choice may have no message there either, so ask it for its last batch.
+    let Some(last) = last_batch(choice, shared_start, shared_end)? else {
+        return Ok(());
     };
-    Ok(lacks_newest || is_too_small)
+    let last_shared_offset = last.last_offset.min(shared_end - 1);
+    if has_message(rival, last_shared_offset, last.epoch)? {
+        Ok(())
+    } else {
+        Err(Unpassed::Vetoed(Veto::Hole))
+    }
+}
+
+/// Whether `rival` has the message that the leader of `epoch` has written at `offset`.
+fn has_message(rival: &LogEnd, offset: i64, epoch: i32) -> Result<bool, Unpassed> {
+    match rival.batch_from(offset) {
+        None => Err(Unpassed::ask_rival(Question::Batch(offset))),
+        // For an offset in a gap, a broker returns the next batch.
+        Some(FoundBatch::Stored(batch)) => Ok(batch.base_offset <= offset && batch.epoch == epoch),
+        Some(FoundBatch::NoBatch) => Ok(false),
+        // All replicas share the remote storage, so a hole on this disk cannot be there.
+        Some(FoundBatch::InRemoteStorage) => Ok(true),
+        Some(FoundBatch::Failed) => Err(Unpassed::Vetoed(Veto::Failed)),
+    }
+}
+
+/// The last batch on the disk of `choice` that has an offset in `start..end`. A broker only reads
+/// forwards, so this bisects.
+fn last_batch(choice: &LogEnd, start: i64, end: i64) -> Result<Option<BatchSpan>, Unpassed> {
+    let mut last = None;
+    let mut unknown = start..end;
+    // Without a gap at the end, the first question finds the batch.
+    let mut offset = end - 1;
+
+    while !unknown.is_empty() {
+        match choice.batch_from(offset) {
+            None => return Err(Unpassed::ask_choice(Question::Batch(offset))),
+            Some(FoundBatch::Stored(batch)) if batch.base_offset < end => {
+                last = Some(batch);
+                unknown.start = batch.last_offset.max(offset).saturating_add(1);
+            }
+            Some(FoundBatch::Stored(_) | FoundBatch::NoBatch) => unknown.end = offset,
+            Some(FoundBatch::InRemoteStorage) => unknown.start = offset + 1,
+            Some(FoundBatch::Failed) => return Err(Unpassed::Vetoed(Veto::Failed)),
+        }
+        offset = unknown.start.midpoint(unknown.end);
+    }
+    Ok(last)
 }
 
 /// Compares the bytes of two logs. `None` unless both brokers have reported a comparable size.
 #[must_use]
 pub fn compare_sizes(one: &LogEnd, other: &LogEnd) -> Option<Ordering> {
-    let size_bytes = |log: &LogEnd| log.details.as_ref()?.size_bytes;
-    Some(size_bytes(one)?.cmp(&size_bytes(other)?))
-}
-
-/// The result of `wanted`, or the question that asks for it.
-fn search(details: &Details, wanted: TimeSearch) -> Result<SearchResult, Question> {
-    let known = details
-        .searches
-        .iter()
-        .find(|(search, _)| *search == wanted);
-    known
-        .map(|(_, result)| *result)
-        .ok_or(Question::Search(wanted))
+    match (one.size()?, other.size()?) {
+        (LogSize::Bytes(one), LogSize::Bytes(other)) => Some(one.cmp(&other)),
+        _ => None,
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Range;
+
     use super::*;
-    use SearchResult::{NoMessage, Unknown};
+    use crate::types::log_end::{Details, EpochEnd};
 
-    const NEWEST_TIME: i64 = 5_000;
+    /// A replica whose batches have ten messages each, all of epoch 0.
+    #[derive(Clone)]
+    struct Replica {
+        offsets: Range<i64>,
+        gap: Range<i64>,
+        size: LogSize,
+        /// What it answers instead of any batch.
+        instead: Option<FoundBatch>,
+    }
 
-    const fn found(offset: i64) -> SearchResult {
-        SearchResult::Found {
-            offset,
-            timestamp: NEWEST_TIME,
+    fn replica(offsets: Range<i64>, gap: Range<i64>) -> Replica {
+        Replica {
+            offsets,
+            gap,
+            size: LogSize::Incomparable,
+            instead: None,
         }
     }
 
-    /// A log of epoch 0, whose broker has answered both searches with `result`.
-    fn log(start: i64, end: i64, result: SearchResult, size_bytes: Option<i64>) -> LogEnd {
-        let searches = [TimeSearch::Newest, TimeSearch::FirstSince(NEWEST_TIME)];
-        let details = Details {
-            last_epoch: Some(0),
-            searches: searches.map(|search| (search, result)).into(),
-            size_bytes,
-            ..Details::default()
-        };
-        LogEnd {
-            start,
-            end,
-            details: Some(Box::new(details)),
+    impl Replica {
+        fn with_size(self, size: LogSize) -> Self {
+            Self { size, ..self }
         }
-    }
 
-    #[test]
-    fn rival_needs_the_newest_message_of_the_choice_and_more_bytes() {
-        let choice = log(0, 80, found(79), Some(800));
-        for (rival, is_hole, case) in [
-            (log(0, 100, found(79), Some(1_000)), false, "intact"),
-            (log(0, 80, found(79), Some(800)), false, "equal"),
-            (log(0, 100, NoMessage, None), true, "empty new segment"),
-            (
-                log(0, 200, found(100), Some(1_200)),
-                true,
-                "long new segment",
-            ),
-            (log(0, 100, found(79), Some(700)), true, "earlier hole"),
-            (
-                log(0, 100, found(79), Some(800)),
-                true,
-                "offsets without messages",
-            ),
-            (log(0, 80, found(79), Some(700)), true, "equal offsets"),
-            (log(40, 100, found(79), None), false, "after retention"),
-            (
-                log(40, 100, NoMessage, None),
-                true,
-                "a hole after retention",
-            ),
-            (
-                log(80, 100, found(80), None),
-                false,
-                "the newest one has expired",
-            ),
-            (log(0, 100, Unknown, None), false, "no facts"),
-            (log(0, 60, NoMessage, Some(600)), false, "merely shorter"),
-        ] {
-            assert_eq!(has_hole(&rival, &choice), Ok(is_hole), "{case}");
+        fn answering(self, instead: FoundBatch) -> Self {
+            let instead = Some(instead);
+            Self { instead, ..self }
         }
-    }
 
-    #[test]
-    fn messages_that_the_choice_has_deleted_are_no_evidence() {
-        let rival = log(0, 100, found(10), None);
-        assert_eq!(has_hole(&rival, &log(40, 80, found(79), None)), Ok(false));
-
-        let rival = log(40, 100, found(90), None);
-        assert_eq!(has_hole(&rival, &log(40, 80, found(10), None)), Ok(false));
-    }
-
-    #[test]
-    fn choice_is_asked_first_and_no_one_about_a_compacted_log() {
-        let unasked = |end, may_be_compacted| LogEnd {
-            start: 0,
-            end,
-            details: Some(Box::new(Details {
-                last_epoch: Some(0),
-                may_be_compacted,
+        fn first_answer(&self) -> LogEnd {
+            let details = Details {
+                last_epoch: (!self.offsets.is_empty()).then_some(0),
                 ..Details::default()
-            })),
-        };
-        let rival = unasked(100, false);
+            };
+            LogEnd {
+                start: self.offsets.start,
+                end: self.offsets.end,
+                details: Some(Box::new(details)),
+            }
+        }
 
-        let open = has_hole(&rival, &unasked(80, false)).unwrap_err();
-        let newest = Question::Search(TimeSearch::Newest);
-        assert_eq!((open.choice, open.rival), (Some(newest), None));
+        fn answer(&self, question: Option<Question>, log: &mut LogEnd) {
+            let details = log.details.as_mut().unwrap();
+            match question {
+                None => {}
+                Some(Question::Size) => details.size = Some(self.size),
+                Some(Question::Batch(offset)) => {
+                    assert!(self.offsets.contains(&offset), "{offset} is out of range");
+                    let stored = (offset..self.offsets.end).find(|next| !self.gap.contains(next));
+                    let found = stored.map_or(FoundBatch::NoBatch, |stored| batch(stored, 0));
+                    let found = self.instead.unwrap_or(found);
+                    details.batches.push((offset, found));
+                }
+                Some(other) => panic!("{other:?}"),
+            }
+        }
+    }
 
-        let open = has_hole(&rival, &log(0, 80, found(79), None)).unwrap_err();
-        let first_since = Question::Search(TimeSearch::FirstSince(NEWEST_TIME));
-        assert_eq!((open.choice, open.rival), (None, Some(first_since)));
+    const fn batch(offset: i64, epoch: i32) -> FoundBatch {
+        let base_offset = offset - offset % 10;
+        FoundBatch::Stored(BatchSpan {
+            base_offset,
+            last_offset: base_offset + 9,
+            epoch,
+        })
+    }
 
-        assert_eq!(has_hole(&unasked(100, true), &unasked(80, true)), Ok(false));
+    /// Answers all questions. Returns the veto, and how many batches were requested.
+    fn settle(replicas: [&Replica; 2], mut logs: [LogEnd; 2]) -> (Option<Veto>, usize) {
+        loop {
+            match find_veto(&logs[0], &logs[1]) {
+                Ok(veto) => {
+                    let details = logs.iter().flat_map(|log| &log.details);
+                    return (veto, details.map(|details| details.batches.len()).sum());
+                }
+                Err(open) => {
+                    replicas[0].answer(open.rival, &mut logs[0]);
+                    replicas[1].answer(open.choice, &mut logs[1]);
+                }
+            }
+        }
+    }
+
+    fn veto(rival: &Replica, choice: &Replica) -> Option<Veto> {
+        let replicas = [rival, choice];
+        settle(replicas, replicas.map(Replica::first_answer)).0
+    }
+
+    #[test]
+    fn rival_needs_the_last_message_of_the_choice() {
+        let choice = replica(0..80, 0..0);
+        let intact = || replica(0..100, 0..0);
+        for (rival, expected, case) in [
+            (intact(), None, "intact"),
+            (replica(0..80, 0..0), None, "equal"),
+            (replica(0..100, 20..100), Some(Veto::Hole), "empty segment"),
+            (replica(0..200, 20..100), Some(Veto::Hole), "long segment"),
+            (replica(40..100, 60..90), Some(Veto::Hole), "retention"),
+            (replica(0..100, 80..100), None, "a later hole"),
+            (replica(80..100, 0..0), None, "it has deleted the message"),
+            (intact().answering(batch(79, 1)), Some(Veto::Hole), "epoch"),
+            (
+                intact().answering(FoundBatch::InRemoteStorage),
+                None,
+                "tiered",
+            ),
+            (
+                intact().answering(FoundBatch::Failed),
+                Some(Veto::Failed),
+                "an error",
+            ),
+        ] {
+            assert_eq!(veto(&rival, &choice), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn intact_rival_sends_one_batch_and_none_for_an_empty_choice() {
+        let rival = replica(0..100, 0..0);
+        for (choice, batches) in [(replica(0..80, 0..0), 1), (replica(0..0, 0..0), 0)] {
+            let replicas = [&rival, &choice];
+            let logs = replicas.map(Replica::first_answer);
+            assert_eq!(settle(replicas, logs), (None, batches));
+        }
+    }
+
+    #[test]
+    fn gap_in_both_logs_steps_back_to_the_last_batch_of_the_choice() {
+        for choice_has in (0..100).step_by(10) {
+            for rival_has in (0..100).step_by(10) {
+                let rival = replica(0..120, rival_has..100);
+                let choice = replica(0..100, choice_has..100);
+                let expected = (rival_has < choice_has).then_some(Veto::Hole);
+                assert_eq!(veto(&rival, &choice), expected, "{rival_has} {choice_has}");
+            }
+        }
+
+        let rival = replica(0..120, 50..100);
+        let failing = replica(0..100, 50..100).answering(FoundBatch::Failed);
+        assert_eq!(veto(&rival, &failing), Some(Veto::Failed));
+    }
+
+    #[test]
+    fn diverged_rival_needs_the_last_shared_message() {
+        let choice = replica(0..150, 0..0);
+        for (gap, expected) in [(0..0, None), (60..100, Some(Veto::Hole))] {
+            let rival = replica(0..170, gap);
+            let replicas = [&rival, &choice];
+            let mut logs = replicas.map(Replica::first_answer);
+            let details = logs[0].details.as_mut().unwrap();
+            details.first_epoch = Some(0);
+            details.last_epoch = Some(1);
+            details.epoch_ends.push(EpochEnd {
+                requested: 0,
+                epoch: 0,
+                end: 100,
+            });
+            assert_eq!(settle(replicas, logs).0, expected);
+        }
+    }
+
+    #[test]
+    fn longer_log_needs_more_bytes_if_both_start_at_zero() {
+        let choice = replica(0..80, 0..0).with_size(LogSize::Bytes(800));
+        for (offsets, size, expected) in [
+            (0..100, LogSize::Bytes(1_000), None),
+            (0..80, LogSize::Bytes(800), None),
+            (0..100, LogSize::Bytes(800), Some(Veto::Hole)),
+            (0..100, LogSize::Bytes(700), Some(Veto::Hole)),
+            (0..80, LogSize::Bytes(700), Some(Veto::Hole)),
+            (0..100, LogSize::Denied, Some(Veto::Denied)),
+            (0..100, LogSize::Failed, Some(Veto::Failed)),
+            (40..100, LogSize::Bytes(700), None),
+        ] {
+            let rival = replica(offsets, 0..0).with_size(size);
+            assert_eq!(veto(&rival, &choice), expected, "{size:?}");
+        }
     }
 }

@@ -37,32 +37,56 @@ pub struct Details {
     pub epoch_ends: Vec<EpochEnd>,
     /// All messages below this offset are older than the retention time.
     pub first_retained: Option<i64>,
-    /// The answers to [`Question::Search`].
-    pub searches: Vec<(TimeSearch, SearchResult)>,
-    /// The size of the log. A query reads it along with a search, but only if it is the size of all
-    /// messages: the log starts at offset 0, and is neither compacted nor tiered.
-    pub size_bytes: Option<i64>,
+    /// The answer to [`Question::Size`].
+    pub size: Option<LogSize>,
+    /// The answers to [`Question::Batch`], each with its offset.
+    pub batches: Vec<(i64, FoundBatch)>,
 }
 
-/// The message that a ListOffsets request looks for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TimeSearch {
-    /// The first message with the highest timestamp (KIP-734).
-    Newest,
-    /// The first message with at least this timestamp.
-    FirstSince(i64),
+/// The first offset that retention surely keeps of a log that begins at `log_start`. `found` is the
+/// result of a ListOffsets search for the oldest timestamp within the retention time.
+///
+/// A search that finds nothing does not show that all messages have expired. Kafka searches only
+/// one segment, which can lie below the log start, and messages need not have timestamps.
+#[must_use]
+pub fn first_retained(log_start: i64, found: Option<i64>) -> i64 {
+    found.unwrap_or(log_start)
 }
 
-/// What a broker reports of the message that a [`TimeSearch`] looks for.
+/// What a broker reports of the bytes of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SearchResult {
-    Found {
-        offset: i64,
-        timestamp: i64,
-    },
-    NoMessage,
-    /// The search has failed, or the log may be compacted or tiered.
-    Unknown,
+pub enum LogSize {
+    Bytes(i64),
+    /// Intact replicas can differ in size: the log starts after offset 0, or is known to be
+    /// compacted or tiered.
+    Incomparable,
+    /// The principal lacks DESCRIBE on the cluster.
+    Denied,
+    /// The broker has not listed the log.
+    Failed,
+}
+
+/// What a broker returns to a Fetch from an offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FoundBatch {
+    /// The batch that contains the offset, or else the next one.
+    Stored(BatchSpan),
+    /// The log has no batch from this offset on.
+    NoBatch,
+    /// The offset is below the local log start of a tiered topic.
+    InRemoteStorage,
+    /// The broker has returned another error, or a batch without a leader epoch.
+    Failed,
+}
+
+/// All that kraftd keeps of a batch of messages: three fields of its header.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BatchSpan {
+    pub base_offset: i64,
+    /// The log cleaner keeps both offsets, also if it removes the messages at them.
+    pub last_offset: i64,
+    /// The epoch of the leader that has written the batch.
+    pub epoch: i32,
 }
 
 /// The answer to [`Question::EpochEnd`].
@@ -83,7 +107,10 @@ pub enum Question {
     /// Where this leader epoch ends. It is an epoch below the last one.
     EpochEnd(i32),
     FirstRetained,
-    Search(TimeSearch),
+    Size,
+    /// The first batch from this offset on. A broker sends the whole batch, so an answer may leave
+    /// this question to a later query.
+    Batch(i64),
 }
 
 /// What a query reads of one log, beyond the usual [`Details`].
@@ -91,7 +118,8 @@ pub enum Question {
 pub struct Questions {
     pub epochs: Vec<i32>,
     pub wants_first_retained: bool,
-    pub searches: Vec<TimeSearch>,
+    pub wants_size: bool,
+    pub batch_offsets: Vec<i64>,
     /// The topic's own settings.
     pub cleanup: Cleanup,
 }
@@ -101,10 +129,11 @@ impl Questions {
         match question {
             Question::EpochEnd(epoch) if !self.epochs.contains(&epoch) => self.epochs.push(epoch),
             Question::FirstRetained => self.wants_first_retained = true,
-            Question::Search(search) if !self.searches.contains(&search) => {
-                self.searches.push(search);
+            Question::Size => self.wants_size = true,
+            Question::Batch(offset) if !self.batch_offsets.contains(&offset) => {
+                self.batch_offsets.push(offset);
             }
-            Question::EpochEnd(_) | Question::Search(_) | Question::Details => {}
+            Question::EpochEnd(_) | Question::Batch(_) | Question::Details => {}
         }
     }
 }
@@ -121,17 +150,54 @@ impl LogEnd {
         self.details.as_ref()?.last_epoch
     }
 
-    /// The questions that this log answers. A new answer replaces the whole log, so the next query
-    /// repeats them.
-    pub fn answered(&self) -> impl Iterator<Item = Question> {
+    #[must_use]
+    pub fn size(&self) -> Option<LogSize> {
+        self.details.as_ref()?.size
+    }
+
+    /// The answer to [`Question::Batch`] for `offset`, if the broker has given one.
+    #[must_use]
+    pub fn batch_from(&self, offset: i64) -> Option<FoundBatch> {
+        let mut batches = self.details.as_ref()?.batches.iter();
+        let known = batches.find(|(requested, _)| *requested == offset);
+        known.map(|(_, found)| *found)
+    }
+
+    /// Whether the broker has answered `question`.
+    #[must_use]
+    pub fn answers(&self, question: Question) -> bool {
+        match question {
+            Question::Batch(offset) => self.batch_from(offset).is_some(),
+            _ => self.questions_to_repeat().any(|known| known == question),
+        }
+    }
+
+    /// The questions that the next query must repeat, because [`Self::update`] replaces their
+    /// answers.
+    pub fn questions_to_repeat(&self) -> impl Iterator<Item = Question> {
         self.details.iter().flat_map(|details| {
             let ends = details.epoch_ends.iter();
-            let searches = details.searches.iter();
             ends.map(|known| Question::EpochEnd(known.requested))
                 .chain(details.first_retained.map(|_| Question::FirstRetained))
-                .chain(searches.map(|(search, _)| Question::Search(*search)))
+                .chain(details.size.map(|_| Question::Size))
                 .chain([Question::Details])
         })
+    }
+
+    /// Replaces this answer with a `newer` one of the same broker process in the same leader epoch.
+    /// Retention may have moved the log start, so only the batches are kept: they are expensive to
+    /// fetch, and a log without a leader gets no other ones.
+    pub fn update(&mut self, newer: Self) {
+        let older = std::mem::replace(self, newer);
+        let Some((details, older)) = self.details.as_mut().zip(older.details) else {
+            return;
+        };
+
+        for (offset, found) in older.batches {
+            if details.batches.iter().all(|(known, _)| *known != offset) {
+                details.batches.push((offset, found));
+            }
+        }
     }
 
     /// Whether this log has a later last epoch, or the same one and more records. That is no proof
@@ -170,6 +236,14 @@ pub struct QueriedPartition {
     /// What to read beyond the offsets. Without questions, the answer has no [`Details`], and does
     /// not check the topic id.
     pub questions: Option<Box<Questions>>,
+}
+
+impl QueriedPartition {
+    #[must_use]
+    pub fn asks_for_batches(&self) -> bool {
+        let questions = self.questions.as_deref();
+        questions.is_some_and(|questions| !questions.batch_offsets.is_empty())
+    }
 }
 
 /// What a query reads of each log. A sample carries the time at which it was sent, and its answer

@@ -4,7 +4,8 @@
 //! offset. Followers truncate to their leader, and adopt its log start. So the election of the
 //! *rival* can hurt the log of the *choice* at both ends.
 //!
-//! Offsets and epochs do not show a hole in a log. So the module `holes` can veto a proof.
+//! Offsets and epochs do not show a hole in a log. So a proof counts only with the evidence that
+//! the module `holes` demands.
 //!
 //! The functions read only what they need. If a fact is missing, they return the questions for the
 //! brokers, and the caller repeats the call with the answers.
@@ -82,12 +83,6 @@ pub(crate) fn prove_with_reported_epochs(
     })
 }
 
-/// Whether the answers show that `rival` has had each offset of `choice`, from the same leader.
-pub(super) fn covers(rival: &LogEnd, choice: &LogEnd) -> bool {
-    let is_prefix = || Pair::new(rival, choice)?.is_prefix();
-    rival.end >= choice.end && is_prefix() == Ok(true)
-}
-
 #[derive(Clone, Copy)]
 struct Side<'a> {
     log: &'a LogEnd,
@@ -161,8 +156,25 @@ impl<'a> Pair<'a> {
         self.choice.retained_below(self.rival.log.start)
     }
 
+    /// The offset below which the rival may have had the records of the choice, and so must still
+    /// have them. `None` if the logs have no epoch in common.
+    pub(super) fn shared_end(&self) -> Result<Option<i64>, Open> {
+        if self.continues_choice()? {
+            return Ok(Some(self.choice.log.end));
+        }
+        match self.latest_hidden_parting()? {
+            Some(parting) => Ok(Some(parting)),
+            None => self.parting(),
+        }
+    }
+
+    /// Whether the rival has had each offset of the choice, from the same leader.
+    pub(super) fn continues_choice(&self) -> Result<bool, Open> {
+        Ok(self.rival.log.end >= self.choice.log.end && self.is_prefix()?)
+    }
+
     /// Whether the logs are equal wherever both have records. The rival is not the shorter one.
-    pub(super) fn is_prefix(&self) -> Result<bool, Open> {
+    fn is_prefix(&self) -> Result<bool, Open> {
         let rival = self.rival;
         let choice = self.choice;
         if !choice.log.has_records() || rival.log.start >= choice.log.end {
@@ -202,18 +214,24 @@ impl<'a> Pair<'a> {
     /// Whether all committed records of the rival may be shared after all. A follower of a
     /// compacted log can miss a whole epoch, and the logs then seem to part before that epoch.
     fn may_hide_shared_epoch(&self) -> Result<bool, Open> {
+        let latest_parting = self.latest_hidden_parting()?;
+        Ok(latest_parting.is_some_and(|parting| self.rival.details.watermark <= parting))
+    }
+
+    /// Up to where compacted logs may be equal, whatever their earlier epochs say. `None` if the
+    /// logs are not compacted.
+    fn latest_hidden_parting(&self) -> Result<Option<i64>, Open> {
         let rival = self.rival;
         let choice = self.choice;
         let may_be_compacted = rival.details.may_be_compacted || choice.details.may_be_compacted;
         if !may_be_compacted {
-            return Ok(false);
+            return Ok(None);
         }
         let Some(last) = choice.details.last_epoch else {
-            return Ok(false);
+            return Ok(None);
         };
 
-        let latest_parting = rival.end_of(last)?.end.min(choice.log.end);
-        Ok(rival.details.watermark <= latest_parting)
+        Ok(Some(rival.end_of(last)?.end.min(choice.log.end)))
     }
 
     /// The offset from which the logs share no record, as a follower would find it (KIP-279).

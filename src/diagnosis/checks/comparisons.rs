@@ -120,6 +120,10 @@ fn ended_comparisons_finding(subject: &Subject<'_>, doubt: Option<Doubt>) -> Opt
             "The other replica has truncated the messages that the new leader lacked; it is \
              unknown whether any of them had been acknowledged. Tell the owners of the topics."
         }
+        Some(Doubt::Denied) => {
+            "Tell the owners of the topics. `kraftd protections` names the permission that the \
+             controller lacks."
+        }
         Some(Doubt::NoAnswer) => {
             "Tell the owners of the topics. `kraftd protections` shows whether the controller can \
              query the brokers."

@@ -7,7 +7,7 @@ use kraftd_core::controller::partitions::replica::ReplicaPhase;
 use kraftd_core::controller::partitions::rules::ElectionRules;
 use kraftd_core::image::FoundPartition;
 use kraftd_core::types::damage::{Damage, damage};
-use kraftd_core::types::holes::has_hole;
+use kraftd_core::types::holes::find_veto;
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
 use kraftd_core::types::proof::prove;
 use kraftd_core::types::{NodeId, Uuid};
@@ -335,7 +335,7 @@ impl PartitionElection {
         let logs = self.log_of(rival).zip(self.log_of(choice));
         logs.is_some_and(|(rival_log, choice_log)| {
             matches!(prove(rival_log, choice_log, true), Ok(Some(_)))
-                && has_hole(rival_log, choice_log) != Ok(true)
+                && find_veto(rival_log, choice_log) == Ok(None)
         })
     }
 

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use kraftd_core::controller::safeguards::queried_partition;
 use kraftd_core::image::FoundPartition;
 use kraftd_core::types::damage::damage;
-use kraftd_core::types::holes::has_hole;
 use kraftd_core::types::log_end::{LogEnd, QueriedPartition, Question};
 
 /// The first query to each replica, which asks for the details of its log.
@@ -28,12 +27,8 @@ pub fn next_queries<'a>(
     let mut questions_by_broker = BTreeMap::<i32, Vec<Question>>::new();
     for (&rival, rival_log) in &logs {
         for (&choice, choice_log) in logs.iter().filter(|(id, _)| **id != rival) {
-            let open_questions = match damage(rival_log, choice_log) {
-                Err(open_questions) => open_questions,
-                // The offsets show that electing `rival` loses nothing, but its log may still have
-                // a hole: a range of offsets whose messages are missing.
-                Ok(None) => has_hole(rival_log, choice_log).err().unwrap_or_default(),
-                Ok(Some(_)) => continue,
+            let Err(open_questions) = damage(rival_log, choice_log) else {
+                continue;
             };
             for (id, question) in [
                 (rival, open_questions.rival),
@@ -48,7 +43,7 @@ pub fn next_queries<'a>(
 
     // A query also repeats the questions that the broker has already answered.
     let queries = questions_by_broker.into_iter().map(|(id, new_questions)| {
-        let all_questions = logs[&id].answered().chain(new_questions);
+        let all_questions = logs[&id].questions_to_repeat().chain(new_questions);
         (id, queried_partition(partition, all_questions))
     });
     queries.collect()

@@ -8,6 +8,7 @@ use kraftd_core::image::BrokerPhase;
 use kraftd_core::keys::{DEMOTED, SICK_BROKERS, TRUSTED_DISKS};
 use kraftd_core::types::damage::Damage;
 use kraftd_core::types::format::{EXAMPLES_MAX, count, examples, form, number};
+use kraftd_core::types::holes::Veto;
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
 use serde_json::{Value, json};
 
@@ -227,7 +228,16 @@ impl ElectionCost {
 
         let caveat = match (damage.is_compared, damage.dropped.is_empty()) {
             (true, _) => "",
-            _ if damage.has_hole => " The log of the elected replica would have a hole.",
+            _ if damage.veto == Some(Veto::Hole) => {
+                " The log of the elected replica has a gap where the other log has messages."
+            }
+            _ if damage.veto == Some(Veto::Denied) => {
+                " The log of the elected replica cannot be checked for a hole: the principal needs \
+                 DESCRIBE on the cluster."
+            }
+            _ if damage.veto == Some(Veto::Failed) => {
+                " The log of the elected replica cannot be checked for a hole: a query has failed."
+            }
             (false, true) => {
                 " The two logs cannot be compared: their epochs agree, but compaction or \
                  retention can hide a difference."

@@ -300,14 +300,17 @@ impl ProtectionEvidence<'_> {
         match protection {
             Protection::BestCopy => {
                 self.check_config(COMPARE_MS, policy.compare_ms() > 0)?;
-                self.check_log_queries(TopicRead::Needed)
+                self.check_log_queries(TopicRead::Needed)?;
+                // A rescue needs the sizes of the logs, which a broker describes with its disks.
+                self.check_cluster_permissions()
             }
             Protection::CrashDetection => self.check_crash_detection(),
             Protection::ReplacedDisks => self.check_replaced_disks(),
             Protection::SickReport => self.check_broker_monitoring(TopicRead::Needed),
             Protection::OutageReport => {
                 self.check_broker_monitoring(TopicRead::NotNeeded)?;
-                self.check_cluster_access()
+                self.check_cluster_permissions()?;
+                self.check_all_brokers_tested(|trial| trial.shows_disks.is_some())
             }
             Protection::SickFailover => {
                 let is_enabled = policy.sick_action() == SickBrokerAction::Failover;
@@ -487,12 +490,12 @@ impl ProtectionEvidence<'_> {
         unmet_condition(Force::Unknown, reason, remedy)
     }
 
-    /// Checks that each broker lets the controller describe its log directories and its config.
-    fn check_cluster_access(&self) -> CheckResult {
-        if let Some(denial) = self.cluster_limitation() {
-            return unmet_condition(Force::Off, denial.reason, denial.remedy);
+    /// Checks that no broker refuses to describe its log directories and its config.
+    fn check_cluster_permissions(&self) -> CheckResult {
+        match self.cluster_limitation() {
+            Some(denial) => unmet_condition(Force::Off, denial.reason, denial.remedy),
+            None => Ok(()),
         }
-        self.check_all_brokers_tested(|trial| trial.shows_disks.is_some())
     }
 
     /// The advice for a permission that a broker has denied. It is the ACL advice from

@@ -2,6 +2,7 @@
 
 use kraftd_core::records::comparison::Standing::{self, *};
 use kraftd_core::records::comparison::{Compared, Comparison};
+use kraftd_core::types::holes::Veto;
 use kraftd_core::types::{BrokerNote, NodeId, Note, NoteKind, PartitionId};
 
 use super::Cluster;
@@ -15,10 +16,16 @@ fn cluster() -> Cluster {
 
 impl Cluster {
     fn compare(&mut self, partition: i32, standings: [Standing; 3]) {
+        self.compare_with_veto(partition, standings, None);
+    }
+
+    /// `veto` is that of the third replica.
+    fn compare_with_veto(&mut self, partition: i32, standings: [Standing; 3], veto: Option<Veto>) {
         let replicas = (1..).zip(standings).map(|(broker, standing)| Compared {
             broker,
             end: (!matches!(standing, Silent | Down | Skipped)).then_some(50 * i64::from(broker)),
             standing,
+            veto: if broker == 3 { veto } else { None },
         });
         let ended = Comparison {
             topic_id: self.image.topic_by_name("t").unwrap().id(),
@@ -49,6 +56,20 @@ fn each_ending_has_its_own_words() {
         let text = cluster.finding(check).text;
         assert!(text.ends_with(words), "{text}");
         assert_eq!(cluster.checks()[0] == "possible-loss", third != Answered);
+    }
+}
+
+#[test]
+fn loss_says_which_check_has_kept_a_longer_log_from_leading() {
+    for (veto, words) in [
+        (Veto::Hole, "ended at 150 but lacked earlier messages."),
+        (Veto::Denied, "`kraftd protections` names the permission"),
+        (Veto::Failed, "because a query failed."),
+    ] {
+        let mut cluster = cluster();
+        cluster.compare_with_veto(0, [Answered, Answered, Unproven], Some(veto));
+        let finding = format!("{:?}", cluster.finding("possible-loss"));
+        assert!(finding.contains(words), "{finding}");
     }
 }
 

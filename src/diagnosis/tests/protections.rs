@@ -74,7 +74,7 @@ fn each_obstacle_turns_off_only_what_needs_it() {
                 shows_disks: Some(false),
                 ..passed()
             }),
-            "on on on on off unused",
+            "off on on on off unused",
         ),
         (
             Some(Trial {

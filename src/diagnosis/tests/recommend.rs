@@ -1,9 +1,19 @@
 //! What `kraftd elect` says and recommends where no log has a proof.
 
-use kraftd_core::types::log_end::{Details, EpochEnd, LogEnd};
+use kraftd_core::types::log_end::{BatchSpan, Details, EpochEnd, FoundBatch, LogEnd, LogSize};
 
 use super::*;
 use crate::elect::{Obstacle, Options, Outcome, PartitionElection, Report, RestoreResult};
+
+/// A batch of one message, with the offset for which it is the answer.
+pub(super) const fn batch_at(offset: i64, epoch: i32) -> (i64, FoundBatch) {
+    let batch = BatchSpan {
+        base_offset: offset,
+        last_offset: offset,
+        epoch,
+    };
+    (offset, FoundBatch::Stored(batch))
+}
 
 /// A log whose records have these epochs, with the answers to all questions.
 fn log(epochs: &[i32]) -> LogEnd {
@@ -26,6 +36,8 @@ fn log(epochs: &[i32]) -> LogEnd {
             may_be_compacted: true,
             epoch_ends: epoch_ends.collect(),
             first_retained: Some(0),
+            size: Some(LogSize::Incomparable),
+            batches: Vec::from_iter((0..).zip(epochs).map(|(at, epoch)| batch_at(at, *epoch))),
             ..Details::default()
         })),
     }

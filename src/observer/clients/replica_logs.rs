@@ -22,6 +22,9 @@ const PARTITIONS_MAX: usize = 2_000;
 /// How long failed queries are retried. A broker opens its ports after its unfencing, and gets the
 /// metadata later than this process.
 const RETRY_TIME: Duration = Duration::from_secs(5);
+/// How long throttled queries are retried while none passes. A client quota pauses a broker for its
+/// whole window, which is 11 s by default.
+const THROTTLE_TIME: Duration = Duration::from_secs(20);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// The answers about the replicas' logs, by topic, partition and broker.
@@ -93,7 +96,12 @@ impl Brokers<'_> {
             },
         ));
         while !queries.is_empty() {
-            answers.append(&mut self.query(queries).await);
+            for (key, newer) in self.query(queries).await {
+                match (answers.get_mut(&key), newer) {
+                    (Some(Ok(Ok(log))), Ok(Ok(newer))) => log.update(newer),
+                    (_, newer) => drop(answers.insert(key, newer)),
+                }
+            }
             queries = Vec::from_iter(partitions.iter().flat_map(
                 |found @ FoundPartition { topic, index, .. }| {
                     let log = |id| {
@@ -149,34 +157,53 @@ async fn of_broker(
     partitions: Vec<QueriedPartition>,
 ) -> Answers {
     let mut answers = Answers::new();
-    let deadline = Instant::now() + RETRY_TIME;
-    let mut rest = &partitions[..];
+    let started_at = Instant::now();
+    let mut answered_at = started_at;
+    let mut rest = partitions;
     let mut size = PARTITIONS_MAX;
     let key = |partition: &QueriedPartition| (partition.topic_id, partition.index, id);
 
     while let (Ok(to), false) = (&recipient, rest.is_empty()) {
-        let (some, later) = rest.split_at(size.min(rest.len()));
+        let some = &rest[..size.min(rest.len())];
         let ends = log_ends::query(&settings, to, some).await;
-        let may_retry = Instant::now() < deadline;
-        match ends {
-            // A broker throttles the same query again.
-            Ok(ends) if ends.contains(&Err(NoLogEnd::Throttled)) => {
-                if some.len() == 1 && !may_retry {
-                    let throttled = |partition| (key(partition), Ok(Err(NoLogEnd::Throttled)));
-                    answers.extend(std::mem::take(&mut rest).iter().map(throttled));
-                }
-                size = some.len().div_ceil(2);
+        let may_retry = started_at.elapsed() < RETRY_TIME;
+        let ends = match ends {
+            Ok(ends) => ends,
+            Err(QueryFailure::Failed(_)) if may_retry => {
                 sleep(RETRY_PAUSE).await;
+                continue;
             }
-            Ok(ends) if may_retry && ends.contains(&Err(NoLogEnd::Unavailable)) => {
-                sleep(RETRY_PAUSE).await;
+            Err(why) => {
+                recipient = Err(anyhow!("{why}"));
+                break;
             }
-            Ok(ends) => {
-                answers.extend(some.iter().map(key).zip(ends.into_iter().map(Ok)));
-                rest = later;
+        };
+
+        // A broker throttles the same query again, until its quota has recovered.
+        size = if ends.contains(&Err(NoLogEnd::Throttled)) {
+            some.len().div_ceil(2)
+        } else {
+            PARTITIONS_MAX.min(2 * size)
+        };
+
+        let mut has_progressed = false;
+        for (partition, end) in some.iter().zip(ends) {
+            let is_temporary =
+                end == Err(NoLogEnd::Throttled) || (may_retry && end == Err(NoLogEnd::Unavailable));
+            if !is_temporary {
+                answers.insert(key(partition), Ok(end));
+                has_progressed = true;
             }
-            Err(QueryFailure::Failed(_)) if may_retry => sleep(RETRY_PAUSE).await,
-            Err(why) => recipient = Err(anyhow!("{why}")),
+        }
+        rest.retain(|partition| !answers.contains_key(&key(partition)));
+
+        if has_progressed {
+            answered_at = Instant::now();
+        } else if answered_at.elapsed() < THROTTLE_TIME {
+            sleep(RETRY_PAUSE).await;
+        } else {
+            let throttled = |partition| (key(&partition), Ok(Err(NoLogEnd::Throttled)));
+            answers.extend(rest.drain(..).map(throttled));
         }
     }
 

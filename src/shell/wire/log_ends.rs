@@ -8,7 +8,7 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::{self as m, BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use kraftd_core::types::ErrorCode;
-use kraftd_core::types::log_end::{NoLogEnd, QueriedPartition, SearchResult, TimeSearch};
+use kraftd_core::types::log_end::{LogSize, NoLogEnd, QueriedPartition};
 
 /// The replica id for which followers answer too, and the high watermark is no limit.
 const DEBUGGING_REPLICA: BrokerId = BrokerId(-2);
@@ -16,18 +16,15 @@ const CONSUMER: BrokerId = BrokerId(-1);
 /// The special timestamps of ListOffsets.
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
-const MAX_TIMESTAMP: i64 = -3;
 /// The session epoch of a fetch that creates no session (KIP-227).
-const NO_SESSION: i32 = -1;
-/// The offset of ListOffsets if no message is as new as the requested time.
+pub(super) const NO_SESSION: i32 = -1;
+/// The offset of ListOffsets if a search by time finds no message.
 const NO_OFFSET: i64 = -1;
 
 /// An offset of a log.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Listed {
     pub(crate) offset: i64,
-    /// Negative, unless a search by time has found a message that has a timestamp.
-    pub(crate) timestamp: i64,
     /// The leader epoch at the offset. At the end of a log, this is the partition's epoch and says
     /// nothing about the records.
     pub(crate) epoch: Option<i32>,
@@ -84,7 +81,7 @@ pub(crate) fn list_by_time(times: &[(&QueriedPartition, i64)]) -> m::ListOffsets
 }
 
 /// The offsets in a ListOffsets response, in the order of `batch` and not in the broker's. An
-/// offset is `None` if no message is as new as the requested time.
+/// offset is `None` if a search by time has found no message.
 pub(crate) fn listed<'a>(
     batch: impl ExactSizeIterator<Item = &'a QueriedPartition>,
     response: &m::ListOffsetsResponse,
@@ -100,7 +97,6 @@ pub(crate) fn listed<'a>(
         match ErrorCode::of(it.error_code) {
             ErrorCode::None if it.offset >= 0 => Ok(Some(Listed {
                 offset: it.offset,
-                timestamp: it.timestamp,
                 epoch: Some(it.leader_epoch).filter(|epoch| *epoch >= 0),
             })),
             ErrorCode::None if it.offset == NO_OFFSET => Ok(None),
@@ -108,26 +104,6 @@ pub(crate) fn listed<'a>(
         }
     };
     batch.map(read).collect()
-}
-
-/// The timestamp with which [`list_by_time`] makes this search.
-pub(crate) const fn timestamp_of(search: TimeSearch) -> i64 {
-    match search {
-        TimeSearch::Newest => MAX_TIMESTAMP,
-        TimeSearch::FirstSince(timestamp) => timestamp,
-    }
-}
-
-/// The meaning of one result of [`listed`] for a search by time.
-pub(crate) const fn search_result(listed: Result<Option<Listed>, NoLogEnd>) -> SearchResult {
-    match listed {
-        // A negative timestamp would have a special meaning in the next search.
-        Ok(Some(Listed {
-            offset, timestamp, ..
-        })) if timestamp >= 0 => SearchResult::Found { offset, timestamp },
-        Ok(None) => SearchResult::NoMessage,
-        Ok(Some(_)) | Err(_) => SearchResult::Unknown,
-    }
 }
 
 /// Asks for the sizes of these logs. Needs DESCRIBE on the cluster.
@@ -141,11 +117,15 @@ pub(crate) fn describe_sizes(partitions: &[&QueriedPartition]) -> m::DescribeLog
     m::DescribeLogDirsRequest::default().with_topics(Some(topics.collect()))
 }
 
-/// The bytes of each log, in the order of `partitions`. A refused request names no log.
+/// The bytes of each log, in the order of `partitions`.
 pub(crate) fn sizes(
     partitions: &[&QueriedPartition],
     response: &m::DescribeLogDirsResponse,
-) -> Vec<Option<i64>> {
+) -> Vec<LogSize> {
+    if ErrorCode::of(response.error_code) == ErrorCode::ClusterAuthorizationFailed {
+        return vec![LogSize::Denied; partitions.len()];
+    }
+
     let mut found = HashMap::with_capacity(partitions.len());
     for topic in response
         .results
@@ -163,7 +143,8 @@ pub(crate) fn sizes(
 
     let size_of = |partition: &&QueriedPartition| {
         let size = found.get(&(&*partition.topic, partition.index.0));
-        size.copied().filter(|bytes| *bytes >= 0)
+        let bytes = size.copied().filter(|bytes| *bytes >= 0);
+        bytes.map_or(LogSize::Failed, LogSize::Bytes)
     };
     partitions.iter().map(size_of).collect()
 }

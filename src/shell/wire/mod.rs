@@ -8,6 +8,7 @@
 
 mod acls;
 pub(crate) mod api_table;
+pub(crate) mod batch_header;
 pub(crate) mod call;
 pub(crate) mod check;
 pub(crate) mod envelope;

@@ -31,6 +31,7 @@ pub(super) fn holds(
     match doubt {
         None => "comparison ends without a doubt",
         Some(Doubt::NoProof) => "comparison ends without a proof",
+        Some(Doubt::Denied) => "comparison ends without a permission",
         Some(Doubt::NoAnswer) => "comparison ends without an answer",
         Some(Doubt::Down) => "comparison ends without a replica",
     }

@@ -17,6 +17,12 @@ use crate::types::log_end::{
 use crate::types::{BrokerEpoch, Instant, NodeId, NoteKind, SecurityProtocol, Uuid, quote};
 
 const PARTITIONS_PER_QUERY_MAX: usize = 2_000;
+/// For how many partitions one query may ask for batches. A broker may send only some of them, and
+/// the next query then repeats the other questions about the rest, which count against its quota.
+const BATCH_PARTITIONS_PER_QUERY_MAX: usize = 200;
+/// How long an unanswered query for batches keeps us from sending the broker another one, in
+/// multiples of [`ANSWER_TIMEOUT_MS`]. Repeating it would only share a slow link between both.
+const BATCH_ANSWER_TIMEOUTS: u64 = 5;
 /// How long the next query to a broker waits for the answer to the previous one.
 const ANSWER_TIMEOUT_MS: u64 = 2_000;
 /// Each consecutive failure of a query extends the backoff by this time. The first
@@ -83,6 +89,9 @@ struct BrokerQueryState {
     /// When an election last had to do without this broker's answer because of a client quota.
     missed_election_at: Option<Instant>,
     next_query_at: Instant,
+    next_batch_query_at: Instant,
+    /// When an answer last had a batch.
+    last_batch_at: Option<Instant>,
     consecutive_failures: u64,
     next_check_at: Instant,
     /// How often the backoff between checks of our credentials and ACLs has doubled.
@@ -164,6 +173,11 @@ impl BrokerLogQueries {
         })
     }
 
+    /// When `broker` has last answered a question for a batch, in its current epoch.
+    pub(super) fn last_batch_at(&self, broker: &Broker) -> Option<Instant> {
+        self.state(broker)?.last_batch_at
+    }
+
     /// Whether broker `id` is fenced, but its process has recently shown that it is starting up.
     pub(super) fn is_starting(&self, view: &View<'_>, id: NodeId) -> bool {
         let until = self.starting_until.get(&id);
@@ -199,6 +213,10 @@ impl BrokerLogQueries {
                 state.take_partitions_for_next_query(view, |key| answer_state(broker, key));
             if let Some(query) = build_comparison_query(view, broker, partitions) {
                 state.next_query_at = now.plus_ms(ANSWER_TIMEOUT_MS);
+                if asks_for_batches(&query) {
+                    state.next_batch_query_at =
+                        now.plus_ms(BATCH_ANSWER_TIMEOUTS * ANSWER_TIMEOUT_MS);
+                }
                 self.outgoing_queries.push(query);
             }
         }
@@ -299,6 +317,7 @@ impl BrokerLogQueries {
         let backoff_ms =
             RETRY_BACKOFF_MS_MAX.min(state.consecutive_failures * RETRY_BACKOFF_STEP_MS);
         state.next_query_at = now.plus_ms(backoff_ms);
+        state.record_batches(now, answer);
 
         let access = match &answer.ends {
             Err(QueryFailure::Failed(error)) => {
@@ -440,6 +459,8 @@ impl BrokerQueryState {
             throttled_until: Instant(0),
             missed_election_at: None,
             next_query_at: Instant(0),
+            next_batch_query_at: Instant(0),
+            last_batch_at: None,
             consecutive_failures: 0,
             next_check_at: Instant(0),
             check_doublings: 0,
@@ -459,9 +480,19 @@ impl BrokerQueryState {
             self.throttled.clear();
         }
 
+        let mut batch_partitions_left = if view.now.instant < self.next_batch_query_at {
+            0
+        } else {
+            BATCH_PARTITIONS_PER_QUERY_MAX
+        };
+
         let mut partitions = Vec::new();
-        while partitions.len() < PARTITIONS_PER_QUERY_MAX && detailed_left > 0 {
-            let Some((key, questions)) = self.pending.pop_first() else {
+        let mut postponed = Vec::new();
+        while partitions.len() < PARTITIONS_PER_QUERY_MAX
+            && postponed.len() < PARTITIONS_PER_QUERY_MAX
+            && detailed_left > 0
+        {
+            let Some((key, mut questions)) = self.pending.pop_first() else {
                 break;
             };
             let previous_answer = match answer_state(key) {
@@ -473,20 +504,50 @@ impl BrokerQueryState {
                 continue;
             };
 
-            // The broker's new answer replaces its previous one, so the query asks for the earlier
-            // log details again.
-            let answered = || previous_answer.into_iter().flat_map(LogEnd::answered);
-            let is_new = |question: &Question| answered().all(|known| known != *question);
-            if previous_answer.is_none() || questions.iter().any(is_new) {
-                detailed_left -= usize::from(!questions.is_empty());
-                partitions.push(queried_partition(found, answered().chain(questions)));
+            if let Some(log) = previous_answer {
+                questions.retain(|question| !log.answers(*question));
+                if questions.is_empty() {
+                    continue;
+                }
             }
+
+            let is_for_batch = |question: &Question| matches!(question, Question::Batch(_));
+            if questions.iter().any(is_for_batch) {
+                if batch_partitions_left == 0 {
+                    postponed.push((key, questions));
+                    continue;
+                }
+                batch_partitions_left -= 1;
+            }
+
+            detailed_left -= usize::from(!questions.is_empty());
+            let repeated = previous_answer
+                .into_iter()
+                .flat_map(LogEnd::questions_to_repeat);
+            partitions.push(queried_partition(found, repeated.chain(questions)));
         }
+
+        self.pending.extend(postponed);
         partitions
     }
 
+    /// Allows the next query for batches once `answer` has ended the previous one, and notes
+    /// whether it has brought any.
+    fn record_batches(&mut self, now: Instant, answer: &LogAnswer) {
+        if asks_for_batches(&answer.query) {
+            self.next_batch_query_at = now;
+        }
+
+        let logs = answer.ends.iter().flatten().flatten();
+        let mut details = logs.filter_map(|log| log.details.as_deref());
+        if details.any(|details| !details.batches.is_empty()) {
+            self.last_batch_at = Some(now);
+        }
+    }
+
     /// Records which partitions the broker has throttled. It would throttle the same query again,
-    /// so the next query asks for the log details of only half as many partitions.
+    /// so the next query asks for the log details of only half as many partitions. The limit grows
+    /// again with each query that passes, because a quota recovers within seconds.
     fn adapt_to_throttling<'a>(
         &mut self,
         now: Instant,
@@ -503,6 +564,8 @@ impl BrokerQueryState {
             }
         }
         if throttled_count == 0 {
+            self.detailed_partitions_max =
+                PARTITIONS_PER_QUERY_MAX.min(2 * self.detailed_partitions_max);
             return;
         }
 
@@ -518,6 +581,11 @@ impl BrokerQueryState {
         };
         self.next_query_at = now.plus_ms(backoff_ms);
     }
+}
+
+fn asks_for_batches(query: &LogQuery) -> bool {
+    let mut partitions = query.partitions.iter();
+    partitions.any(QueriedPartition::asks_for_batches)
 }
 
 /// Builds the entry for one partition in a query to a broker. Without `questions`, the broker is

@@ -5,9 +5,10 @@ mod status;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::partitions::election::Election;
 use kraftd_core::image::FoundPartition;
-use kraftd_core::types::log_end::{Details, LogEnd, NoLogEnd};
+use kraftd_core::types::log_end::{Details, LogEnd, LogSize, NoLogEnd};
 use kraftd_core::types::{BrokerNote, Note, NoteKind, PartitionId};
 
+use super::recommend::batch_at;
 use super::*;
 use crate::elect::*;
 use crate::remedies::candidates::hypothetical_change;
@@ -169,6 +170,8 @@ impl Scene {
                         details: Some(Box::new(Details {
                             last_epoch: (end > 0).then_some(0),
                             first_retained: Some(0),
+                            size: Some(LogSize::Bytes(end)),
+                            batches: self.ends.map(|other| batch_at(other - 1, 0)).into(),
                             ..Details::default()
                         })),
                     })),

@@ -207,11 +207,7 @@ impl Connection {
         api: Api,
         body: impl FnOnce(i16, &mut BytesMut) -> Result<(), CallFault>,
     ) -> Result<(i16, Bytes), PeerError> {
-        let deadline = Instant::now() + self.timeout;
-        let sent = self.protocol.send_body(CallId(0), api, deadline, body);
-        sent.map_err(|fault| {
-            PeerError::new(fault, format!("the node does not support API {}", api.key))
-        })?;
+        self.enqueue(api, body)?;
         loop {
             let received = self.buffer.len();
             match tokio::time::timeout(self.timeout, self.exchange()).await {
@@ -222,10 +218,57 @@ impl Connection {
         }
     }
 
+    /// Sends a request, and returns the unchecked start of the response's body. Of the frame, it
+    /// keeps only `kept_bytes`, and discards the rest as it arrives. So a response of any size
+    /// needs no memory, and a peer that stalls in the middle of one holds none.
+    pub(in crate::server) async fn call_for_start(
+        &mut self,
+        api: Api,
+        request: &impl Encodable,
+        kept_bytes: usize,
+    ) -> Result<Bytes, PeerError> {
+        let deadline = self.enqueue(api, |version, out| apis::put(request, version, out))?;
+        let start = in_time(deadline, async {
+            self.write_pending().await?;
+            let length = self.stream.read_u32().await?;
+
+            let mut frame = (&mut self.stream).take(length.into());
+            let mut start = vec![0; kept_bytes.min(length as usize)];
+            frame.read_exact(&mut start).await?;
+            tokio::io::copy(&mut frame, &mut tokio::io::sink()).await?;
+            if frame.limit() > 0 {
+                return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+            }
+            Ok(start)
+        });
+
+        let start = start.await?;
+        let (_, body) = self.protocol.receive_body(start.into())?;
+        Ok(body)
+    }
+
+    /// Encodes a request for [`Self::write_pending`]. Returns the deadline of its response.
+    fn enqueue(
+        &mut self,
+        api: Api,
+        body: impl FnOnce(i16, &mut BytesMut) -> Result<(), CallFault>,
+    ) -> Result<Instant, PeerError> {
+        let deadline = Instant::now() + self.timeout;
+        let sent = self.protocol.send_body(CallId(0), api, deadline, body);
+        sent.map_err(|fault| {
+            PeerError::new(fault, format!("the node does not support API {}", api.key))
+        })?;
+        Ok(deadline)
+    }
+
+    async fn write_pending(&mut self) -> io::Result<()> {
+        self.stream.write_all_buf(&mut self.protocol.out).await?;
+        self.stream.flush().await
+    }
+
     /// Writes the pending request and reads one frame.
     async fn exchange(&mut self) -> Result<Bytes, PeerError> {
-        self.stream.write_all_buf(&mut self.protocol.out).await?;
-        self.stream.flush().await?;
+        self.write_pending().await?;
         loop {
             let length = protocol::frame_length(&self.buffer)?;
             if let Some(length) = length.filter(|it| *it > self.response_bytes_max) {

@@ -180,7 +180,11 @@ impl<'a> LogComparator<'a> {
             .position(|replica| replica.broker == election.choice.broker)?;
         let choice = rivals.remove(choice_index);
         rivals.sort_by_key(|replica| self.rules.rank(replica.broker));
-        Some(ElectionCandidates { choice, rivals })
+        Some(ElectionCandidates {
+            choice,
+            rivals,
+            is_denied,
+        })
     }
 
     pub(super) fn verdict(

@@ -8,6 +8,7 @@
 //! | has been unfenced for over a minute | 5 s (the *base wait*), or 10 s after a partial answer |
 //! | was unfenced in the last minute (is *warming up*) | until it answers, or that minute ends |
 //! | loads its logs | 5 s, and longer while Kafka's choice is warming up or no rival of it runs |
+//! | has answered, and a broker of the partition is sending batches | while batches arrive |
 //!
 //! The minute belongs to the broker, so all its partitions wait for its answer alike. No wait lasts
 //! longer than 5 minutes. A requested election, and one for a topic that allows unclean elections,
@@ -26,6 +27,10 @@ const UNFENCED_BROKER_WAIT_FACTOR: u64 = 12;
 /// The longest that any election waits for a log comparison, in multiples of the default timeout of
 /// 5 s.
 const ELECTION_WAIT_FACTOR_MAX: u64 = 60;
+/// The longest pause between two batches of a broker that still counts as sending them, in
+/// multiples of the default timeout of 5 s. A client quota pauses a broker for its whole window,
+/// which is 11 s by default.
+const BATCH_PAUSE_FACTOR_MAX: u64 = 4;
 /// Two brokers have failed together if their fencings are at most so many session timeouts apart.
 /// One can be fenced at its crash, and the other when a new controller's first session expires.
 const COMMON_FAILURE_SESSIONS: u64 = 2;
@@ -60,7 +65,7 @@ impl ReplicaAnswerDeadlines<'_> {
         if can_lead && self.election.answer_of(broker).is_some() {
             // The broker has answered once, but proving which log is better can need follow-up
             // queries.
-            is_in_base_wait || self.awaits_follow_ups()
+            is_in_base_wait || self.awaits_follow_ups() || self.awaits_batches()
         } else if can_lead {
             is_in_base_wait || (self.may_extend_wait() && self.is_warming_up(broker))
         } else if image.has_online_replica(self.found.state, broker.id.0) {
@@ -161,6 +166,19 @@ impl ReplicaAnswerDeadlines<'_> {
                     .replicas()
                     .iter()
                     .any(has_answered_in_warm_up))
+    }
+
+    /// Whether a broker of the partition is sending batches, for this election or for others. With
+    /// many partitions or a client quota, it takes a while to reach this one.
+    fn awaits_batches(&self) -> bool {
+        let pause_ms_max = BATCH_PAUSE_FACTOR_MAX * self.base_wait_ms;
+        let is_sending_batches = |id: &i32| {
+            let broker = self.view.image.broker(NodeId(*id));
+            let last_batch_at = broker.and_then(|broker| self.access.last_batch_at(broker));
+            last_batch_at.is_some_and(|at| self.view.now.instant.since(at) < pause_ms_max)
+        };
+
+        self.may_extend_wait() && self.found.state.replicas().iter().any(is_sending_batches)
     }
 
     /// Whether any replica other than the one that Kafka would elect could lead now.

@@ -11,7 +11,7 @@ use crate::records::VersionedRecord;
 use crate::records::comparison::{Compared, Comparison, Doubt, Standing};
 use crate::records::rescue::{Candidate, Rescue};
 use crate::types::NodeId;
-use crate::types::holes::has_hole;
+use crate::types::holes::{Veto, find_veto};
 use crate::types::proof::{Proof, prove};
 
 /// Counts the elections that have taken place after a log comparison, for the metrics.
@@ -80,28 +80,8 @@ impl<'a> ComparisonEnding<'a> {
         }
 
         if let Some(leader_change) = comparator.election_record(found, leader) {
-            warn_of_holes(found, &candidates);
             let evidence = report_comparison(found, &candidates, claim, leader, proof);
             draft.extend([evidence, leader_change]);
-        }
-    }
-}
-
-/// Explains why a replica with a higher end offset was not elected.
-fn warn_of_holes(found: FoundPartition<'_>, candidates: &ElectionCandidates<'_>) {
-    let name = found.topic.name();
-    let index = found.index;
-    let choice = candidates.choice.broker;
-
-    for rival in &candidates.rivals {
-        if let Some((rival_log, choice_log)) = rival.log.zip(candidates.choice.log)
-            && has_hole(rival_log, choice_log) == Ok(true)
-        {
-            tracing::warn!(
-                "The log of broker {} for {name}-{index} has a hole: it ends after that of broker \
-                 {choice}, but lacks messages below that end",
-                rival.broker
-            );
         }
     }
 }
@@ -119,10 +99,17 @@ fn report_comparison(
     let elected = candidates.all().find(|replica| replica.broker == leader);
     let elected = elected.expect("the leader is a replica");
 
-    let registered = candidates.all().map(|replica| Compared {
-        broker: replica.broker,
-        end: replica.log.map(|log| log.end),
-        standing: classify_replica(replica, elected, &candidates.choice, claim),
+    let registered = candidates.all().map(|replica| {
+        let (standing, veto) = classify_replica(replica, elected, &candidates.choice, claim);
+        // A denial ends the wait, so it is the reason for any answer that is still missing.
+        let lacks_answer = matches!(standing, Standing::Silent | Standing::Unfinished);
+        let denial = (lacks_answer && candidates.is_denied).then_some(Veto::Denied);
+        Compared {
+            broker: replica.broker,
+            end: replica.log.map(|log| log.end),
+            standing,
+            veto: veto.or(denial),
+        }
     });
     let unregistered = found
         .state
@@ -133,6 +120,7 @@ fn report_comparison(
             broker,
             end: None,
             standing: Standing::Down,
+            veto: None,
         });
     let comparison = Comparison {
         topic_id: found.topic.id(),
@@ -140,6 +128,8 @@ fn report_comparison(
         leader,
         replicas: registered.chain(unregistered).collect(),
     };
+
+    warn_of_holes(found, &comparison);
 
     // A broker that is down gets no warning, because there would be one for each of its partitions.
     if let Some(doubt) = comparison.doubt().filter(|doubt| *doubt != Doubt::Down) {
@@ -163,6 +153,23 @@ fn report_comparison(
     comparison.record(Some(&rescue)).at(0)
 }
 
+/// Explains why a replica with a proof was not elected.
+fn warn_of_holes(found: FoundPartition<'_>, comparison: &Comparison) {
+    let name = found.topic.name();
+    let index = found.index;
+    let choice = comparison.replicas[0].broker;
+
+    for replica in &comparison.replicas {
+        if replica.veto == Some(Veto::Hole) {
+            tracing::warn!(
+                "The log of broker {} for {name}-{index} has a hole: it lacks messages that \
+                 broker {choice} has, although it has later ones",
+                replica.broker
+            );
+        }
+    }
+}
+
 /// Classifies the log of `replica` relative to the elected `leader` and to `choice`, the replica
 /// that Kafka would elect. `kraftd status` derives from this whether messages may have been lost.
 fn classify_replica(
@@ -170,47 +177,54 @@ fn classify_replica(
     leader: &CandidateReplica<'_>,
     choice: &CandidateReplica<'_>,
     claim: ElectionBasis,
-) -> Standing {
+) -> (Standing, Option<Veto>) {
     let Some(log) = replica.log else {
-        return if !replica.can_lead {
+        let standing = if !replica.can_lead {
             Standing::Down
         } else if replica.is_awaited {
             Standing::Skipped
         } else {
             Standing::Silent
         };
+        return (standing, None);
     };
 
     // The leader's log needs no check. Nor does that of the replica that Kafka would elect: if it
     // lost, the leader's log was proven better.
     if replica.broker == leader.broker || replica.broker == choice.broker {
-        return Standing::Answered;
+        return (Standing::Answered, None);
     }
 
     // If no other replica was running, the election has not waited for the leader's answer about
     // its log.
     let Some((leader_log, choice_log)) = leader.log.zip(choice.log) else {
-        return if replica.can_lead {
+        let standing = if replica.can_lead {
             Standing::Answered
         } else {
             Standing::Down
         };
+        return (standing, None);
     };
 
     let is_unclean = claim == ElectionBasis::FirstAvailable;
     let has_more = log.end > leader_log.end || log.seems_newer_than(leader_log);
     let proof = prove(log, choice_log, is_unclean);
+    let veto = match proof {
+        Ok(Some(_)) => find_veto(log, choice_log),
+        Ok(None) => Ok(None),
+        Err(open) => Err(open),
+    };
     // In an unclean election, even a shorter log can have the newer messages.
-    let has_open_questions = proof.is_err() && (has_more || is_unclean);
+    let has_open_questions = veto.is_err() && (has_more || is_unclean);
 
     if !has_more && !has_open_questions {
-        Standing::Answered
+        (Standing::Answered, None)
     } else if !replica.can_lead && proof != Ok(None) {
-        Standing::Down
+        (Standing::Down, None)
     } else if has_open_questions {
-        Standing::Unfinished
+        (Standing::Unfinished, None)
     } else {
-        Standing::Unproven
+        (Standing::Unproven, veto.ok().flatten())
     }
 }
 

@@ -10,8 +10,8 @@
 //! 2. `comparisons` keeps it as a `waiting_election`, and has `broker_access` query the replicas.
 //!    `deadlines` limits how long it waits for each of them.
 //! 3. `verdict` names the leader: Kafka's choice, unless a rival has a
-//!    [proof](crate::types::proof) that its log is better, and shows no hole. Electing a rival is
-//!    called a *rescue*.
+//!    [proof](crate::types::proof) that its log is better, and shows that it has the last message
+//!    of Kafka's choice. Electing a rival is called a *rescue*.
 //! 4. `comparator` builds the record of the election, and `ending` a record of the evidence.
 //!
 //! An election is *on hold* if Kafka's choice is on a replaced disk (see `replaced_disks`). It then
@@ -23,8 +23,8 @@
 //!
 //! # Known limits
 //!
-//! * The proofs read offsets and epochs, not messages. [Some holes](crate::types::holes) in a log
-//!   stay invisible, and so does corruption.
+//! * The checks read offsets, epochs, sizes and the header of one batch.
+//!   [Some holes](crate::types::holes) in a log stay invisible, and so does corruption.
 //! * The controller's clock decides which messages have expired. In a tiered topic, none has.
 //! * kraftd trusts a broker that stopped cleanly and kept its directory id, even if it has lost
 //!   files.

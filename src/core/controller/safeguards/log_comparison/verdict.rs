@@ -1,7 +1,7 @@
 //! Derives the result of one log comparison from what the replicas have answered so far.
 
 use crate::controller::partitions::election::ElectionBasis;
-use crate::types::holes::{compare_sizes, has_hole};
+use crate::types::holes::{compare_sizes, find_veto};
 use crate::types::log_end::{LogEnd, Question};
 use crate::types::proof::{Open, Proof, prove};
 
@@ -70,6 +70,8 @@ pub(super) struct ElectionCandidates<'a> {
     pub choice: CandidateReplica<'a>,
     /// The other replicas, in the order in which they win a tie.
     pub rivals: Vec<CandidateReplica<'a>>,
+    /// Whether a broker has denied us a permission on the topic.
+    pub is_denied: bool,
 }
 
 impl ReplicaWithBetterLog<'_> {
@@ -197,16 +199,19 @@ impl<'a> ElectionCandidates<'a> {
             return waiting_for([Some((rival, None)), None]);
         }
 
-        // The search for a hole is only a veto. If its answers come too late, the proof stands.
-        let hole = has_hole(rival_log, choice_log);
-        let better = ReplicaWithBetterLog {
-            broker: rival.broker,
-            proof,
-            log: rival_log,
-        };
-        RivalAssessment {
-            better: (hole != Ok(true)).then_some(better),
-            needed: answers_to(hole.err().unwrap_or_default()),
+        // A proof needs positive evidence: a check that is denied, late or failed leaves Kafka's
+        // choice as the leader.
+        match find_veto(rival_log, choice_log) {
+            Ok(None) => RivalAssessment {
+                better: Some(ReplicaWithBetterLog {
+                    broker: rival.broker,
+                    proof,
+                    log: rival_log,
+                }),
+                needed: [None, None],
+            },
+            Ok(Some(_)) => waiting_for([None, None]),
+            Err(open) => waiting_for(answers_to(open)),
         }
     }
 

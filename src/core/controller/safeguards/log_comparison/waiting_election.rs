@@ -50,6 +50,14 @@ impl WaitingElection {
 
     /// Stores the answer of `broker`, in place of any earlier one.
     pub(super) fn record_answer(&mut self, broker: &Broker, log: LogEnd) {
+        let mut answers = self.answers.iter_mut();
+        let earlier = answers.find(|answer| answer.broker == broker.id);
+        if let Some(earlier) = earlier
+            && earlier.broker_epoch == broker.epoch
+        {
+            return earlier.log.update(log);
+        }
+
         self.answers.retain(|answer| answer.broker != broker.id);
         self.answers.reserve_exact(1);
         self.answers.push(ReplicaAnswer {

@@ -1,12 +1,12 @@
 //! Reads the logs of one batch of partitions.
 //!
 //! Two ListOffsets give the start and the end of each log. For the partitions with questions, a few
-//! Fetch requests follow, which return no messages. The search for a hole adds a ListOffsets and a
+//! Fetch requests follow, which return no messages. Retention takes a ListOffsets, and the sizes a
 //! DescribeLogDirs.
 
 use kraftd_core::types::cleanup::Cleanup;
 use kraftd_core::types::log_end::{
-    Details, EpochEnd, LogEnd, NoLogEnd, QueriedPartition, Questions, SearchResult,
+    Details, EpochEnd, LogEnd, LogSize, NoLogEnd, QueriedPartition, Questions, first_retained,
 };
 
 use super::identity::Identified;
@@ -77,7 +77,6 @@ pub(in crate::server) async fn read(
     }
 
     let defaults = broker.defaults().await?;
-    read_searches(&mut broker.connection, &mut readings, defaults).await?;
     read_sizes(&mut broker.connection, &mut readings, defaults).await?;
     // A broker reads no further request for a while after it has throttled one.
     read_retention(&mut broker.connection, &mut readings, defaults).await?;
@@ -106,7 +105,6 @@ impl<'a> Reading<'a> {
     /// Begins to read the details of a log. Returns `None` for a partition without questions.
     fn begin(at: usize, partition: &'a QueriedPartition, start: Listed, end: i64) -> Option<Self> {
         let questions = partition.questions.as_deref()?;
-        let searches = questions.searches.iter();
         let has_records = start.offset < end;
         Some(Self {
             at,
@@ -117,9 +115,6 @@ impl<'a> Reading<'a> {
             progress: Search::begin(start, end, partition.leader_epoch),
             details: Details {
                 first_epoch: if has_records { start.epoch } else { None },
-                searches: searches
-                    .map(|search| (*search, SearchResult::Unknown))
-                    .collect(),
                 ..Details::default()
             },
         })
@@ -136,13 +131,6 @@ impl<'a> Reading<'a> {
                 older.nth(self.details.epoch_ends.len())
             }
         }
-    }
-
-    /// Whether the query has a search that can show a hole in this log. A compacted log lacks
-    /// messages by design, and a search in a tiered one can wait for the remote storage.
-    fn looks_for_holes(&self, defaults: Cleanup) -> bool {
-        !self.questions.searches.is_empty()
-            && self.questions.cleanup.or(defaults).keeps_all_locally()
     }
 
     fn step(&mut self, requested: i32, answer: Result<Option<Fetched>, NoLogEnd>) {
@@ -210,39 +198,6 @@ async fn read_epochs(
     }
 }
 
-/// Runs the searches by timestamp. A request can name a partition only once, so each further search
-/// needs another request.
-async fn read_searches(
-    connection: &mut Connection,
-    readings: &mut [Reading<'_>],
-    defaults: Cleanup,
-) -> Result<(), PeerError> {
-    for round in 0.. {
-        let mut times = Vec::new();
-        let mut results = Vec::new();
-        for reading in readings.iter_mut() {
-            if reading.looks_for_holes(defaults)
-                && let Some((search, result)) = reading.details.searches.get_mut(round)
-            {
-                times.push((reading.partition, wire::timestamp_of(*search)));
-                results.push(result);
-            }
-        }
-        if times.is_empty() {
-            break;
-        }
-
-        let request = wire::list_by_time(&times);
-        let shape = &shapes::LIST_OFFSETS_RESPONSE;
-        let response = connection.call(apis::LIST_OFFSETS, &request, shape).await?;
-        let partitions = times.iter().map(|(partition, _)| *partition);
-        for (result, listed) in results.into_iter().zip(wire::listed(partitions, &response)) {
-            *result = wire::search_result(listed);
-        }
-    }
-    Ok(())
-}
-
 /// Reads only the sizes that can be compared between replicas. After any deletion, a size also
 /// counts the deleted part of the first segment.
 async fn read_sizes(
@@ -250,10 +205,16 @@ async fn read_sizes(
     readings: &mut [Reading<'_>],
     defaults: Cleanup,
 ) -> Result<(), PeerError> {
-    let is_comparable =
-        |reading: &&mut Reading<'_>| reading.start == 0 && reading.looks_for_holes(defaults);
-    let comparable = Vec::from_iter(readings.iter_mut().filter(is_comparable));
-    if comparable.is_empty() || !connection.supports(apis::DESCRIBE_DIRECTORIES) {
+    let mut comparable = Vec::new();
+    let wanted = readings.iter_mut();
+    for reading in wanted.filter(|reading| reading.questions.wants_size) {
+        if reading.start > 0 || reading.questions.cleanup.or(defaults).has_uneven_sizes() {
+            reading.details.size = Some(LogSize::Incomparable);
+        } else {
+            comparable.push(reading);
+        }
+    }
+    if comparable.is_empty() {
         return Ok(());
     }
 
@@ -267,7 +228,7 @@ async fn read_sizes(
         .into_iter()
         .zip(wire::sizes(&partitions, &response))
     {
-        reading.details.size_bytes = size;
+        reading.details.size = Some(size);
     }
     Ok(())
 }
@@ -303,9 +264,8 @@ async fn read_retention(
         .into_iter()
         .zip(wire::listed(partitions, &response.await?))
     {
-        if let Ok(first) = listed {
-            reading.details.first_retained = Some(first.map_or(reading.end, |first| first.offset));
-        }
+        let found = listed.ok().flatten().map(|first| first.offset);
+        reading.details.first_retained = Some(first_retained(reading.start, found));
     }
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! Asks an unchanged broker about the logs of its replicas, once the broker has proven its id.
 
+mod batches;
 mod extents;
 mod identity;
 mod search;
@@ -36,8 +37,8 @@ const ERROR_CHARS_MAX: usize = 200;
 /// The largest accepted response. It is enough for a batch of topics with the longest names.
 pub(super) const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
-/// Queries a broker over one connection. Questions need READ on the topics, and everything else
-/// DESCRIBE. Each response may take [`PeerSettings::request_timeout`].
+/// Queries a broker over one connection. Questions need READ on the topics, sizes DESCRIBE on the
+/// cluster, and everything else DESCRIBE on the topics. Each response may take [`PeerSettings::request_timeout`].
 ///
 /// # Errors
 /// Why the broker has answered for no partition.
@@ -203,6 +204,8 @@ pub async fn query_over(
             }
         }
     }
+
+    Box::pin(batches::read(&mut broker.connection, partitions, &mut ends)).await?;
     *kept = Some(broker);
     Ok(ends)
 }

@@ -117,11 +117,7 @@ mod tests {
         (epoch, end, leader_epoch): (Option<i32>, i64, i32),
         mut broker: impl FnMut(i32) -> Option<(i32, i64)>,
     ) -> (Result<Option<i32>, NoLogEnd>, usize) {
-        let start = Listed {
-            offset: 0,
-            timestamp: -1,
-            epoch,
-        };
+        let start = Listed { offset: 0, epoch };
         let mut progress = Search::begin(start, end, leader_epoch);
         for steps in 0..40 {
             let search = match progress {

@@ -6,9 +6,7 @@ use crate::tests::hex;
 use kafka_protocol::protocol::Decodable as _;
 use kraftd_core::types::PartitionId;
 use kraftd_core::types::cleanup::Cleanup;
-use kraftd_core::types::log_end::{
-    LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Questions, TimeSearch,
-};
+use kraftd_core::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Questions};
 
 use super::*;
 use crate::config::HostPort;
@@ -69,11 +67,8 @@ fn recorded_partition(fields: &[&str]) -> QueriedPartition {
         questions: Some(Box::new(Questions {
             epochs: vec![0, 1],
             wants_first_retained: true,
-            searches: vec![
-                TimeSearch::Newest,
-                TimeSearch::FirstSince(1),
-                TimeSearch::FirstSince(i64::MAX),
-            ],
+            wants_size: true,
+            batch_offsets: vec![0, 25, 60],
             cleanup: Cleanup::of_topic(|key| settings.get(key).copied()),
         })),
     }
@@ -122,8 +117,10 @@ async fn replay(server: &Server, exchanges: impl Iterator<Item = (&str, &str)>) 
         if header.api_key == 1 {
             let fetched =
                 m::FetchResponse::decode(&mut response.slice(5..), header.version).unwrap();
+            // Only a Fetch for one batch gets messages.
             let partitions = fetched.responses.iter().flat_map(|it| &it.partitions);
-            assert!(partitions.flat_map(|it| &it.records).all(Bytes::is_empty));
+            let mut records = partitions.clone().flat_map(|it| &it.records);
+            assert!(partitions.count() == 1 || records.all(Bytes::is_empty));
             assert_eq!(fetched.session_id, 0);
         }
         serving

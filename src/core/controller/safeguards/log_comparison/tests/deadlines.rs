@@ -16,7 +16,7 @@ pub(super) const FAILING: Brokers = |query| {
 };
 
 /// All brokers load their logs. Broker 3 is Kafka's choice.
-fn after_power_cut() -> World {
+pub(super) fn after_power_cut() -> World {
     let mut world = offline();
     (1..=2).for_each(|id| world.change(id, |change| change.fenced = 1));
     world.reset_soft();

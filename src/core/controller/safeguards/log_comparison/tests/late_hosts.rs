@@ -9,7 +9,7 @@ use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::tests::{World, dir, partition};
 use crate::keys::BROKER;
 use crate::types::Uuid;
-use crate::types::log_end::{LogQuery, SearchResult};
+use crate::types::log_end::{LogQuery, LogSize};
 
 pub(super) const TOPIC: Uuid = Uuid::from_u128(0x70);
 pub(super) const WITH_ELR: i16 = 33;
@@ -194,27 +194,25 @@ fn requested_election_waits_for_no_host() {
     assert_eq!(world.now_ms / 1_000, 110);
 }
 
-fn has_search(query: &LogQuery) -> bool {
-    let mut questions = query.partitions.iter().flat_map(|one| &one.questions);
-    questions.any(|questions| !questions.searches.is_empty())
+fn has_batches(query: &LogQuery) -> bool {
+    query.partitions.iter().any(|one| one.asks_for_batches())
 }
 
 #[test]
-fn hole_vetoes_a_proof_and_a_missing_answer_does_not() {
+fn hole_vetoes_a_proof_and_so_does_a_missing_answer() {
     let with_hole_on_3: Brokers = |query| {
         let mut answer = answering(query)?;
         if answer.query.broker.0 == 3 {
             let logs = answer.ends.iter_mut().flatten().flatten();
             for details in logs.flat_map(|log| &mut log.details) {
-                let results = details.searches.iter_mut();
-                results.for_each(|(_, result)| *result = SearchResult::NoMessage);
+                details.size = details.size.and(Some(LogSize::Bytes(1)));
             }
         }
         Some(answer)
     };
-    let without_searches: Brokers = |query| answering(query).filter(|it| !has_search(&it.query));
+    let without_batches: Brokers = |query| answering(query).filter(|it| !has_batches(&it.query));
 
-    for (brokers, leader, end_s) in [(with_hole_on_3, 2, 100), (without_searches, 3, 160)] {
+    for (brokers, leader, end_s) in [(with_hole_on_3, 2, 100), (without_batches, 1, 160)] {
         let mut world = last_leader_back(WITHOUT_ELR);
         (2..=3).for_each(|id| world.register_at(100, id, false));
         assert_eq!(world.run_until_led(400, &[1, 2, 3], brokers), end_s);

@@ -1,5 +1,6 @@
 //! Queries, refusals and requested elections. The model twins compare outcomes with Java's.
 
+mod checks;
 mod claims;
 mod deadlines;
 mod late_hosts;
@@ -16,7 +17,8 @@ use crate::keys::{BROKER, BROKER_CLIENT_LISTENER, COMPARE_MS};
 use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::records::{Record, RemoveTopicRecord};
 use crate::types::log_end::{
-    Details, LogAnswer, LogEnd, LogQuery, NoLogEnd, QueriedPartition, QueryFailure, SearchResult,
+    BatchSpan, Details, FoundBatch, LogAnswer, LogEnd, LogQuery, LogSize, NoLogEnd,
+    QueriedPartition, QueryFailure,
 };
 use crate::types::{BrokerEpoch, Instant, NoteKind, Ticket, Uuid};
 
@@ -27,28 +29,38 @@ fn each(query: LogQuery, end: Result<LogEnd, NoLogEnd>) -> Option<LogAnswer> {
     Some(LogAnswer { query, ends })
 }
 
-/// All messages have the same timestamp.
-const FIRST_MESSAGE: SearchResult = SearchResult::Found {
-    offset: 0,
-    timestamp: 0,
-};
+/// The batch of an intact log of epoch 0, with the offset for which it is the answer.
+const fn batch_at(offset: i64) -> (i64, FoundBatch) {
+    let batch = BatchSpan {
+        base_offset: offset,
+        last_offset: offset,
+        epoch: 0,
+    };
+    (offset, FoundBatch::Stored(batch))
+}
 
 /// A higher id has a longer log.
 fn answering(query: LogQuery) -> Option<LogAnswer> {
+    let end = 100 * i64::from(query.broker.0);
+    Some(with_logs_up_to(end, query))
+}
+
+fn with_logs_up_to(end: i64, query: LogQuery) -> LogAnswer {
     let log = |partition: &QueriedPartition| LogEnd {
         start: 0,
-        end: 100 * i64::from(query.broker.0),
+        end,
         details: partition.questions.as_ref().map(|questions| {
-            let searches = questions.searches.iter();
+            let offsets = questions.batch_offsets.iter().copied();
             Box::new(Details {
                 last_epoch: Some(0),
-                searches: searches.map(|search| (*search, FIRST_MESSAGE)).collect(),
+                size: questions.wants_size.then_some(LogSize::Bytes(end)),
+                batches: offsets.map(batch_at).collect(),
                 ..Details::default()
             })
         }),
     };
     let ends = Ok(Vec::from_iter(query.partitions.iter().map(log).map(Ok)));
-    Some(LogAnswer { query, ends })
+    LogAnswer { query, ends }
 }
 
 /// The quota allows questions about `MAX` partitions.

@@ -2,7 +2,7 @@
 
 use kafka_protocol::messages::broker_registration_request::Listener;
 
-use super::{Brokers, answering, offline, offline_with_key};
+use super::{Brokers, answering, batch_at, offline, offline_with_key};
 use crate::controller::Request;
 use crate::controller::partitions::election::{ElectionBasis, UNCLEAN_ELECTION_CONFIG};
 use crate::controller::safeguards::log_comparison::verdict::{
@@ -11,7 +11,7 @@ use crate::controller::safeguards::log_comparison::verdict::{
 use crate::controller::tests::broker_states::{self, BrokerState, SUBJECT};
 use crate::controller::tests::{World, dir, partition};
 use crate::keys::{BROKER, TRUSTED_DISKS};
-use crate::types::log_end::{Details, LogEnd};
+use crate::types::log_end::{Details, LogEnd, LogSize};
 use crate::types::{NodeId, Uuid};
 
 const TOPIC: Uuid = Uuid::from_u128(0x70);
@@ -181,8 +181,8 @@ fn verdict(
 ) -> Verdict {
     let details = Details {
         last_epoch: Some(0),
-        // So no search for a hole follows the proof.
-        may_be_compacted: true,
+        size: Some(LogSize::Incomparable),
+        batches: vec![batch_at(9)],
         ..Details::default()
     };
     let logs = Vec::from_iter(replicas.iter().map(|known| match *known {
@@ -207,7 +207,11 @@ fn verdict(
     let choice = candidates.next().unwrap();
     let rivals = candidates.collect();
 
-    match decide(&ElectionCandidates { choice, rivals }) {
+    match decide(&ElectionCandidates {
+        choice,
+        rivals,
+        is_denied: false,
+    }) {
         ComparisonVerdict::ElectKafkaChoice => Verdict::Elect(1),
         ComparisonVerdict::ElectBetterReplica { broker, .. } => Verdict::Elect(broker),
         ComparisonVerdict::StartOver => Verdict::StartOver,
