@@ -9,6 +9,7 @@ use kraftd_core::types::features::ELR_VERSION;
 
 use super::World;
 use crate::brokers::FIRST;
+use crate::brokers::answers::CheckFault;
 use crate::brokers::replica::Message;
 use crate::clients::admin;
 use crate::laws::controller::{late_hosts, logs_compared};
@@ -40,8 +41,9 @@ impl World {
         self.fail_long_before_the_others(false);
         self.fail_long_before_the_others(true);
 
-        self.leave_a_hole(0, |end| 1..end - 4);
-        self.leave_a_hole(1, |end| end - 6..end);
+        self.leave_holes();
+        self.send_batches_slowly();
+        self.stop_sending_batches();
 
         self.lower_min_isr_during_the_wait();
         self.unregister_the_choice_during_the_wait();
@@ -169,6 +171,63 @@ impl World {
             );
         }
         self.until_all_kept(outage.last, &outage.messages);
+    }
+
+    /// Only the sizes show the early hole, and only the last message the late one. A check that
+    /// cannot run shows neither, and must not let the replica lead.
+    fn leave_holes(&mut self) {
+        for fault in [None, Some(CheckFault::SizesDenied)] {
+            self.queries.check_fault = fault;
+            self.leave_a_hole(0, |end| 1..end - 4);
+        }
+
+        let faults = [CheckFault::BatchesFail, CheckFault::BatchesNeverArrive];
+        for fault in faults.map(Some).into_iter().chain([None]) {
+            self.queries.check_fault = fault;
+            self.leave_a_hole(1, |end| end - 6..end);
+        }
+    }
+
+    /// All logs have a gap at the end of the last leader's, so the controller needs one batch after
+    /// the other. Returns when the first has arrived.
+    fn start_sending_batches(&mut self) -> Outage {
+        let outage = self.cut_all_power();
+        let end = outage.messages.len();
+        self.cut_tail(outage.last, end - 1);
+        for at in ALL {
+            self.replica(at).wear.missing.extend(1..end - 1);
+        }
+
+        self.queries.batch_delay_ms = 3 * self.settings.log_comparison_ms;
+        self.start_in_turn(&ALL);
+        self.wait(2 * self.queries.batch_delay_ms);
+        outage
+    }
+
+    fn fill_gaps(&mut self) {
+        self.queries.batch_delay_ms = 0;
+        for at in ALL {
+            self.replica(at).wear.missing.clear();
+        }
+    }
+
+    /// The batches take longer than the minute of a cold broker.
+    fn send_batches_slowly(&mut self) {
+        let outage = self.start_sending_batches();
+        self.wait(3 * self.queries.batch_delay_ms);
+        self.until_any_leader();
+        self.until_all_kept(outage.last, &outage.messages);
+        self.until_counted(logs_compared::EXCUSED_BY_BATCHES);
+        self.fill_gaps();
+    }
+
+    /// `logs_compared` notices if the wait outlasts the batches.
+    fn stop_sending_batches(&mut self) {
+        self.start_sending_batches();
+        self.queries.check_fault = Some(CheckFault::BatchesNeverArrive);
+        self.until_any_leader();
+        self.queries.check_fault = None;
+        self.fill_gaps();
     }
 
     /// The others end after the last leader, but lack the offsets of `hole`. All logs begin at

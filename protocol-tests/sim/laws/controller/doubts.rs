@@ -70,6 +70,8 @@ pub(super) struct Wait {
     pub loading_seen: Option<u64>,
     /// When a cold broker may last have owed an answer.
     pub cold_seen: Option<u64>,
+    /// When a broker of the partition may last have been sending batches.
+    pub batches_seen: Option<u64>,
     /// When the host of a replica may last have been late.
     pub late_host_seen: Option<u64>,
     /// The current decision erases the claim of the choice, so the wait must end.
@@ -80,6 +82,8 @@ pub(super) struct Wait {
 
 #[derive(Default)]
 pub(super) struct Doubts {
+    /// When each broker has last sent a batch.
+    pub batches: BTreeMap<i32, u64>,
     /// Brokers that may have crashed, and whether this controller has seen that.
     suspects: BTreeMap<i32, bool>,
     /// Their replicas that were in an ISR without a leader at that time, and still are.

@@ -13,8 +13,8 @@
 //!
 //! Without `kraftd.election.compare.ms`, the running replicas are awaited. A wait can last longer
 //! for a cold broker, for a broker that loads its logs while no other rival runs, or twice as long
-//! between two replicas that have answered. It ends at once before a change that would erase the
-//! claim of Java's choice (`claims_kept.rs`).
+//! between two replicas that have answered, and while one of their brokers sends batches. It ends
+//! at once before a change that would erase the claim of Java's choice (`claims_kept.rs`).
 //!
 //! With that key, all replicas are awaited. An answer counts only for its broker epoch and its
 //! leader epoch. `overrulings_proven.rs` judges the messages.
@@ -40,12 +40,15 @@ pub(crate) const ENDED_EARLY: &str = "wait ends before its claim is erased";
 pub(crate) const EXCUSED: &str = "excused a second wait for a proof";
 pub(crate) const EXCUSED_BY_FETCHES: &str = "excused a wait for a broker that only fetches";
 pub(crate) const EXCUSED_BY_COLD: &str = "excused a wait for a cold broker";
+pub(crate) const EXCUSED_BY_BATCHES: &str = "excused a wait while batches arrive";
 pub(crate) const EXCUSED_BY_LOADING: &str = "excused a wait for a broker that loads its logs";
 
 /// The controller checks its waits this often.
 const CHECK_MS: u64 = 100;
 /// The longest wait, in multiples of the usual one.
 const WAITS_MAX: u64 = 60;
+/// The longest pause between two batches that a wait outlasts, in the same unit.
+const BATCH_WAITS_MAX: u64 = 4;
 
 impl Found<'_> {
     /// The directory that an active broker has reported for its offline replica.
@@ -138,6 +141,13 @@ impl Wait {
         if self.choices.iter().any(|id| moment.may_wait(*id, has_sign)) {
             self.late_host_seen = Some(now);
             self.rival_seen = now;
+        }
+        let sends_batches = |id| {
+            let batch_at = doubts.batches.get(&id);
+            batch_at.is_some_and(|at| last_check <= at + BATCH_WAITS_MAX * wait_ms)
+        };
+        if self.answers.len() > 1 && replicas.clone().any(sends_batches) {
+            self.batches_seen = Some(now);
         }
         let is_cold = |id| is_active(id) && runs.is_cold(id, wait_ms, last_check);
         let owes_answer = |id| self.answers.len() > 1 || !self.has_sure_answer(image, id);
@@ -352,6 +362,10 @@ pub(super) fn answered(it: &mut Decision<'_>, Answered { answer, logs }: Answere
         return it.count("query rejected");
     };
     it.doubts.rejections.remove(&(id, broker_epoch));
+    let mut details = ends.iter().flatten().flat_map(|log| &log.details);
+    if details.any(|details| !details.batches.is_empty()) {
+        it.doubts.batches.insert(id, it.now.instant.0);
+    }
     for ((named, end), log) in answer.query.partitions.iter().zip(ends).zip(logs) {
         it.doubts
             .deniers
@@ -536,6 +550,7 @@ pub(super) fn is_in_time(
                 (for_proof, EXCUSED),
                 (wait.cold_seen, EXCUSED_BY_COLD),
                 (wait.loading_seen, EXCUSED_BY_LOADING),
+                (wait.batches_seen, EXCUSED_BY_BATCHES),
             ] {
                 let until = until.map(|until| until.min(longest) + CHECK_MS);
                 if end < Some(now) && until >= Some(now) {
