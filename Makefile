@@ -142,7 +142,7 @@ else ifeq ($(WHAT),sick)
 	SCENES="$(FILTER)" $(BENCHMARKS) chaos::bench::
 else ifeq ($(WHAT),elections)
 	$(if $(KRAFTD),,cargo build --release --bin kraftd)
-	KRAFTD="$(or $(KRAFTD),target/release/kraftd)" $(BENCHMARKS) log_ends::bench::$(T)
+	COMPAT_KRAFTD="$(or $(KRAFTD),target/release/kraftd)" $(BENCHMARKS) log_ends::bench::$(T)
 else ifeq ($(WHAT),steps)
 	cargo run --release --example steps -- $(or $(SCALE),1000000) $(T)
 else

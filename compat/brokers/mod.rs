@@ -3,5 +3,5 @@
 mod ladder;
 mod levels;
 mod life;
-mod log_ends;
+pub(crate) mod log_ends;
 pub(crate) mod segments;

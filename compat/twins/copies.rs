@@ -13,7 +13,8 @@ const TOPICS: [&str; 5] = ["cut", "tails", "diverged", "empty", "copied"];
 
 #[rustfmt::skip]
 const STEPS: &[Step] = &[
-    Start(ALL), Create("cut", ALL, TWO), Create("tails", ALL, TWO), Write,
+    RequireAcls, Start(ALL), GrantAcls,
+    Create("cut", ALL, TWO), Create("tails", ALL, TWO), Write,
     Create("diverged", &[C, A, B], TWO), Write,
     Crash(C), Fenced(C), AddTail(C, "diverged", 200), WriteTo("diverged"),
     // Brokers store their high watermarks every 5 s, and only those prove a commit.

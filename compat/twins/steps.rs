@@ -10,6 +10,7 @@ use serde_json::json;
 use super::job::{Job, PARTITIONS, TOPICS};
 use super::terms::{Fate, NEWEST, TIMEOUT};
 use super::twin::{Twin, minor};
+use crate::brokers::log_ends::acls;
 use crate::brokers::segments;
 use crate::harness::{Kind, hold, until};
 
@@ -70,6 +71,10 @@ pub(super) enum Step {
     Trust(i32),
     /// Tries `kraftd.protections.enable=false`. With a partition, kraftd must refuse and name it.
     OptOut(Option<&'static str>),
+    /// Before the brokers start: they get an authorizer, and the controllers a principal.
+    RequireAcls,
+    /// That principal gets the documented ACLs.
+    GrantAcls,
     /// For each broker's next start.
     InstallNewest,
     /// `metadata.version` and all other features.
@@ -102,13 +107,12 @@ impl Step {
             Self::Trim(id, topic) => trim(&folder(id, topic)),
             Self::Roll(topic) => roll(twin, topic),
             Self::LoseRoll(id, topic) => {
-                let (_, last) = segments::list(&folder(id, topic)).pop().expect("a segment");
-                fs::remove_file(last).expect("a writable folder");
-                forget_flushes(&disk(id));
+                segments::lose_last_segment(&folder(id, topic));
+                segments::forget_flushes(&disk(id));
             }
             Self::Hole(id, topic, from) => {
                 segments::leave_hole(&folder(id, topic), from);
-                forget_flushes(&disk(id));
+                segments::forget_flushes(&disk(id));
             }
             Self::DeleteOldSegments(id, topic) => delete_old_segments(twin, id, topic),
             Self::Purge(topic) => purge(twin, topic),
@@ -148,6 +152,13 @@ impl Step {
                 twin.run("alter", &["BROKER", "", &setting]);
             }
             Self::OptOut(obstacle) => twin.opt_out(obstacle),
+            Self::RequireAcls => {
+                acls::require(twin);
+                twin.controllers()
+                    .into_iter()
+                    .for_each(|id| twin.restart(id));
+            }
+            Self::GrantAcls => acls::grant_documented(twin),
             Self::InstallNewest => {
                 for id in twin.brokers() {
                     twin.node_mut(id).kind = Kind::Java(NEWEST);
@@ -211,11 +222,6 @@ fn roll(twin: &mut Twin, topic: &str) {
     configure(twin, topic, "segment.ms=1");
     twin.run("send", &[topic, "roll"]);
     configure(twin, topic, "segment.ms=604800000");
-}
-
-/// The broker will recover all its segments, as if it had flushed none.
-fn forget_flushes(disk: &Path) {
-    fs::write(disk.join("recovery-point-offset-checkpoint"), "0\n0\n").expect("a writable disk");
 }
 
 fn delete_old_segments(twin: &mut Twin, leader: i32, topic: &'static str) {

@@ -1,19 +1,20 @@
 //! `make bench WHAT=elections`: all brokers crash, and the last leader returns last. The time runs
 //! from its unfencing until all elections are committed.
 
-use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 
-use super::client::{query, until_led};
+use super::client::{TIMEOUT, query, until_led};
 use super::metrics::{ACTIVE, OFFLINE, metric, number, until_metric};
 use super::mock::{CUT_EVERY, Mock, connect_patiently};
-use super::pair::{self, A, B};
+use super::pair::{self, A, B, present, produce};
 use crate::brokers::segments;
-use crate::harness::{Builder, CONTROLLER, Kind, Server, call, free_port, kraftd, now, release};
+use crate::harness::{
+    Builder, CONTROLLER, Kind, Row, Server, call, free_port, now, release, until,
+};
 
 const COMPARED: &str = "kraftd_compared_elections_total";
 const OVERRULED: &str = "kraftd_compared_elections_overruled_total";
@@ -28,18 +29,14 @@ fn memory_kb(server: &Server, name: &str) -> i32 {
     number(&status.expect("it runs"), name)
 }
 
-/// `KRAFTD` is the binary, and `SCALE` the number of partitions.
+/// `SCALE` is the number of partitions.
 #[runs::as_benchmark]
 fn mock_brokers() {
     let partitions = variable("SCALE").map_or(100_000, |it| it.parse().expect("a number"));
     let topics = (partitions / TOPIC_PARTITIONS).max(1);
     for hangs in [false, true] {
         let mut cluster = Builder::standalone(Kind::Kraftd).http().build();
-        cluster.format(CONTROLLER, &[]);
-        let mut command = variable("KRAFTD").map_or_else(kraftd, Command::new);
-        command.arg(cluster.config(CONTROLLER));
-        cluster.spawn_command(CONTROLLER, Kind::Kraftd, command);
-        cluster[CONTROLLER].until_says("kraftd started");
+        cluster.launch(&[]);
         let (server, http) = (&cluster[CONTROLLER], cluster.http_port(CONTROLLER));
         let brokers = crash_all(cluster.port(CONTROLLER), http, topics);
         brokers[2].hangs.store(hangs, SeqCst);
@@ -131,4 +128,63 @@ fn java_brokers() {
         start.elapsed()
     );
     until_metric(http, OVERRULED, 1);
+}
+
+/// Each partition needs a rescue, and so a batch of 100 kB from the other broker.
+#[runs::as_benchmark]
+fn all_rescued() {
+    const COUNT: i32 = 2_000;
+    let builder = pair::builder(release(), &[], &["log.index.size.max.bytes=4096"]);
+    let mut cluster = builder.http().launch(&["-r", &release()[..3]]);
+    let http = cluster.http_port(CONTROLLER);
+    let replicas = vec![format!("{A},{B}"); COUNT as usize].join(";");
+    cluster.create("many", &replicas, &[]);
+
+    for (round, [leader, rival], quota) in [(1, [A, B], None), (2, [B, A], Some(2_000_000))] {
+        until("the replicas are in sync", 5 * TIMEOUT, || {
+            let rows = cluster.rows("many");
+            rows.is_ok_and(|rows| rows.iter().all(Row::is_all_in_sync))
+        });
+        // The last leader will lose the second batch, and the rival must show the first.
+        for _ in 0..2 {
+            for first in (0..COUNT).step_by(100) {
+                let port = cluster.port(leader);
+                produce(port, "many", first..first + 100, 100_000, present());
+            }
+        }
+        if let Some(rate) = quota {
+            let flags = format!(
+                "--alter --entity-type clients --entity-default --add-config \
+                 consumer_byte_rate={rate}"
+            );
+            let flags = Vec::from_iter(flags.split(' '));
+            let place = ["--bootstrap-server", &cluster.address(leader)];
+            cluster.tool_at(place, "org.apache.kafka.tools.ConfigCommand", &flags);
+        }
+
+        for (id, left) in [(rival, 1), (leader, 0)] {
+            cluster.kill(id);
+            until_metric(http, ACTIVE, left);
+        }
+        for index in 0..COUNT {
+            segments::cut_last_batch(&cluster.log_dir(leader).join(format!("many-{index}")));
+        }
+        let before = memory_kb(&cluster[CONTROLLER], "VmRSS:");
+        for (id, active) in [(rival, 1), (leader, 2)] {
+            cluster.spawn(id);
+            until_metric(http, ACTIVE, active);
+        }
+
+        let start = now();
+        until_metric(http, OFFLINE, 0);
+        println!(
+            "{COUNT} rescues, quota {quota:?}: elected after {:.2?}; memory {} MB before, {} MB at \
+             the peak",
+            start.elapsed(),
+            before / 1_024,
+            memory_kb(&cluster[CONTROLLER], "VmHWM:") / 1_024
+        );
+        until_metric(http, COMPARED, round * COUNT);
+        assert_eq!(metric(http, OVERRULED), round * COUNT);
+    }
 }

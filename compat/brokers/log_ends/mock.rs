@@ -10,12 +10,18 @@ use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
-use kafka_protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
+use kafka_protocol::messages::describe_log_dirs_response::{
+    DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
+};
+use kafka_protocol::messages::fetch_response::{
+    EpochEndOffset, FetchableTopicResponse, PartitionData,
+};
 use kafka_protocol::messages::list_offsets_response::ListOffsetsPartitionResponse;
 use kafka_protocol::messages::{self as m, ApiKey};
 use kafka_protocol::protocol::{Decodable, Encodable};
-use kraftd_core::types::Uuid;
+use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::types::features::supported_features;
+use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
 
 use super::client::TIMEOUT;
 use crate::harness::{CLUSTER_ID, call, connect, hold, now, read_frame, until};
@@ -111,7 +117,10 @@ fn serve(id: i32, mut stream: TcpStream, hangs: bool) -> anyhow::Result<()> {
         header.encode(&mut out, key.response_header_version(version))?;
         match key {
             _ if hangs => continue,
+            // Only a Fetch for a batch has a limit above 0 bytes.
+            ApiKey::Fetch if frame[11] > 0 => batch(frame, version)?.encode(&mut out, version)?,
             ApiKey::Fetch => fetch(id, &frame, &mut out),
+            ApiKey::DescribeLogDirs => sizes(id, frame, version)?.encode(&mut out, version)?,
             ApiKey::ListOffsets => list(id, &frame, &mut out),
             ApiKey::DescribeConfigs => {
                 let results = vec![m::describe_configs_response::DescribeConfigsResult::default()];
@@ -131,6 +140,7 @@ fn versions() -> m::ApiVersionsResponse {
         (ApiKey::Fetch, 17),
         (ApiKey::ListOffsets, 7),
         (ApiKey::DescribeConfigs, 4),
+        (ApiKey::DescribeLogDirs, 4),
     ];
     let keys = keys.map(|(key, max)| {
         m::api_versions_response::ApiVersion::default()
@@ -182,6 +192,40 @@ fn fetch(id: i32, request: &[u8], out: &mut Vec<u8>) {
         0 => &ends[damage(id, it)],
         _ => &above,
     });
+}
+
+fn batch(mut request: Bytes, version: i16) -> anyhow::Result<m::FetchResponse> {
+    let topic = m::FetchRequest::decode(&mut request, version)?
+        .topics
+        .remove(0);
+    let wanted = &topic.partitions[0];
+
+    let mut batch = BatchBuilder::data(Offset(wanted.fetch_offset), Epoch(0), Timestamp(0));
+    batch.push(None, Some(b"message"));
+    let partition = PartitionData::default()
+        .with_partition_index(wanted.partition)
+        .with_records(Some(batch.build().into_bytes()));
+    let topic = FetchableTopicResponse::default()
+        .with_topic_id(topic.topic_id)
+        .with_partitions(vec![partition]);
+    Ok(m::FetchResponse::default().with_responses(vec![topic]))
+}
+
+/// Each message has one byte.
+fn sizes(id: i32, mut request: Bytes, version: i16) -> anyhow::Result<m::DescribeLogDirsResponse> {
+    let partition = |index: &i32| {
+        DescribeLogDirsPartition::default()
+            .with_partition_index(*index)
+            .with_partition_size(ENDS[damage(id, &index.to_be_bytes())])
+    };
+    let wanted = m::DescribeLogDirsRequest::decode(&mut request, version)?.topics;
+    let topics = wanted.into_iter().flatten().map(|topic| {
+        DescribeLogDirsTopic::default()
+            .with_partitions(topic.partitions.iter().map(partition).collect())
+            .with_name(topic.topic)
+    });
+    let directory = DescribeLogDirsResult::default().with_topics(topics.collect());
+    Ok(m::DescribeLogDirsResponse::default().with_results(vec![directory]))
 }
 
 /// Repeats the topics of a request with an answer for each partition. Tests are not optimised, so

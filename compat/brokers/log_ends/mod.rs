@@ -1,5 +1,6 @@
 //! The queries for the ends of logs, with real brokers.
 
+pub(crate) mod acls;
 mod bench;
 mod client;
 mod files;
@@ -8,6 +9,7 @@ mod metrics;
 mod mock;
 mod ordinary;
 mod pair;
+mod rescues;
 #[path = "../../../protocol-tests/harness/true_log.rs"]
 #[expect(dead_code, reason = "the simulation and the twins use the proofs")]
 mod true_log;
