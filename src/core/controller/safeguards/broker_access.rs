@@ -71,6 +71,24 @@ pub(super) enum LogAnswerState<'a> {
     Answered(&'a LogEnd),
 }
 
+impl LogAnswerState<'_> {
+    /// What a query must ask to get the answers to `questions`; `None` if no query is needed.
+    fn questions_to_send(self, mut questions: Vec<Question>) -> Option<Vec<Question>> {
+        match self {
+            Self::NotNeeded => None,
+            Self::Unanswered => Some(questions),
+            Self::Answered(log) => {
+                questions.retain(|question| !log.answers(*question));
+                if questions.is_empty() {
+                    return None;
+                }
+                questions.extend(log.questions_to_repeat());
+                Some(questions)
+            }
+        }
+    }
+}
+
 /// The state of the queries to one broker during one broker epoch.
 #[derive(Debug)]
 struct BrokerQueryState {
@@ -81,6 +99,9 @@ struct BrokerQueryState {
     /// The partitions for the next log query to this broker, each with the log details to ask for.
     /// With none, the query asks only for the start and end offsets of the log.
     pending: BTreeMap<PartitionKey, Vec<Question>>,
+    /// The questions for batches. They wait apart, so that a backlog of them does not delay the
+    /// elections that need none.
+    pending_batches: BTreeMap<PartitionKey, Vec<Question>>,
     /// The partitions that a throttled response has left unanswered.
     throttled: BTreeSet<PartitionKey>,
     /// For how many partitions one query may ask for log details, until `throttled_until`.
@@ -135,7 +156,12 @@ impl BrokerLogQueries {
         key: PartitionKey,
         question: Option<Question>,
     ) {
-        let questions = self.state_mut(broker).pending.entry(key).or_default();
+        let state = self.state_mut(broker);
+        let pending = match question {
+            Some(Question::Batch(_)) => &mut state.pending_batches,
+            _ => &mut state.pending,
+        };
+        let questions = pending.entry(key).or_default();
         questions.extend(question.filter(|new| !questions.contains(new)));
     }
 
@@ -202,7 +228,8 @@ impl BrokerLogQueries {
     ) {
         let now = view.now.instant;
         for (id, state) in &mut self.brokers {
-            if now < state.next_query_at || state.pending.is_empty() {
+            let is_idle = state.pending.is_empty() && state.pending_batches.is_empty();
+            if now < state.next_query_at || is_idle {
                 continue;
             }
             let Some(broker) = view.image.broker(*id) else {
@@ -454,6 +481,7 @@ impl BrokerQueryState {
             access: QueryAbility::Unknown,
             has_worked: false,
             pending: BTreeMap::new(),
+            pending_batches: BTreeMap::new(),
             throttled: BTreeSet::new(),
             detailed_partitions_max: PARTITIONS_PER_QUERY_MAX,
             throttled_until: Instant(0),
@@ -467,8 +495,8 @@ impl BrokerQueryState {
         }
     }
 
-    /// Removes as many partitions from `pending` as fit into one query, and returns those about
-    /// which the broker has something new to answer.
+    /// Removes as many pending partitions as fit into one query, and returns those about which the
+    /// broker has something new to answer.
     fn take_partitions_for_next_query<'a>(
         &mut self,
         view: &View<'_>,
@@ -480,55 +508,34 @@ impl BrokerQueryState {
             self.throttled.clear();
         }
 
-        let mut batch_partitions_left = if view.now.instant < self.next_batch_query_at {
-            0
-        } else {
-            BATCH_PARTITIONS_PER_QUERY_MAX
-        };
-
-        let mut partitions = Vec::new();
-        let mut postponed = Vec::new();
-        while partitions.len() < PARTITIONS_PER_QUERY_MAX
-            && postponed.len() < PARTITIONS_PER_QUERY_MAX
+        let mut selected = BTreeMap::new();
+        while selected.len() < PARTITIONS_PER_QUERY_MAX
             && detailed_left > 0
+            && let Some((key, questions)) = self.pending.pop_first()
         {
-            let Some((key, mut questions)) = self.pending.pop_first() else {
-                break;
-            };
-            let previous_answer = match answer_state(key) {
-                LogAnswerState::NotNeeded => continue,
-                LogAnswerState::Unanswered => None,
-                LogAnswerState::Answered(log) => Some(log),
-            };
-            let Some(found) = view.image.find(key) else {
-                continue;
-            };
-
-            if let Some(log) = previous_answer {
-                questions.retain(|question| !log.answers(*question));
-                if questions.is_empty() {
-                    continue;
-                }
+            if let Some(questions) = answer_state(key).questions_to_send(questions) {
+                detailed_left -= usize::from(!questions.is_empty());
+                selected.insert(key, questions);
             }
-
-            let is_for_batch = |question: &Question| matches!(question, Question::Batch(_));
-            if questions.iter().any(is_for_batch) {
-                if batch_partitions_left == 0 {
-                    postponed.push((key, questions));
-                    continue;
-                }
-                batch_partitions_left -= 1;
-            }
-
-            detailed_left -= usize::from(!questions.is_empty());
-            let repeated = previous_answer
-                .into_iter()
-                .flat_map(LogEnd::questions_to_repeat);
-            partitions.push(queried_partition(found, repeated.chain(questions)));
         }
 
-        self.pending.extend(postponed);
-        partitions
+        let room = detailed_left.min(PARTITIONS_PER_QUERY_MAX - selected.len());
+        let mut batches_left = room.min(BATCH_PARTITIONS_PER_QUERY_MAX);
+        while batches_left > 0
+            && self.next_batch_query_at <= view.now.instant
+            && let Some((key, questions)) = self.pending_batches.pop_first()
+        {
+            if let Some(questions) = answer_state(key).questions_to_send(questions) {
+                batches_left -= 1;
+                selected.entry(key).or_default().extend(questions);
+            }
+        }
+
+        let partitions = selected.into_iter().filter_map(|(key, questions)| {
+            let found = view.image.find(key)?;
+            Some(queried_partition(found, questions))
+        });
+        partitions.collect()
     }
 
     /// Allows the next query for batches once `answer` has ended the previous one, and notes

@@ -157,3 +157,23 @@ fn broker_has_one_query_for_batches_at_a_time_and_it_is_bounded() {
     }
     assert_eq!(batch_counts, [200]);
 }
+
+/// The first 3,000 partitions need a batch that never arrives. All logs of the others are equal.
+#[test]
+fn backlog_of_batches_delays_no_other_election() {
+    let equal_after_3000: Brokers = |query| {
+        let mut answer = NO_BATCH_YET(query)?;
+        let logs = answer.ends.iter_mut().flatten().flatten();
+        for (partition, log) in answer.query.partitions.iter().zip(logs) {
+            if partition.index.0 >= 3_000 {
+                log.end = 100;
+            }
+        }
+        Some(answer)
+    };
+    let mut world = restarted(5_000);
+    world.settings.changes_per_step = 1_000;
+
+    let elected: usize = (0..20).map(|_| world.endings(equal_after_3000).len()).sum();
+    assert_eq!(elected, 2_000);
+}
