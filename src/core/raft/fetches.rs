@@ -192,7 +192,7 @@ impl Raft {
     fn on_valid_response(&mut self, now: Instant) {
         if let Role::Follower(follower) = &mut self.role {
             follower.valid_response_at = Some(now);
-            follower.has_rejected_response = false;
+            follower.first_partial_fetch = None;
         }
         self.on_leader_response(now);
     }

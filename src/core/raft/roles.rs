@@ -90,8 +90,9 @@ pub(super) struct Follower {
     /// When the last valid response to a Fetch or FetchSnapshot arrived. Unlike `deadline`, nothing
     /// else renews it, and a node that may not lead has it too.
     pub(super) valid_response_at: Option<Instant>,
-    /// Whether this node has rejected the last complete response of the leader.
-    pub(super) has_rejected_response: bool,
+    /// The first Fetch or FetchSnapshot since the last valid response whose response has arrived in
+    /// parts. The parts of no other response restart the fetch timeout.
+    pub(super) first_partial_fetch: Option<CallId>,
     /// When the last bytes of an incomplete response of the leader arrived.
     pub(super) partial_response_at: Option<Instant>,
     pub(super) voter_update: VoterUpdateTimer,
@@ -182,7 +183,7 @@ impl Follower {
             deadline,
             has_fetched: false,
             valid_response_at: None,
-            has_rejected_response: false,
+            first_partial_fetch: None,
             partial_response_at: None,
             voter_update: VoterUpdateTimer::default(),
             leader_liveness: LeaderLiveness::default(),

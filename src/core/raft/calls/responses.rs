@@ -80,9 +80,14 @@ impl Raft {
         {
             follower.on_partial_response(now);
 
-            // After a rejected response, the next one is probably the same. Its parts must not keep
-            // this node from an election.
-            if !follower.state.has_rejected_response {
+            // Only its end shows whether a response is valid. If a long one was corrupt, was
+            // rejected or broke off, the next one is probably the same, and its parts must not keep
+            // this node from an election. So only one response counts between two valid ones.
+            let first_fetch = &mut follower.state.first_partial_fetch;
+            if call.kind.is_fetch() {
+                first_fetch.get_or_insert(id);
+            }
+            if first_fetch.is_none_or(|first_id| first_id == id) {
                 self.on_leader_response(now);
             }
         }

@@ -91,7 +91,6 @@ impl FollowerContext<'_> {
 
     /// Logs why this node rejects a response of the leader, and backs off.
     pub(super) fn reject_response(&mut self, peer: PeerName, why: Rejection, step: &Step) {
-        self.state.has_rejected_response = true;
         self.fetching.rejected_responses += 1;
         let previous = self.fetching.last_rejection.replace((peer, why));
         let is_repeated = previous.is_some_and(|(previous_peer, _)| previous_peer == peer);

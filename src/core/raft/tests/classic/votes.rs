@@ -196,15 +196,30 @@ fn node_that_has_missed_its_addition_trusts_its_leader_for_one_fetch_timeout() {
 }
 
 #[test]
-fn parts_of_responses_that_are_then_rejected_do_not_keep_a_leader() {
-    let mut voter = Voter::follower(3);
-    voter.fetched(records(35, &[(99, 100, 5)]));
-    voter.pass(1_500);
+fn long_response_keeps_a_leader_only_if_the_previous_one_was_valid() {
+    let outcomes = [
+        (Ok(records(35, &[(40, 41, 5)])), true),
+        (Ok(records(35, &[(99, 100, 5)])), false),
+        (Err(CallFault::Garbage), false),
+        (Err(CallFault::Silent), false),
+    ];
+    for (outcome, keeps_leader) in outcomes {
+        let mut voter = Voter::follower(3);
+        let (call, _) = voter.take_fetch(2);
+        voter.input(Input::Receiving(call));
+        let outcome = outcome.map(|answer| Voter::fetch_response(2, 5, answer));
+        voter.input(Input::Answered { call, outcome });
+        voter.sync();
+        voter.pass(100);
 
-    let (call, _) = voter.take_fetch(2);
-    voter.input(Input::Receiving(call));
-    voter.pass(500);
-    assert!(voter.is_prospective());
+        // The next response arrives for longer than the fetch timeout.
+        let (call, _) = voter.take_fetch(2);
+        for _ in 0..20 {
+            voter.input(Input::Receiving(call));
+            voter.pass(100);
+        }
+        assert_eq!(voter.is_prospective(), !keeps_leader);
+    }
 }
 
 #[test]
