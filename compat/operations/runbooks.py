@@ -546,6 +546,7 @@ class Disaster:
                 sh(f"kraftd apply {new}/node-{node.id} {node.config} --accept-loss")
             elif new:
                 node.step("Lost majority", 2, NEW=new)
+        for node in self.nodes:
             node.start(java=node.id == java)
         self.broker.configure(self.nodes, self.is_static).start()
         self.produce()

@@ -7,9 +7,10 @@ use std::path::PathBuf;
 
 use tempfile::TempDir;
 
+use super::http::views::broker::start_without_quorum;
 use crate::harness::controller::{AUTHORIZER, Kraftd};
-use crate::harness::fixture::{content, copy, edit};
-use crate::harness::node::{HOST, Node};
+use crate::harness::fixture::{content, copy, edit, fixtures};
+use crate::harness::node::{CLUSTER, HOST, Node};
 use crate::harness::ports::free_port;
 use crate::harness::process::{Ended, Server, WAIT_MAX, poll, run};
 use crate::harness::program::{kraftd, serve};
@@ -257,7 +258,7 @@ fn recovery_from_an_older_copy_needs_consent() {
 }
 
 #[test]
-fn refusal_lists_all_that_its_flag_waives_and_the_flag_warns_of_each() {
+fn refusal_lists_each_risk_and_the_flag_warns_of_those_that_it_waives() {
     let mut site = Site::new();
     site.run_again();
     let words = format!(
@@ -268,43 +269,153 @@ fn refusal_lists_all_that_its_flag_waives_and_the_flag_warns_of_each() {
     site.kraftd(&words).assert(0, "");
     // The backup does not know broker 2.
     site.node.configure(&format!("{AUTHORIZER}\n{ACCESS}"));
-    let _broker = TcpListener::bind(("localhost", site.late_broker_port)).unwrap();
+    let broker = TcpListener::bind(("localhost", site.late_broker_port)).unwrap();
     let words = format!("apply new {}", site.node.config);
 
     let before = content(site.node.path(""));
     let refused = site.kraftd(&words);
     assert!(content(site.node.path("")) == before);
+    drop(broker);
     let accepted = site.kraftd(&format!("{words} --accept-loss"));
 
+    refused.assert(1, "node 2 may still run");
     refused.assert(1, "add --accept-loss");
-    for words in [
-        "which the folder lacks",
-        "found a newer copy",
-        "broker 2 still listens",
-        "deletes the messages",
-    ] {
+    for words in ["which the folder lacks", "found a newer copy"] {
         refused.assert(1, words);
         accepted.assert(0, words);
     }
 }
 
 #[test]
-fn each_running_broker_is_named_and_a_running_voter_leaves_only_a_warning() {
-    let mut site = Site::new();
-    site.run_again();
-    fs::remove_dir_all(site.path("old")).unwrap();
-    copy(&site.node.path(""), &site.path("old"));
+fn running_broker_is_refused_despite_all_flags_until_a_new_voter_runs() {
+    let site = Site::new();
     site.write("new").assert(0, "");
-    let listen = |port| TcpListener::bind(("localhost", port)).unwrap();
-    let _brokers = [site.broker_port, site.late_broker_port].map(listen);
+    for id in [11, 12] {
+        site.apply("new", id, "").assert(0, "");
+    }
+    start_without_quorum(CLUSTER, 1, site.broker_port);
 
-    let refused = site.apply("new", 11, "");
-    refused.assert(1, "broker 1 still listens");
-    refused.assert(1, "broker 2 still listens");
+    let flags = format!("--accept-loss --ignore-port localhost:{}", site.broker_port);
+    let refused = site.apply("new", 13, &flags);
+    refused.assert(1, "broker 1 still runs");
+    assert!(!site.path("data-13").exists());
 
-    let _voter = TcpListener::bind((HOST, site.ports[1])).unwrap();
-    site.apply("new", 11, "")
-        .assert(0, "brokers 1, 2 and voter 12 are running");
+    // A single voter waits for a majority of its run, and already counts.
+    let mut voter = site.start(11);
+    voter.until_says("kraftd started");
+    site.apply("new", 13, "").assert(0, "");
+}
+
+#[test]
+fn old_voter_is_refused_despite_all_flags_and_beside_a_new_voter() {
+    let mut site = Site::new();
+    let (old_port, new_ports) = (site.node.port, site.ports);
+    let voters = format!(
+        "--voters 1,11@{HOST}:{},12@{HOST}:{}",
+        new_ports[0], new_ports[1]
+    );
+    site.kraftd(&format!("recover old --to new {voters}"))
+        .assert(0, "");
+    let [first, second] = [(11, new_ports[0]), (12, new_ports[1])].map(|(id, port)| {
+        let voter = Node::on(port);
+        voter.configure_as(id, &format!("{AUTHORIZER}\n{ACCESS}"));
+        voter
+    });
+    site.kraftd(&format!("apply new/node-11 {}", first.config))
+        .assert(0, "");
+
+    let old_node = std::mem::replace(&mut site.node, Node::new());
+    old_node.configure(&format!("{AUTHORIZER}\n{ACCESS}"));
+    let old_voter = Kraftd::start_until(old_node, ACTIVE);
+    let words = format!("apply new/node-12 {}", second.config);
+    let with_flags = format!("{words} --accept-loss --ignore-port localhost:{old_port}");
+    site.kraftd(&with_flags)
+        .assert(1, "controller 1 still runs");
+
+    let _new_voter = Kraftd::start_until(first, "kraftd started");
+    site.kraftd(&with_flags)
+        .assert(1, "controller 1 still runs");
+
+    old_voter.stop();
+    site.kraftd(&words).assert(0, "");
+}
+
+#[test]
+fn broker_is_refused_beside_an_old_voter_that_only_its_current_files_name() {
+    let site = Site::new();
+    site.write("new").assert(0, "");
+
+    // The same controller runs from a copy, so the node's own directory is not in use.
+    let twin = Node::on(site.node.port);
+    copy(&site.path("old"), &twin.path(""));
+    twin.configure(&format!("{AUTHORIZER}\n{ACCESS}"));
+    let _old_voter = Kraftd::start_until(twin, "kraftd started");
+
+    site.apply("new", 1, "")
+        .assert(1, "controller 1 still runs");
+}
+
+#[test]
+fn unidentified_port_needs_its_flag_and_another_cluster_needs_none() {
+    let site = Site::new();
+    site.write("new").assert(0, "");
+    let broker_address = format!("localhost:{}", site.broker_port);
+    let voter_address = format!("{HOST}:{}", site.ports[1]);
+    let proxies = [&broker_address, &voter_address].map(|to| TcpListener::bind(to).unwrap());
+
+    let [broker_flag, voter_flag] =
+        [&broker_address, &voter_address].map(|address| format!("--ignore-port {address}"));
+    site.apply("new", 11, &format!("--accept-loss {voter_flag}"))
+        .assert(1, &broker_flag);
+    site.apply("new", 11, &broker_flag).assert(1, &voter_flag);
+    site.apply("new", 11, &format!("{broker_flag} {voter_flag}"))
+        .assert(0, "");
+    drop(proxies);
+
+    const OTHER_CLUSTER: &str = "b3RoZXItY2x1c3Rlci0xMg";
+    start_without_quorum(OTHER_CLUSTER, 1, site.broker_port);
+    let stranger = Node::on(site.ports[1]);
+    stranger.configure_as(12, "");
+    stranger
+        .format(OTHER_CLUSTER, &["--standalone"])
+        .assert(0, "");
+    let _stranger = Kraftd::start_until(stranger, ACTIVE);
+    site.apply("new", 13, "").assert(0, "");
+}
+
+#[test]
+fn late_voter_identifies_a_secured_quorum_with_its_own_credentials() {
+    let site = Site::new();
+    site.kraftd(&format!("recover old --to new {}", site.voters()))
+        .assert(0, "");
+    let configure = |voter: &Node, id: usize, password: &str| {
+        let security = format!(
+            "{AUTHORIZER}\nsuper.users=User:a\nlistener.security.protocol.map=CONTROLLER:SASL_SSL\n\
+             ssl.keystore.type=PEM\nssl.keystore.location={}\n\
+             ssl.truststore.type=PEM\nssl.truststore.location={}\n\
+             ssl.endpoint.identification.algorithm=\n\
+             sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.controller.protocol=PLAIN\n\
+             listener.name.controller.plain.sasl.jaas.config=\
+             org.apache.kafka.common.security.plain.PlainLoginModule required \
+             username=a password={password} user_a=right;",
+            fixtures().join("tls/server.pem").display(),
+            fixtures().join("tls/ca.pem").display()
+        );
+        voter.configure_as(id, &security);
+    };
+    let apply = |voter: &Node, id: usize, password: &str| {
+        configure(voter, id, password);
+        site.kraftd(&format!("apply new/node-{id} {}", voter.config))
+    };
+
+    let [first, second, late] = site.ports.map(Node::on);
+    apply(&first, 11, "right").assert(0, "");
+    apply(&second, 12, "right").assert(0, "");
+    let _voters = [first, second].map(|voter| Kraftd::start_until(voter, "kraftd started"));
+    start_without_quorum(CLUSTER, 1, site.broker_port);
+
+    apply(&late, 13, "wrong").assert(1, "node 11 may still run");
+    apply(&late, 13, "right").assert(0, "");
 }
 
 #[test]
@@ -339,10 +450,6 @@ fn folder_of_another_node_or_place_is_refused() {
     ] {
         site.kraftd(&format!("apply {words}")).assert(1, text);
     }
-    let broker = TcpListener::bind(("localhost", site.broker_port)).unwrap();
-    site.apply("new", 11, "")
-        .assert(1, "broker 1 still listens");
-    drop(broker);
     let snapshots = content(site.path("new/node-1").join(PARTITION));
     let (name, bytes) = snapshots
         .iter()

@@ -14,7 +14,7 @@ mod recent_changes;
 mod recurring;
 mod source;
 mod status;
-mod views;
+pub(super) mod views;
 
 use std::net::TcpStream;
 

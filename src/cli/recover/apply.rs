@@ -10,6 +10,7 @@ use anyhow::{Context as _, bail};
 use clap::Args;
 use kraftd_core::types::format::list;
 use kraftd_core::types::{NodeId, OneLine};
+use kraftd_shell::config::HostPort;
 use kraftd_shell::config::moved::{AUTHORIZER, NodeFile, ROLES, SERVERS, VOTERS};
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::files::Owner;
@@ -24,8 +25,9 @@ use rustix::process::geteuid;
 use super::folder::{Folder, is_log_untouched};
 use super::ports;
 use super::risks::{self, Risk};
+use super::running::{NewQuorum, RunningNodeSearch};
 use crate::cli::progress::phase;
-use crate::cli::{path, report};
+use crate::cli::{path, report, verified};
 use crate::observer::source::origin::Origin;
 use crate::observer::source::past::Past;
 use crate::runtime::check_authorizer;
@@ -39,10 +41,17 @@ pub(in crate::cli) struct ApplyArgs {
     /// The node's server.properties. A server.properties in FOLDER replaces this file.
     #[arg(value_name = "FILE", value_parser = path::parser())]
     config: PathBuf,
-    /// Continue even if FOLDER lacks newer metadata changes, or a broker is still running. The
-    /// command warns of each.
+    /// Continue even if FOLDER lacks newer metadata changes. The command warns of them.
     #[arg(long)]
     accept_loss: bool,
+    /// Continue although this open port cannot be identified, because it is no broker or old voter.
+    /// May be repeated.
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
+    ignore_port: Vec<HostPort>,
+}
+
+fn parse_address(text: &str) -> anyhow::Result<HostPort> {
+    HostPort::parse(text).context("write HOST:PORT, as the refusal of this command prints it")
 }
 
 /// The node on which the folder is installed: its current log directory, and the
@@ -104,7 +113,13 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
         bail!("{} is in use: stop node {id} first", node.dir.display());
     }
     if !has_new_log {
-        risks::refuse_or_warn(node.risks(&folder), args.accept_loss)?;
+        let mut risks = node.metadata_risks(&folder);
+        risks.extend(node.running_node_risks(
+            &folder,
+            current_config.as_ref(),
+            &args.ignore_port,
+        )?);
+        risks::refuse_or_warn(risks, args.accept_loss)?;
     }
 
     let config_to_write = new_config.map(|new| NewConfigFile {
@@ -341,8 +356,8 @@ impl<'a> TargetNode<'a> {
             && !self.current_metadata.as_ref().is_some_and(may_have_forked)
     }
 
-    /// All ways in which replacing the node's log can lose data.
-    fn risks(&self, folder: &Folder<'_>) -> Vec<Risk> {
+    /// The metadata that is lost by replacing the node's log.
+    fn metadata_risks(&self, folder: &Folder<'_>) -> Vec<Risk> {
         let mut risks = Vec::new();
         if let Some(past) = &self.current_metadata
             && let Some(lost_metadata) = folder.describe_missing(&self.dir, past)
@@ -357,30 +372,51 @@ impl<'a> TargetNode<'a> {
         if folder.log_origin.is_source_behind {
             risks.push(Risk::NewerCopy);
         }
-        if self.config.is_controller() {
-            risks.extend(self.running_broker_risks(folder));
-        }
         risks
     }
 
-    /// Probes the ports of the other brokers, and returns the risks if they are or may be running.
-    /// A running broker deletes the topics that the new log lacks.
-    fn running_broker_risks(&self, folder: &Folder<'_>) -> Vec<Risk> {
-        let is_other_node = |(id, _): &ports::NodeAddress| *id != self.id;
+    /// The old voters and the brokers that are or may be running.
+    fn running_node_risks(
+        &self,
+        folder: &Folder<'_>,
+        current_config: Option<&NodeFile>,
+        ignored_ports: &[HostPort],
+    ) -> anyhow::Result<Vec<Risk>> {
+        let listeners = self.config.controller_listeners();
+        let listener = listeners.first().map(String::as_str);
 
-        // Also take the addresses in the node's current log. The folder may come from a backup, and
-        // so lack brokers that have joined or moved since.
-        let mut broker_ports = Vec::from_iter(ports::of_brokers(&folder.metadata.image));
+        let mut images = vec![&folder.metadata.image];
+        let mut controllers = ports::of_controllers(&folder.quorum.voters, images[0], listener);
+        controllers.extend(ports::of_config(self.config));
+
+        // Only the node's current files name the voters that the new quorum lacks. And a folder
+        // that comes from a backup lacks the brokers that have joined or moved since.
+        controllers.extend(current_config.into_iter().flat_map(ports::of_config));
         if let Some(past) = &self.current_metadata {
-            let mut newer_ports = Vec::from_iter(ports::of_brokers(&past.image));
-            newer_ports.retain(|port| !broker_ports.contains(port));
-            broker_ports.append(&mut newer_ports);
+            let old_quorum = verified::quorum(&Origin::Files(self.dir.clone()), past);
+            let old_voters = old_quorum.map(|quorum| quorum.voters).unwrap_or_default();
+            controllers.extend(ports::of_controllers(&old_voters, &past.image, listener));
+            images.push(&past.image);
         }
-        broker_ports.retain(is_other_node);
 
-        let voter_ports =
-            ports::of_voters(&folder.quorum.voters).chain(self.config.static_voters());
-        risks::of_running_brokers(broker_ports, voter_ports.filter(is_other_node).collect())
+        // The last entry for an address counts, so an id replaces `NodeId::NONE`.
+        controllers.sort();
+        let controller_ports = controllers.into_iter().map(|(id, address)| (address, id));
+
+        let search = RunningNodeSearch {
+            config: self.config,
+            new_quorum: NewQuorum {
+                cluster_id: verified::cluster_id(
+                    folder.meta_properties.cluster_id.as_deref(),
+                    None,
+                )?,
+                initial_snapshot_id: folder.log_origin.initial_snapshot_id,
+            },
+            controller_ports: controller_ports.collect(),
+            broker_ports: ports::broker_listeners(&images),
+            ignored_ports,
+        };
+        search.run()
     }
 
     /// Replaces the node's log, `meta.properties` and `server.properties` as far as necessary.

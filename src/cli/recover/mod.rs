@@ -13,6 +13,7 @@ mod ports;
 mod print;
 pub(super) mod relocate;
 mod risks;
+mod running;
 mod voters;
 
 use std::path::PathBuf;

@@ -1,15 +1,27 @@
 //! Probes the ports of the nodes in a copy of the metadata, to find those that still run.
 
+use std::collections::BTreeMap;
+
 use kraftd_core::image::{Endpoint, Image};
+use kraftd_core::keys::split_list;
 use kraftd_core::raft::VoterNode;
 use kraftd_core::types::{NodeId, PortState};
-use kraftd_shell::config::HostPort;
+use kraftd_shell::config::moved::{NodeFile, SERVERS};
+use kraftd_shell::config::voters::parse_servers;
+use kraftd_shell::config::{HostPort, SecurityProtocol};
 use kraftd_shell::server::brokers::port_states;
 
 use crate::cli::network;
 
 /// An address at which a node listens, with the node's id.
 pub(super) type NodeAddress = (NodeId, HostPort);
+
+/// A listener in a broker's registration.
+pub(super) struct BrokerPort {
+    pub(super) broker: NodeId,
+    pub(super) listener: String,
+    pub(super) is_plaintext: bool,
+}
 
 /// The addresses in a node's registration.
 pub(super) fn of_registration(
@@ -33,6 +45,62 @@ pub(super) fn of_voters(voters: &[VoterNode]) -> impl Iterator<Item = NodeAddres
         let endpoints = voter.endpoints.iter().cloned();
         endpoints.map(|(_, host, port)| (voter.key.id, HostPort { host, port }))
     })
+}
+
+/// The listeners of all brokers in these images, by their addresses.
+pub(super) fn broker_listeners(images: &[&Image]) -> BTreeMap<HostPort, BrokerPort> {
+    let mut listeners = BTreeMap::new();
+    for broker in images.iter().flat_map(|image| image.brokers().values()) {
+        for endpoint in &broker.endpoints {
+            let address = HostPort {
+                host: endpoint.host.clone(),
+                port: endpoint.port,
+            };
+            let port = BrokerPort {
+                broker: broker.id,
+                listener: endpoint.name.clone(),
+                is_plaintext: endpoint.security_protocol == SecurityProtocol::Plaintext.id(),
+            };
+            listeners.insert(address, port);
+        }
+    }
+    listeners
+}
+
+/// One address of each voter and of each controller that is registered in `image`. It is the one on
+/// `listener` if there is one, because a node has credentials only for that listener.
+pub(super) fn of_controllers(
+    voters: &[VoterNode],
+    image: &Image,
+    listener: Option<&str>,
+) -> Vec<NodeAddress> {
+    let voters = voters
+        .iter()
+        .map(|voter| (voter.key.id, voter.endpoints.clone()));
+    let registered = image.controllers().values().map(|node| {
+        let endpoints = node.endpoints.iter().cloned();
+        let endpoints = endpoints.map(|endpoint| (endpoint.name, endpoint.host, endpoint.port));
+        (node.id, Vec::from_iter(endpoints))
+    });
+
+    let mut addresses = Vec::new();
+    for (id, endpoints) in voters.chain(registered) {
+        let named = endpoints
+            .iter()
+            .find(|(name, ..)| Some(name.as_str()) == listener);
+        if let Some((_, host, port)) = named.or_else(|| endpoints.first()).cloned() {
+            addresses.push((id, HostPort { host, port }));
+        }
+    }
+    addresses
+}
+
+/// The controllers that a `server.properties` lists. A bootstrap server has `NodeId::NONE`.
+pub(super) fn of_config(config: &NodeFile) -> impl Iterator<Item = NodeAddress> {
+    let servers = parse_servers(&split_list(config.get(SERVERS).unwrap_or_default()));
+    let servers = servers.unwrap_or_default().into_iter();
+    let servers = servers.map(|address| (NodeId::NONE, address));
+    servers.chain(config.static_voters())
 }
 
 /// Tries to connect to each address, and returns whether it accepts, refuses or stays silent.

@@ -1,18 +1,18 @@
-//! The checks for data loss in `kraftd apply`, which `--accept-loss` overrides.
+//! The checks for data loss in `kraftd apply`.
 //!
-//! That one flag overrides all checks, so the operator must see every risk. The command therefore
-//! always runs all checks. Without the flag, its refusal lists each risk; with the flag, it prints
-//! each risk as a warning.
+//! `--accept-loss` gives up the metadata that the new log lacks. It does not override the checks
+//! for running nodes: every restore needs that flag, and a running broker also deletes messages.
+//!
+//! The command always runs all checks, so that a refusal lists each risk. If it continues, it
+//! prints each risk as a warning.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 
 use kraftd_core::types::format::{form, list};
-use kraftd_core::types::{NodeId, OneLine, PortState};
+use kraftd_core::types::{NodeId, OneLine};
 use kraftd_shell::config::HostPort;
 
-use super::ports::{self, NodeAddress};
 use crate::cli::report;
 
 /// A way in which the use of a folder can lose metadata or messages.
@@ -27,27 +27,36 @@ pub(super) enum Risk {
     },
     /// `recover --compare` has found metadata that the folder lacks.
     NewerCopy,
-    /// This broker accepts connections although no other voter does, so it must still be running
-    /// with the old quorum's metadata.
+    /// A controller of this cluster runs without the new log. Its id can be `NodeId::NONE`.
+    OldController(NodeId, HostPort),
+    /// A broker of this cluster runs although no new voter does, so it has the old metadata.
     RunningBroker(NodeId, HostPort),
-    /// No port could be probed, for this reason.
-    ProbeFailed(String),
+    /// The port of `node` accepts connections, but it is unknown what listens there.
+    UnidentifiedPort {
+        node: NodeId,
+        address: HostPort,
+        why: String,
+    },
     /// These brokers neither accept nor refuse a connection.
     UnreachableBrokers(Vec<NodeId>),
-    /// These brokers accept connections, but so does another voter. That voter may belong to the
-    /// old or the new quorum, so it is unknown which metadata the brokers have.
-    RunningBrokersAndVoter(Vec<NodeId>, NodeId),
 }
 
 impl Risk {
-    /// Whether this risk makes the command refuse without `--accept-loss`. Two risks are only
-    /// warnings, because they also occur in safe cases: a broker is unreachable if its machine is
-    /// off, and brokers are already running if this voter joins the new quorum late.
-    const fn needs_consent(&self) -> bool {
-        !matches!(
-            self,
-            Self::UnreachableBrokers(_) | Self::RunningBrokersAndVoter(..)
-        )
+    /// Whether `--accept-loss` overrides this risk.
+    const fn is_loss_of_metadata(&self) -> bool {
+        matches!(self, Self::NewerLog { .. } | Self::NewerCopy)
+    }
+
+    /// Whether this risk makes the command refuse.
+    fn refuses(&self, accepts_loss: bool) -> bool {
+        match self {
+            Self::NewerLog { .. } | Self::NewerCopy => !accepts_loss,
+            Self::OldController(..) | Self::RunningBroker(..) | Self::UnidentifiedPort { .. } => {
+                true
+            }
+            // A broker is also unreachable if its machine is off.
+            Self::UnreachableBrokers(_) => false,
+        }
     }
 
     /// Advice on how to avoid the loss, which the operator can follow until the folder is applied.
@@ -62,21 +71,30 @@ impl Risk {
                 "To keep them, run `kraftd recover` again with the newer copy as the source."
                     .into(),
             ),
-            _ => None,
+            Self::OldController(..) => Some(
+                "Stop it. If you keep the running voters because they come from another run of \
+                 `kraftd move` or `kraftd recover`, give this node its folder from their run."
+                    .into(),
+            ),
+            Self::UnidentifiedPort { address, .. } => Some(format!(
+                "If a broker or an old voter listens there, stop it. If it is something else, such \
+                 as a proxy, add --ignore-port {address}."
+            )),
+            Self::RunningBroker(..) | Self::UnreachableBrokers(_) => None,
         }
     }
 }
 
 /// The warning that follows each message about a broker that is or may be running.
 const DELETION_WARNING: &str = "A running broker deletes the messages of each topic that the new \
-    quorum lacks, so stop all brokers before you start this node";
+    quorum lacks, so stop all brokers before you start the new voters";
 
 /// Describes the risk and the data that can be lost.
 impl fmt::Display for Risk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let broker_list = |ids: &[NodeId]| {
-            let noun = form(ids.len(), "broker", "brokers");
-            format!("{noun} {}", list(ids))
+        let node_name = |role: &str, id: NodeId| match id {
+            NodeId::NONE => format!("a {role}"),
+            _ => format!("{role} {id}"),
         };
 
         match self {
@@ -88,55 +106,65 @@ impl fmt::Display for Risk {
                 "`kraftd recover` found a newer copy of the metadata than the source that it used. \
                  The cluster loses the newer changes.",
             ),
+            Self::OldController(id, address) => write!(
+                f,
+                "{} still runs at {address} without the new log. Old voters can form a second \
+                 quorum, whose changes the new one lacks.",
+                node_name("controller", *id)
+            ),
             Self::RunningBroker(id, address) => write!(
                 f,
-                "broker {id} still listens at {address}. {DELETION_WARNING}, unless that port \
-                 belongs to a proxy or to another cluster."
+                "{} still runs at {address}. {DELETION_WARNING}.",
+                node_name("broker", *id)
             ),
-            Self::ProbeFailed(why) => {
-                write!(
-                    f,
-                    "cannot check for running brokers: {why}. {DELETION_WARNING}."
-                )
-            }
+            Self::UnidentifiedPort { node, address, why } => write!(
+                f,
+                "{} may still run: {address} accepts connections, but cannot be identified \
+                 ({why}). {DELETION_WARNING}.",
+                node_name("node", *node)
+            ),
             Self::UnreachableBrokers(ids) => write!(
                 f,
-                "cannot reach {} to check for a running process. {DELETION_WARNING}.",
-                broker_list(ids)
-            ),
-            Self::RunningBrokersAndVoter(ids, voter) => write!(
-                f,
-                "{} and voter {voter} are running. {DELETION_WARNING}, unless voter {voter} \
-                 already belongs to the new quorum.",
-                broker_list(ids)
+                "cannot reach {} {} to check for a running process. {DELETION_WARNING}.",
+                form(ids.len(), "broker", "brokers"),
+                list(ids)
             ),
         }
     }
 }
 
-/// The error of a run without `--accept-loss`.
+/// The error of a run that has found a reason to refuse.
 #[derive(Debug, thiserror::Error)]
-struct LossRefused(Vec<Risk>);
+struct LossRefused {
+    risks: Vec<Risk>,
+    accepts_loss: bool,
+}
 
 impl fmt::Display for LossRefused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "nothing was changed, because the new log can lose data:")?;
-        for risk in &self.0 {
-            write!(f, "- {}", OneLine(&risk.to_string()))?;
+        write!(f, "nothing was changed, because the new log can lose data:")?;
+        for risk in &self.risks {
+            write!(f, "\n- {}", OneLine(&risk.to_string()))?;
             if let Some(alternative) = risk.advice() {
                 write!(f, " {}", OneLine(&alternative))?;
             }
-            writeln!(f)?;
         }
-        f.write_str("To continue despite everything in this list, add --accept-loss.")
+
+        if !self.accepts_loss && self.risks.iter().any(Risk::is_loss_of_metadata) {
+            f.write_str("\nTo give up the metadata that the folder lacks, add --accept-loss.")?;
+        }
+        Ok(())
     }
 }
 
-/// Fails with a list of all risks if one of them needs `--accept-loss` and the flag is missing.
-/// Otherwise prints a warning for each risk.
+/// Fails with a list of all risks if one of them refuses. Otherwise prints a warning for each risk.
 pub(super) fn refuse_or_warn(risks: Vec<Risk>, accepts_loss: bool) -> anyhow::Result<()> {
-    if !accepts_loss && risks.iter().any(Risk::needs_consent) {
-        return Err(LossRefused(risks).into());
+    if risks.iter().any(|risk| risk.refuses(accepts_loss)) {
+        return Err(LossRefused {
+            risks,
+            accepts_loss,
+        }
+        .into());
     }
 
     for risk in risks {
@@ -145,104 +173,18 @@ pub(super) fn refuse_or_warn(risks: Vec<Risk>, accepts_loss: bool) -> anyhow::Re
     Ok(())
 }
 
-/// Returns the risks from brokers that are or may be running. Probes the ports of the brokers, and
-/// also the ports of the other voters if a broker accepts connections.
-pub(super) fn of_running_brokers(
-    broker_ports: Vec<NodeAddress>,
-    voter_ports: Vec<NodeAddress>,
-) -> Vec<Risk> {
-    // A failed probe is reported as a risk and not as an error, so that `--accept-loss` can
-    // override it too.
-    probe_brokers(broker_ports, voter_ports)
-        .unwrap_or_else(|why| vec![Risk::ProbeFailed(format!("{why:#}"))])
-}
-
-fn probe_brokers(
-    broker_ports: Vec<NodeAddress>,
-    voter_ports: Vec<NodeAddress>,
-) -> anyhow::Result<Vec<Risk>> {
-    let states = ports::probe(broker_ports.into_iter())?;
-    let running_brokers = open_ports(&states);
-
-    let mut risks = Vec::new();
-    if !running_brokers.is_empty() {
-        let running_voters = open_ports(&ports::probe(voter_ports.into_iter())?);
-        if let Some((voter, _)) = running_voters.first() {
-            let ids = running_brokers.iter().map(|(id, _)| *id).collect();
-            risks.push(Risk::RunningBrokersAndVoter(ids, *voter));
-        } else {
-            for (id, address) in running_brokers {
-                risks.push(Risk::RunningBroker(id, address));
-            }
-        }
-    }
-
-    let unreachable_ids = unreachable_nodes(&states);
-    if !unreachable_ids.is_empty() {
-        risks.push(Risk::UnreachableBrokers(unreachable_ids));
-    }
-    Ok(risks)
-}
-
-/// One port of each node that listens, sorted by node id.
-fn open_ports(states: &[(NodeId, HostPort, PortState)]) -> Vec<NodeAddress> {
-    let accepting_states = states
-        .iter()
-        .filter(|(.., state)| *state == PortState::Accepts);
-    let mut accepting_ports =
-        Vec::from_iter(accepting_states.map(|(id, address, _)| (*id, address.clone())));
-    accepting_ports.sort_by_key(|(id, address)| (*id, address.port));
-    accepting_ports.dedup_by_key(|(id, _)| *id);
-    accepting_ports
-}
-
-/// The nodes on which no port has accepted or refused the connection. One such port is enough to
-/// count as reachable, because a node often has listeners that are meant for other networks.
-fn unreachable_nodes(states: &[(NodeId, HostPort, PortState)]) -> Vec<NodeId> {
-    let mut ids = BTreeSet::from_iter(states.iter().map(|(id, ..)| *id));
-    for (id, _, state) in states {
-        if *state != PortState::Unknown {
-            ids.remove(id);
-        }
-    }
-    Vec::from_iter(ids)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn broker_is_unreachable_only_if_none_of_its_ports_answers() {
-        use PortState::{Accepts, Refuses, Unknown};
-
-        let address = HostPort {
-            host: "broker".into(),
-            port: 9092,
-        };
-        let states = [
-            (1, Unknown),
-            (1, Refuses),
-            (2, Accepts),
-            (2, Unknown),
-            (3, Unknown),
-            (3, Unknown),
-        ];
-        let states = states.map(|(id, state)| (NodeId(id), address.clone(), state));
-
-        assert_eq!(unreachable_nodes(&states), [NodeId(3)]);
-    }
-
-    #[test]
-    fn check_that_was_impossible_is_listed_in_a_refusal_and_never_stops_the_flag() {
+    fn unreachable_broker_is_listed_in_a_refusal_and_never_causes_one() {
         let unreachable = || Risk::UnreachableBrokers(vec![NodeId(3), NodeId(4)]);
-        let failed = || Risk::ProbeFailed("too many open files".into());
 
         refuse_or_warn(vec![unreachable()], false).unwrap();
-        refuse_or_warn(vec![failed(), unreachable()], true).unwrap();
 
-        let refusal = refuse_or_warn(vec![failed(), unreachable()], false).unwrap_err();
-        for words in ["too many open files", "cannot reach brokers 3, 4"] {
+        let refusal = refuse_or_warn(vec![Risk::NewerCopy, unreachable()], false).unwrap_err();
+        for words in ["found a newer copy", "cannot reach brokers 3, 4"] {
             assert!(refusal.to_string().contains(words), "{refusal}");
         }
     }

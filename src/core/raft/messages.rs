@@ -88,7 +88,7 @@ impl VoteRequest {
 impl Request {
     /// A status query that changes nothing even on a Java controller, because its epoch is
     /// outdated. That controller responds with its epoch and leader.
-    pub(super) const fn status_query_in_epoch_0(
+    pub const fn status_query_in_epoch_0(
         cluster_id: Option<String>,
         receiver: Option<ReplicaKey>,
     ) -> Self {

@@ -95,6 +95,7 @@ pub(super) struct Brokers {
 }
 
 struct Shared {
+    cluster_id: &'static str,
     brokers: Vec<Broker>,
     /// The port of the active controller.
     leader: Mutex<u16>,
@@ -106,13 +107,7 @@ struct Shared {
 impl Brokers {
     /// Returns once all have been active.
     pub(super) fn start(brokers: &[Broker], leader: u16) -> Self {
-        let shared = Arc::new(Shared {
-            brokers: brokers.to_vec(),
-            leader: Mutex::new(leader),
-            metadata_end: AtomicI64::new(0),
-            has_ended: AtomicBool::new(false),
-            unanswered: AtomicUsize::new(0),
-        });
+        let shared = Arc::new(Shared::new(CLUSTER, brokers, leader));
         let followers = Vec::from_iter(brokers.iter().cloned().map(|broker| {
             let listener = TcpListener::bind((HOST, broker.port)).unwrap();
             let mut request = registration(broker.id);
@@ -147,7 +142,30 @@ impl Drop for Brokers {
     }
 }
 
+/// Starts a broker that has lost its controllers. It runs until the test program ends.
+pub(in crate::program) fn start_without_quorum(cluster_id: &'static str, id: i32, port: u16) {
+    let broker = Broker {
+        port,
+        advertised_port: port,
+        ..Broker::new(id, &[])
+    };
+    let shared = Shared::new(cluster_id, std::slice::from_ref(&broker), 0);
+    let listener = TcpListener::bind(("localhost", port)).unwrap();
+    thread::spawn(move || shared.accept(&broker, &listener));
+}
+
 impl Shared {
+    fn new(cluster_id: &'static str, brokers: &[Broker], leader: u16) -> Self {
+        Self {
+            cluster_id,
+            brokers: brokers.to_vec(),
+            leader: Mutex::new(leader),
+            metadata_end: AtomicI64::new(0),
+            has_ended: AtomicBool::new(false),
+            unanswered: AtomicUsize::new(0),
+        }
+    }
+
     fn connect(&self) -> TcpStream {
         TcpStream::connect((HOST, *self.leader.lock().unwrap())).unwrap()
     }
@@ -316,7 +334,7 @@ impl Shared {
                     .with_port(broker.advertised_port.into())
             });
         m::DescribeClusterResponse::default()
-            .with_cluster_id(CLUSTER.into())
+            .with_cluster_id(self.cluster_id.into())
             .with_brokers(brokers.collect())
     }
 }

@@ -1,7 +1,7 @@
 //! One cluster gets one answer: from the commands, from the page of each node, and in the metrics.
 
 mod accepted;
-mod broker;
+pub(in crate::program) mod broker;
 mod clients_port;
 mod site;
 

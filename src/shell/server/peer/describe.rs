@@ -9,7 +9,8 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::protocol::StrBytes;
 use kraftd_core::node::PeerAnswer;
 use kraftd_core::raft::{
-    DescribeQuorumResponse, FetchRequest, FetchResponse, PeerRequest, RaftError, Request, Response,
+    CallFault, DescribeQuorumResponse, FetchRequest, FetchResponse, PeerRequest, RaftError,
+    Request, Response, VoteResponse,
 };
 use kraftd_core::records::rpc::{self, Message as _};
 use kraftd_core::types::{ErrorCode, NodeId, ReplicaKey, Uuid};
@@ -85,11 +86,43 @@ impl Connection {
         }
     }
 
+    /// Asks a controller of any release and in any state for its epoch; kraftd adds its local
+    /// status. A controller of another cluster responds with an error. Needs CLUSTER_ACTION, which
+    /// every node has.
+    pub async fn query_status(&mut self, cluster_id: &str) -> Result<VoteResponse, PeerError> {
+        let cluster_id = Some(cluster_id.to_owned());
+        let query = Request::status_query_in_epoch_0(cluster_id.clone(), None);
+
+        match self.request(query).await {
+            Ok(PeerAnswer::Raft(Response::Vote(response))) => Ok(response),
+            Ok(_) => Err(Garbage("the response belongs to another API".to_owned()).into()),
+            // The query is a pre-vote, which Kafka 3.9 lacks.
+            Err(error) if error.fault == CallFault::Unsupported => {
+                let response = self.fetch_as_no_replica(cluster_id, 0).await?;
+                Ok(VoteResponse {
+                    error: response.error,
+                    hint: response.hint,
+                    granted: false,
+                    local_status: None,
+                })
+            }
+            Err(error) => Err(error),
+        }
+    }
+
     /// Fetches as no replica, without waiting. Every node names its epoch and leader, and rejects
     /// the request unless it leads in `epoch`; none leads in 0. Needs CLUSTER_ACTION.
     pub async fn fetch_in(&mut self, epoch: i32) -> Result<FetchResponse, PeerError> {
+        self.fetch_as_no_replica(None, epoch).await
+    }
+
+    async fn fetch_as_no_replica(
+        &mut self,
+        cluster_id: Option<String>,
+        epoch: i32,
+    ) -> Result<FetchResponse, PeerError> {
         let fetch = Request::Fetch(FetchRequest {
-            cluster_id: None,
+            cluster_id,
             replica: ReplicaKey {
                 id: NodeId::NONE,
                 directory: Uuid::nil(),
