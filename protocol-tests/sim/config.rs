@@ -307,6 +307,10 @@ impl Config {
             // Only the script fences a broker.
             self.cluster.session_ms = 60_000;
         }
+        if edge == Edge::LongUselessResponses {
+            // The followers must need the leader's records, and no snapshot.
+            self.snapshots.bytes_between_snapshots = u64::MAX;
+        }
         if edge == Edge::LastPeriod {
             self.snapshots.bytes_between_snapshots = 1_000;
             self.snapshots.retention.bytes_max = Some(0);

@@ -10,7 +10,7 @@ pub(crate) const REPLAYABLE_MS: u64 = 8_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Edge {
-    // The first ten are not in `ALL`, so that the other scripts keep their numbers.
+    // The first twelve are not in `ALL`, so that the other scripts keep their numbers.
     SecondProcess,
     LargeDeletion,
     OptOut,
@@ -21,6 +21,8 @@ pub(crate) enum Edge {
     OwnWrites,
     IsrSlices,
     LastPeriod,
+    LongUselessResponses,
+    LongAdvice,
     RepeatedRegistration,
     DoubtedSnapshot,
     FarHungLeader,
@@ -161,6 +163,8 @@ impl Edge {
             Self::OwnWrites => "a client reads its own write, and a bad broker delays only one",
             Self::IsrSlices => "an AlterPartition tolerates any event between its slices",
             Self::LastPeriod => "the default retention keeps the log of the last period",
+            Self::LongUselessResponses => "long corrupt or broken responses keep no leader",
+            Self::LongAdvice => "an operator who waits for over a minute sees no false problem",
             Self::DoubtedSnapshot => "a voter that doubts its snapshot keeps its vote",
             Self::FarHungLeader => "a leader with a hung disk and a long link hands over",
             Self::AfterUncleanElection => "the ELR protects again after an unclean election",
@@ -202,6 +206,7 @@ impl Edge {
                 | Self::PastRuns
                 | Self::WholePowerCut
                 | Self::OwnWrites
+                | Self::LongAdvice
                 | Self::AfterUncleanElection
                 | Self::Comparison(_)
                 | Self::Ward(_)

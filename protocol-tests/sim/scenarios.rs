@@ -265,6 +265,7 @@ impl Scenario {
             .chain(Interrupted::ALL.map(Edge::Interrupted).map(Self::Edge))
             .chain(Edge::OUTAGES.map(Self::Edge))
             .chain([Edge::OwnWrites, Edge::IsrSlices, Edge::LastPeriod].map(Self::Edge))
+            .chain([Edge::LongUselessResponses, Edge::LongAdvice].map(Self::Edge))
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.

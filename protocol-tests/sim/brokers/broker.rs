@@ -93,6 +93,8 @@ pub(crate) struct Broker {
     pub fetched_at: u64,
     /// Its distance from the controllers: each response takes this much longer.
     pub round_trip_ms: u64,
+    /// Whether it uses all producer ids of a block before it requests the next one.
+    pub uses_whole_id_blocks: bool,
 }
 
 /// What lasts until an operator acts.
@@ -131,6 +133,7 @@ impl Broker {
             apart_until: 0,
             rejected_until: 0,
             delivered: [0; 5],
+            uses_whole_id_blocks: false,
             troubles: Troubles::default(),
             health: Health::default(),
             fetched_at: 0,

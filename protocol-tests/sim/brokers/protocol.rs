@@ -12,7 +12,8 @@ use kraftd_core::types::{ApiError, ErrorCode};
 use super::broker::{Broker, Channel, Stage};
 use super::replica::{Role, incarnation};
 
-/// A broker uses only so many ids of a block, so that it needs new blocks often.
+/// A broker uses only so many ids of a block, so that it needs new blocks often. That ends when
+/// an operator takes over.
 const PRODUCER_IDS: i64 = 20;
 
 /// What a reply means beyond the broker's own state.
@@ -158,7 +159,12 @@ impl Broker {
             }
             Ok(Reply::AllocateProducerIds(reply)) => {
                 let start = reply.producer_id_start.0;
-                session.producer_ids = start..start + PRODUCER_IDS;
+                let count = if self.uses_whole_id_blocks {
+                    reply.producer_id_len.into()
+                } else {
+                    PRODUCER_IDS
+                };
+                session.producer_ids = start..start + count;
             }
             Ok(Reply::AssignReplicasToDirs(_)) => session.unassigned.clear(),
             Ok(Reply::AlterPartition(reply)) => return self.altered(&reply, now),

@@ -33,6 +33,8 @@ impl World {
             Edge::OwnWrites => self.read_own_writes(),
             Edge::IsrSlices => self.interrupt_isr_slices(),
             Edge::LastPeriod => self.keep_the_last_period(),
+            Edge::LongUselessResponses => self.replace_leaders_with_useless_responses(),
+            Edge::LongAdvice => self.watch_without_troubles(),
             Edge::DoubtedSnapshot => self.crash_with_a_doubted_snapshot(),
             Edge::FarHungLeader => self.hang_a_far_leader(),
             Edge::AfterUncleanElection => self.crash_after_unclean_elections(),

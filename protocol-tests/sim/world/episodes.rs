@@ -6,7 +6,7 @@ use kraftd_core::types::majority;
 use kraftd_diagnosis::health::{LastApplied, why_not_ready};
 
 use super::World;
-use super::illness::{HUNG, Illness};
+use super::illness::{HUNG, Illness, ResponseFault};
 use crate::chance::{Span, pick};
 use crate::laws::works_while_sick as law;
 use crate::scenarios::Episode;
@@ -215,6 +215,31 @@ impl World {
             .for_each(|at| self.lose(*at));
         let transfer_ms = log_bytes(self) * 1_000 / bytes_per_s;
         self.expect_same_leader("with a slow link", 0, law::catch_up_ms(transfer_ms));
+    }
+
+    /// A leader's responses are long enough to arrive in parts, and none of them is usable.
+    pub(super) fn replace_leaders_with_useless_responses(&mut self) {
+        for fault in [ResponseFault::Corrupt, ResponseFault::BrokenOff] {
+            let leader = self.leader_now();
+            let illness = Illness {
+                bytes_per_s: 20_000,
+                response_fault: Some(fault),
+                ..Illness::default()
+            };
+            self.set_illness(leader, illness);
+
+            let log_bytes = |world: &mut Self| world.status(leader).log_bytes;
+            let before = log_bytes(self);
+            while log_bytes(self) < before + 4_000 {
+                self.write_to(leader);
+            }
+            self.until_counted("part of a response received");
+
+            let what = format!("a successor of a leader whose responses are {fault:?}");
+            self.until_leader(&what, Some(leader));
+            self.cure_all();
+            self.until_all_follow();
+        }
     }
 
     fn delay_all_links(&mut self) {

@@ -18,6 +18,17 @@ pub(super) struct Illness {
     pub bytes_per_s: u64,
     /// Other controllers cannot connect to it, but it can connect to them.
     pub is_firewalled: bool,
+    /// What happens to each of its fetch responses that has records.
+    pub response_fault: Option<ResponseFault>,
+}
+
+/// A fault that a follower notices only at the end of a response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ResponseFault {
+    /// The first batch does not match its checksum.
+    Corrupt,
+    /// The connection closes before the last byte.
+    BrokenOff,
 }
 
 impl Illness {

@@ -7,6 +7,7 @@ use kraftd_core::node::{self, PeerAnswer};
 use kraftd_core::raft::{CallFault, Peer, PeerName, PeerRequest, Request};
 use kraftd_core::types::CallId;
 
+use super::illness::ResponseFault;
 use super::link::{Caller, Link, SentRequest, State};
 use super::{Event, World};
 use crate::host::resolve;
@@ -219,7 +220,7 @@ impl World {
     }
 
     /// A node sends a response.
-    pub(super) fn respond(&mut self, by: Caller, at: usize, response: PeerAnswer) {
+    pub(super) fn respond(&mut self, by: Caller, at: usize, mut response: PeerAnswer) {
         let Caller::Peer(from, name, number, call) = by else {
             return;
         };
@@ -235,6 +236,10 @@ impl World {
         }
         let leaves = self.transfer_ms(at, (from, name, number), &response);
         let delay = leaves + self.delay() + self.sickness.delay_ms(at, from);
+        if self.apply_response_fault(at, &mut response) == Some(ResponseFault::BrokenOff) {
+            return self.at(delay, Event::Closed(from, name, number));
+        }
+
         let outcome = Box::new(Ok(response));
         self.at(delay, Event::Response(from, name, number, call, outcome));
     }

@@ -1,15 +1,19 @@
 //! Faults that last: a disk whose syncs are slow or never end, and links that are slow or accept no
 //! connections.
 
+use bytes::BytesMut;
 use kraftd_core::disk::Completion;
 use kraftd_core::node::{self, PeerAnswer};
-use kraftd_core::raft::PeerName;
+use kraftd_core::raft::{PeerName, Response};
 
-use super::illness::{HUNG, Illness, Sickness};
+use super::illness::{HUNG, Illness, ResponseFault, Sickness};
 use super::{Event, Phase, World};
 
 /// A connection reports progress after so many bytes.
 const PROGRESS_BYTES: u64 = 1_024;
+
+/// The position of the checksum in a record batch.
+const CHECKSUM_POSITION: usize = 17;
 
 impl World {
     pub(super) fn set_illness(&mut self, at: usize, illness: Illness) {
@@ -97,6 +101,25 @@ impl World {
             self.at(after, Event::Receiving(from, name, number));
         }
         takes
+    }
+
+    /// Corrupts a response of `at` if its illness demands that. Returns the response's fault.
+    pub(super) fn apply_response_fault(
+        &self,
+        at: usize,
+        response: &mut PeerAnswer,
+    ) -> Option<ResponseFault> {
+        let fault = self.sickness.of(at).response_fault?;
+        let PeerAnswer::Raft(Response::Fetch(fetch)) = response else {
+            return None;
+        };
+
+        let mut records = BytesMut::from(&fetch.records[..]);
+        *records.get_mut(CHECKSUM_POSITION)? ^= 1;
+        if fault == ResponseFault::Corrupt {
+            fetch.records = records.freeze();
+        }
+        Some(fault)
     }
 
     pub(super) fn receiving(&mut self, from: usize, name: PeerName, number: u64) {

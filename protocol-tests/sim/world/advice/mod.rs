@@ -30,9 +30,7 @@ impl World {
             return;
         }
         self.end_failovers();
-        self.trace
-            .line(self.now, "world", format_args!("an operator takes over"));
-        self.operator.timeline = Some(Timeline::default());
+        self.begin_watching();
         self.command(&Action::DeleteConfigs(
             ConfigResource::all_brokers(),
             vec![TRUSTED_DISKS.into()],
@@ -60,6 +58,20 @@ impl World {
         }
         self.end_advice();
         self.change_and_undo();
+    }
+
+    /// From now on, the operator sees the cluster's history.
+    fn begin_watching(&mut self) {
+        self.trace
+            .line(self.now, "world", format_args!("an operator takes over"));
+        self.operator.timeline = Some(Timeline::default());
+
+        // So far the brokers have dropped most of each block of producer ids, to request blocks
+        // often. After a minute, kraftd would rightly report that as a flood of new producers,
+        // which is none of the operator's troubles.
+        for broker in &mut self.brokers {
+            broker.uses_whole_id_blocks = true;
+        }
     }
 
     fn keys(&self) -> Vec<Key> {

@@ -20,6 +20,8 @@ const EFFECT_MS: u64 = 3_500;
 /// A healthy broker is in sync again within this time after its leader has changed.
 const CATCH_UP_MS: u64 = 2_500;
 const ALL_MS: u64 = 150_000;
+/// Longer than the shortest window in which kraftd measures the rate of new producers.
+const LONG_REMEDY_MS: u64 = 70_000;
 const HOUR_MS: i64 = 3_600_000;
 
 /// What `status` and `status --topic` say.
@@ -90,6 +92,16 @@ impl Report {
 impl World {
     fn report(&mut self) -> Report {
         self.with_subject(|_, subject| report(subject))
+    }
+
+    /// A remedy can take over a minute, as the wait for a late host does. The workload alone must
+    /// cause no problem in that time.
+    pub(in crate::world) fn watch_without_troubles(&mut self) {
+        self.begin_watching();
+        self.wait(LONG_REMEDY_MS);
+
+        let report = self.report();
+        advice_followed::has_ended(report.is_healthy(), &report.findings);
     }
 
     pub(super) fn end_problems(&mut self) {
