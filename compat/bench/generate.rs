@@ -309,6 +309,7 @@ fn write_state(
         loss: None,
         conflict: None,
         history_of: None,
+        proven_losses: Default::default(),
         epoch: EPOCH,
         leader: None,
         voted,

@@ -54,6 +54,7 @@ fn quorum_state(text: &str, kraft_version: u16, voters: &[VoterNode]) -> QuorumS
         kraft_version,
         conflict: None,
         history_of: None,
+        proven_losses: Default::default(),
         loss: fields
             .get("lost")
             .map(|it| Loss::Records(end(it).epoch, end(it).offset)),

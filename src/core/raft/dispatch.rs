@@ -34,6 +34,7 @@ impl Raft {
             log: &mut self.log,
             voters: &mut self.voters,
             calls: &mut self.calls,
+            held: &mut self.held,
             config: &self.config,
             extensions: &self.extensions,
             epoch: self.epoch,

@@ -6,7 +6,9 @@
 use super::calls::backoff::BackoffCause;
 use super::calls::{Call, CallKind};
 use super::follower::download::SnapshotPart;
+use super::follower::rejection::Rejection;
 use super::input::LoadedSnapshot;
+use super::loss::ProvenLoss;
 use super::machine::Raft;
 use super::messages::{FetchRequest, FetchResponse, FetchSnapshotResponse, FetchedBatch, Request};
 use super::output::{Peer, PeerName};
@@ -98,7 +100,7 @@ impl Raft {
         let now = step.now.instant;
         self.fetching.measure_fetch(&batches, &self.config, now);
         if !self.accept_leader_response(call, response.error, &response.hint, step) {
-            return;
+            return self.check_for_local_hold(call, response, step);
         }
 
         let history_check = self.extensions.check_fetch_response(self.state(), response);
@@ -117,17 +119,44 @@ impl Raft {
 
         match result {
             Ok(()) => {
+                self.held.adopt(&response.leader.proven_losses);
                 self.on_valid_response(now);
                 self.continue_takeover(response, step);
             }
-            // A rejected response does not restart the fetch timeout. If it proves conflicting
-            // logs, this node halts, and is no longer a follower.
-            Err(rejection) => {
-                self.on_fetch_rejected(rejection, response, step);
-                if let Some(mut follower) = self.as_follower() {
-                    follower.reject_response(call.peer, rejection, step);
-                }
-            }
+            Err(rejection) => self.reject_fetch_response(call, rejection, response, step),
+        }
+    }
+
+    /// A leader that holds this node sends an error instead of a truncation or a snapshot. This
+    /// node draws the same conclusions from it, if its own log confirms the proof.
+    fn check_for_local_hold(&mut self, call: Call, response: &FetchResponse, step: &mut Step) {
+        let is_from_leader = response.hint.epoch == self.epoch
+            && matches!(&self.role, Role::Follower(follower)
+                if Some(follower.leader) == response.hint.leader);
+        let is_confirmed = |proof: &ProvenLoss| {
+            proof.replica == self.config.node
+                && proof.log_end == self.log.end_and_epoch()
+                && proof.shared_end < self.log.truncation_floor()
+        };
+
+        if is_from_leader && response.leader.proven_losses.iter().any(is_confirmed) {
+            let rejection = Rejection::LostCommitted("it lacks committed records of this node");
+            self.reject_fetch_response(call, rejection, response, step);
+        }
+    }
+
+    /// A rejected response does not restart the fetch timeout. If it proves conflicting logs, this
+    /// node halts, and is no longer a follower.
+    fn reject_fetch_response(
+        &mut self,
+        call: Call,
+        rejection: Rejection,
+        response: &FetchResponse,
+        step: &mut Step,
+    ) {
+        self.on_fetch_rejected(rejection, response, step);
+        if let Some(mut follower) = self.as_follower() {
+            follower.reject_response(call.peer, rejection, step);
         }
     }
 

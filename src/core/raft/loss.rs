@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::types::conflict::Choice;
-use crate::types::{Epoch, NodeId, Offset};
+use crate::types::{Epoch, Offset, OffsetAndEpoch, ReplicaKey};
 
 /// The promises that a voter can no longer keep. It is stored with the vote until the recovery
 /// ends: otherwise the next start would trust the files that were written meanwhile.
@@ -99,15 +99,24 @@ pub struct RecoveryOptions {
     pub keep_history: Option<Choice>,
 }
 
-/// The proof that the quorum has lost committed metadata.
+/// A replica's proof that the quorum has lost committed metadata. The leader holds that replica
+/// (`held_replicas.rs`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProvenLoss {
-    /// The replica that has reported the highest high watermark beyond the leader's log.
-    pub replica: NodeId,
+    /// The replica that has reported a high watermark beyond the leader's log.
+    pub replica: ReplicaKey,
+    /// The end of that replica's log, with the epoch of its last record.
+    pub log_end: OffsetAndEpoch,
     /// The high watermark of that replica.
     pub committed: Offset,
     /// The leader lacks the replica's records from this offset on.
     pub shared_end: Offset,
+}
+
+impl ProvenLoss {
+    /// The quorum remembers the proofs of at most this many replicas, because any peer can invent
+    /// replicas. It is more than the largest clusters have nodes.
+    pub const COUNT_MAX: usize = 1_024;
 }
 
 impl fmt::Display for ProvenLoss {
@@ -115,11 +124,9 @@ impl fmt::Display for ProvenLoss {
         write!(
             f,
             "Committed metadata is lost: node {0} has committed records up to offset {1}, and the \
-             leader lacks those from offset {2} on. Stop node {0} before it restarts and drops \
-             those records: `kraftd recover` can restore them from its log directory. If that node \
-             is a controller, first rule out that it has an empty or outdated metadata log, or a \
-             wrong list of voters.",
-            self.replica, self.committed, self.shared_end
+             leader lacks those from offset {2} on. The leader sends node {0} no metadata, so that \
+             it keeps its copy.",
+            self.replica.id, self.committed, self.shared_end
         )
     }
 }

@@ -1,6 +1,7 @@
 //! The state machine: its state, its entry point and the order of work in one step.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use super::boot::{Boot, InitialRole};
 use super::calls::Calls;
@@ -8,6 +9,7 @@ use super::check::InvariantChecker;
 use super::config::RaftConfig;
 use super::extensions::Extensions;
 use super::follower::state::FetchState;
+use super::held_replicas::HeldReplicas;
 use super::input::Input;
 use super::log::Log;
 use super::messages::{Response, UNKNOWN_DIRECTORY};
@@ -41,6 +43,8 @@ pub struct Raft {
     pub(super) rejected_leader_claims: u64,
     /// Set once the process is about to stop.
     pub(super) shutdown: Option<Shutdown>,
+    /// The replicas that have proven a loss of committed records.
+    pub(super) held: HeldReplicas,
     /// The state of everything that kraftd adds to KRaft.
     pub(super) extensions: Extensions,
     /// Whether [`Self::handle`] has been called.
@@ -95,6 +99,7 @@ impl Raft {
             is_stopping: false,
         };
         let extensions = Extensions::new(state, &boot, now);
+        let stored = boot.quorum_state.unwrap_or_default();
 
         let mut raft = Self {
             rng: SplitMix::new(config.seed),
@@ -108,12 +113,13 @@ impl Raft {
             failed_elections: FailedElections::default(),
             rejected_leader_claims: 0,
             shutdown: None,
+            held: HeldReplicas::new(Arc::clone(&stored.proven_losses)),
             extensions,
             has_started: false,
             deferred: VecDeque::new(),
             invariants: InvariantChecker::default(),
         };
-        raft.restore_role(boot.quorum_state.unwrap_or_default(), now);
+        raft.restore_role(stored, now);
         raft
     }
 
@@ -215,6 +221,12 @@ impl Raft {
                 self.defer(input, &mut step);
             }
             Some(input) => self.process(input, &mut step),
+        }
+
+        // The claims of queued fetches share one write. With a write for each, many claims at once
+        // would keep the voters' fetches waiting until the leader loses its quorum.
+        if self.deferred.is_empty() {
+            self.held.store();
         }
         self.follow_up(&mut step);
 
@@ -356,6 +368,7 @@ impl Raft {
             leader: self.leader(),
             voted: self.voted(),
             kraft_version: self.voters.kraft_version(),
+            proven_losses: Arc::clone(self.held.proofs_to_store()),
             ..QuorumState::default()
         };
 

@@ -1,8 +1,10 @@
 //! Requests and responses between controllers, and the control records in the metadata log.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
-use super::loss::LossSeverity;
+use super::loss::{LossSeverity, ProvenLoss};
 use super::role_name::RoleName;
 use crate::types::BrokerNote;
 use crate::types::conflict::{HistoryConflict, Member};
@@ -397,12 +399,15 @@ pub struct FetchResponse {
 }
 
 /// What a kraftd leader adds to its responses to the fetches of voters.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LeaderNote {
     /// Whether a voter that prefers to lead must leave this leader in place.
     pub wants_to_stay: bool,
     /// When the epoch of the replica's last record began, if the leader's log shows that.
     pub epoch_start_time: Option<Timestamp>,
+    /// The proofs of all held replicas. The error for a held replica, even for a broker, has only
+    /// the proof of that replica.
+    pub proven_losses: Arc<[ProvenLoss]>,
 }
 
 /// The response to FetchSnapshot.

@@ -108,8 +108,10 @@
 //!   `extensions/procedures/`.
 //! * `failover/`: elections before the fetch timeout.
 //! * `slow_disk.rs`: timeouts that do not mistake a slow disk for a silent peer.
-//! * `leader/identity.rs`, `leader/proven_loss.rs` and `leader/stream.rs`: the leader confirms
-//!   which process is a static voter, reports lost records, and saves messages under load.
+//! * `leader/identity.rs` and `leader/stream.rs`: the leader confirms which process is a static
+//!   voter, and saves messages under load.
+//! * `leader/proven_loss.rs` and `held_replicas.rs`: a replica with committed records that the
+//!   leader lacks keeps them.
 //! * `leader/known_commits.rs`: a replica before Kafka 4.1 also learns of each commit at once.
 //!
 //! Smaller departures from Kafka have their reasons beside their code:
@@ -159,6 +161,7 @@ mod failover;
 mod fetches;
 mod follower;
 mod getters;
+mod held_replicas;
 mod input;
 mod leader;
 mod log;

@@ -1,10 +1,11 @@
 //! Outputs of the consensus core: commands for its driver.
 
 use std::fmt;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::loss::Loss;
+use super::loss::{Loss, ProvenLoss};
 use super::messages::{ControlRecord, FetchResponse, FetchSnapshotResponse, PeerRequest, Response};
 use crate::types::conflict::HistoryConflict;
 use crate::types::{
@@ -170,4 +171,6 @@ pub struct QuorumState {
     pub conflict: Option<HistoryConflict>,
     /// Which of the conflict's two voters has the same history as this node, if that is known.
     pub history_of: Option<NodeId>,
+    /// The proofs of the replicas that the quorum holds. Only `kraftd-held-replicas` stores them.
+    pub proven_losses: Arc<[ProvenLoss]>,
 }

@@ -302,6 +302,24 @@ message! {
         stays: bool, 0+;
         /// When the epoch of the replica's last record began, in milliseconds since 1970, or -1.
         birth_ms: i64, 0+;
+        /// The replicas that have proven a loss of committed records.
+        held_replicas: Vec<HeldReplica>, 0+, tag 0;
+    }
+
+    /// A replica in [`LeaderNote`]; see [`crate::raft::ProvenLoss`].
+    pub struct HeldReplica {
+        /// The node id.
+        id: i32, 0+;
+        /// The id of the replica's metadata log directory; zero if unknown.
+        directory_id: Uuid, 0+;
+        /// The end offset of the replica's log.
+        log_end: i64, 0+;
+        /// The epoch of the replica's last record.
+        last_epoch: i32, 0+;
+        /// The high watermark of the replica.
+        committed: i64, 0+;
+        /// The leader lacks the replica's records from this offset on.
+        shared_end: i64, 0+;
     }
 
     /// A broker whose shutdown is held back, in [`LocalStatus`].

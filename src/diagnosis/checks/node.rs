@@ -3,7 +3,8 @@
 
 use kraftd_core::image::Image;
 use kraftd_core::node::Status;
-use kraftd_core::types::format::{age_ms, clock, count, duration, list, number};
+use kraftd_core::raft::ProvenLoss;
+use kraftd_core::types::format::{age_ms, clock, count, duration, examples, list, number};
 use kraftd_core::types::report::OwnFinding;
 use kraftd_core::types::{BrokerNote, NodeId, NoteKind, Timestamp};
 
@@ -13,6 +14,13 @@ use crate::facts::node::LocalNode;
 use crate::facts::since::Since;
 use crate::finding::{Finding, Severity};
 use crate::health::{self, LastApplied};
+
+/// The two ways to end the hold of a replica that has proven a loss of metadata.
+const PROVEN_LOSS_ADVICE: &str = "To keep that metadata, stop all nodes, run `kraftd recover` on \
+    that node's log directory, and `kraftd apply` on each controller. To give it up, with the \
+    topics that only it has, stop that node, move its __cluster_metadata-0 away, and start it. If \
+    the node is a controller, first check its list of voters with `kraftd quorum`. See \
+    docs/recovery.md#after-a-loss.";
 
 /// Summarizes what is online, such as `2 of 3 brokers, 30 partitions online`.
 pub fn describe_online_counts(image: &Image) -> String {
@@ -186,6 +194,22 @@ pub fn finding_from_note(note: &BrokerNote) -> Option<Finding> {
     })
 }
 
+/// Describes the loss by the replica with the most committed records, and names the other replicas.
+/// `None` if no replica has proven a loss.
+fn describe_proven_losses(proofs: &[ProvenLoss]) -> Option<String> {
+    let largest = proofs.iter().max_by_key(|proof| proof.committed)?;
+
+    let others = proofs.iter().filter(|proof| *proof != largest);
+    let other_ids = Vec::from_iter(others.map(|proof| proof.replica.id));
+    if other_ids.is_empty() {
+        return Some(largest.to_string());
+    }
+    Some(format!(
+        "{largest} The same applies to these nodes: {}.",
+        examples(&other_ids, other_ids.len())
+    ))
+}
+
 /// Reports that this node's copy of the metadata is stale or incomplete, that commits have stalled,
 /// or that committed metadata was lost.
 fn local_metadata_findings(status: &Status, applied: LastApplied, now: Timestamp) -> Vec<Finding> {
@@ -240,13 +264,12 @@ fn local_metadata_findings(status: &Status, applied: LastApplied, now: Timestamp
         add_finding(Check::Stale, Severity::Degraded, text, advice);
     }
 
-    if let Some(loss) = status.proven_loss {
-        let advice = "Follow docs/recovery.md#after-a-loss.";
+    if let Some(text) = describe_proven_losses(&status.proven_losses) {
         add_finding(
             Check::MetadataLost,
             Severity::Critical,
-            loss.to_string(),
-            advice,
+            text,
+            PROVEN_LOSS_ADVICE,
         );
     }
 

@@ -163,7 +163,8 @@ fn lost_metadata_finding(view: &BrokerView) -> Option<Finding> {
     );
     let advice = "A broker that loads this quorum's metadata drops its topics. Stop the \
                   controllers, do not restart any broker, and follow \
-                  docs/guide/emergencies.md#lost-majority: each broker has a copy of the log.";
+                  docs/guide/emergencies.md#lost-majority: each broker has a copy of the log. To \
+                  give that metadata up instead, see docs/recovery.md#after-a-loss.";
     view.is_ahead
         .then(|| Finding::new(Check::MetadataLost, Severity::Critical, text, advice))
 }

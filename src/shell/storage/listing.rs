@@ -9,6 +9,7 @@ use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 use super::fault::{IoContext as _, Result};
 use super::formats::commit_file::COMMIT_FILE;
 use super::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
+use super::formats::held_file::HELD_FILE;
 use super::formats::meta_properties::META_PROPERTIES_FILE;
 use super::formats::origin_file::ORIGIN_FILE;
 use super::formats::partition_metadata::PARTITION_METADATA_FILE;
@@ -21,7 +22,8 @@ use super::fs;
 pub const PARTITION_DIR: &str = "__cluster_metadata-0";
 
 /// The small state files that the Java controller and kraftd keep in the partition's directory.
-const STATE_FILES: [&str; 8] = [
+const STATE_FILES: [&str; 9] = [
+    HELD_FILE,
     ORIGIN_FILE,
     GUARD_FILE,
     VOTE_FILE,

@@ -112,7 +112,8 @@ pub struct Status {
     pub skipped_records: Option<SkippedRecords>,
     /// The loss of votes or records from which this node is recovering.
     pub loss: Option<Loss>,
-    pub proven_loss: Option<ProvenLoss>,
+    /// The proofs of the replicas that this leader holds.
+    pub proven_losses: Vec<ProvenLoss>,
     /// The conflict of metadata logs, while this node waits for the operator to choose one of them.
     pub conflict: Option<HistoryConflict>,
     /// The number of topics in this node's log, while it knows of conflicting metadata logs.

@@ -41,7 +41,7 @@ impl Status {
             session_timeout_ms: settings.session_timeout_ms,
             loss: raft.loss(),
             local_quorum_description: Some(raft.describe(now)),
-            proven_loss: raft.proven_loss(),
+            proven_losses: raft.proven_losses().to_vec(),
             conflict,
             ..Self::default()
         };

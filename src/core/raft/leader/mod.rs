@@ -20,6 +20,7 @@ use self::state::Leader;
 use super::calls::{CallKind, Calls};
 use super::config::RaftConfig;
 use super::extensions::Extensions;
+use super::held_replicas::HeldReplicas;
 use super::log::Log;
 use super::messages::{ControlRecord, Endpoint, LeaderHint, PeerRequest, VoterNode};
 use super::output::{Output, Peer};
@@ -34,6 +35,7 @@ pub(super) struct LeaderContext<'a> {
     pub(super) log: &'a mut Log,
     pub(super) voters: &'a mut Voters,
     pub(super) calls: &'a mut Calls,
+    pub(super) held: &'a mut HeldReplicas,
     pub(super) config: &'a RaftConfig,
     pub(super) extensions: &'a Extensions,
     pub(super) epoch: Epoch,

@@ -1,39 +1,85 @@
-//! The leader notices a replica that knows of committed records which the leader lacks. kraftd adds
-//! this to KRaft.
+//! The leader notices a replica that knows of committed records which the leader lacks, and holds
+//! it (`held_replicas.rs`). kraftd adds this to KRaft.
 //!
 //! The replica fetches in the leader's epoch, so those records were committed in this epoch or an
 //! earlier one, and the leader should have them. Brokers send their high watermark since KIP-1166.
 //!
-//! This is safe because the leader only reports the loss, and refuses takeovers and handovers so
-//! that the report stays visible. A voter decides by itself whether the quorum must halt
-//! (`extensions/conflict.rs`).
+//! Any peer can claim an offset, so the leader keeps serving all other replicas. It only refuses
+//! takeovers and handovers, because its successor might be a Java controller. A voter decides by
+//! itself whether the quorum must halt (`extensions/conflict.rs`).
 
 use super::LeaderContext;
+use crate::raft::log::LogComparison;
 use crate::raft::loss::ProvenLoss;
 use crate::raft::messages::FetchRequest;
-use crate::types::{NodeId, Offset};
+use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch};
 
 impl LeaderContext<'_> {
-    /// Reports a loss if the sender of `request` has committed records beyond `shared_end`, the
-    /// furthest offset up to which its log can equal the leader's.
-    pub(super) fn check_for_proven_loss(&mut self, request: &FetchRequest, shared_end: Offset) {
-        let loss = ProvenLoss {
-            replica: request.replica.id,
-            committed: Offset(request.high_watermark),
-            shared_end,
+    /// Begins or ends the hold of the sender of a valid fetch. Returns the proof if it is held.
+    pub(super) fn update_hold(
+        &mut self,
+        request: &FetchRequest,
+        comparison: LogComparison,
+        now: Instant,
+    ) -> Option<ProvenLoss> {
+        if let Some(loss) = self.loss_proven_by(request, comparison) {
+            self.state.claims_expected_until = now.plus_ms(self.config.fetch_timeout_ms);
+            if self.held.hold(loss) {
+                tracing::error!("{loss} `kraftd status` says what to do.");
+            }
+            return Some(loss);
+        }
+
+        // A prefix alone ends no hold: a controller that was formatted again repeats the epochs of
+        // the lost log, and its log soon grows past the replica's offset.
+        let is_empty = request.fetch_offset == 0;
+        let is_prefix = comparison == LogComparison::Prefix;
+        let is_copy_gone =
+            |proof: &ProvenLoss| is_empty || (is_prefix && proof.is_outdated_by(request));
+
+        // A node whose disk was replaced has a new directory id. But while claims keep arriving,
+        // two processes may have one node id, and must not begin and end a hold in turns.
+        let have_claims_ended = now >= self.state.claims_expected_until;
+        let is_sender = |proof: &ProvenLoss| {
+            request.replica.names(proof.replica)
+                || (have_claims_ended && request.replica.id == proof.replica.id)
         };
 
-        let has_high_watermark = request
-            .reported_high_watermark()
-            .is_some_and(|reported| reported <= request.fetch_offset);
-        let is_proven =
-            has_high_watermark && loss.replica >= NodeId(0) && loss.committed > shared_end;
-        if !is_proven {
-            return;
+        if self
+            .held
+            .release(|proof| is_sender(proof) && is_copy_gone(proof))
+        {
+            let id = request.replica.id;
+            tracing::info!("Node {id} no longer has the lost metadata, so the leader serves it");
         }
+        self.held.proof_of(request.replica)
+    }
 
-        if self.state.record_loss_if_largest(loss) {
-            tracing::error!("{loss} `kraftd quorum` checks the controllers.");
-        }
+    /// The proof, if the sender of `request` has committed records beyond the furthest offset up to
+    /// which its log can equal the leader's.
+    fn loss_proven_by(
+        &self,
+        request: &FetchRequest,
+        comparison: LogComparison,
+    ) -> Option<ProvenLoss> {
+        let shared_end = match comparison {
+            LogComparison::Prefix => return None,
+            LogComparison::Diverging(end) => end.offset,
+            LogComparison::Snapshot(_) => self.log.end(),
+        };
+        let committed = Offset(request.reported_high_watermark()?);
+        let log_end = OffsetAndEpoch {
+            offset: Offset(request.fetch_offset),
+            epoch: Epoch(request.last_fetched_epoch),
+        };
+
+        let is_replica = request.replica.id >= NodeId(0);
+        let is_proven = is_replica && shared_end < committed && committed <= log_end.offset;
+        is_proven.then_some(ProvenLoss {
+            replica: request.replica,
+            log_end,
+            committed,
+            shared_end,
+        })
     }
 }

@@ -82,10 +82,9 @@ impl LeaderContext<'_> {
         }
         let voter = self.voters.find(fetch.replica)?.key;
 
-        // Only this leader can report a loss that a replica has proven to it, or complete its
-        // change of the voters.
-        let has_unfinished_work =
-            self.state.proven_loss().is_some() || self.state.voter_changes.is_pending(now);
+        // A Java successor would not hold the replicas that have proven a loss. And only this
+        // leader can complete its change of the voters.
+        let has_unfinished_work = !self.held.is_empty() || self.state.voter_changes.is_pending(now);
 
         // With the whole log committed, the handover drops no proposal, and the voter can win.
         let log_end = Some(self.log.end());
@@ -101,9 +100,7 @@ impl LeaderContext<'_> {
     /// Whether a voter that prefers to lead must leave this leader in place
     /// (`extensions/preference.rs`).
     pub(super) fn wants_to_stay(&self) -> bool {
-        self.extensions.prefers_leading()
-            || self.state.proven_loss().is_some()
-            || self.owes_epoch_bump()
+        self.extensions.prefers_leading() || !self.held.is_empty() || self.owes_epoch_bump()
     }
 
     /// Whether this node leads without proof of a complete log, and has not yet committed a record

@@ -11,6 +11,7 @@ use super::waiters::PendingFetch;
 use crate::raft::config::RaftConfig;
 use crate::raft::extensions::Extensions;
 use crate::raft::log::LogComparison;
+use crate::raft::loss::ProvenLoss;
 use crate::raft::messages::{
     FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, LeaderNote,
     RaftError, Response,
@@ -31,6 +32,9 @@ pub(in crate::raft) const NOT_LEADER_MESSAGE: &str = "For requests intended only
     this error indicates that the broker is not the current leader. For requests intended for any \
     replica, this error indicates that the broker is not a replica of the topic partition.";
 
+/// The error for a held replica. A Java broker fetches again after it, without a log line.
+const HELD_ERROR: RaftError = RaftError::Partition(ErrorCode::BrokerNotAvailable);
+
 /// What the leader has to send for a valid fetch.
 enum FetchContent {
     /// The records from the fetch offset on.
@@ -41,6 +45,8 @@ enum FetchContent {
     Diverging(OffsetAndEpoch),
     /// The id of the snapshot that the replica has to fetch first.
     Snapshot(OffsetAndEpoch),
+    /// Only an error, because the replica has committed records that the leader lacks.
+    Held(ProvenLoss),
 }
 
 impl Response {
@@ -144,8 +150,12 @@ impl LeaderContext<'_> {
             ticket,
             listener,
             request,
+            held_for: None,
         };
         let result = self.process_fetch(&fetch.request, step);
+        if let Ok(FetchContent::Held(loss)) = result {
+            return self.hold_fetch(fetch, loss, step);
+        }
         if matches!(result, Ok(FetchContent::Records | FetchContent::Nothing)) {
             self.state.known_commits.on_fetch(&fetch.request);
         }
@@ -171,6 +181,21 @@ impl LeaderContext<'_> {
         }
     }
 
+    /// Delays the error for a held broker, which would otherwise fetch hundreds of times a second.
+    fn hold_fetch(&mut self, mut fetch: PendingFetch, loss: ProvenLoss, step: &mut Step) {
+        fetch.held_for = Some(loss);
+
+        // A voter learns of it at once, because it may have to halt the quorum.
+        let is_voter = self.voters.find(fetch.request.replica).is_some();
+        let due = match max_wait_deadline(&fetch.request, step.now.instant) {
+            Some(deadline) if !is_voter => self.state.waiting_fetches.add(deadline, fetch).err(),
+            _ => Some(fetch),
+        };
+        if let Some(fetch) = due {
+            self.respond_to_fetch(fetch, Ok(FetchContent::Held(loss)), step);
+        }
+    }
+
     /// Validates a fetch, and compares the replica's log with the leader's. If the replica's log is
     /// a prefix, the fetch acknowledges all records below its offset (KIP-595).
     fn process_fetch(
@@ -189,18 +214,16 @@ impl LeaderContext<'_> {
             progress.log_voter_recovery(voter.key, request, self.log.end(), step.now.instant);
         }
 
-        // kraftd also checks whether a replica with another log knows of commits that this leader
-        // lacks (`proven_loss.rs`). That does not change the response.
+        // kraftd sends nothing to a replica that has committed records which this leader lacks.
         let offset = Offset(request.fetch_offset);
-        match self.log.compare(offset, Epoch(request.last_fetched_epoch)) {
-            LogComparison::Diverging(end) => {
-                self.check_for_proven_loss(request, end.offset);
-                Ok(FetchContent::Diverging(end))
-            }
-            LogComparison::Snapshot(id) => {
-                self.check_for_proven_loss(request, self.log.end());
-                Ok(FetchContent::Snapshot(id))
-            }
+        let comparison = self.log.compare(offset, Epoch(request.last_fetched_epoch));
+        if let Some(loss) = self.update_hold(request, comparison, step.now.instant) {
+            return Ok(FetchContent::Held(loss));
+        }
+
+        match comparison {
+            LogComparison::Diverging(end) => Ok(FetchContent::Diverging(end)),
+            LogComparison::Snapshot(id) => Ok(FetchContent::Snapshot(id)),
             LogComparison::Prefix => {
                 self.record_acknowledgement(request, step);
                 if offset < self.log.end() {
@@ -214,11 +237,7 @@ impl LeaderContext<'_> {
 
     /// Until when a fetch from the log end waits for records; `None` if it gets its response now.
     fn wait_deadline(&self, request: &FetchRequest, now: Instant) -> Option<Instant> {
-        let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0);
-        if wait_ms == 0 {
-            return None;
-        }
-        let deadline = now.plus_ms(wait_ms.min(WAIT_MS_MAX));
+        let deadline = max_wait_deadline(request, now)?;
 
         let is_outdated = |offset| self.state.known_commits.is_outdated(request, offset);
         if !self.high_watermark_in_epoch().is_some_and(is_outdated) {
@@ -289,6 +308,10 @@ impl LeaderContext<'_> {
             }
             Ok(FetchContent::Diverging(end)) => response.diverging = Some(end),
             Ok(FetchContent::Snapshot(id)) => response.snapshot = Some(id),
+            Ok(FetchContent::Held(loss)) => {
+                response.error = HELD_ERROR;
+                response.leader.proven_losses = [loss].into();
+            }
             Ok(FetchContent::Nothing) | Err(_) => {}
         }
         step.reply(fetch.ticket, Response::Fetch(response));
@@ -329,7 +352,11 @@ impl LeaderContext<'_> {
 
     fn complete_fetches(&mut self, fetches: Vec<PendingFetch>, step: &mut Step) {
         for fetch in fetches {
-            let result = self.process_fetch(&fetch.request, step);
+            // An old proof must not hold a replica again that has given its copy up meanwhile.
+            let result = match fetch.held_for {
+                Some(loss) => Ok(FetchContent::Held(loss)),
+                None => self.process_fetch(&fetch.request, step),
+            };
             self.respond_to_fetch(fetch, result, step);
         }
     }
@@ -337,7 +364,10 @@ impl LeaderContext<'_> {
     /// Sends an empty response to each fetch that has waited for its `maxWaitMs`.
     pub(super) fn expire_waiting_fetches(&mut self, step: &mut Step) {
         for fetch in self.state.waiting_fetches.take_due(step.now.instant) {
-            self.respond_to_fetch(fetch, Ok(FetchContent::Nothing), step);
+            let content = fetch
+                .held_for
+                .map_or(FetchContent::Nothing, FetchContent::Held);
+            self.respond_to_fetch(fetch, Ok(content), step);
         }
     }
 
@@ -371,6 +401,7 @@ impl LeaderContext<'_> {
         LeaderNote {
             wants_to_stay: self.wants_to_stay(),
             epoch_start_time: self.log.epoch_start_time(Epoch(request.last_fetched_epoch)),
+            proven_losses: Arc::clone(self.held.proofs()),
         }
     }
 
@@ -424,11 +455,20 @@ impl LeaderContext<'_> {
         self.config.check_cluster(request.cluster_id.as_deref())?;
         self.check_leads(request.current_leader_epoch)?;
 
+        if self.held.proof_of(request.replica).is_some() {
+            return Err(HELD_ERROR);
+        }
         if !self.log.has_snapshot(request.id) {
             return Err(RaftError::Partition(ErrorCode::SnapshotNotFound));
         }
         Ok(())
     }
+}
+
+/// When the `maxWaitMs` of a fetch ends, within the leader's limit; `None` if it must not wait.
+fn max_wait_deadline(request: &FetchRequest, now: Instant) -> Option<Instant> {
+    let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0);
+    (wait_ms > 0).then(|| now.plus_ms(wait_ms.min(WAIT_MS_MAX)))
 }
 
 /// The `maxBytes` of a request, within the leader's limit.

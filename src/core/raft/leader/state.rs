@@ -9,7 +9,6 @@ use super::waiters::WaitingFetches;
 use crate::raft::config::RaftConfig;
 use crate::raft::election::vote::VoteTally;
 use crate::raft::log::Log;
-use crate::raft::loss::ProvenLoss;
 use crate::raft::voters::Voters;
 use crate::raft::voters::change::VoterChanges;
 use crate::types::{Instant, NodeId, Offset, ReplicaKey};
@@ -37,8 +36,8 @@ pub(in crate::raft) struct Leader {
     // The remaining fields belong to kraftd's additions.
     /// Whether a voter that has lost data, and has no proof of the complete log, voted for it.
     is_unproven: bool,
-    /// The largest loss of committed records that a replica has proven; see `proven_loss.rs`.
-    proven_loss: Option<ProvenLoss>,
+    /// Until when a replica that has proven a loss may still be fetching; see `proven_loss.rs`.
+    pub(super) claims_expected_until: Instant,
     /// How long the last commit took that the other voters completed before the local disk.
     pub(super) commit_without_disk_ms: u64,
     pub(super) write_stream: WriteStream,
@@ -79,7 +78,7 @@ impl Leader {
             voter_changes: VoterChanges::default(),
             resignation: None,
             is_unproven: votes.has_unproven_vote,
-            proven_loss: None,
+            claims_expected_until: now,
             commit_without_disk_ms: 0,
             write_stream: WriteStream::default(),
             directory_claims: StaticVoterClaims::default(),
@@ -97,10 +96,6 @@ impl Leader {
         self.is_unproven
     }
 
-    pub(in crate::raft) const fn proven_loss(&self) -> Option<ProvenLoss> {
-        self.proven_loss
-    }
-
     pub(in crate::raft) const fn progress(&self) -> &ReplicaProgress {
         &self.progress
     }
@@ -108,22 +103,6 @@ impl Leader {
     /// Whether a record of this leader's epoch is committed.
     pub(in crate::raft) const fn has_committed_in_epoch(&self) -> bool {
         self.has_committed_in_epoch
-    }
-
-    /// Records a proven loss, unless a larger one is known. Returns whether it was recorded.
-    pub(super) fn record_loss_if_largest(&mut self, loss: ProvenLoss) -> bool {
-        let is_largest = self
-            .proven_loss
-            .is_none_or(|known| known.committed < loss.committed);
-        if is_largest {
-            self.proven_loss = Some(loss);
-        }
-        is_largest
-    }
-
-    /// Forgets the loss that `replica` has proven, because its records belong to another history.
-    pub(in crate::raft) fn forget_loss_proven_by(&mut self, replica: NodeId) {
-        self.proven_loss.take_if(|loss| loss.replica == replica);
     }
 
     /// A request other than a fetch has shown that `voter` follows this leader.

@@ -1,11 +1,13 @@
 //! The fetches that wait for new records or a new high watermark: the long polls of KIP-595.
 //!
-//! Only fetches from the log end wait. An append completes those of the voters, and a rise of the
-//! high watermark completes all, so the fetches need no other order than that of their deadlines.
+//! Only fetches from the log end and those of held replicas wait. An append completes those of the
+//! voters, and a rise of the high watermark completes all, so the fetches need no other order than
+//! that of their deadlines.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::raft::loss::ProvenLoss;
 use crate::raft::messages::FetchRequest;
 use crate::types::{Instant, NodeId, Ticket};
 
@@ -20,6 +22,8 @@ pub(super) struct PendingFetch {
     /// The listener that received the fetch. The response names the leader's endpoint on it.
     pub(super) listener: Arc<str>,
     pub(super) request: FetchRequest,
+    /// Set if the fetch only waits for its error, because its replica is held for this proof.
+    pub(super) held_for: Option<ProvenLoss>,
 }
 
 /// The fetches that wait at the leader's log end.
@@ -96,6 +100,7 @@ mod tests {
         PendingFetch {
             ticket: Ticket(ticket),
             listener: "CONTROLLER".into(),
+            held_for: None,
             request: FetchRequest {
                 cluster_id: None,
                 replica: ReplicaKey {

@@ -47,6 +47,7 @@ impl Node {
             loss: None,
             conflict: None,
             history_of: None,
+            proven_losses: Default::default(),
         });
         let mut node = Self {
             rig: Rig::new(&[1, 2, 3], boot),

@@ -334,5 +334,5 @@ fn leader_reports_the_lost_commits_of_a_voter_and_keeps_leading() {
     }
     let raft = &leader.rig.raft;
     assert!(raft.is_leader() && !raft.is_halted_by_conflict());
-    assert_eq!(raft.proven_loss().map(|loss| loss.replica), Some(NodeId(2)));
+    assert_eq!(raft.proven_losses()[0].replica, key(2));
 }

@@ -1,51 +1,174 @@
-//! Fetches that prove the loss of committed records, and those that do not.
+//! Fetches that prove the loss of committed records, and the hold of their senders.
 
 use super::*;
 
-/// The leader has one record, of epoch 1. Returns the replica and commit offset of its proof.
-fn fetch(rig: &mut Rig, replica: i32, offset: i64, high_watermark: i64) -> Option<(i32, i64)> {
-    let fetch = FetchRequest {
+/// What the leader has responded to a fetch.
+#[derive(Debug, PartialEq)]
+enum Reply {
+    Held,
+    Truncation,
+    Served,
+}
+
+/// A fetch in epoch 1 from a log that ends in that epoch.
+fn fetch_request(replica: ReplicaKey, offset: i64, high_watermark: i64) -> FetchRequest {
+    FetchRequest {
         declines_leadership: false,
         cluster_id: None,
-        replica: ReplicaKey {
-            id: NodeId(replica),
-            ..key(2)
-        },
+        replica,
         current_leader_epoch: 1,
         fetch_offset: offset,
         last_fetched_epoch: 1,
         high_watermark,
         max_wait_ms: 0,
         max_bytes: 1,
+    }
+}
+
+fn fetch(rig: &mut Rig, replica: ReplicaKey, offset: i64, high_watermark: i64) -> Reply {
+    let fetch = fetch_request(replica, offset, high_watermark);
+    reply_in(&rig.drive(request(1, Request::Fetch(fetch))))
+}
+
+fn reply_in(outputs: &[Output]) -> Reply {
+    let response = match outputs {
+        [Output::ServeFetch { .. }] => return Reply::Served,
+        [
+            Output::Reply {
+                response: Response::Fetch(response),
+                ..
+            },
+        ] => response,
+        _ => panic!("{outputs:?}"),
     };
-    rig.drive(request(1, Request::Fetch(fetch)));
-    let loss = rig.raft.proven_loss()?;
-    assert_eq!(loss.shared_end, Offset(1));
-    Some((loss.replica.0, loss.committed.0))
+    match (response.error.code(), response.diverging) {
+        (ErrorCode::BrokerNotAvailable, None) if response.snapshot.is_none() => Reply::Held,
+        (ErrorCode::None, Some(_)) => Reply::Truncation,
+        (ErrorCode::None, None) => Reply::Served,
+        _ => panic!("{response:?}"),
+    }
+}
+
+/// A leader that holds replica 7, whose log ends at offset 10. The leader's log has since grown to
+/// offset 20, so that the replica's log looks like a prefix.
+fn leader_with_hold() -> Rig {
+    let mut rig = Rig::leader();
+    assert_eq!(fetch(&mut rig, key(7), 10, 10), Reply::Held);
+
+    rig.drive(Input::Propose(Proposal {
+        epoch: Epoch(1),
+        first: Offset(1),
+        end: Offset(20),
+        batches: bytes::Bytes::new(),
+    }));
+    rig
 }
 
 #[test]
 fn only_a_commit_offset_beyond_the_shared_log_proves_a_loss() {
+    use Reply::{Held, Truncation};
     for (case, replica, offset, high_watermark, expected) in [
-        ("one record is missing", 7, 10, 2, Some((7, 2))),
-        ("all its records are committed", 7, 10, 10, Some((7, 10))),
-        ("only uncommitted records diverge", 7, 10, 1, None),
-        ("it knows no commit offset", 7, 10, -1, None),
-        ("an older version", 7, 10, i64::MAX, None),
-        ("a probe in an older version", 7, i64::MAX, i64::MAX, None),
-        ("no replica", -1, 10, 10, None),
+        ("one record is missing", 7, 10, 2, Held),
+        ("all its records are committed", 7, 10, 10, Held),
+        ("only uncommitted records diverge", 7, 10, 1, Truncation),
+        ("it knows no commit offset", 7, 10, -1, Truncation),
+        ("an older version", 7, 10, i64::MAX, Truncation),
+        ("an older probe", 7, i64::MAX, i64::MAX, Truncation),
+        ("no replica", -1, 10, 10, Truncation),
     ] {
-        let found = fetch(&mut Rig::leader(), replica, offset, high_watermark);
-        assert_eq!(found, expected, "{case}");
+        let mut rig = Rig::leader();
+        let replica = ReplicaKey {
+            id: NodeId(replica),
+            ..key(2)
+        };
+        let reply = fetch(&mut rig, replica, offset, high_watermark);
+        assert_eq!(reply, expected, "{case}");
+        assert_eq!(rig.raft.proven_losses().len(), usize::from(reply == Held));
     }
 }
 
 #[test]
-fn proof_stays_and_names_the_replica_that_knows_the_most() {
+fn hold_ends_only_when_the_copy_is_gone() {
+    use Reply::{Held, Served};
+    for (case, offset, high_watermark, expected) in [
+        ("it keeps running", 10, 10, Held),
+        ("it has restarted", 10, -1, Held),
+        ("it has restarted with an older release", 10, i64::MAX, Held),
+        ("a power cut has shortened its log", 8, -1, Held),
+        ("its log is longer, and diverges", 30, -1, Held),
+        ("its log is empty", 0, -1, Served),
+        ("it has fetched a shorter log without its id", 8, 8, Served),
+        ("another leader has served it", 15, -1, Served),
+    ] {
+        let mut rig = leader_with_hold();
+        let reply = fetch(&mut rig, key(7), offset, high_watermark);
+        assert_eq!(reply, expected, "{case}");
+        assert_eq!(fetch(&mut rig, key(7), 10, -1), expected, "{case}");
+    }
+}
+
+#[test]
+fn second_process_with_the_id_is_served_and_ends_the_hold_only_after_the_first_has_gone() {
+    let mut rig = leader_with_hold();
+    let second = ReplicaKey {
+        id: NodeId(7),
+        ..key(8)
+    };
+    for (now, held_count) in [(0, 1), (1_999, 1), (2_000, 0)] {
+        rig.now = now;
+        assert_eq!(fetch(&mut rig, second, 0, -1), Reply::Served);
+        assert_eq!(rig.raft.proven_losses().len(), held_count);
+    }
+}
+
+#[test]
+fn repeated_proof_is_not_written_again() {
     let mut rig = Rig::leader();
-    let fetches = [(7, 5), (8, 9), (9, 6), (8, 1)];
-    let found = fetches.map(|(replica, end)| fetch(&mut rig, replica, end, end));
-    assert_eq!(found, [(7, 5), (8, 9), (8, 9), (8, 9)].map(Some));
+    fetch(&mut rig, key(7), 10, 10);
+
+    let outputs = rig.handle(request(1, Request::Fetch(fetch_request(key(7), 10, 10))));
+    assert!(matches!(outputs[..], [Output::Reply { .. }]), "{outputs:?}");
+}
+
+#[test]
+fn held_broker_gets_its_error_after_the_max_wait() {
+    let mut rig = Rig::leader();
+    let fetch = FetchRequest {
+        max_wait_ms: 500,
+        ..fetch_request(key(7), 10, 10)
+    };
+    assert!(rig.drive(request(1, Request::Fetch(fetch))).is_empty());
+
+    rig.now = 500;
+    assert_eq!(reply_in(&rig.drive(Input::WakeUp)), Reply::Held);
+}
+
+/// The leader's error has the proof, which the follower checks against its own log.
+#[test]
+fn held_voter_halts_only_if_its_log_confirms_the_proof() {
+    for (log_end, shared_end, is_halted) in [(30, 10, true), (31, 10, false), (30, 30, false)] {
+        let mut node = follower::Node::start(30, &[(1, 0)]);
+        node.rig.raft.extensions.on_begin_quorum_epoch(Epoch(5));
+        node.fetched(follower::records(30, &[]));
+
+        let proof = ProvenLoss {
+            replica: key(1),
+            log_end: OffsetAndEpoch {
+                offset: Offset(log_end),
+                epoch: Epoch(1),
+            },
+            committed: Offset(30),
+            shared_end: Offset(shared_end),
+        };
+        let mut answer = follower::records(30, &[]).response();
+        if let PeerResponse::Fetch { response, .. } = &mut answer {
+            response.error = RaftError::Partition(ErrorCode::BrokerNotAvailable);
+            response.leader.proven_losses = [proof].into();
+        }
+        let (call, ..) = node.fetch();
+        node.answer(call, answer);
+        assert_eq!(node.rig.raft.is_halted_by_conflict(), is_halted);
+    }
 }
 
 /// A node with a voter's id that was formatted with `--standalone` announces itself to no other.

@@ -2,6 +2,7 @@
 
 pub mod commit_file;
 pub(super) mod epoch_checkpoint;
+pub(crate) mod held_file;
 pub mod meta_properties;
 pub mod origin_file;
 pub(super) mod partition_metadata;

@@ -104,6 +104,7 @@ fn decode(path: &Path, fields: &Map<String, Value>, version: i64) -> Result<Quor
         loss: None,
         conflict: None,
         history_of: None,
+        proven_losses: Default::default(),
     })
 }
 
@@ -240,6 +241,7 @@ mod tests {
             loss: None,
             conflict: None,
             history_of: None,
+            proven_losses: Default::default(),
             epoch: Epoch(7),
             leader: None,
             voted: Some(ReplicaKey {

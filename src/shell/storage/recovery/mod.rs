@@ -58,6 +58,7 @@ use self::vote::StoredVote;
 use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use super::formats::commit_file::{self, COMMIT_FILE, CommitMark};
 use super::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
+use super::formats::held_file::HELD_FILE;
 use super::formats::meta_properties::META_PROPERTIES_FILE;
 use super::formats::origin_file::LogOrigin;
 use super::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
@@ -377,6 +378,7 @@ impl RecoveryPlan {
         let partition_files = [
             VOTE_FILE,
             VOTERS_FILE,
+            HELD_FILE,
             QUORUM_STATE_FILE,
             COMMIT_FILE,
             EPOCH_CHECKPOINT_FILE,

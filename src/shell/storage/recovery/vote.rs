@@ -9,6 +9,7 @@ use kraftd_core::types::Epoch;
 use super::finding::{Finding, Severity, content_or_finding};
 use super::log::ScannedLog;
 use crate::storage::fault::{FaultKind, Result};
+use crate::storage::formats::held_file;
 use crate::storage::formats::quorum_state::{self, LOST_VOTE_ADVICE, QUORUM_STATE_FILE};
 use crate::storage::formats::vote_file::{self, VOTE_FILE, VoteCopy};
 use crate::storage::fs;
@@ -23,7 +24,7 @@ pub(crate) struct StoredVote {
     /// The content of `quorum-state`.
     pub(crate) quorum_state_file: Option<QuorumState>,
     /// The state that the node starts with, merged from `quorum-state` and `kraftd-vote`.
-    pub(super) state: QuorumState,
+    pub(crate) state: QuorumState,
     /// Whether a controller has run on the directory before: `quorum-state` or `kraftd-vote`
     /// exists.
     pub(super) has_run: bool,
@@ -78,6 +79,9 @@ impl StoredVote {
         if is_vote_known {
             findings.extend(old_epoch_finding);
         }
+
+        let proven_losses = content_or_finding(findings, "file", held_file::read(&source.dir))?;
+        state.proven_losses = proven_losses.unwrap_or_default();
 
         Ok(Self {
             quorum_state_file: file_state,

@@ -13,10 +13,11 @@ mod job;
 mod retired;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use kraftd_core::disk::{Command, Completion, Recovered, SnapshotPart};
-use kraftd_core::raft::QuorumState;
+use kraftd_core::raft::{ProvenLoss, QuorumState};
 use kraftd_core::types::{Instant, NodeId, Offset, OffsetAndEpoch, Token};
 
 use self::job::Work;
@@ -25,6 +26,7 @@ use self::retired::PendingDeletions;
 use super::fault::{FaultKind, Result, StorageFault};
 use super::formats::commit_file::{COMMIT_FILE, CommitFile, CommitMark};
 use super::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
+use super::formats::held_file;
 use super::formats::quorum_state::{self, QUORUM_STATE_FILE};
 use super::formats::vote_file::VoteFile;
 use super::formats::voters_file::VOTERS_FILE;
@@ -70,6 +72,8 @@ pub struct Store {
     /// Whether `kraftd-voters` exists. A repair saves the known voters in that file, which is
     /// deleted once the node has recovered.
     has_voters_file: bool,
+    /// The content of `kraftd-held-replicas`.
+    proven_losses: Arc<[ProvenLoss]>,
     node_id: Option<NodeId>,
     /// The content of `quorum-state`, once this process has written it.
     written_quorum_state: Option<QuorumState>,
@@ -106,6 +110,7 @@ impl Store {
             ..plan.commit_mark.clone().unwrap_or_default()
         };
 
+        let proven_losses = Arc::clone(&plan.vote.state.proven_losses);
         let (log, recovered) = plan.apply(limits)?;
         let store = Self {
             dir: options.dir.clone(),
@@ -116,6 +121,7 @@ impl Store {
             commit_file: CommitFile::open(&options.dir.join(COMMIT_FILE), commit_mark)?,
             vote_file: None,
             has_voters_file: fs::exists(&options.dir.join(VOTERS_FILE)),
+            proven_losses,
             node_id: options.node_id,
             written_quorum_state: None,
             deferred_quorum_state: None,
@@ -389,6 +395,11 @@ impl Store {
         // The voters that a repair saved are needed only until the node has recovered.
         if state.loss.is_none() && std::mem::take(&mut self.has_voters_file) {
             atomic::remove(&self.dir.join(VOTERS_FILE))?;
+        }
+
+        if state.proven_losses != self.proven_losses {
+            held_file::write(&self.dir, &state.proven_losses)?;
+            self.proven_losses = Arc::clone(&state.proven_losses);
         }
 
         if self.only_adds_elected_leader(&state) {

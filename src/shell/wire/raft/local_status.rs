@@ -6,11 +6,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kraftd_core::raft::{LeaderHint, LeaderNote, LocalStatus, LossSeverity, RoleName, VoterView};
+use kraftd_core::raft::{
+    LeaderHint, LeaderNote, LocalStatus, LossSeverity, ProvenLoss, RoleName, VoterView,
+};
 use kraftd_core::records::rpc;
 use kraftd_core::records::wire::{Format, Reader, Wire as _};
 use kraftd_core::types::{
-    BrokerNote, Epoch, NodeId, NoteKind, Offset, ReplicaKey, Timestamp, Uuid,
+    BrokerNote, Epoch, NodeId, NoteKind, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid,
 };
 
 use super::{conflict, notes, report};
@@ -48,15 +50,25 @@ pub(super) fn from_fields(fields: &BTreeMap<i32, Bytes>) -> Option<Box<LocalStat
 }
 
 /// The tagged fields of a response to Fetch.
-pub(super) fn note_to_fields(note: LeaderNote) -> BTreeMap<i32, Bytes> {
+pub(super) fn note_to_fields(note: &LeaderNote) -> BTreeMap<i32, Bytes> {
+    let held_replicas = note.proven_losses.iter().map(|proof| rpc::HeldReplica {
+        id: proof.replica.id.0,
+        directory_id: proof.replica.directory,
+        log_end: proof.log_end.offset.0,
+        last_epoch: proof.log_end.epoch.0,
+        committed: proof.committed.0,
+        shared_end: proof.shared_end.0,
+        ..Default::default()
+    });
     let message = rpc::LeaderNote {
         stays: note.wants_to_stay,
         birth_ms: note.epoch_start_time.map_or(-1, |time| time.0),
+        held_replicas: held_replicas.collect(),
         ..Default::default()
     };
 
     let mut out = Vec::new();
-    if note != LeaderNote::default() && message.put(&mut out, FORMAT).is_ok() {
+    if *note != LeaderNote::default() && message.put(&mut out, FORMAT).is_ok() {
         [(TAG, out.into())].into()
     } else {
         BTreeMap::new()
@@ -65,11 +77,37 @@ pub(super) fn note_to_fields(note: LeaderNote) -> BTreeMap<i32, Bytes> {
 
 pub(super) fn note_from_fields(fields: &BTreeMap<i32, Bytes>) -> LeaderNote {
     let take = |bytes: &Bytes| rpc::LeaderNote::take(&mut Reader::new(bytes), FORMAT).ok();
-    let note = fields.get(&TAG).and_then(take).map(|it| LeaderNote {
-        wants_to_stay: it.stays,
-        epoch_start_time: (it.birth_ms >= 0).then_some(Timestamp(it.birth_ms)),
-    });
-    note.unwrap_or_default()
+    let Some(message) = fields.get(&TAG).and_then(take) else {
+        return LeaderNote::default();
+    };
+
+    let mut note = LeaderNote {
+        wants_to_stay: message.stays,
+        epoch_start_time: (message.birth_ms >= 0).then_some(Timestamp(message.birth_ms)),
+        ..LeaderNote::default()
+    };
+
+    // The usual response has no held replicas, and must not allocate for them.
+    if !message.held_replicas.is_empty() {
+        let held_replicas = message.held_replicas.iter().take(ProvenLoss::COUNT_MAX);
+        note.proven_losses = held_replicas.map(proven_loss).collect();
+    }
+    note
+}
+
+const fn proven_loss(held: &rpc::HeldReplica) -> ProvenLoss {
+    ProvenLoss {
+        replica: ReplicaKey {
+            id: NodeId(held.id),
+            directory: held.directory_id,
+        },
+        log_end: OffsetAndEpoch {
+            offset: Offset(held.log_end),
+            epoch: Epoch(held.last_epoch),
+        },
+        committed: Offset(held.committed),
+        shared_end: Offset(held.shared_end),
+    }
 }
 
 fn encode(view: &LocalStatus) -> Option<Bytes> {

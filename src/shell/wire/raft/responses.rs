@@ -85,7 +85,7 @@ pub(crate) fn fetch(response: &raft::FetchResponse, version: i16) -> m::FetchRes
         .with_topic_id(METADATA_TOPIC_ID)
         .with_partitions(vec![partition]);
     message.responses = vec![topic];
-    message.unknown_tagged_fields = local_status::note_to_fields(response.leader);
+    message.unknown_tagged_fields = local_status::note_to_fields(&response.leader);
     message.node_endpoints = endpoints!(
         NodeEndpoint,
         response,

@@ -79,10 +79,9 @@ impl Raft {
 
     fn on_status_of_voter(&mut self, status: &LocalStatus, step: &mut Step) {
         // A halted voter's records belong to another history, so they prove no loss of this leader.
-        if status.conflict.is_some_and(HistoryConflict::is_unresolved)
-            && let Role::Leader(leader) = &mut self.role
-        {
-            leader.forget_loss_proven_by(status.key.id);
+        // That voter needs no hold either: it fetches nothing until the operator has chosen a log.
+        if status.conflict.is_some_and(HistoryConflict::is_unresolved) && self.is_leader() {
+            self.held.release(|proof| proof.replica.id == status.key.id);
         }
 
         let (extensions, state, _) = self.lend_extensions();

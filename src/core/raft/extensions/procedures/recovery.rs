@@ -28,9 +28,13 @@ impl Raft {
         self.leadership().is_some_and(Leader::is_unproven)
     }
 
-    /// The largest loss of committed records that a replica has proven to this leader.
-    pub fn proven_loss(&self) -> Option<ProvenLoss> {
-        self.leadership()?.proven_loss()
+    /// The proofs of the replicas that this node holds, if it is the leader.
+    pub fn proven_losses(&self) -> &[ProvenLoss] {
+        if self.is_leader() {
+            self.held.proofs()
+        } else {
+            &[]
+        }
     }
 
     /// The voters that this node reports in its status. During a recovery, these can be the voters
