@@ -255,7 +255,12 @@ impl Config {
         }
         if matches!(
             kind,
-            Kind::Script(Scenario::TwoHistories | Scenario::TwoRuns | Scenario::Edge(_))
+            Kind::Script(
+                Scenario::TwoHistories
+                    | Scenario::TwoRuns
+                    | Scenario::HeldReplica
+                    | Scenario::Edge(_)
+            )
         ) {
             config.use_defaults(rng);
         }

@@ -26,6 +26,7 @@ pub(crate) enum Scenario {
     TwoHistories,
     Edge(Edge),
     TwoRuns,
+    HeldReplica,
 }
 
 /// A voter prefers to lead; see `world/takeovers.rs`.
@@ -266,6 +267,7 @@ impl Scenario {
             .chain(Edge::OUTAGES.map(Self::Edge))
             .chain([Edge::OwnWrites, Edge::IsrSlices, Edge::LastPeriod].map(Self::Edge))
             .chain([Edge::LongUselessResponses, Edge::LongAdvice].map(Self::Edge))
+            .chain([Self::HeldReplica])
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.
@@ -322,6 +324,7 @@ impl Scenario {
             Self::Sick(episode) => episode.name(),
             Self::TwoHistories => "two histories stay apart until the operator chooses",
             Self::TwoRuns => "directories from two runs of a move never mix",
+            Self::HeldReplica => "a replica that has proven a loss keeps its copy",
             Self::Takeover(scene) => scene.name(),
             Self::Edge(edge) => edge.name(),
         }
@@ -333,6 +336,7 @@ impl Scenario {
             Self::ElectsAnInitialLeader
             | Self::RecoversAfterAllNodesFailed
             | Self::RecoversAfterAllDirectoriesMoved
+            | Self::HeldReplica
             | Self::LetsObserversJoin => 1,
             Self::Recovery(Counterexample::SecondVoteOfFive) => 5,
             Self::Study(study) => study.voters(),

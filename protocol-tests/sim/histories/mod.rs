@@ -3,6 +3,7 @@
 //! network, without messages.
 
 mod forks;
+pub(crate) mod held;
 pub(crate) mod runs;
 mod stakes;
 mod standalone;

@@ -52,6 +52,8 @@ pub(super) struct Voters {
     events: Vec<(u64, usize, u64, Event)>,
     /// The node, life and call of each open request.
     callers: BTreeMap<Ticket, (usize, u64, CallId)>,
+    /// The responses to [`Self::send`].
+    pub responses: BTreeMap<Ticket, raft::Response>,
 }
 
 impl Voters {
@@ -75,6 +77,7 @@ impl Voters {
             now: 0,
             events: Vec::new(),
             callers: BTreeMap::new(),
+            responses: BTreeMap::new(),
         }
     }
 
@@ -205,6 +208,12 @@ impl Voters {
         );
     }
 
+    /// Sends the request of a replica that is no voter.
+    pub(super) fn send(&mut self, to: usize, request: raft::Request) -> Ticket {
+        let listener = LISTENER.into();
+        self.request(to, node::Request::Raft { listener, request })
+    }
+
     fn call_as_brokers(&mut self, at: usize) {
         let settings = self.config.cluster.settings();
         let image = self.image(at).expect("a process");
@@ -297,15 +306,17 @@ impl Voters {
                     let outcome = Err(CallFault::Closed);
                     return self.deliver(at, life, Event::Answered { call, outcome });
                 };
-                let listener = LISTENER.into();
-                let ticket = self.request(to, node::Request::Raft { listener, request });
+                let ticket = self.send(to, request);
                 self.callers.insert(ticket, (at, life, call));
             }
             Effect::Reply {
                 ticket,
                 answer: Answer::Raft(response),
             } => {
-                let (to, life, call) = self.callers.remove(&ticket).expect("a request");
+                let Some((to, life, call)) = self.callers.remove(&ticket) else {
+                    self.responses.insert(ticket, response);
+                    return;
+                };
                 let outcome = Ok(PeerAnswer::Raft(response));
                 self.deliver(to, life, Event::Answered { call, outcome });
             }

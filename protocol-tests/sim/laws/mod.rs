@@ -9,6 +9,7 @@ pub(crate) mod committed_never_lost;
 pub(crate) mod committed_on_a_majority;
 pub(crate) mod consensus;
 pub(crate) mod controller;
+pub(crate) mod copies_kept;
 pub(crate) mod cuts_admitted;
 pub(crate) mod epoch_stable;
 pub(crate) mod epochs_last;

@@ -32,7 +32,7 @@ impl World {
             let reports_loss = |at: usize| {
                 it.hosts[at]
                     .raft()
-                    .is_some_and(|it| it.proven_loss().is_some())
+                    .is_some_and(|raft| !raft.proven_losses().is_empty())
             };
             leaders.any(|at| !it.avoids(at) || reports_loss(at) || it.willing(at).next().is_none())
         };

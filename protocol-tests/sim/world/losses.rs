@@ -73,7 +73,7 @@ impl World {
         };
         self.check_jump(at, process.node.raft().epoch());
         self.top_epoch = self.top_epoch.max(process.node.raft().epoch());
-        if process.node.raft().proven_loss().is_some() && !self.has_hostile_peers {
+        if !process.node.raft().proven_losses().is_empty() && !self.has_hostile_peers {
             self.laws.losses.is_proven(at);
         }
         let split = process.node.raft().conflict();

@@ -149,6 +149,10 @@ impl Scenario {
                 let seed = world.rng.faults.next_u64();
                 crate::histories::runs::run(&world.config, seed, &mut world.trace);
             }
+            Self::HeldReplica => {
+                let seed = world.rng.faults.next_u64();
+                crate::histories::held::run(&world.config, seed, &mut world.trace);
+            }
             Self::Edge(edge) => world.edge(edge),
             Self::Study(study) => world.study(study),
             Self::Recovery(example) => world.counterexample(example),

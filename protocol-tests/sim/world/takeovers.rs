@@ -122,7 +122,11 @@ impl World {
             return;
         }
         let is_done = |it: &Self| {
-            let reports_loss = |at: usize| it.hosts[at].raft().and_then(|it| it.proven_loss());
+            let reports_loss = |at: usize| {
+                it.hosts[at]
+                    .raft()
+                    .and_then(|it| it.proven_losses().first())
+            };
             it.leaders()
                 .any(|at| is_candidate(it, at) || reports_loss(at).is_some())
         };

@@ -1,6 +1,8 @@
 //! The response to Fetch (KIP-595, KIP-630, KIP-1166).
 //!
 //! * Only the leader of the request's epoch serves it; every other case has its error.
+//! * A replica with committed records that the leader lacks gets only an error, until its fetch
+//!   shows that it has another log. Unless it is a voter, the error may wait until the deadline.
 //! * A replica that is empty, or ends before the leader's log, gets the newest snapshot.
 //! * A replica whose log is no prefix gets the end of the leader's last epoch up to its own.
 //! * Any other replica gets the batches that follow, at least one and else within its limit.
@@ -26,6 +28,9 @@ use super::{Law, Node, is_other_cluster};
 /// A stream of writes has so many commits, with less than this time after each.
 const STREAM_COMMITS: u32 = 8;
 const STREAM_GAP_MS: u64 = 10;
+
+/// The error for a replica that has proven a loss.
+pub(super) const HELD: RaftError = RaftError::Partition(ErrorCode::BrokerNotAvailable);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Content {
@@ -108,6 +113,40 @@ fn content(node: &Node<'_>, fetch: &FetchRequest) -> Content {
     } else if let Some((code, why)) = leader_error(node, fetch.current_leader_epoch) {
         return Content::Error(RaftError::Partition(code), why);
     }
+
+    let content = content_by_logs(node, offset, epoch);
+    if is_held(node, fetch, content) {
+        return Content::Error(HELD, "fetch of a held replica");
+    }
+    content
+}
+
+/// Whether the fetch proves a loss, or its sender still has the log with which it has proven one.
+fn is_held(node: &Node<'_>, fetch: &FetchRequest, content: Content) -> bool {
+    let commit = (fetch.high_watermark != i64::MAX).then_some(fetch.high_watermark);
+    let shared_end = match content {
+        Content::Diverging(end) => Some(end.offset),
+        Content::Snapshot => Some(node.disk.view.end()),
+        _ => None,
+    };
+    if let Some((shared_end, commit)) = shared_end.zip(commit)
+        && fetch.replica.id >= NodeId(0)
+        && (shared_end.0 + 1..=fetch.fetch_offset).contains(&commit)
+    {
+        return true;
+    }
+
+    let position = (Epoch(fetch.last_fetched_epoch), Offset(fetch.fetch_offset));
+    node.facts.saved.proven_losses.iter().any(|proof| {
+        let proven = (proof.log_end.epoch, proof.log_end.offset);
+        let was_served = position > proven || (position < proven && commit >= Some(0));
+        let has_other_log = fetch.fetch_offset == 0 || (shared_end.is_none() && was_served);
+        fetch.replica.names(proof.replica) && !has_other_log
+    })
+}
+
+/// The response to a valid fetch from a log that ends at `offset` with a record of `epoch`.
+fn content_by_logs(node: &Node<'_>, offset: Offset, epoch: Epoch) -> Content {
     let (log, start) = (&node.disk.view, node.disk.start);
     // After a start, the log can begin before its oldest snapshot.
     let snapshots = node.disk.snapshots.iter();
@@ -130,7 +169,10 @@ fn content(node: &Node<'_>, fetch: &FetchRequest) -> Content {
 
 fn is_match(content: Content, it: &FetchResponse) -> bool {
     match content {
+        Content::Error(HELD, _) if it.error.code() == ErrorCode::NotLeaderOrFollower => true,
         Content::Error(error, _) => it.error == error,
+        // While the fetch waits, another fetch of the replica may prove a loss.
+        Content::Nothing if it.error == HELD => !it.leader.proven_losses.is_empty(),
         // The records may be read from the disk, or the fetch may wait.
         Content::Records | Content::Nothing if it.error != RaftError::None => {
             it.error == RaftError::Partition(ErrorCode::NotLeaderOrFollower)
@@ -289,6 +331,9 @@ impl Law for Fetches {
             let is_over = |deadline| self.is_timer && deadline <= node.now;
             let is_voter = node.facts.voters.has_id(open.fetch.replica.id);
             let has_time = open.deadline.is_some_and(|deadline| !is_over(deadline));
+            if matches!(open.content, Content::Error(HELD, _)) && has_time && !is_voter {
+                continue;
+            }
             let is_current = open.is_informed && open.commit == commit;
             let has_stream = self.commits >= STREAM_COMMITS && !is_over(self.gap_at);
             let is_excused = !is_current && has_stream && is_voter;

@@ -1,6 +1,7 @@
 //! The response to FetchSnapshot (KIP-630). Only the leader of the request's epoch serves it, and
 //! it must serve its newest snapshot. The response has the size of the file and its bytes from the
 //! position on, up to the limit of the request. A position outside of the file is an error.
+//! So is the request of a replica that has proven a loss.
 //!
 //! A failing disk, and a newer snapshot before the read, excuse an error.
 
@@ -10,7 +11,7 @@ use kraftd_core::raft::{FetchSnapshotRequest, FetchSnapshotResponse, Request, Re
 use kraftd_core::types::{ErrorCode, OffsetAndEpoch, Ticket};
 use kraftd_shell::storage::snapshot;
 
-use super::fetches_served::leader_error;
+use super::fetches_served::{HELD, leader_error};
 use super::{Law, Node, is_other_cluster};
 use crate::disk::partition;
 
@@ -54,7 +55,10 @@ impl Law for Snapshots {
                 true => Some(ErrorCode::InconsistentClusterId),
                 false => leader_error(node, fetch.current_leader_epoch).map(|it| it.0),
             };
-            self.due.insert(ticket, error);
+            let mut proofs = node.facts.saved.proven_losses.iter();
+            let is_held = proofs.any(|proof| fetch.replica.names(proof.replica));
+            self.due
+                .insert(ticket, error.or(is_held.then_some(HELD.code())));
         }
     }
 

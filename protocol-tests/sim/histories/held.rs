@@ -1,0 +1,204 @@
+//! A broker has committed records that the quorum lacks. It proves that once, and then restarts, so
+//! that it no longer knows its high watermark. Voters restart, and leaders change.
+
+use std::hash::Hasher;
+
+use kraftd_core::raft::{FetchRequest, FetchSnapshotRequest, ProvenLoss, Raft, Request, Response};
+use kraftd_core::types::{Epoch, ErrorCode, Offset, OffsetAndEpoch, ReplicaKey};
+
+use super::voters::Voters;
+use crate::config::Config;
+use crate::host::key;
+use crate::laws::copies_kept;
+
+const HELD_ID: i32 = 100;
+const BYSTANDER_ID: i32 = 101;
+const FIRST_INVENTED_ID: i32 = 1_000;
+
+/// What a broker says about its metadata log in a fetch.
+#[derive(Clone, Copy)]
+struct Replica {
+    key: ReplicaKey,
+    log_end: OffsetAndEpoch,
+    high_watermark: i64,
+}
+
+impl Replica {
+    /// A running broker whose records are all committed.
+    fn committed_up_to(id: i32, offset: Offset, epoch: Epoch) -> Self {
+        Self {
+            key: key(id),
+            log_end: OffsetAndEpoch { offset, epoch },
+            high_watermark: offset.0,
+        }
+    }
+
+    const fn restarted(self) -> Self {
+        Self {
+            high_watermark: -1,
+            ..self
+        }
+    }
+
+    fn fetch(self, leader: &Raft) -> Request {
+        Request::Fetch(FetchRequest {
+            cluster_id: None,
+            replica: self.key,
+            current_leader_epoch: leader.epoch().0,
+            fetch_offset: self.log_end.offset.0,
+            last_fetched_epoch: self.log_end.epoch.0,
+            high_watermark: self.high_watermark,
+            max_wait_ms: 100,
+            max_bytes: 1 << 20,
+            declines_leadership: false,
+        })
+    }
+
+    fn fetch_snapshot(self, leader: &Raft) -> Request {
+        Request::FetchSnapshot(FetchSnapshotRequest {
+            cluster_id: None,
+            replica: self.key,
+            current_leader_epoch: leader.epoch().0,
+            id: leader.newest_snapshot().unwrap_or_default(),
+            position: 0,
+            max_bytes: 1 << 20,
+        })
+    }
+}
+
+/// Plays the story, and adds it to `trace`.
+pub(crate) fn run(config: &Config, seed: u64, trace: &mut impl Hasher) {
+    let mut config = config.clone();
+    config.snapshots.bytes_between_snapshots = u64::MAX;
+    config.unknown_name = false;
+
+    let mut voters = Voters::new(config, seed);
+    play(&mut voters);
+    trace.write_u64(voters.trace.hash());
+}
+
+fn play(voters: &mut Voters) {
+    voters.make_history(&Vec::from_iter(0..voters.hosts.len()));
+
+    // The lost log has the leader's epoch, as after a controller was formatted again.
+    let at = voters.until_leader();
+    let (epoch, end) = voters.position(at);
+    let broker = Replica::committed_up_to(HELD_ID, end.plus(20), epoch);
+    copies_kept::holds(&voters.ask(|leader| broker.fetch(leader)));
+
+    // Once the leader's log has grown past it, the broker's log looks like a prefix.
+    if voters.rng.below(2) == 0 {
+        voters.until("a longer log", |voters| {
+            voters.position(at).1 > broker.log_end.offset
+        });
+        copies_kept::holds(&voters.ask(|leader| broker.fetch(leader)));
+    }
+    voters.invent_replicas();
+    voters.until_later_commit();
+
+    let broker = broker.restarted();
+    for _ in 0..4 {
+        voters.change_leader();
+        copies_kept::holds(&voters.ask(|leader| broker.fetch(leader)));
+        copies_kept::holds(&voters.ask(|leader| broker.fetch_snapshot(leader)));
+        voters.fetch_uncommitted_tail();
+    }
+
+    // The operator gives the copy up. The broker restarts again before it has caught up.
+    let emptied = Replica::committed_up_to(HELD_ID, Offset::ZERO, Epoch(0)).restarted();
+    copies_kept::serves(&voters.ask(|leader| emptied.fetch(leader)));
+    voters.until_later_commit();
+    voters.change_leader();
+
+    let first_epoch = voters.raft(at).epoch_of(Offset::ZERO);
+    let refilled = Replica::committed_up_to(HELD_ID, Offset(1), first_epoch).restarted();
+    copies_kept::serves(&voters.ask(|leader| refilled.fetch(leader)));
+}
+
+impl Voters {
+    fn raft(&self, at: usize) -> &Raft {
+        self.hosts[at].raft().expect("a process")
+    }
+
+    /// Returns as soon as a node leads, even if it has not replayed its log yet.
+    fn until_leader(&mut self) -> usize {
+        let leader = |voters: &Self| {
+            let leaders = (0..voters.hosts.len()).filter(|at| voters.raft(*at).is_leader());
+            leaders.max_by_key(|at| voters.raft(*at).epoch())
+        };
+        self.until("a leader", |voters| leader(voters).is_some());
+        leader(self).expect("a leader")
+    }
+
+    /// A record that is appended from now on is committed. The leader may have an open batch.
+    fn until_later_commit(&mut self) {
+        for _ in 0..2 {
+            self.until_all_commit("a later commit");
+        }
+    }
+
+    fn change_leader(&mut self) {
+        let leader = self.until_leader();
+        let restarts_all = self.rng.below(2) == 0;
+        for at in 0..self.hosts.len() {
+            if restarts_all || at == leader {
+                self.restart(at);
+            }
+        }
+    }
+
+    /// Sends a request to the leader, and repeats it if the leader changes meanwhile.
+    fn ask(&mut self, request: impl Fn(&Raft) -> Request) -> Response {
+        loop {
+            let leader = self.until_leader();
+            let ticket = self.send(leader, request(self.raft(leader)));
+            self.until("a response", |voters| {
+                voters.responses.contains_key(&ticket)
+            });
+
+            let response = self.responses.remove(&ticket).expect("a response");
+            if !matches!(
+                copies_kept::error_of(&response),
+                ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch
+            ) {
+                return response;
+            }
+        }
+    }
+
+    /// Another broker has records of a deposed leader, which were never committed.
+    fn fetch_uncommitted_tail(&mut self) {
+        let response = self.ask(|leader| {
+            let first_epoch = leader.epoch_of(Offset::ZERO);
+            let end = leader.log_end().plus(100);
+            let bystander = Replica {
+                high_watermark: 1,
+                ..Replica::committed_up_to(BYSTANDER_ID, end, first_epoch)
+            };
+            bystander.fetch(leader)
+        });
+        copies_kept::truncates(&response);
+    }
+
+    /// In some runs, a peer claims lost records for more replicas than the quorum stores.
+    fn invent_replicas(&mut self) {
+        if self.rng.below(2) == 0 {
+            return;
+        }
+
+        let leader = self.until_leader();
+        let epoch = self.raft(leader).epoch();
+        let end = self.raft(leader).log_end().plus(1_000);
+        let mut tickets = Vec::new();
+        for id in (FIRST_INVENTED_ID..).take(ProvenLoss::COUNT_MAX + 50) {
+            let fetch = Replica::committed_up_to(id, end, epoch).fetch(self.raft(leader));
+            tickets.push(self.send(leader, fetch));
+        }
+        self.until("responses to all claims", |voters| {
+            let mut tickets = tickets.iter();
+            tickets.all(|ticket| voters.responses.contains_key(ticket))
+        });
+
+        copies_kept::survives_claims(self.raft(leader), epoch);
+    }
+}
