@@ -7,6 +7,7 @@
 use std::fs;
 use std::time::Duration;
 
+use kafka_protocol::messages::ApiKey;
 use serde_json::Value;
 
 use super::recovery::{Damage, JUMPED, RECOVERED, apply, copy, stop_and_back_up};
@@ -20,6 +21,8 @@ const VOTERS: [i32; 3] = [1, 2, 3];
 const BROKERS: [i32; 2] = [100, 101];
 const RELEASE: &str = "4.4.0";
 const TOPIC: &str = "messages";
+/// A topic that no backup has.
+const LOST_TOPIC: &str = "created-later";
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// A killed broker can register again when its session has ended.
 const LINES: [&str; 2] = [
@@ -28,6 +31,7 @@ const LINES: [&str; 2] = [
 ];
 /// A broker recognizes the last five batches of a producer as duplicates.
 const BATCHES: usize = 5;
+const FETCH: i16 = ApiKey::Fetch as i16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
@@ -63,6 +67,10 @@ fn acknowledged_messages_can_be_read_after_a_way_back() {
         eprintln!("{way:?}: {count} messages acknowledged and read after {time:?}");
         if way == Way::AllRestored {
             cluster.restore_voters_under_running_brokers();
+            cluster.restart_beside_held_brokers();
+            cluster.give_up_copy(BROKERS[0]);
+            cluster.rebuild_quorum_from(BROKERS[1]);
+            cluster.expect_all_messages();
         }
     }
 }
@@ -199,6 +207,8 @@ impl Written {
 
     /// The brokers have committed records that the voters lack, and the leader says so.
     fn restore_voters_under_running_brokers(&mut self) {
+        self.create(LOST_TOPIC, "101", &[]);
+        self.until_current(&BROKERS);
         self.kill_controllers();
         let ports = VOTERS.map(|id| {
             let port = free_port();
@@ -208,16 +218,94 @@ impl Written {
         });
         let view = self.until_led(&[]);
         assert!(view.epoch > JUMPED, "{view:?}");
-        let leader = &mut self[view.leader];
-        leader.until_says(&format!(
-            "{} 10",
-            phrase("Committed metadata is lost: node")
-        ));
+        for id in BROKERS {
+            let line = format!("{} {id}", phrase("Committed metadata is lost: node"));
+            self[view.leader].until_says(&line);
+        }
         let port = ports.iter().find(|it| it.0 == view.leader);
         let port = port.expect("a voter leads").1;
         until("a critical verdict that names the loss", TIMEOUT, || {
             let status = status(port);
             status["verdict"] == "critical" && finding(&status, "metadata-lost").is_some()
+        });
+    }
+
+    /// The restarted brokers no longer prove the loss, and the new leader has never seen a proof.
+    fn restart_beside_held_brokers(&mut self) {
+        self.fail_if_broker_ended();
+        self.kill_all(&BROKERS);
+
+        // The voters have the proofs once a later record is committed.
+        let committed = self.until_caught_up();
+        until("a later commit", TIMEOUT, || {
+            self.until_caught_up() > committed + 1
+        });
+        self.fail_over();
+        self.kill_controllers();
+        self.start_controllers();
+
+        let leader = self.leader();
+        for id in BROKERS {
+            let fetches = |cluster: &Self| cluster.network.requests(id, leader, FETCH);
+            let earlier = fetches(self);
+            self.spawn(id);
+            until("repeated fetches", TIMEOUT, || fetches(self) > earlier + 5);
+            assert!(self.has_lost_topic(id), "broker {id} has lost its copy");
+        }
+        self.until_status_reports_loss(true);
+    }
+
+    /// Follows the second advice of `metadata-lost`. The other broker stays held.
+    fn give_up_copy(&mut self, broker: i32) {
+        self.kill(broker);
+        fs::rename(self.metadata_dir(broker), self.path("given-up")).expect("a directory");
+        self.start(broker);
+
+        assert!(!self.has_lost_topic(broker));
+        self.until_status_reports_loss(true);
+    }
+
+    /// Follows the first advice of `metadata-lost`.
+    fn rebuild_quorum_from(&mut self, broker: i32) {
+        self.kill_all(&BROKERS);
+        self.kill_controllers();
+
+        let new = self.path("rebuilt");
+        let source = self.log_dir(broker);
+        let ended = run(kraftd().arg("recover").arg(source).arg("--to").arg(&new));
+        assert_eq!(ended.code, Some(0), "{ended:?}");
+        for id in VOTERS {
+            // The changes since the loss are dropped.
+            let mut apply = kraftd();
+            apply.args(["apply", "--accept-loss"]);
+            let ended = run(apply
+                .arg(new.join(format!("node-{id}")))
+                .arg(self.config(id)));
+            assert_eq!(ended.code, Some(0), "{ended:?}");
+        }
+
+        self.start_controllers();
+        self.start_all(&BROKERS);
+        self.until_in_sync("101");
+        self.until_status_reports_loss(false);
+        for id in BROKERS {
+            assert!(self.has_lost_topic(id), "broker {id} lacks the topic");
+        }
+    }
+
+    /// Whether the metadata log of this node has the topic that the backups lack.
+    fn has_lost_topic(&self, id: i32) -> bool {
+        let ended = run(kraftd().arg("state").arg(self.log_dir(id)).arg("topics"));
+        assert_eq!(ended.code, Some(0), "{ended:?}");
+        ended.out.contains(LOST_TOPIC)
+    }
+
+    #[track_caller]
+    fn until_status_reports_loss(&mut self, is_expected: bool) {
+        until("the status of the loss", TIMEOUT, || {
+            let status = self.document(&["status"]);
+            let is_known = status["verdict"].is_string() && status["verdict"] != "unknown";
+            is_known && finding(&status, "metadata-lost").is_some() == is_expected
         });
     }
 

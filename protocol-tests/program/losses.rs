@@ -597,3 +597,38 @@ fn old_voter_stops_alone_if_its_brokers_have_joined_the_others() {
     quorum.await_voters(3);
     quorum.block(new);
 }
+
+/// The manual's way to end the hold of a node that no longer exists.
+#[test]
+fn hold_outlasts_its_leader_and_ends_when_its_file_is_deleted() {
+    let mut quorum = Quorum::of(&[1, 2, 3]);
+    let is_held = |quorum: &Quorum, high_watermark| {
+        quorum.until("a response of the leader", || {
+            let mut request = fetch(7, 900_000);
+            let partition = &mut request.topics[0].partitions[0];
+            partition.current_leader_epoch = quorum.describe()?.leader_epoch;
+            partition.high_watermark = high_watermark;
+
+            let topics = quorum
+                .call_all(18, &request)
+                .flat_map(|response| response.responses);
+            let mut codes = topics.map(|topic| topic.partitions[0].error_code);
+            let held = ErrorCode::BrokerNotAvailable.code();
+            Some(codes.find(|code| [0, held].contains(code))? == held)
+        })
+    };
+    assert!(is_held(&quorum, 900_000));
+    quorum.register(6);
+
+    let leader = quorum.until("a leader", || quorum.describe()).leader_id.0 as usize;
+    quorum.kill(&[leader]);
+    assert!(is_held(&quorum, -1));
+
+    quorum.register(8);
+    quorum.kill(&[1, 2, 3]);
+    for node in quorum.nodes.values() {
+        fs::remove_file(node.path("__cluster_metadata-0/kraftd-held-replicas")).unwrap();
+    }
+    quorum.start(&[1, 2, 3], &[]);
+    assert!(!is_held(&quorum, -1));
+}
