@@ -58,7 +58,7 @@ impl Law for Snapshots {
             let mut proofs = node.facts.saved.proven_losses.iter();
             let is_held = proofs.any(|proof| fetch.replica.names(proof.replica));
             self.due
-                .insert(ticket, error.or(is_held.then_some(HELD.code())));
+                .insert(ticket, error.or_else(|| is_held.then_some(HELD.code())));
         }
     }
 

@@ -176,7 +176,9 @@ impl LeaderContext<'_> {
         if self.has_resigned() {
             return self.reject_fetch(fetch, step);
         }
-        if let Err(fetch) = self.state.waiting_fetches.add(deadline, fetch) {
+        if self.state.waiting_fetches.has_room() {
+            self.state.waiting_fetches.add(deadline, fetch);
+        } else {
             self.respond_to_fetch(fetch, result, step);
         }
     }
@@ -187,12 +189,10 @@ impl LeaderContext<'_> {
 
         // A voter learns of it at once, because it may have to halt the quorum.
         let is_voter = self.voters.find(fetch.request.replica).is_some();
-        let due = match max_wait_deadline(&fetch.request, step.now.instant) {
-            Some(deadline) if !is_voter => self.state.waiting_fetches.add(deadline, fetch).err(),
-            _ => Some(fetch),
-        };
-        if let Some(fetch) = due {
-            self.respond_to_fetch(fetch, Ok(FetchContent::Held(loss)), step);
+        let may_wait = !is_voter && self.state.waiting_fetches.has_room();
+        match max_wait_deadline(&fetch.request, step.now.instant) {
+            Some(deadline) if may_wait => self.state.waiting_fetches.add(deadline, fetch),
+            _ => self.respond_to_fetch(fetch, Ok(FetchContent::Held(loss)), step),
         }
     }
 

@@ -33,17 +33,14 @@ pub(super) struct WaitingFetches {
 }
 
 impl WaitingFetches {
-    /// Lets a fetch wait until `deadline`. Returns it as the error if too many are waiting.
-    pub(super) fn add(
-        &mut self,
-        deadline: Instant,
-        fetch: PendingFetch,
-    ) -> Result<(), PendingFetch> {
-        if self.by_deadline.len() >= WAITING_FETCHES_MAX {
-            return Err(fetch);
-        }
+    /// Whether a further fetch may wait.
+    pub(super) fn has_room(&self) -> bool {
+        self.by_deadline.len() < WAITING_FETCHES_MAX
+    }
+
+    /// Lets a fetch wait until `deadline`. The caller has checked [`Self::has_room`].
+    pub(super) fn add(&mut self, deadline: Instant, fetch: PendingFetch) {
         self.by_deadline.insert((deadline, fetch.ticket), fetch);
-        Ok(())
     }
 
     /// The earliest deadline of a waiting fetch.
@@ -122,7 +119,7 @@ mod tests {
     fn only_due_fetches_are_removed() {
         let mut waiters = WaitingFetches::default();
         for (deadline, ticket) in [(30, 1), (10, 2), (20, 3), (20, 4)] {
-            waiters.add(Instant(deadline), waiter(ticket)).unwrap();
+            waiters.add(Instant(deadline), waiter(ticket));
         }
         assert_eq!(waiters.deadline(), Instant(10));
         let due: Vec<u64> = waiters
@@ -140,7 +137,7 @@ mod tests {
     fn shortening_keeps_an_earlier_deadline() {
         let mut waiters = WaitingFetches::default();
         for (deadline, ticket) in [(10, 1), (500, 2)] {
-            waiters.add(Instant(deadline), waiter(ticket)).unwrap();
+            waiters.add(Instant(deadline), waiter(ticket));
         }
         assert!(waiters.take_or_shorten(Instant(15), |_| true).is_empty());
         assert_eq!(waiters.take_due(Instant(10)).len(), 1);
@@ -150,11 +147,12 @@ mod tests {
     }
 
     #[test]
-    fn fetch_above_the_limit_is_returned() {
+    fn room_ends_at_the_limit() {
         let mut waiters = WaitingFetches::default();
         for ticket in 0..WAITING_FETCHES_MAX as u64 {
-            waiters.add(Instant(1), waiter(ticket)).unwrap();
+            assert!(waiters.has_room());
+            waiters.add(Instant(1), waiter(ticket));
         }
-        assert!(waiters.add(Instant(1), waiter(u64::MAX)).is_err());
+        assert!(!waiters.has_room());
     }
 }
