@@ -1,7 +1,6 @@
 //! Reports weaknesses in the configs and the replica placement of topics, such as a single replica.
 //! Each kind of weakness gets one finding that lists its topics.
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -164,13 +163,13 @@ pub(crate) fn findings(
     acceptance: &Acceptance,
 ) -> Vec<Finding> {
     let mut findings = Vec::from_iter(assumed_min_isr_finding(subject, survey));
-    for (&weakness, topics) in &subject.counts.topics_by_weakness {
+    let unclean_elections = subject.facts.unclean_elections(subject.image());
+    for (weakness, mut topics) in subject.counts.weak_topics(unclean_elections) {
         // A topic that is being reassigned still needs its throttle.
         let is_reassigning = |name: &Arc<str>| {
             let counts = subject.counts.topic_counts_by_name(name);
             counts.is_some_and(|by_condition| by_condition[Condition::Reassigning as usize] > 0)
         };
-        let mut topics = Cow::Borrowed(topics);
         if weakness == Weakness::Throttled && topics.iter().any(is_reassigning) {
             topics.to_mut().retain(|name| !is_reassigning(name));
         }

@@ -5,10 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kraftd_common::reason::PortSymptom;
-use kraftd_core::controller::configs::topic::Layers;
+use kraftd_core::controller::configs::unclean::UncleanElections;
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
-use kraftd_core::controller::partitions::stop::is_true;
-use kraftd_core::image::{ConfigMap, Image};
+use kraftd_core::image::Image;
 use kraftd_core::keys::MIN_ISR;
 use kraftd_core::records::readings::Disk;
 use kraftd_core::records::readings::Settings;
@@ -117,28 +116,14 @@ impl ClusterFacts {
         min_isr_values?.into_iter().max()
     }
 
-    /// Returns a predicate: whether the active controller holds unclean elections in a topic with
-    /// the given configs. Below the topic's value, it uses its own dynamic config, the cluster
-    /// default and last its `server.properties`, which counts here if it has reported that.
-    pub(crate) fn allows_unclean(
-        &self,
-        image: &Image,
-    ) -> impl Fn(Option<&ConfigMap>) -> bool + use<> {
+    /// In which topics the active controller holds unclean elections. Its `server.properties`
+    /// counts if it has reported that.
+    pub(crate) fn unclean_elections(&self, image: &Image) -> UncleanElections {
         let leader = self.quorum.leader;
-        let mut dynamic_values = Layers::of_broker(image, leader).lookup(UNCLEAN_ELECTION_CONFIG);
         let static_value = leader
             .and_then(|id| self.controller_settings.get(&id.0))
             .and_then(|settings| settings.get(UNCLEAN_ELECTION_CONFIG));
-        let is_allowed_by_default = match dynamic_values.next() {
-            Some((_, value)) => is_true(value),
-            None => static_value.is_some_and(|value| is_true(value)),
-        };
-
-        move |topic_configs| {
-            topic_configs
-                .and_then(|configs| configs.get(UNCLEAN_ELECTION_CONFIG))
-                .map_or(is_allowed_by_default, is_true)
-        }
+        UncleanElections::resolve(image, leader, static_value.map(String::as_str))
     }
 
     /// The clients that kraftd controllers have refused lately.

@@ -1,12 +1,14 @@
 //! Counts the partitions by condition and by broker. An update for a new image reads only the
 //! topics that have changed.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use foldhash::fast::FixedState;
 use indexmap::IndexMap;
 use kraftd_core::controller::configs::min_isr::{MinIsr, MinIsrDefaults};
+use kraftd_core::controller::configs::unclean::UncleanElections;
 use kraftd_core::image::diff::{TopicChange, TopicChangeKind};
 use kraftd_core::image::{Broker, Image, Partition, TopicRef, configs};
 use kraftd_core::types::Uuid;
@@ -156,6 +158,28 @@ impl Counts {
 
     pub fn min_isr(&self, topic: &str) -> MinIsr<'_> {
         self.default_min_isr.of_topic(&self.image, topic)
+    }
+
+    /// The names of the topics that have each weakness, under an active controller with these
+    /// `unclean_elections`.
+    pub(crate) fn weak_topics(
+        &self,
+        unclean_elections: UncleanElections,
+    ) -> BTreeMap<Weakness, Cow<'_, BTreeSet<Arc<str>>>> {
+        let counted = self.topics_by_weakness.iter();
+        let mut weak_topics =
+            BTreeMap::from_iter(counted.map(|(weakness, names)| (*weakness, Cow::Borrowed(names))));
+
+        // The counts assume the cluster's default. All topics must be read only if the controller's
+        // own config differs from it.
+        if unclean_elections != self.layout.unclean_elections {
+            let topics = self.image.topics_unordered();
+            let names = topics
+                .filter(|topic| unclean_elections.allows_unclean(topic.config()))
+                .map(|topic| topic.shared_name());
+            weak_topics.insert(Weakness::UncleanElection, Cow::Owned(names.collect()));
+        }
+        weak_topics
     }
 
     /// Updates the counts so that they describe `image`.

@@ -6,8 +6,7 @@ use std::collections::BTreeMap;
 use foldhash::fast::FixedState;
 use indexmap::IndexMap;
 use kraftd_core::controller::configs::min_isr::MinIsr;
-use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
-use kraftd_core::controller::partitions::stop::{allows_unclean, is_true};
+use kraftd_core::controller::configs::unclean::UncleanElections;
 use kraftd_core::image::{ConfigResource, Image, Partition, TopicRef};
 use kraftd_core::keys::{self, TOPIC};
 use kraftd_core::types::NodeId;
@@ -142,7 +141,8 @@ pub(crate) struct ClusterLayout {
     /// The index of each broker's rack, by broker id. Empty unless there are several racks.
     rack_index_by_broker: IndexMap<i32, usize, FixedState>,
     rack_count: usize,
-    allows_unclean: bool,
+    /// Without the active controller's own config, which the metadata alone does not show.
+    pub(super) unclean_elections: UncleanElections,
 }
 
 impl ClusterLayout {
@@ -164,7 +164,7 @@ impl ClusterLayout {
         Self {
             rack_index_by_broker: racks,
             rack_count,
-            allows_unclean: allows_unclean(image)(None),
+            unclean_elections: UncleanElections::resolve(image, None, None),
         }
     }
 
@@ -176,7 +176,7 @@ impl ClusterLayout {
         mut broker_ids: impl Iterator<Item = &'a i32>,
     ) -> bool {
         self.rack_count == other.rack_count
-            && self.allows_unclean == other.allows_unclean
+            && self.unclean_elections == other.unclean_elections
             && broker_ids
                 .all(|id| self.rack_index_by_broker.get(id) == other.rack_index_by_broker.get(id))
     }
@@ -186,7 +186,7 @@ impl ClusterLayout {
         let mut weaknesses = Weaknesses::default();
         let topic_config = |key| topic.config()?.get(key);
 
-        let is_unclean = topic_config(UNCLEAN_ELECTION_CONFIG).map_or(self.allows_unclean, is_true);
+        let is_unclean = self.unclean_elections.allows_unclean(topic.config());
         weaknesses.add_if(Weakness::UncleanElection, is_unclean);
 
         let is_set = |key| topic_config(key).is_some_and(|value| !value.trim().is_empty());

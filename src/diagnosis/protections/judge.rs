@@ -405,11 +405,8 @@ impl ProtectionEvidence<'_> {
             TRUSTED_DISKS,
             self.policy.trusted_disks().0.is_none_or(str::is_empty),
         )?;
-        let unclean_election_value = self.policy.value(UNCLEAN_ELECTION_CONFIG);
-        self.check_config(
-            UNCLEAN_ELECTION_CONFIG,
-            unclean_election_value.is_none_or(|text| !text.eq_ignore_ascii_case("true")),
-        )?;
+        let allows_unclean = self.policy.unclean_elections().allows_unclean(None);
+        self.check_config(UNCLEAN_ELECTION_CONFIG, !allows_unclean)?;
 
         if !metadata_version(self.policy.image).directory_assignment() {
             let remedy = "Upgrade metadata.version to 3.7-IV2 or newer.";

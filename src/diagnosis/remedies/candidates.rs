@@ -98,7 +98,10 @@ pub(crate) fn is_being_compared(subject: &Subject<'_>, partition: FoundPartition
         && notes.any(|note| {
             elected_leader(hypothetical_change(rules, partition), Election::Online).is_some()
                 || (rules.image.may_lead(partition.state, note.broker.0)
-                    && subject.facts.allows_unclean(image)(partition.topic.config()))
+                    && subject
+                        .facts
+                        .unclean_elections(image)
+                        .allows_unclean(partition.topic.config()))
                 || reported_log_ends(subject, partition, NoteKind::Comparing).is_some()
         })
 }

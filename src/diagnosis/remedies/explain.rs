@@ -107,7 +107,10 @@ fn controller_action_text(subject: &Subject<'_>, partition: FoundPartition<'_>) 
     let text = if is_being_compared(subject, partition) {
         " The controller is comparing its replicas.".to_owned()
     } else if let Some(id) = unclean_winner
-        && subject.facts.allows_unclean(subject.image())(partition.topic.config())
+        && subject
+            .facts
+            .unclean_elections(subject.image())
+            .allows_unclean(partition.topic.config())
     {
         let compares_logs =
             !subject.quorum().is_led_by_java() && subject.safeguard_policy().compare_ms() != 0;

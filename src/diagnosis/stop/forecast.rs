@@ -80,7 +80,7 @@ impl Forecast {
         list_limit: usize,
     ) -> Self {
         let ids = Vec::from_iter(nodes.iter().copied());
-        let allows_unclean = facts.allows_unclean(rules.image);
+        let unclean_elections = facts.unclean_elections(rules.image);
         let is_stopping = |id| ids.contains(&id);
         let is_silent = |id| brokers.silent.contains(&id);
         let is_starting = |id| brokers.starting.contains(&id);
@@ -91,7 +91,7 @@ impl Forecast {
             is_starting: &is_starting,
             sick_diagnoses: brokers.sick_diagnoses,
             min_isr: min_isr_defaults.with_config(topic.config()),
-            allows_unclean: allows_unclean(topic.config()),
+            allows_unclean: unclean_elections.allows_unclean(topic.config()),
         };
 
         let mut forecast = Self::default();

@@ -104,6 +104,28 @@ fn names_are_quoted_and_internal_topics_come_first() {
 }
 
 #[test]
+fn unclean_election_counts_the_config_of_the_active_controller() {
+    let mut cluster = Cluster::new("--");
+    cluster.topic("inherits", &[&[1, 2]]);
+    cluster.topic("forbids", &[&[1, 2]]);
+    cluster.topic("allows", &[&[1, 2]]);
+    cluster.set(configs::TOPIC, "forbids", UNCLEAN_ELECTION_CONFIG, "false");
+    cluster.set(configs::TOPIC, "allows", UNCLEAN_ELECTION_CONFIG, "true");
+    let named = |cluster: &Cluster| cluster.finding("unclean-election").topics.join(" ");
+
+    let enabled = [(UNCLEAN_ELECTION_CONFIG.to_owned(), "true".to_owned())];
+    cluster.facts.controller_settings.insert(9, enabled.into());
+    cluster.facts.quorum.leader = Some(NodeId(8));
+    assert_eq!(named(&cluster), "allows");
+    cluster.facts.quorum.leader = Some(NodeId(9));
+    assert_eq!(named(&cluster), "allows inherits");
+
+    cluster.set(configs::BROKER, "", UNCLEAN_ELECTION_CONFIG, "true");
+    cluster.set(configs::BROKER, "9", UNCLEAN_ELECTION_CONFIG, "false");
+    assert_eq!(named(&cluster), "allows");
+}
+
+#[test]
 fn unclean_election_names_the_early_fencing_only_where_it_is_on() {
     let key = kraftd_core::keys::CRASH_DETECTION;
     let names_key = |cluster: &Cluster| cluster.finding("unclean-election").advice.contains(key);

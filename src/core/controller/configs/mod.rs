@@ -26,6 +26,7 @@ pub mod releases;
 #[cfg(test)]
 mod tests;
 pub mod topic;
+pub mod unclean;
 mod unknown;
 mod unusable;
 

@@ -1,10 +1,11 @@
 //! Updates the leaders and ISRs of many partitions at once, when a broker is fenced, unfenced,
 //! registered or unregistered, or loses a directory.
 
-use super::election::{Election, UNCLEAN_ELECTION_CONFIG};
+use super::election::Election;
 use super::partition_change::{NO_LEADER, PartitionChangeBuilder};
 use super::rules::ElectionRules;
-use crate::controller::configs::topic::{cluster_min_isr, cluster_value, effective_value};
+use crate::controller::configs::topic::{cluster_min_isr, effective_value};
+use crate::controller::configs::unclean::UncleanElections;
 use crate::controller::safeguards::{DecisionDraft, SafeguardPolicy};
 pub(in crate::controller) use crate::controller::settings::CHANGES_PER_STEP;
 use crate::controller::{Settings, View, levels};
@@ -239,7 +240,8 @@ pub(in crate::controller) struct ElectionConfig {
 pub(in crate::controller) struct ElectionConfigs<'a> {
     image: &'a Image,
     settings: &'a Settings,
-    cluster_default: ElectionConfig,
+    unclean_elections: UncleanElections,
+    default_min_isr: usize,
 }
 
 impl<'a> ElectionConfigs<'a> {
@@ -251,49 +253,30 @@ impl<'a> ElectionConfigs<'a> {
         Self {
             image,
             settings,
-            cluster_default: ElectionConfig {
-                election: election_for_unclean_config(cluster_value(
-                    image,
-                    settings,
-                    UNCLEAN_ELECTION_CONFIG,
-                )),
-                min_isr: cluster_min_isr(image, settings),
-            },
+            unclean_elections: SafeguardPolicy::resolve(image, settings).unclean_elections(),
+            default_min_isr: cluster_min_isr(image, settings),
         }
     }
 
     pub(in crate::controller) fn allows_unclean(&self, topic: TopicRef<'_>) -> bool {
-        self.election(topic) == Election::Unclean
-    }
-
-    fn election(&self, topic: TopicRef<'_>) -> Election {
-        let value = || {
-            effective_value(
-                self.image,
-                self.settings,
-                topic.name(),
-                UNCLEAN_ELECTION_CONFIG,
-            )
-        };
-        match topic
-            .config()
-            .and_then(|topic_configs| topic_configs.get(UNCLEAN_ELECTION_CONFIG))
-        {
-            Some(_) => election_for_unclean_config(value()),
-            None => self.cluster_default.election,
-        }
+        self.unclean_elections.allows_unclean(topic.config())
     }
 
     pub(in crate::controller) fn of_topic(&self, topic: TopicRef<'_>) -> ElectionConfig {
         let topic_configs = topic.config();
-        let is_set =
-            |key| topic_configs.is_some_and(|topic_configs| topic_configs.get(key).is_some());
-        let value = |key| effective_value(self.image, self.settings, topic.name(), key);
+        let election = if self.unclean_elections.allows_unclean(topic_configs) {
+            Election::Unclean
+        } else {
+            Election::Online
+        };
 
-        let mut config = self.cluster_default;
-        config.election = self.election(topic);
-        if is_set(MIN_ISR) {
-            let min_isr = value(MIN_ISR).and_then(|value| value.trim().parse().ok());
+        let mut config = ElectionConfig {
+            election,
+            min_isr: self.default_min_isr,
+        };
+        if topic_configs.is_some_and(|configs| configs.get(MIN_ISR).is_some()) {
+            let value = effective_value(self.image, self.settings, topic.name(), MIN_ISR);
+            let min_isr = value.and_then(|value| value.trim().parse().ok());
             config.min_isr = min_isr.unwrap_or(1);
         }
 
@@ -305,14 +288,6 @@ impl<'a> ElectionConfigs<'a> {
             config.min_isr = config.min_isr.min(replication_factor);
         }
         config
-    }
-}
-
-fn election_for_unclean_config(config_value: Option<String>) -> Election {
-    if config_value.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-        Election::Unclean
-    } else {
-        Election::Online
     }
 }
 
@@ -418,6 +393,7 @@ pub(in crate::controller) fn registration_change(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
     use crate::controller::tests::{World, dir, partition};
     use crate::records::PartitionRecord;
 

@@ -2,32 +2,17 @@
 
 use smallvec::SmallVec;
 
-use super::election::{Election, UNCLEAN_ELECTION_CONFIG};
+use super::election::Election;
 use super::partition_change::{NO_LEADER_CHANGE, PartitionChangeBuilder, RECOVERING};
 use super::rules::ElectionRules;
 use crate::controller::configs::min_isr::MinIsr;
-use crate::controller::configs::topic::Layers;
-use crate::image::{ConfigMap, FoundPartition, Image, Partition};
+use crate::image::{FoundPartition, Partition};
 use crate::records::{PartitionChangeRecord, Record};
 use crate::types::{Diagnosis, Illness, NodeId};
 
 /// Whether the value of a boolean config is `true`.
 pub fn is_true(value: &str) -> bool {
     value.trim().eq_ignore_ascii_case("true")
-}
-
-/// Returns a predicate: whether a topic with the given configs allows unclean elections. It sees
-/// only the configs in the metadata, not the static ones.
-pub fn allows_unclean(image: &Image) -> impl Fn(Option<&ConfigMap>) -> bool + use<> {
-    let default_config = Layers::of_broker(image, None)
-        .lookup(UNCLEAN_ELECTION_CONFIG)
-        .next();
-    let is_allowed_by_default = default_config.is_some_and(|(_, value)| is_true(value));
-    move |config| {
-        config
-            .and_then(|configs| configs.get(UNCLEAN_ELECTION_CONFIG))
-            .map_or(is_allowed_by_default, is_true)
-    }
 }
 
 /// Whether the sick broker in `diagnosis` keeps the partition from accepting writes with

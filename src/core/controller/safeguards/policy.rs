@@ -2,7 +2,9 @@
 //! diagnostic commands both use this code, so they come to the same result.
 
 use crate::controller::configs::topic::Layers;
+use crate::controller::configs::unclean::UncleanElections;
 use crate::controller::configs::{own, parse_dynamic_number};
+use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::settings::DEFAULT_LOG_COMPARISON_MS;
 use crate::controller::{Settings, View};
 use crate::image::Image;
@@ -189,6 +191,12 @@ impl<'a> SafeguardPolicy<'a> {
         self.value(PRODUCERS_WARN)
             .and_then(|text| parse_dynamic_number(PRODUCERS_WARN, text))
             .map_or(100, i64::unsigned_abs)
+    }
+
+    /// Which topics allow unclean elections under this controller.
+    pub fn unclean_elections(self) -> UncleanElections {
+        let static_value = self.static_config.value(UNCLEAN_ELECTION_CONFIG);
+        UncleanElections::resolve(self.image, self.static_config.node(), static_value)
     }
 
     pub fn detects_crashes(self) -> bool {

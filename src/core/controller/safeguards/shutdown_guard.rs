@@ -14,8 +14,9 @@ use super::SafeguardPolicy;
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::configs::min_isr::MinIsrDefaults;
+use crate::controller::configs::unclean::UncleanElections;
 use crate::controller::partitions::rules::ElectionRules;
-use crate::controller::partitions::stop::{StopForecast, StopOutcome, allows_unclean};
+use crate::controller::partitions::stop::{StopForecast, StopOutcome};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::keys::SHUTDOWN_GUARD;
 use crate::types::format::{duration, list};
@@ -164,6 +165,7 @@ struct AvoidableOutage {
 struct ShutdownForecast<'a> {
     rules: ElectionRules<'a>,
     min_isr_defaults: MinIsrDefaults,
+    unclean_elections: UncleanElections,
     /// The brokers that we do not count on: those that are sick, are not active, or have no recent
     /// heartbeat.
     unavailable_brokers: BTreeSet<i32>,
@@ -181,7 +183,8 @@ impl<'a> ShutdownForecast<'a> {
         guard: &'a ShutdownGuard,
         sender: NodeId,
     ) -> Self {
-        let rules = ElectionRules::new(SafeguardPolicy::of(view));
+        let policy = SafeguardPolicy::of(view);
+        let rules = ElectionRules::new(policy);
         let is_sick = |id: NodeId| {
             rules.sick_brokers.contains(id.0)
                 || diagnoses.iter().any(|diagnosis| diagnosis.broker == id)
@@ -202,6 +205,7 @@ impl<'a> ShutdownForecast<'a> {
         Self {
             rules,
             min_isr_defaults: MinIsrDefaults::new(view.image, view.settings.min_isr()),
+            unclean_elections: policy.unclean_elections(),
             unavailable_brokers,
             diagnoses,
             delayed: &guard.delayed,
@@ -320,7 +324,7 @@ impl<'a> ShutdownForecast<'a> {
             is_starting: &|_| false,
             sick_diagnoses: self.diagnoses,
             min_isr,
-            allows_unclean: allows_unclean(image)(config),
+            allows_unclean: self.unclean_elections.allows_unclean(config),
         };
         let effect = stop.effect(found)?;
 

@@ -1,6 +1,7 @@
 //! The shutdown guard. `protocol-tests/sim/laws/shutdowns_guarded.rs` checks it under faults.
 
 use super::*;
+use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::safeguards::{ShutdownDecision, ShutdownGuard};
 use crate::controller::tests::broker_states::{self, BrokerState, SUBJECT};
 use crate::keys::{BROKER, SHUTDOWN_GUARD as KEY};
@@ -78,6 +79,27 @@ fn broker_goes_once_all_its_partitions_have_a_reserve() {
     assert!(!world.may_go(2));
     world.set_isr(0, &[2, 3, 4]);
     assert!(world.may_go(2));
+}
+
+#[test]
+fn unclean_elections_in_the_config_of_the_controller_count() {
+    type Config = fn(&mut World);
+    let in_file: Config = |world| {
+        let file = &mut world.settings.static_configs;
+        file.insert(UNCLEAN_ELECTION_CONFIG.into(), "true".into());
+    };
+    let dynamic: Config = |world| {
+        let controller = world.settings.node_id.to_string();
+        world.config(BROKER, &controller, UNCLEAN_ELECTION_CONFIG, "true");
+    };
+    for allow_unclean in [in_file, dynamic] {
+        let mut world = guarded(vec![partition(&[2, 4, 5], &[2], 2)]);
+        allow_unclean(&mut world);
+
+        assert!(!world.may_go(2));
+        let sentences = world.sentences();
+        assert!(sentences[0].contains("unclean election"), "{sentences:?}");
+    }
 }
 
 #[test]

@@ -5,10 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::controller::Settings;
-use crate::controller::configs::topic::effective_value;
-use crate::controller::partitions::election::{
-    ElectionBasis, LeaderChoice, UNCLEAN_ELECTION_CONFIG,
-};
+use crate::controller::partitions::election::{ElectionBasis, LeaderChoice};
 use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::safeguards::broker_access::query_listener;
 use crate::image::{Broker, FoundPartition, Image, PartitionKey};
@@ -119,13 +116,9 @@ impl ComparisonGate<'_> {
             .iter()
             .any(|id| *id != chosen && self.image.may_lead(partition, *id));
         can_other_replica_lead
-            && effective_value(
-                self.image,
-                self.settings,
-                found.topic.name(),
-                UNCLEAN_ELECTION_CONFIG,
-            )
-            .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+            && SafeguardPolicy::resolve(self.image, self.settings)
+                .unclean_elections()
+                .allows_unclean(found.topic.config())
     }
 
     /// Whether log comparison is enabled, and at least two replicas of the partition can be

@@ -169,6 +169,24 @@ fn forbidding_unclean_elections_ends_only_a_wait_that_has_begun() {
 }
 
 #[test]
+fn forbidding_unclean_elections_for_the_whole_cluster_ends_a_wait() {
+    let controller = offline_with_key().settings.node_id.to_string();
+    for resource_name in ["", &controller] {
+        let mut world = offline_with_key();
+        world.config(BROKER, resource_name, UNCLEAN_ELECTION_CONFIG, "true");
+        world.soft.handovers.queue_leaderless_elections();
+        (0..20).for_each(|_| drop(world.advance(answering)));
+        assert_eq!(world.led_by(-1), 5);
+
+        let forbid = set(BROKER, resource_name, UNCLEAN_ELECTION_CONFIG, "false");
+        world
+            .take(1, Request::IncrementalAlterConfigs(forbid))
+            .unwrap();
+        assert_eq!(world.led_by(2), 5, "{resource_name:?}");
+    }
+}
+
+#[test]
 fn reassignment_that_would_remove_the_choice_starts_from_the_elected_leader() {
     let mut world = waiting_for_unclean_election();
     world.take(1, reassign(Some(&[3]))).unwrap();
