@@ -129,30 +129,31 @@ export KRAFTD_BOOTSTRAP_CONTROLLER=${voters//?@/}
 unset KRAFTD_COMMAND_CONFIG
 cluster=$("$kraftd" random-uuid)
 
-for id in 1 2 3 11 12; do
+for id in 1 2 3 11 12 13; do
   if [ "$id" -le 3 ]; then
     own=(process.roles=controller "listeners=CONTROLLER://localhost:$((first + id))"
       kraftd.audit.records=true)
   else
     own=(process.roles=broker "listeners=PLAINTEXT://localhost:$((first + id - 7))"
-      offsets.topic.replication.factor=2 offsets.topic.num.partitions=1)
+      offsets.topic.num.partitions=1)
   fi
   printf '%s\n' "${own[@]}" "node.id=$id" controller.listener.names=CONTROLLER \
     "controller.quorum.voters=$voters" "log.dirs=$dir/$id" > "$dir/$id.properties"
   "$kraftd" format -c "$dir/$id.properties" -t "$cluster" > /dev/null
 done
 
-step "Three kraftd controllers, two Kafka $release brokers and an observer start"
+step "Three kraftd controllers, three Kafka $release brokers and an observer start"
 for id in 1 2 3; do start_controller "$id"; done
-for id in 11 12; do start_broker "$id"; done
+for id in 11 12 13; do start_broker "$id"; done
 start observer.log "$kraftd" observe --dir "$dir/observer" --http "$page"
 pids[9]=$!
 echo "The status page shows each step: http://$page"
-for id in 11 12; do
+for id in 11 12 13; do
   until_true "Broker $id starts" "${pids[id]}" grep -qs 'Kafka Server started' "$dir/broker-$id.log"
 done
-tool kafka-topics TopicCommand --create --topic orders --partitions 4 --replication-factor 2
-tool kafka-topics TopicCommand --create --topic payments --partitions 2 --replication-factor 2 \
+tool kafka-topics TopicCommand --create --topic orders --partitions 6 --replication-factor 3 \
+  --config min.insync.replicas=2
+tool kafka-topics TopicCommand --create --topic payments --replica-assignment 11:12,12:11 \
   --config min.insync.replicas=2
 tool kafka-producer-perf-test ProducerPerformance --topic payments --num-records 1000 \
   --record-size 100 --throughput -1

@@ -47,7 +47,7 @@ fn crash_new_disk_demotion_and_limits() {
             "auto.leader.rebalance.enable=true\nleader.imbalance.election.algorithm=wait-for-sync",
         ])
         .launch(&[]);
-    cluster.create("orders", "3,2,4;2,4,3", &[]);
+    cluster.create("orders", "3,2,4;2,4,3", &["min.insync.replicas=2"]);
     cluster.create("pair", "3,4", &[]);
     cluster.job("send", &["pair", "kept"]);
 
@@ -75,12 +75,11 @@ fn crash_new_disk_demotion_and_limits() {
     until_finding(&cluster, "partition-limit");
 
     cluster.job("alter", &["BROKER", "", "kraftd.max.partitions"]);
-    cluster.job("reassign", &["pair", "0", "3,2"]);
-    cluster.until_rows("2 has the messages", "pair", |it| {
-        it.isr == [2, 3] && it.replicas.len() == 2
-    });
+    // With only two replicas, broker 3 would acknowledge alone, so the session would have to end.
+    cluster.job("reassign", &["pair", "0", "3,2,4"]);
+    cluster.until_rows("2 has the messages", "pair", |it| it.isr == [2, 3, 4]);
     cluster.kill(2);
-    cluster.until_rows("2 is fenced at once", "pair", |it| it.isr == [3]);
+    cluster.until_rows("2 is fenced at once", "pair", |it| it.isr == [3, 4]);
     assert_eq!(
         cluster[CONTROLLER]
             .lines_with(phrase("it has crashed"))

@@ -208,7 +208,7 @@ pub(super) const KEYS: &[Key] = &[
         .about("`false` disables each protection that its own config does not enable"),
     unset(CRASH_DETECTION, Boolean).cluster_wide()
         .about("Fence a crashed broker immediately; default: on, unless its topics allow unclean \
-            elections"),
+            elections or would be left with one replica to acknowledge writes"),
     key(TRUSTED_DISKS, List, "").rule(Rule::BrokerIdsOrAll).cluster_wide()
         .about("Brokers that may become leader with a new log directory; `*`: all, as in Kafka"),
     unset(COMPARE_MS, Int).range(0, 86_400_000).cluster_wide()

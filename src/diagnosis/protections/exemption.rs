@@ -1,44 +1,58 @@
-//! The brokers to which crash detection does not apply, because they have a replica of a topic that
-//! allows unclean elections.
+//! The brokers to which crash detection does not apply, and the topics that cause this.
 
 use std::collections::BTreeSet;
 
 use kraftd_core::controller::Settings;
-use kraftd_core::controller::safeguards::exempting_partitions;
+use kraftd_core::controller::safeguards::CrashExemptions;
 use kraftd_core::image::Image;
-use kraftd_core::types::format::{form, list};
+use kraftd_core::types::format::{examples, form, list};
 
 /// The maximum number of broker ids in the text about the exemption, so that the text fits into a
 /// controller's report.
 const LISTED_BROKERS_MAX: usize = 100;
 
-/// The brokers that are exempt from crash detection, and a topic that causes it.
+/// The brokers that are exempt from crash detection, and why.
 pub struct CrashDetectionExemption {
     brokers: BTreeSet<i32>,
-    /// A topic that causes the exemption. It is the first in alphabetical order, so that all voters
-    /// name the same topic.
-    topic: String,
+    /// One clause for each cause, with its topics.
+    causes: Vec<String>,
 }
 
 impl CrashDetectionExemption {
     pub(super) const RATIONALE: &str = "An earlier failover could lose messages in such a topic: \
         see docs/guide/protections.md#on-by-default";
 
-    /// Returns `None` if no broker is exempt. This reads all partitions of the topics that allow
-    /// unclean elections.
+    /// Returns `None` if no broker is exempt. This reads all partitions.
     pub fn find(image: &Image, settings: &Settings) -> Option<Self> {
+        let exemptions = CrashExemptions::new(image, settings)?;
         let mut brokers = BTreeSet::new();
-        let mut first_topic: Option<&str> = None;
-        for partition in exempting_partitions(image, settings) {
+
+        let mut unclean_topics = BTreeSet::new();
+        for partition in exemptions.unclean_partitions() {
             brokers.extend(partition.state.replicas());
-            let name = partition.topic.name();
-            if first_topic.is_none_or(|first| name < first) {
-                first_topic = Some(name);
+            unclean_topics.insert(partition.topic.name());
+        }
+
+        // A larger ISR keeps two members after one crash, except while a broker shuts down.
+        let mut lone_topics = BTreeSet::new();
+        let pairs = image
+            .partitions()
+            .filter(|partition| partition.state.isr().len() == 2);
+        for partition in pairs {
+            for &member in partition.state.isr() {
+                if exemptions.leaves_one_replica(partition, |id| id == member) {
+                    brokers.insert(member);
+                    lone_topics.insert(partition.topic.name());
+                }
             }
         }
 
-        let topic = first_topic?.to_owned();
-        Some(Self { brokers, topic })
+        let causes = [
+            cause("unclean elections are allowed", unclean_topics),
+            cause("one replica would acknowledge acks=all alone", lone_topics),
+        ];
+        let causes = Vec::from_iter(causes.into_iter().flatten());
+        (!causes.is_empty()).then_some(Self { brokers, causes })
     }
 
     /// Text for the user that says which brokers are exempt, and why.
@@ -46,7 +60,7 @@ impl CrashDetectionExemption {
         let broker_count = self.brokers.len();
         format!(
             "after a crash of {} {}{}, leaders fail over only after the session timeout, as with \
-             the Java controller, because a topic such as {} allows unclean elections",
+             the Java controller, because {}",
             form(broker_count, "broker", "brokers"),
             list(self.brokers.iter().take(LISTED_BROKERS_MAX)),
             if broker_count > LISTED_BROKERS_MAX {
@@ -54,7 +68,21 @@ impl CrashDetectionExemption {
             } else {
                 ""
             },
-            self.topic
+            self.causes.join(", and because ")
         )
     }
+}
+
+/// Names the first of the `topics` in alphabetical order, so that all voters name the same ones.
+fn cause(condition: &str, topics: BTreeSet<&str>) -> Option<String> {
+    if topics.is_empty() {
+        return None;
+    }
+
+    let topics = Vec::from_iter(topics);
+    Some(format!(
+        "{condition} in {} {}",
+        form(topics.len(), "topic", "topics"),
+        examples(&topics, topics.len())
+    ))
 }

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use kraftd_core::controller::Settings;
 use kraftd_core::controller::safeguards::SafeguardPolicy;
 use kraftd_core::keys::{
-    BROKER_CLIENT_LISTENER, COMPARE_MS, CRASH_DETECTION, PROTECTIONS, SICK_ACTION, TRUSTED_DISKS,
+    BROKER_CLIENT_LISTENER, COMPARE_MS, CRASH_DETECTION, MIN_ISR, PROTECTIONS, SICK_ACTION,
+    TRUSTED_DISKS,
 };
 use kraftd_core::types::BrokerNote;
 use kraftd_core::types::log_end::QueryFailure;
@@ -278,9 +279,40 @@ fn exempt_brokers_are_named_without_a_gap() {
         .reason
         .clone();
     assert!(
-        reason.contains("brokers 1, 2,") && reason.contains(" logs "),
+        reason.contains("brokers 1, 2,") && reason.contains("allowed in topic logs"),
         "{reason}"
     );
     cluster.set(configs::BROKER, "", CRASH_DETECTION, "true");
     assert!(table(&cluster).limited_protections().is_empty());
+}
+
+#[test]
+fn topics_in_which_one_replica_would_acknowledge_alone_are_named() {
+    let mut cluster = Cluster::new("---");
+    for (name, replicas, min_isr) in [
+        ("single", &[3][..], "1"),
+        ("pair", &[1, 2], "1"),
+        ("strict-pair", &[2, 3], "2"),
+        ("triple", &[1, 2, 3], "1"),
+    ] {
+        cluster.topic(name, &[replicas]);
+        cluster.set(configs::TOPIC, name, MIN_ISR, min_isr);
+    }
+    let reasons = |cluster: &Cluster| {
+        let table = ProtectionTable::for_one_voter(NodeId(11), standings(cluster, Some(passed())));
+        let limited = table.limited_protections();
+        String::from_iter(limited.iter().map(|gap| gap.shared_state.reason.as_str()))
+    };
+
+    let reason = reasons(&cluster);
+    assert!(reason.contains("brokers 1, 2, leaders"), "{reason}");
+    assert!(reason.ends_with("alone in topic pair"), "{reason}");
+
+    cluster.change("triple", |change| change.isr = Some(vec![1, 3]));
+    let reason = reasons(&cluster);
+    assert!(reason.contains("brokers 1, 2, 3, leaders"), "{reason}");
+    assert!(reason.ends_with("alone in topics pair, triple"), "{reason}");
+
+    cluster.set(configs::BROKER, "", CRASH_DETECTION, "true");
+    assert_eq!(reasons(&cluster), "");
 }

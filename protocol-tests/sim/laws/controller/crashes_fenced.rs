@@ -8,7 +8,8 @@
 //!    its ISRs, one such witness can take over, and no possible successor has missed a heartbeat.
 //! 4. At most a third of the brokers, rounded up, is down like that.
 //! 5. No election is unclean.
-//! 6. Unless a config asks for it, the broker has no replica of a topic with unclean elections.
+//! 6. Unless a config asks for it, the broker has no replica of a topic with unclean elections,
+//!    and leaves no replica to acknowledge writes alone.
 //!
 //! The signs may be false: all other laws must hold anyway. The laws cannot tell which probes
 //! belong together, so only unit tests check that all listeners of an unseen broker must refuse.
@@ -99,6 +100,15 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &CrashSignal) 
             is_chosen || found.old.replicas.len() < 2 || !found.allows_unclean(),
             "broker {id} is fenced early, although {} allows unclean elections",
             found.topic.name()
+        );
+    }
+    for found in Found::all(it.before, |state| state.isr().contains(&id)) {
+        let mut remaining = model::without(&found.old.isr, &[id]);
+        remaining.retain(|member| found.may_lead(*member));
+        law!(
+            is_chosen || remaining.len() != 1 || found.own_min_isr() > 1,
+            "broker {id} is fenced early, and leaves one replica to acknowledge in {:?}",
+            found.old
         );
     }
     soft.contacts.remove(&(id, epoch));

@@ -25,7 +25,8 @@
 //! * **`crash_detection`.** Kafka fences a crashed broker when its session expires. kraftd fences
 //!   it as soon as its connections have closed, its port refuses new ones, and other brokers still
 //!   accept them. It writes Kafka's records, only earlier, and a heartbeat undoes a wrong fencing.
-//!   By default, it spares the brokers of topics that allow unclean elections.
+//!   By default, it spares the brokers of topics that allow unclean elections, and a broker without
+//!   which one replica would acknowledge writes alone.
 //! * **`shutdown_guard`.** Kafka grants each controlled shutdown. kraftd delays it while it would
 //!   cause an outage that the return of another replica can prevent. The delay writes nothing, and
 //!   has a time limit.
@@ -97,7 +98,7 @@ mod wait_for_sync;
 
 pub use broker_access::queried_partition;
 pub use crash_detection::CrashSignal;
-pub use crash_detection::exempt::exempting_partitions;
+pub use crash_detection::exempt::CrashExemptions;
 pub use crash_detection::ports::{PortProbe, PortProber};
 pub(super) use draft::DecisionDraft;
 pub(super) use election::{ElectionOutcome, choose_leader};

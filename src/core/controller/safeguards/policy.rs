@@ -204,8 +204,8 @@ impl<'a> SafeguardPolicy<'a> {
             .unwrap_or_else(|| self.protections_enabled())
     }
 
-    /// Whether the operator has explicitly enabled crash detection. It then also fences the brokers
-    /// of topics with unclean elections early, although that can cost messages.
+    /// Whether the operator has explicitly enabled crash detection. It then also fences the exempt
+    /// brokers early, although that can cost messages.
     pub fn detects_all_crashes(self) -> bool {
         self.boolean(CRASH_DETECTION) == Some(true)
     }

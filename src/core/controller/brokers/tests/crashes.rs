@@ -8,7 +8,7 @@ use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::periodic;
 use crate::controller::safeguards::CrashSignal;
 use crate::controller::tests::broker_states::{self, BrokerState, SUBJECT};
-use crate::keys::{BROKER, CRASH_DETECTION, PROTECTIONS};
+use crate::keys::{BROKER, CRASH_DETECTION, MIN_ISR, PROTECTIONS};
 use crate::types::PortState::{self, Accepts, Refuses, Unknown};
 
 impl World {
@@ -156,9 +156,88 @@ fn replica_of_an_unclean_topic_keeps_the_session_by_default() {
     }
 }
 
-/// Five brokers and one partition with this ISR. Broker 6 has a listener behind a proxy.
+/// Brokers 2 to 6 without a topic, whose ports have accepted connections.
+fn without_topic(level: i16) -> World {
+    let mut world = World::at_level(level);
+    (2..=6).for_each(|id| world.broker(id, &[dir(id)]));
+    world.reset_soft();
+    world.beats(&[2, 3, 4, 5, 6]);
+    world.probes(200, |_| Accepts);
+    world
+}
+
+#[test]
+fn session_runs_out_if_one_replica_would_acknowledge_alone() {
+    for (replicas, isr, min_isr, is_fenced) in [
+        (&[2, 3][..], &[2, 3][..], "1", false),
+        (&[2, 3], &[3, 2], "1", false),
+        (&[2, 3, 4], &[2, 3], "1", false),
+        // Two replicas acknowledge each write.
+        (&[2, 3, 4], &[2, 3, 4], "1", true),
+        (&[2, 3, 4], &[2, 3, 4], "2", true),
+        // The partition rejects the writes.
+        (&[2, 3], &[2, 3], "2", true),
+        (&[2, 3], &[2, 3], "3", true),
+        (&[2, 3, 4], &[2, 3], "2", true),
+        (&[2, 3], &[2], "1", true),
+        (&[2], &[2], "1", true),
+        // Broker 3 acknowledges alone already.
+        (&[2, 3], &[3], "1", true),
+    ] {
+        for level in [21, 33] {
+            let mut world = without_topic(level);
+            world.topic("t", TOPIC, vec![partition(replicas, isr, isr[0])]);
+            world.config(2, "t", MIN_ISR, min_isr);
+            let scene = format!("{replicas:?} {isr:?} {min_isr} {level}");
+            assert_eq!(world.crash(2, only(2)), is_fenced, "{scene}");
+        }
+    }
+}
+
+/// Without ELR, the metadata need not have the minimum that the brokers apply.
+#[test]
+fn only_a_minimum_in_the_metadata_rules_out_a_lone_replica() {
+    for (lines, is_fenced) in [
+        (&[][..], false),
+        (&[("", MIN_ISR, "2")], true),
+        (&[("3", MIN_ISR, "2")], true),
+        (&[("2", MIN_ISR, "2")], false),
+        (&[("", MIN_ISR, "2"), ("3", MIN_ISR, "1")], false),
+        (&[("", CRASH_DETECTION, "true")], true),
+    ] {
+        let mut world = without_topic(21);
+        let file = &mut world.settings.static_configs;
+        file.insert(MIN_ISR.into(), "2".into());
+        world.topic("t", TOPIC, vec![partition(&[2, 3], &[2, 3], 2)]);
+        for (broker, key, value) in lines {
+            world.config(BROKER, broker, key, value);
+        }
+        assert_eq!(world.crash(2, only(2)), is_fenced, "{lines:?}");
+    }
+}
+
+#[test]
+fn member_that_is_about_to_leave_the_isr_is_no_second_replica() {
+    let triple = || vec![partition(&[2, 3, 4], &[2, 3, 4], 3)];
+
+    let mut world = without_topic(33);
+    world.topic("t", TOPIC, triple());
+    world.change(4, |change| change.in_controlled_shutdown = 1);
+    assert!(!world.crash(2, only(2)));
+
+    // The metadata is as if the fencing of broker 4 had not reached the partition yet.
+    let mut world = without_topic(33);
+    assert!(world.crash(4, only(4)));
+    world.change(4, |change| change.fenced = -1);
+    world.topic("t", TOPIC, triple());
+    assert!(!world.crash(2, only(2)));
+}
+
+/// Five brokers and one partition with this ISR, and a minimum ISR of 2. Broker 6 has a listener
+/// behind a proxy.
 fn five(isr: &[i32]) -> World {
     let mut world = World::with_brokers(&[2, 3, 4, 5, 6]);
+    world.config(BROKER, "", MIN_ISR, "2");
     world.add_proxy(6);
     world.topic("t", TOPIC, vec![partition(isr, isr, isr[0])]);
     world.reset_soft();
@@ -246,7 +325,7 @@ fn only_refusal_acceptance_and_refusal_prove_a_crash() {
 #[test]
 fn each_objection_counts_until_the_last_probe_is_answered() {
     type Event = fn(&mut World);
-    let rows: [(&str, Event, bool); 9] = [
+    let rows: [(&str, Event, bool); 10] = [
         ("nothing", |_| {}, true),
         ("heartbeat", |world| drop(world.beats(&[2])), false),
         (
@@ -274,6 +353,11 @@ fn each_objection_counts_until_the_last_probe_is_answered() {
         (
             "unclean elections",
             |world| world.config(2, "t", UNCLEAN_ELECTION_CONFIG, "true"),
+            false,
+        ),
+        (
+            "lower minimum ISR",
+            |world| world.config(2, "t", MIN_ISR, "1"),
             false,
         ),
         (

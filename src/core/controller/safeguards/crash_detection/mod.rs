@@ -13,7 +13,7 @@
 //!    afterwards the suspect must still refuse.
 //! 4. Crash detection keeps at most a third of the brokers fenced, rounded up.
 //! 5. The fencing causes no unclean election.
-//! 6. The suspect is not exempt because a later unclean election could cost messages (`exempt.rs`).
+//! 6. The suspect is not exempt because a later failure could cost messages (`exempt.rs`).
 //!
 //! In any other case the session expires, as in Kafka. A heartbeat ends an investigation, and
 //! undoes a wrong fencing.
@@ -23,7 +23,7 @@ pub(super) mod ports;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use self::exempt::exempting_partitions;
+use self::exempt::CrashExemptions;
 use self::ports::{PortProbe, PortProbeRound, PortProber};
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
@@ -117,7 +117,8 @@ enum ReasonNotToFence {
     NoWitness,
     TooManyCrashes,
     UncleanElection,
-    Exempt,
+    UncleanTopic,
+    LoneReplica,
 }
 
 impl ReasonNotToFence {
@@ -127,7 +128,10 @@ impl ReasonNotToFence {
             Self::NoWitness => "a broker that could take over its partitions shows no sign of life",
             Self::TooManyCrashes => "too many brokers seem to have crashed",
             Self::UncleanElection => "fencing it would cause an unclean election",
-            Self::Exempt => "the broker has a replica of a topic that allows unclean elections",
+            Self::UncleanTopic => {
+                "the broker has a replica of a topic that allows unclean elections"
+            }
+            Self::LoneReplica => "one replica of a partition would acknowledge acks=all alone",
         }
     }
 }
@@ -428,19 +432,21 @@ impl CrashDetector {
         self.fenced_at
             .retain(|_, fenced_at| now.since(*fenced_at) <= view.settings.session_timeout_ms);
 
-        // Finding the topics with unclean elections reads all topic configs, so do it only just
-        // before the fencing.
-        let is_exempt = || {
-            exempting_partitions(view.image, view.settings)
-                .any(|found| found.state.replicas().contains(&id.0))
-        };
-        let unprobed = self
+        let mut unprobed = self
             .check_cluster_conditions(view)
             .and_then(|()| self.witness_brokers_to_probe(view, sessions, id, &investigation));
 
+        // The search for an exemption reads all topic configs, so do it only just before the
+        // fencing.
+        if unprobed.is_ok()
+            && investigation.stage == Confirming
+            && let Some(exemption) = self.exemption_of(view, id)
+        {
+            unprobed = Err(exemption);
+        }
+
         let objection = match (unprobed, investigation.stage) {
             (Err(objection), _) => objection,
-            (Ok(_), Confirming) if is_exempt() => ReasonNotToFence::Exempt,
             (Ok(unprobed), Confirming) if unprobed.is_empty() => {
                 tracing::info!(
                     "Fencing broker {id}: it has crashed; it is disconnected, and its port refuses \
@@ -499,6 +505,23 @@ impl CrashDetector {
             return Err(ReasonNotToFence::TooManyCrashes);
         }
         Ok(())
+    }
+
+    /// Why the session of `suspect` must run out although it has crashed, if there is a reason.
+    fn exemption_of(&self, view: &View<'_>, suspect: NodeId) -> Option<ReasonNotToFence> {
+        let exemptions = CrashExemptions::new(view.image, view.settings)?;
+
+        let mut unclean_partitions = exemptions.unclean_partitions();
+        if unclean_partitions.any(|found| found.state.replicas().contains(&suspect.0)) {
+            return Some(ReasonNotToFence::UncleanTopic);
+        }
+
+        // The fencing of an earlier crash can still be under way, so that its broker is in ISRs.
+        let is_crashed = |id| id == suspect.0 || self.fenced_at.contains_key(&NodeId(id));
+        view.image
+            .partitions_with_isr_member_around(suspect, ScanPosition::default())
+            .any(|(_, found)| exemptions.leaves_one_replica(found, is_crashed))
+            .then_some(ReasonNotToFence::LoneReplica)
     }
 
     /// The unfenced brokers that may have died unnoticed: they have missed a heartbeat, or they
