@@ -1,5 +1,5 @@
 //! Recognizes the exceptions of `docs/protection-rules.md` that requests alone can cause: a replica
-//! returns on a new disk, or an election is doubtful.
+//! returns on a new disk, an election is doubtful, or Java keeps a removed replica eligible.
 
 use kraftd_core::image::{FoundPartition, Image};
 use kraftd_core::records::{PartitionChangeRecord, Record, RegisterBrokerRecord};
@@ -16,6 +16,7 @@ pub(super) fn is_exception(image: &Image, step: &Step, records: &[Logged], diffe
         .iter()
         .any(|it| match (&it.record.record, &step.request) {
             (Record::PartitionChange(it), _) if differs && may_be_doubtful(image, it) => true,
+            (Record::PartitionChange(it), _) if differs && keeps_removed_replica(image, it) => true,
             (Record::RegisterBroker(it), _) => differs && leaves_replicas_without_id(image, it),
             (Record::PartitionChange(it), Request::AssignReplicasToDirs(request)) => {
                 let broker = image
@@ -47,6 +48,22 @@ fn may_be_doubtful(image: &Image, change: &PartitionChangeRecord) -> bool {
             let is_recovering = old.recovering() || change.leader_recovery_state == 1;
             old.is_unclean_election(change.leader, is_recovering) || (old.leader() < 0 && returns)
         })
+}
+
+fn keeps_removed_replica(image: &Image, change: &PartitionChangeRecord) -> bool {
+    let found = image.partition(change.topic_id, PartitionId(change.partition_id));
+    let Some((found, replicas)) = found.zip(change.replicas.as_ref()) else {
+        return false;
+    };
+
+    let elr = change.eligible_leader_replicas.as_deref();
+    let last_known = change.last_known_elr.as_deref();
+    let candidates = [
+        elr.unwrap_or_else(|| found.state.elr()),
+        last_known.unwrap_or_else(|| found.state.last_known_elr()),
+    ];
+    let is_removed = |id: &i32| *id >= 0 && !replicas.contains(id);
+    candidates.iter().any(|ids| ids.iter().any(is_removed))
 }
 
 fn leaves_replicas_without_id(image: &Image, new: &RegisterBrokerRecord) -> bool {

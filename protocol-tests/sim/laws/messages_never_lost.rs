@@ -229,14 +229,11 @@ impl Law {
             is_configured || scopes.any(|scope| self.unclean_requests.contains(&(epoch, scope)));
         let mut was_doubtful = std::mem::take(&mut truth.doubtful);
         was_doubtful.retain(|id| old.elr().contains(id));
-        let is_doubtful = |id: &i32| was_doubtful.contains(id) || !new.replicas().contains(id);
-        truth.doubtful = new.elr().iter().copied().filter(is_doubtful).collect();
+        let still_eligible = was_doubtful.iter().filter(|id| new.elr().contains(id));
+        truth.doubtful = still_eligible.copied().collect();
         let &[only] = new.isr() else { return None };
         if was_doubtful.contains(&only) {
-            // A broker with old metadata has yet to delete the replica that was removed.
-            let is_added_again = old.adding().contains(&only);
-            let log = if is_added_again { &[] } else { logs(only, key) };
-            truth.give_up(only, log, new.leader_epoch());
+            truth.give_up(only, logs(only, key), new.leader_epoch());
             return Some("doubtful replica elected from the ELR");
         }
         if old.elr().contains(&only) {

@@ -140,8 +140,8 @@ fn check_partition(partition: Partition<'_>) -> Result<(), String> {
         ));
     }
 
-    // The ELR is not compared with the replicas: in Kafka 4.4.0, a cancelled reassignment can leave
-    // a removed replica in it.
+    // The ELR is not compared with the replicas: the Java controller can leave a removed replica in
+    // it.
     let adding_replicas = partition.adding();
     let removing_replicas = partition.removing();
     if !are_replicas(adding_replicas) || !are_replicas(removing_replicas) {

@@ -4,7 +4,7 @@
 //!    the number of replicas, once all remaining ones are.
 //! 2. With ELR, the replicas that leave an ISR below its minimum stay eligible, unless they may
 //!    have lost records. An ISR of that size clears the ELR. Without ELR, the last replica stays in
-//!    sync.
+//!    sync. Unlike in Kafka, a removed replica is neither eligible nor the last known leader.
 //! 3. A replica may lead if its broker is active and its directory online. The leader is the first
 //!    such replica among: the preferred one if that is the wish, the current leader, the ISR in the
 //!    order of the replicas, the ELR if the ISR is empty. Then follow the unclean choices: the last
@@ -134,6 +134,7 @@ impl Found<'_> {
         if has_elr && new.isr.len() < self.min_isr() {
             new.elr = sorted(without(&[&old.elr[..], &old.isr].concat(), &new.isr));
             new.elr.retain(|id| wish.leaving != Some((*id, true)));
+            new.elr.retain(|id| new.replicas.contains(id));
         }
         let (leader, is_unclean) = self.leader(&wish, &new);
         let choice = Choice {
@@ -170,6 +171,10 @@ impl Found<'_> {
             } else if has_elr && old.last_known.is_empty() {
                 new.last_known = vec![old.leader];
             }
+        }
+        if has_elr {
+            let is_kept = |id: &i32| *id == NO_LEADER || new.replicas.contains(id);
+            new.last_known.retain(is_kept);
         }
         let first = |id| model::first_directory(self.image, id);
         let known = |id: &i32| old.directory(*id).unwrap_or_else(|| first(*id));

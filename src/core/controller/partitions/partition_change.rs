@@ -64,7 +64,7 @@ impl<'a> PartitionChangeBuilder<'a> {
     #[must_use]
     pub fn new(rules: ElectionRules<'a>, partition: FoundPartition<'a>, min_isr: usize) -> Self {
         let old = partition.state;
-        Self {
+        let mut change = Self {
             partition,
             rules,
             may_lead: None,
@@ -79,7 +79,13 @@ impl<'a> PartitionChangeBuilder<'a> {
             election: Election::Online,
             recovery: i8::from(old.recovering()),
             old,
+        };
+
+        // The Java controller can have left a removed replica in the ELR.
+        if !change.elr.is_empty() {
+            change.drop_removed_from_elr();
         }
+        change
     }
 
     /// Sets the predicate that decides which brokers may lead. By default, the image decides.
@@ -299,6 +305,23 @@ impl<'a> PartitionChangeBuilder<'a> {
         new_elr.sort_by_key(|id| (id ^ (id >> 16)) & 15);
         new_elr.retain(|id| !self.isr.contains(id) && self.unclean_shutdown != Some(*id));
         self.elr = Cow::Owned(new_elr);
+        self.drop_removed_from_elr();
+    }
+
+    /// Whether a reassignment removes the replica of `broker` with this change, or has removed it
+    /// earlier. The broker then deletes its log, so it must keep no claim to lead: if it is added
+    /// again, its empty replica would be elected and erase the others.
+    fn is_removed(&self, broker: i32) -> bool {
+        self.rules.forgets_removed_replicas
+            && broker != NO_LEADER
+            && !(self.old.replicas().contains(&broker) && self.replicas.contains(&broker))
+    }
+
+    fn drop_removed_from_elr(&mut self) {
+        if self.elr.iter().any(|id| self.is_removed(*id)) {
+            let kept = self.elr.iter().filter(|id| !self.is_removed(**id));
+            self.elr = Cow::Owned(kept.copied().collect());
+        }
     }
 
     /// Writes the elected leader into the record, with the ISR that its election implies.
@@ -377,7 +400,7 @@ impl<'a> PartitionChangeBuilder<'a> {
     }
 
     /// Stores the leader in the last known ELR when the partition goes offline, and clears that
-    /// list when the partition gets a leader again.
+    /// list when the partition gets a leader again, or when that replica is removed.
     fn write_last_known_leader(&self, record: &mut PartitionChangeRecord) {
         if !self.rules.elr_enabled {
             return;
@@ -386,6 +409,12 @@ impl<'a> PartitionChangeBuilder<'a> {
             record.last_known_elr = Some(vec![self.old.leader()]);
         } else if record.leader >= 0 && !self.old.last_known_elr().is_empty() {
             record.last_known_elr = Some(Vec::new());
+        }
+
+        let old_list = self.old.last_known_elr();
+        let new_list = record.last_known_elr.as_deref().unwrap_or(old_list);
+        if new_list.iter().any(|id| self.is_removed(*id)) {
+            record.last_known_elr = (!old_list.is_empty()).then(Vec::new);
         }
     }
 

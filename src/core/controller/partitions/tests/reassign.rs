@@ -11,7 +11,8 @@ use kafka_protocol::messages::{
 
 use crate::controller::Request;
 use crate::controller::tests::{World, dir, partition, partition_changes, reply};
-use crate::records::{PartitionChangeRecord, PartitionRecord};
+use crate::keys::{BROKER, MIN_ISR, PROTECTIONS};
+use crate::records::{PartitionChangeRecord, PartitionRecord, Record};
 use crate::types::ids::DIR_UNASSIGNED;
 use crate::types::{PartitionId, Uuid};
 
@@ -334,4 +335,94 @@ fn only_requested_reassignments_are_listed() {
     let some = listed(list(&mut world, Some(requested)));
     assert_eq!(some, [vec![0, 0], vec![0]].map(|it| ("t".to_owned(), it)));
     assert!(listed(list(&mut world, Some(Vec::new()))).is_empty());
+}
+
+/// Only broker 1 is in sync, and the brokers in `elr` are eligible. The minimum ISR is 3.
+fn below_min_isr(replicas: &[i32], elr: &[i32]) -> World {
+    let mut world = World::with_brokers(&[1, 2, 3, 4, 5]);
+    world.config(BROKER, "", MIN_ISR, "3");
+    let subject = PartitionRecord {
+        eligible_leader_replicas: Some(elr.to_vec()),
+        ..partition(replicas, &[1], 1)
+    };
+
+    // The replicas of the first partition cap the minimum ISR.
+    let first = partition(&[3, 4, 5], &[3, 4, 5], 3);
+    world.topic("t", TOPIC, vec![first, subject]);
+    world
+}
+
+/// Reassigns partition 1, and returns its ELR.
+fn elr_after(world: &mut World, target: Option<&[i32]>) -> Vec<i32> {
+    let (code, ..) = take(world, request("t", &[(1, target)]));
+    assert_eq!(code, 0);
+    let found = world.image.partition(TOPIC, PartitionId(1)).unwrap();
+    found.state.elr().to_vec()
+}
+
+#[test]
+fn removed_replica_is_not_eligible_unless_the_protections_are_off() {
+    let mut world = below_min_isr(&[1, 2], &[2]);
+    assert_eq!(elr_after(&mut world, Some(&[1])), [0; 0]);
+
+    let mut world = below_min_isr(&[1, 2], &[2]);
+    world.config(BROKER, "", PROTECTIONS, "false");
+    assert_eq!(elr_after(&mut world, Some(&[1])), [2]);
+}
+
+#[test]
+fn replica_stays_eligible_until_its_removal_completes() {
+    let mut world = below_min_isr(&[1, 2], &[2]);
+    assert_eq!(elr_after(&mut world, Some(&[1, 3])), [2]);
+    assert_eq!(elr_after(&mut world, None), [2]);
+}
+
+#[test]
+fn in_sync_replica_does_not_become_eligible_by_its_removal() {
+    for (adding, target) in [(vec![], Some(&[1][..])), (vec![2], None)] {
+        let mut world = below_min_isr(&[1, 2], &[]);
+        let in_sync = PartitionChangeRecord {
+            topic_id: TOPIC,
+            partition_id: 1,
+            isr: Some(vec![1, 2]),
+            adding_replicas: Some(adding),
+            ..PartitionChangeRecord::default()
+        };
+        world.replay(&Record::from(in_sync).at(2));
+        assert_eq!(elr_after(&mut world, target), [0; 0], "{target:?}");
+    }
+}
+
+#[test]
+fn replica_that_java_has_left_eligible_is_not_eligible_when_it_is_added_again() {
+    let mut world = below_min_isr(&[1, 3], &[2, 3]);
+    assert_eq!(elr_after(&mut world, Some(&[1, 3, 2])), [3]);
+}
+
+#[test]
+fn removed_replica_is_not_the_last_known_leader() {
+    // The cancellation removes the leader, and the other replica is shutting down.
+    let mut world = with(|partition| {
+        (partition.replicas, partition.isr) = (vec![1, 2, 3], vec![2, 1]);
+        (partition.leader, partition.adding_replicas) = (2, vec![2, 3]);
+    });
+    world.change(1, |change| change.in_controlled_shutdown = 1);
+    take(&mut world, request("t", &[(0, None)]));
+    let partition = world.first_partition("t");
+    assert_eq!(
+        (partition.leader(), partition.last_known_elr()),
+        (-1, &[][..])
+    );
+
+    // The Java controller has written that entry, and the broker is added again.
+    let mut world = with(|partition| {
+        (partition.replicas, partition.isr) = (vec![1], vec![]);
+        (partition.leader, partition.last_known_elr) = (-1, Some(vec![2]));
+    });
+    moved(&mut world, &[1, 2]);
+    let partition = world.first_partition("t");
+    assert_eq!(
+        (partition.leader(), partition.last_known_elr()),
+        (-1, &[][..])
+    );
 }

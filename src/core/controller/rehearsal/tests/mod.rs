@@ -137,6 +137,38 @@ fn wait_and_better_replica_of_a_comparison_are_known() {
 }
 
 #[test]
+fn removed_replica_that_java_keeps_eligible_is_known() {
+    let below_min_isr = |replicas: &[i32]| PartitionRecord {
+        eligible_leader_replicas: Some(vec![2]),
+        ..partition(replicas, &[1], 1)
+    };
+    let mut world = world(vec![
+        partition(&[2, 3], &[2, 3], 2),
+        below_min_isr(&[1, 2]),
+        below_min_isr(&[1]),
+    ]);
+    world.config(crate::keys::TOPIC, "t", crate::keys::MIN_ISR, "2");
+    let removal = |elr: Option<Vec<i32>>| {
+        change(1, |change| {
+            change.replicas = Some(vec![1]);
+            change.directories = Some(vec![dir(1)]);
+            change.leader = 1;
+            change.eligible_leader_replicas = elr;
+        })
+    };
+    let addition = change(2, |change| {
+        change.replicas = Some(vec![1, 2]);
+        change.directories = Some(vec![dir(1), dir(2)]);
+        change.adding_replicas = Some(vec![2]);
+    });
+
+    assert_eq!(rehearse(&world, &[&[removal(Some(vec![]))]]), [1, 0, 0]);
+    assert_eq!(rehearse(&world, &[&[removal(None)]]), [0, 1, 0]);
+    assert_eq!(rehearse(&world, &[&[addition]]), [0, 1, 0]);
+    assert_eq!(rehearse(&world, &[&[removal(Some(vec![1, 2]))]]), [0, 0, 1]);
+}
+
+#[test]
 fn refused_key_does_not_spoil_the_next_batch() {
     let set = |key: &str| {
         let record = ConfigRecord {
