@@ -1,6 +1,6 @@
-//! The scripts of `world/edges.rs`, `world/comparisons.rs`, `world/interruptions.rs`,
-//! `world/isr_slices.rs`, `world/power_cuts.rs`, `world/propagation.rs`, `world/retention.rs` and
-//! `world/ward.rs`.
+//! The scripts of `world/edges.rs`, `world/claims.rs`, `world/comparisons.rs`,
+//! `world/interruptions.rs`, `world/isr_slices.rs`, `world/power_cuts.rs`, `world/propagation.rs`,
+//! `world/retention.rs` and `world/ward.rs`.
 
 /// Earlier seeds have no sick brokers, and `kraftd.sick.broker.action=off`.
 pub(crate) const FIRST_AILING_SEED: u64 = 2_000;
@@ -110,6 +110,8 @@ pub(crate) enum Comparison {
     NewDisks,
     LateAcknowledgement,
     Unproven,
+    /// Not in `Edge::ALL`, so that the other scripts keep their numbers.
+    Claims,
 }
 
 impl Edge {
@@ -179,6 +181,7 @@ impl Edge {
                     "a newer write does not beat a later acknowledgement"
                 }
                 Comparison::Unproven => "a longer log without a proof does not lead",
+                Comparison::Claims => "a returning leader keeps its claim, and a removed one not",
             },
             Self::LoadingBrokers => "a power cut waits for cold and loading brokers, and no others",
             Self::Proofs => "the proofs hold for random histories of a partition",

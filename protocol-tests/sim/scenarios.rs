@@ -1,7 +1,7 @@
 //! The scenarios of Kafka's own raft simulation, of recovery and of failover, with the laws of the
 //! random runs.
 
-use crate::edges::{Edge, Interrupted, Ward};
+use crate::edges::{Comparison, Edge, Interrupted, Ward};
 use crate::mishaps::Mishap;
 use crate::studies::Study;
 
@@ -268,6 +268,7 @@ impl Scenario {
             .chain([Edge::OwnWrites, Edge::IsrSlices, Edge::LastPeriod].map(Self::Edge))
             .chain([Edge::LongUselessResponses, Edge::LongAdvice].map(Self::Edge))
             .chain([Self::HeldReplica])
+            .chain([Self::Edge(Edge::Comparison(Comparison::Claims))])
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.

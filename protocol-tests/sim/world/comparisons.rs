@@ -24,6 +24,7 @@ impl World {
             Comparison::LateStarter => self.start_during_a_wait(order),
             Comparison::NewDisks => self.return_on_new_disks(order),
             Comparison::LateAcknowledgement => self.acknowledge_after_a_newer_write(order),
+            Comparison::Claims => self.change_claims(),
             Comparison::Unproven => return self.offer_no_proof(order),
         }
         self.until_all_kept(order[0], &messages);

@@ -7,6 +7,7 @@ mod ailments;
 mod avoiders;
 mod brokers;
 mod calls;
+mod claims;
 mod clients;
 mod commits;
 mod comparisons;

@@ -267,7 +267,7 @@ impl World {
         outage
     }
 
-    fn set_min_isr(&mut self, value: &str) {
+    pub(super) fn set_min_isr(&mut self, value: &str) {
         let topic = ConfigResource::topic(SPARED);
         let (version, request) = admin::change(&topic, [(admin::MIN_ISR, Some(value))]);
         self.administer(version, request);
@@ -296,7 +296,7 @@ impl World {
     }
 
     /// A controller that took over right after the change would find no claim.
-    fn until_changed_after_an_election(&mut self, is_changed: impl Fn(&Image) -> bool) {
+    pub(super) fn until_changed_after_an_election(&mut self, is_changed: impl Fn(&Image) -> bool) {
         self.until_cluster("the change", |world| is_changed(world.laws.images.newest()));
         let leader = self.partition().1.leader();
         law!(leader >= 0, "the change precedes the election");

@@ -3,7 +3,8 @@
 //! * No change of a config, a feature or a reassignment leaves a partition without a candidate, if
 //!   Java would have elected one before that change.
 //! * Such a request can therefore begin with elections. `logs_compared.rs` judges their leaders. A
-//!   change of configs or features elects only where it erases the claim of Kafka's choice.
+//!   change of configs or features elects only where it erases the claim of Kafka's choice, or
+//!   that of a last leader that has returned during a requested election.
 
 use kraftd_core::controller::Request;
 use kraftd_core::image::Image;
@@ -13,7 +14,7 @@ use kraftd_core::types::Offset;
 
 use super::doubts::Waiting;
 use super::model::{self, Found, NO_LEADER};
-use super::partitions_changed::{Wish, applied};
+use super::partitions_changed::{Election, Wish, applied};
 use super::{Decision, Soft, logs_compared};
 
 fn can_erase_claims(request: &Request) -> bool {
@@ -56,8 +57,11 @@ pub(super) fn elects(
         let (found, new) = applied(decision, change);
         let rescue = logs_compared::rescue_of(decision, &found);
         let choice = rescue.map_or(new.leader, |rescue| rescue.choice.broker);
+        let mut claimants = returned_claimant(decision, &found)
+            .into_iter()
+            .chain([choice]);
         law!(
-            is_reassignment || is_claim_erased(&found, &unelected, choice),
+            is_reassignment || claimants.any(|id| is_claim_erased(&found, &unelected, id)),
             "{request:?} ends the wait of {:?} without need",
             found.old
         );
@@ -66,6 +70,15 @@ pub(super) fn elects(
         wait.expect("a partition without a leader").must_end = true;
         logs_compared::holds(decision, soft, &found, &new);
     }
+}
+
+/// The replica that Java would elect without the request, if a requested election waits.
+pub(super) fn returned_claimant(decision: &Decision<'_>, found: &Found<'_>) -> Option<i32> {
+    let is_requested = decision.doubts.waits.get(&found.key)?.is_requested;
+    if !is_requested {
+        return None;
+    }
+    Some(found.elected(Election::Clean).choice()?.id)
 }
 
 fn is_claim_erased(found: &Found<'_>, after: &Image, choice: i32) -> bool {

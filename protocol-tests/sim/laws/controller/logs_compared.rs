@@ -28,6 +28,7 @@ use kraftd_core::types::log_end::{LogQuery, NoLogEnd, QueryFailure};
 use kraftd_core::types::{NodeId, Ticket, Uuid};
 
 use super::broker_runs::UNREACHABLE_MS;
+use super::claims_kept::returned_claimant;
 use super::doubts::{Answer, Choice, Doubts, Wait, Waiting, wait_ms, waits_for_all};
 use super::late_hosts::{self, Moment};
 use super::model::{self, Found, NO_LEADER, State};
@@ -300,8 +301,11 @@ pub(super) fn requested(it: &mut Decision<'_>, ticket: Ticket, request: &Request
             !it.doubts.deferred.is_empty()
         }
         Request::UnregisterBroker(request) => {
+            let id = request.broker_id.0;
+            let leaderless = Found::all(it.before, |partition| partition.leader() == NO_LEADER);
+            let is_claimant = |found: &Found<'_>| returned_claimant(it, found) == Some(id);
             let mut waits = it.doubts.waits.values();
-            waits.any(|wait| wait.choices.contains(&request.broker_id.0))
+            waits.any(|wait| wait.choices.contains(&id)) || leaderless.iter().any(is_claimant)
         }
         _ => false,
     }
@@ -458,7 +462,8 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &Soft, found: &Found<'_>, new: 
     let choice = rescue
         .as_ref()
         .map_or(leader, |rescue| rescue.choice.broker);
-    let must_end = wait.must_end || soft.is_unregistering(choice);
+    let mut claimants = returned_claimant(it, found).into_iter().chain([choice]);
+    let must_end = wait.must_end || claimants.any(|id| soft.is_unregistering(id));
     events.extend(must_end.then_some(ENDED_EARLY));
     let is_blind = !is_awaited(choice) || (is_released && is_alone) || must_end;
     law!(

@@ -20,6 +20,9 @@
 //! | the topic is deleted | is not needed | is forgotten |
 //! | the controller fails over | stays | starts again |
 //!
+//! The choice of a requested unclean election has no claim in the metadata. If the last leader
+//! returns during that wait, the table applies to the claim of that leader.
+//!
 //! An election that ends early uses the answers that it has: it elects the best replica with a
 //! proof, or else Kafka's choice. An election on hold is never ended here, because Kafka's choice
 //! may then be an empty disk.
@@ -118,12 +121,13 @@ impl Safeguards {
         let comparator = LogComparator::new(view, &self.directory_assignments);
         let mut draft = DecisionDraft::default();
         for claim in claims {
-            self.comparisons.end_wait(&comparator, *claim, &mut draft);
+            self.comparisons
+                .end_wait(&comparator, *claim, None, &mut draft);
         }
         Ok(draft.records)
     }
 
-    /// Whether broker `id` is Kafka's choice in an election that waits.
+    /// Whether broker `id` has the claim in an election that waits.
     pub(in crate::controller) fn has_pending_claims(&self, view: &View<'_>, id: NodeId) -> bool {
         let comparator = LogComparator::new(view, &self.directory_assignments);
         let mut leaderless = view
@@ -135,7 +139,7 @@ impl Safeguards {
         })
     }
 
-    /// Ends the waits in which broker `id` is Kafka's choice, one slice per call. Returns the
+    /// Ends the waits in which broker `id` has the claim, one slice per call. Returns the
     /// position to continue from, or `None` after the last partition.
     pub(in crate::controller) fn end_waits_of_broker(
         &mut self,
@@ -159,7 +163,8 @@ impl Safeguards {
                 && choice.broker == id.0
             {
                 let claim = PendingClaim { partition, choice };
-                self.comparisons.end_wait(&comparator, claim, draft);
+                self.comparisons
+                    .end_wait(&comparator, claim, Some(id), draft);
             }
         }
         None

@@ -493,8 +493,8 @@ impl LogComparisons {
         self.waiting.remove(&key);
     }
 
-    /// The replica that Kafka would have elected by now, if the election of `found` waits for a log
-    /// comparison and is not on hold.
+    /// The replica whose claim must outlast the wait, if the election of `found` waits for a log
+    /// comparison and is not on hold. Usually Kafka would have elected that replica by now.
     pub(super) fn deferred_choice(
         &self,
         comparator: &LogComparator<'_>,
@@ -507,13 +507,18 @@ impl LogComparisons {
             && election.leader_epoch == partition.leader_epoch()
         {
             let choice = election.choice;
-            let is_on_hold = !view.image.has_online_replica(partition, choice.broker);
-            let has_claim = comparator.claim_of(found, choice.broker).is_some();
-            return (has_claim && !is_on_hold).then_some(choice);
+            if !view.image.has_online_replica(partition, choice.broker) {
+                return None;
+            }
+            if comparator.claim_of(found, choice.broker).is_some() {
+                return Some(choice);
+            }
         }
 
-        // A new active controller may not have reached this partition yet. That says nothing of an
-        // unclean election, for which the Java controller too can wait until its periodic round.
+        // The metadata can have a claim that is not stored. A new active controller may not have
+        // reached this partition yet, or the last leader has returned while a requested unclean
+        // election waits, whose choice has no claim. An unclean election that has not begun does
+        // not count: the Java controller too can leave it to its periodic round.
         let choice = comparator.restarted_election(found).leader_choice();
         let gate = self.gate(view);
         match ElectionOutcome::from_choice(choice, gate.as_ref(), found, partition.replicas()) {
@@ -535,6 +540,7 @@ impl LogComparisons {
         &mut self,
         comparator: &LogComparator<'_>,
         claim: PendingClaim<'_>,
+        unregistering: Option<NodeId>,
         draft: &mut DecisionDraft<'_>,
     ) {
         let found = claim.partition;
@@ -548,10 +554,16 @@ impl LogComparisons {
             return;
         };
 
+        // A rival that is being unregistered would leave the partition offline again.
+        for rival in &mut candidates.rivals {
+            rival.can_lead &= Some(NodeId(rival.broker)) != unregistering;
+        }
+
         candidates.stop_waiting();
-        let verdict = candidates.verdict(claim.choice.basis);
+        let basis = election.choice.basis;
+        let verdict = candidates.verdict(basis);
         if verdict != ComparisonVerdict::StartOver {
-            let ending = ComparisonEnding::new(found, claim.choice.basis, candidates, &verdict);
+            let ending = ComparisonEnding::new(found, basis, candidates, &verdict);
             ending.elect(comparator, &mut self.access, &mut self.counts, draft);
         }
     }

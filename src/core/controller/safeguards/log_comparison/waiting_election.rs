@@ -68,7 +68,7 @@ impl WaitingElection {
     }
 }
 
-/// The replica that Kafka would have elected by now, in a partition whose election still waits.
+/// The replica that Kafka would elect by the metadata, in a partition whose election still waits.
 #[derive(Clone, Copy)]
 pub(in crate::controller) struct PendingClaim<'a> {
     pub partition: FoundPartition<'a>,

@@ -230,6 +230,55 @@ fn unregistration_of_the_choice_elects_first_and_that_of_a_late_host_frees_the_e
     }
 }
 
+/// A requested unclean election of broker 1 waits for broker 2, and the last leader 3 has returned.
+fn last_leader_back_during_a_request() -> World {
+    let mut world = World::before_power_cut(WITH_ELR);
+    world.config(BROKER, "", keys::COMPARE_MS, "5000");
+    for id in [1, 2, 3] {
+        world.beat(id, |request| request.want_fence = true).unwrap();
+    }
+    world.register_at(100, 1, false);
+    world.ready(&[1]);
+    world.request_elections(true, 60_000);
+    world.advance(answering);
+
+    world.register_at(101, 3, false);
+    world.ready(&[1, 3]);
+    assert_eq!(world.led_by(-1), 5);
+    world
+}
+
+/// Kafka would have elected broker 1 at the request, so broker 3 leads only with a proof.
+#[test]
+fn last_leader_that_returns_during_a_requested_election_keeps_its_claim() {
+    for request in [
+        set_on_topic(MIN_ISR, "2"),
+        set_default(MIN_ISR, "2"),
+        set_elr(0),
+    ] {
+        for (has_answered, leader) in [(false, 1), (true, 3)] {
+            let mut world = last_leader_back_during_a_request();
+            if has_answered {
+                (0..20).for_each(|_| drop(world.advance(answering)));
+            }
+            world.take(1, request.clone()).unwrap();
+
+            assert_eq!(world.led_by(leader), 5, "{request:?}");
+            assert_eq!(world.response(answering), [0; 5], "{request:?}");
+        }
+    }
+}
+
+#[test]
+fn last_leader_that_is_being_unregistered_is_not_elected() {
+    let mut world = last_leader_back_during_a_request();
+    (0..20).for_each(|_| drop(world.advance(answering)));
+    assert_eq!(world.led_by(-1), 5);
+
+    world.unregister(3);
+    assert_eq!(world.led_by(1), 5);
+}
+
 #[test]
 fn hold_of_a_replaced_disk_outlasts_the_change() {
     let mut world = last_leader_back(WITH_ELR);
