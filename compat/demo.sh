@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Three kraftd controllers, two real Kafka brokers and an observer with the status page. Walks
+# Three kraftd controllers, three real Kafka brokers and an observer with the status page. Walks
 # through a failover, a broker's crash, a power cut and a deleted topic, and then stays up until
 # Ctrl-C (STAY=no ends at once). Everything happens in a temporary directory and on free ports;
 # nothing is left when this ends, however it ends.

@@ -291,7 +291,7 @@ checks! {
         WeakMinIsr "weak-min-isr" Topics [Moves TopicSettings] +OfTopics;
         /// Replicas are out of sync, and the metadata has no minimum ISR for their partition.
         MinIsrAssumed "min-isr-assumed" Topics [Metadata];
-        /// The topic or the cluster enables unclean elections.
+        /// The topic, the cluster or the active controller enables unclean elections.
         UncleanElection "unclean-election" Topics [TopicSettings] +OfTopics;
         /// The partitions of a topic have different numbers of replicas.
         UnevenReplicas "uneven-replicas" Topics [Moves] +OfTopics;
