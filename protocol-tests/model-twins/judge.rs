@@ -40,10 +40,10 @@ pub(crate) enum Harm {
 pub(crate) enum Exception {
     HeldDisk,
     EarlierFencing,
-    WritesAfterFencing,
     Wait,
     LateHost,
     FailureDuringWait,
+    WritesAfterFencing,
     FailureAfterRescue,
     OutdatedChoice,
     MissedPurge,
@@ -55,10 +55,10 @@ impl Exception {
     pub(crate) const ALL: [Self; 11] = [
         Self::HeldDisk,
         Self::EarlierFencing,
-        Self::WritesAfterFencing,
         Self::Wait,
         Self::LateHost,
         Self::FailureDuringWait,
+        Self::WritesAfterFencing,
         Self::FailureAfterRescue,
         Self::OutdatedChoice,
         Self::MissedPurge,
@@ -70,7 +70,7 @@ impl Exception {
         match self {
             Self::HeldDisk => "| a replica that could lead returns on a new disk",
             Self::EarlierFencing => "| a second failure follows a crash",
-            Self::WritesAfterFencing => "| all replicas fail within one session",
+            Self::WritesAfterFencing => "| two more failures follow a crash",
             Self::Wait => "| a broker that seems to be running does not respond to the comparison",
             Self::LateHost => "| a host that failed together with Kafka's candidate stays down",
             Self::FailureDuringWait => {
@@ -235,6 +235,16 @@ struct Case<'a> {
     java: &'a Fate,
 }
 
+impl Case<'_> {
+    /// A change of the minimum ISR counts too, because it can let one replica acknowledge alone.
+    fn failure_count(&self) -> usize {
+        use Action::{ChangeMinIsr, Crash, Silence, Stop};
+        let is_failure =
+            |step: &&Step| matches!(step.action, Stop | Crash | Silence | ChangeMinIsr);
+        self.steps.iter().filter(is_failure).count()
+    }
+}
+
 impl Judge {
     pub(crate) fn new() -> Self {
         Self::with(&[])
@@ -298,8 +308,10 @@ impl Judge {
     /// one must be in its situation, and the second one must explain the rest.
     fn cause(&self, case: &Case<'_>, off: usize, ours: &Fate) -> Option<Exception> {
         let mut changes = Vec::new();
-        let keeps_sessions = case.stage.variant.allows_unclean
-            && !self.kraftd.static_configs.contains_key(CRASH_DETECTION);
+        let has_exemptions = !self.kraftd.static_configs.contains_key(CRASH_DETECTION);
+        let keeps_sessions = has_exemptions && case.stage.variant.allows_unclean;
+        // By default, the writes after an early fencing survive one more failure.
+        let may_lose_writes = !has_exemptions || case.failure_count() > 2;
         for (bit, (rule, _)) in RULES
             .into_iter()
             .enumerate()
@@ -312,13 +324,13 @@ impl Judge {
                     .is_due_to_hold(case.java)
                     .then_some(Exception::HeldDisk),
                 CRASH_DETECTION if keeps_sessions => None,
-                CRASH_DETECTION => {
-                    self.is_due_to_timing(case, ours)
-                        .then(|| match ours.harm(case.java) {
-                            Some(Harm::LostExtraWrites) => Exception::WritesAfterFencing,
-                            _ => Exception::EarlierFencing,
-                        })
-                }
+                CRASH_DETECTION if !self.is_due_to_timing(case, ours) => None,
+                CRASH_DETECTION => match ours.harm(case.java) {
+                    Some(Harm::LostExtraWrites) => {
+                        may_lose_writes.then_some(Exception::WritesAfterFencing)
+                    }
+                    _ => Some(Exception::EarlierFencing),
+                },
                 _ => ours
                     .situation(case.java)
                     .or_else(|| ours.situation(&without)),

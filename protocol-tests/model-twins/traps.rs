@@ -474,6 +474,42 @@ fn early_fencing_and_a_hold_are_two_listed_exceptions() {
         LATER,
         (StartOnCopiedDisk, 1),
     ];
-    let [_, (.., verdict)] = fates(3, false, &scene);
+    let judge = Judge::with(&[(CRASH_DETECTION, "true")]);
+    let [_, (.., verdict)] = fates_by(&judge, 3, 1, false, &scene);
     assert!(matches!(verdict, Verdict::Excepted(..)), "{verdict:?}");
+}
+
+const LOST_WRITES: Verdict =
+    Verdict::Excepted(Harm::LostExtraWrites, Exception::WritesAfterFencing);
+
+/// Java acknowledges nothing while the crashed broker 2 counts as in sync.
+#[test]
+fn one_replica_acknowledges_alone_after_a_crash_only_with_the_key() {
+    let crashes = [(Crash, 2), (Crash, 1), LATER];
+    let scene = [
+        &crashes[..],
+        &[(StartWithoutTail, 1), (StartWithoutTail, 2)],
+    ]
+    .concat();
+    for (ours, java, verdict) in fates(2, false, &scene) {
+        assert_eq!(ours.erased(), java.erased());
+        assert!(!matches!(verdict, Verdict::Worse(_)), "{verdict:?}");
+    }
+
+    let judge = Judge::with(&[(CRASH_DETECTION, "true")]);
+    for (.., verdict) in fates_by(&judge, 2, 1, false, &scene) {
+        assert_eq!(verdict, LOST_WRITES);
+    }
+}
+
+/// The brokers 1 and 2 acknowledge a write after the crash of broker 3, and then lose power.
+#[test]
+fn write_that_both_remaining_replicas_lose_is_a_listed_exception() {
+    let crashes = [(Crash, 3), (Crash, 2), (Crash, 1), LATER];
+    let starts = [1, 2, 3].map(|broker| (StartWithoutTail, broker));
+    for min_isr in [1, 2] {
+        for (.., verdict) in fates_with(3, min_isr, false, &[&crashes[..], &starts].concat()) {
+            assert_eq!(verdict, LOST_WRITES, "{min_isr}");
+        }
+    }
 }
