@@ -25,6 +25,7 @@ impl World {
         self.unregister_a_returned_leader(order);
         self.forbid_unclean_elections_during_the_wait(order);
         self.crash_beside_one_other_replica(order);
+        self.remove_the_last_leader(order);
         self.remove_an_eligible_replica(order);
     }
 
@@ -84,6 +85,25 @@ impl World {
         self.crash_in_turn(&[second]);
         self.until_in_sync();
         self.set_min_isr("2");
+    }
+
+    /// Only an added replica has stayed in sync, and a cancellation removes it while all are down.
+    fn remove_the_last_leader(&mut self, [first, second, third]: Order) {
+        self.reassign_to(&[first]);
+        self.shut_down(third);
+        self.reassign_to(&[first, second, third]);
+        self.until_partition("an added replica", |partition| partition.isr().len() == 2);
+        self.shut_down(first);
+        self.shut_down(second);
+
+        self.set_unclean_elections(Some("true"));
+        self.administer(1, admin::reassign(SPARED, 0, None));
+        self.until_partition("a cancellation", |partition| !partition.reassigning());
+        self.set_unclean_elections(None);
+
+        self.start_in_turn(&[first, second, third]);
+        self.reassign_to(&[first, second, third]);
+        self.until_in_sync();
     }
 
     /// The ISR stays below its minimum, so the ELR is never cleared. The replica that is added again
