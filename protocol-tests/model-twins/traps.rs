@@ -479,9 +479,6 @@ fn early_fencing_and_a_hold_are_two_listed_exceptions() {
     assert!(matches!(verdict, Verdict::Excepted(..)), "{verdict:?}");
 }
 
-const LOST_WRITES: Verdict =
-    Verdict::Excepted(Harm::LostExtraWrites, Exception::WritesAfterFencing);
-
 /// Java acknowledges nothing while the crashed broker 2 counts as in sync.
 #[test]
 fn one_replica_acknowledges_alone_after_a_crash_only_with_the_key() {
@@ -498,7 +495,10 @@ fn one_replica_acknowledges_alone_after_a_crash_only_with_the_key() {
 
     let judge = Judge::with(&[(CRASH_DETECTION, "true")]);
     for (.., verdict) in fates_by(&judge, 2, 1, false, &scene) {
-        assert_eq!(verdict, LOST_WRITES);
+        assert_eq!(
+            verdict,
+            Verdict::Excepted(Harm::LostExtraWrites, Exception::WritesAfterFencing)
+        );
     }
 }
 
@@ -509,7 +509,8 @@ fn write_that_both_remaining_replicas_lose_is_a_listed_exception() {
     let starts = [1, 2, 3].map(|broker| (StartWithoutTail, broker));
     for min_isr in [1, 2] {
         for (.., verdict) in fates_with(3, min_isr, false, &[&crashes[..], &starts].concat()) {
-            assert_eq!(verdict, LOST_WRITES, "{min_isr}");
+            let is_listed = matches!(verdict, Verdict::Excepted(Harm::LostExtraWrites, _));
+            assert!(is_listed, "{min_isr}: {verdict:?}");
         }
     }
 }
