@@ -28,6 +28,12 @@ fn expect(words: &[&str], code: i32, text: &str) {
     assert!(ended.assert(code, "").out.contains(text), "{ended:?}");
 }
 
+/// Whether the cause of the difference is that Java keeps a removed replica eligible.
+fn is_removed_replica(difference: &Value) -> bool {
+    let reason = difference["known"].as_str();
+    reason.is_some_and(|reason| reason.contains("has removed is not eligible"))
+}
+
 #[test]
 fn logs_of_all_releases_differ_only_for_known_reasons() {
     let mut compared = 0;
@@ -37,7 +43,13 @@ fn logs_of_all_releases_differ_only_for_known_reasons() {
         let expected = if number("decisions") == 0 { 3 } else { 0 };
         assert_eq!(code, Some(expected), "{}: {report}", dir.display());
         if dir.starts_with(fixtures().join("4.4.0")) {
-            assert_eq!(number("different"), 0, "{}: {report}", dir.display());
+            for difference in report["differences"].as_array().unwrap() {
+                assert!(
+                    is_removed_replica(difference),
+                    "{}: {report}",
+                    dir.display()
+                );
+            }
         }
         compared += number("partitionChanges");
     }
@@ -60,10 +72,11 @@ fn failed_disks_differ_only_where_an_empty_replica_would_lead() {
 
 /// Kafka's clients name a partition once. Two requests of this table repeat one.
 #[test]
-fn elections_and_reassignments_differ_only_in_repeated_records() {
+fn elections_and_reassignments_differ_only_in_repeated_records_and_a_removed_leader() {
     let (_, report) = rehearse(&fixtures().join("4.4.0/answers/elections.log"), &[]);
-    assert_eq!(["equal", "different"].map(|key| &report[key]), [54, 1]);
+    assert_eq!(["equal", "different"].map(|key| &report[key]), [53, 2]);
     assert_eq!(report["differences"][0]["offset"], 79);
+    assert!(is_removed_replica(&report["differences"][1]), "{report}");
     assert_eq!(report["unexplained"], json!([65, 66]));
 }
 
@@ -101,8 +114,8 @@ fn other_leader_is_a_difference() {
         }
         fs::write(node.path(LOG), bytes).unwrap();
         let (code, report) = rehearse(Path::new(node.root()), &[]);
-        let first = &report["differences"][0];
-        if first.is_null() {
+        let mut differences = report["differences"].as_array().unwrap().iter();
+        let Some(first) = differences.find(|difference| !is_removed_replica(difference)) else {
             // The other broker was the leader already, so the record has no cause.
             assert_eq!(
                 (code, &report["unexplained"][0]),
@@ -110,7 +123,7 @@ fn other_leader_is_a_difference() {
                 "{report}"
             );
             continue;
-        }
+        };
         assert_eq!(
             (code, &first["offset"]),
             (Some(2), &at.0.into()),
@@ -148,7 +161,7 @@ fn damage_before_a_snapshot_is_no_success() {
     expect(
         &[node.root()],
         3,
-        "Unknown: a part of the log cannot be read.\nNo difference in",
+        "Unknown: a part of the log cannot be read.\nkraftd would have written 2 records",
     );
 }
 

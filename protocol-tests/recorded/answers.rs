@@ -2,7 +2,7 @@
 //! responses and records must equal those of Java's controller.
 //!
 //! Broker epochs, topic ids and ports differ in every run, and are paired. All other differences
-//! must be listed in [`DIFFERENCES`].
+//! must be listed in [`DIFFERENCES`] or [`RECORD_DIFFERENCES`].
 
 use std::path::Path;
 
@@ -125,6 +125,13 @@ const DIFFERENCES: &[(&str, &[&str], &str)] = &[
     ),
 ];
 
+/// The intended differences of the records. A cancelled reassignment removes the last leader, which
+/// only Java keeps as the last known leader until the next election.
+const RECORD_DIFFERENCES: [&str; 2] = [
+    "elections.log: batch 32.records[0].data.lastKnownElr: [7], nothing",
+    "elections.log: batch 33.records[1].data.lastKnownElr: [], nothing",
+];
+
 /// The tables with a recording of Java's log.
 const LOGS: [(&str, &str); 3] = [
     ("disks.tsv", "disks.log"),
@@ -237,6 +244,16 @@ fn replay(table: &str) -> Vec<String> {
         for at in 0..java.len().max(ours.len()) {
             let found = bindings.differences(&json!(java.get(at)), &json!(ours.get(at)));
             wrong.extend(found.iter().map(|it| format!("{log}: batch {at}{it}")));
+        }
+
+        for listed in RECORD_DIFFERENCES {
+            if let Some(index) = wrong.iter().position(|found| found == listed) {
+                wrong.remove(index);
+            } else if listed.starts_with(log) {
+                wrong.push(format!(
+                    "equal, remove it from RECORD_DIFFERENCES: {listed}"
+                ));
+            }
         }
     }
     wrong

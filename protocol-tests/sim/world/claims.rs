@@ -106,8 +106,8 @@ impl World {
         self.until_in_sync();
     }
 
-    /// The ISR stays below its minimum, so the ELR is never cleared. The replica that is added again
-    /// cannot catch up before the leader stops.
+    /// The ISR stays below its minimum, so the ELR is never cleared. The replica that is added
+    /// again cannot catch up before the leader stops.
     fn remove_an_eligible_replica(&mut self, [first, second, third]: Order) {
         self.set_min_isr("3");
         self.shut_down(second);

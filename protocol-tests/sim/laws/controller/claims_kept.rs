@@ -14,7 +14,7 @@ use kraftd_core::types::Offset;
 
 use super::doubts::Waiting;
 use super::model::{self, Found, NO_LEADER};
-use super::partitions_changed::{Election, Wish, applied};
+use super::partitions_changed::{Wish, applied};
 use super::{Decision, Soft, logs_compared};
 
 fn can_erase_claims(request: &Request) -> bool {
@@ -57,7 +57,7 @@ pub(super) fn elects(
         let (found, new) = applied(decision, change);
         let rescue = logs_compared::rescue_of(decision, &found);
         let choice = rescue.map_or(new.leader, |rescue| rescue.choice.broker);
-        let mut claimants = returned_claimant(decision, &found)
+        let mut claimants = logs_compared::returned_claimant(decision, &found)
             .into_iter()
             .chain([choice]);
         law!(
@@ -70,15 +70,6 @@ pub(super) fn elects(
         wait.expect("a partition without a leader").must_end = true;
         logs_compared::holds(decision, soft, &found, &new);
     }
-}
-
-/// The replica that Java would elect without the request, if a requested election waits.
-pub(super) fn returned_claimant(decision: &Decision<'_>, found: &Found<'_>) -> Option<i32> {
-    let is_requested = decision.doubts.waits.get(&found.key)?.is_requested;
-    if !is_requested {
-        return None;
-    }
-    Some(found.elected(Election::Clean).choice()?.id)
 }
 
 fn is_claim_erased(found: &Found<'_>, after: &Image, choice: i32) -> bool {

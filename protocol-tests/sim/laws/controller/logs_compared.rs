@@ -28,7 +28,6 @@ use kraftd_core::types::log_end::{LogQuery, NoLogEnd, QueryFailure};
 use kraftd_core::types::{NodeId, Ticket, Uuid};
 
 use super::broker_runs::UNREACHABLE_MS;
-use super::claims_kept::returned_claimant;
 use super::doubts::{Answer, Choice, Doubts, Wait, Waiting, wait_ms, waits_for_all};
 use super::late_hosts::{self, Moment};
 use super::model::{self, Found, NO_LEADER, State};
@@ -283,6 +282,15 @@ fn note_choices(it: &Decision<'_>, soft: &Soft, found: &Found<'_>, wait: &mut Wa
             wait.begin(it.now.instant.0);
         }
     }
+}
+
+/// The replica that Java would elect without the request, if a requested election waits.
+pub(super) fn returned_claimant(decision: &Decision<'_>, found: &Found<'_>) -> Option<i32> {
+    let is_requested = decision.doubts.waits.get(&found.key)?.is_requested;
+    if !is_requested {
+        return None;
+    }
+    Some(found.elected(Election::Clean).choice()?.id)
 }
 
 /// A request needs further steps. Returns whether it waits for a comparison.

@@ -389,22 +389,41 @@ impl Rehearsal {
     }
 
     /// Tries the requests that can have caused `records`. Returns kraftd's result for the first
-    /// request that gives exactly these records, or else for the most likely request.
+    /// request that gives these records, or else for the most likely request.
     fn best_result(&mut self, cause: DecisionCause, records: &[LoggedRecord]) -> KraftdResult {
-        let logged_records = || records.iter().map(|logged| &logged.versioned);
         let mut first_result = None;
         for request in cause.candidate_requests(self.replayer.image(), records) {
             let result = self.decide(request, records[0].offset);
             let result = result.map(|kraftd_records| causes::normalize(kraftd_records, records));
             if result
                 .as_ref()
-                .is_ok_and(|kraftd_records| kraftd_records.iter().eq(logged_records()))
+                .is_ok_and(|kraftd_records| self.is_same_decision(records, kraftd_records))
             {
                 return result;
             }
             first_result.get_or_insert(result);
         }
         first_result.expect("a cause has a request")
+    }
+
+    /// Whether the records are equal, apart from a removed replica that the log keeps eligible.
+    fn is_same_decision(
+        &self,
+        records: &[LoggedRecord],
+        kraftd_records: &[VersionedRecord],
+    ) -> bool {
+        if let ([logged_record], [kraftd_record]) = (records, kraftd_records)
+            && report::log_keeps_removed_replica(
+                self.replayer.image(),
+                logged_record.partition_change(),
+                logged::as_partition_change(kraftd_record),
+            )
+        {
+            return true;
+        }
+
+        let logged_records = records.iter().map(|logged| &logged.versioned);
+        logged_records.eq(kraftd_records)
     }
 
     /// Takes the trailing pending partition changes that can belong to this decision about a

@@ -265,7 +265,7 @@ fn has_kafka_4_0_elr_bug(
 
 /// Whether the changes differ only in removed replicas, which the log keeps in the ELR or in the
 /// last known ELR. A missing change leaves the partition as it is.
-fn log_keeps_removed_replica(
+pub(super) fn log_keeps_removed_replica(
     image: &Image,
     logged_change: Option<&PartitionChangeRecord>,
     kraftd_change: Option<&PartitionChangeRecord>,
