@@ -292,7 +292,7 @@ checks! {
         /// Replicas are out of sync, and the metadata has no minimum ISR for their partition.
         MinIsrAssumed "min-isr-assumed" Topics [Metadata];
         /// The topic, the cluster or the active controller enables unclean elections.
-        UncleanElection "unclean-election" Topics [TopicSettings] +OfTopics;
+        UncleanElection "unclean-election" Topics [TopicSettings Leader VoterSettings] +OfTopics;
         /// The partitions of a topic have different numbers of replicas.
         UnevenReplicas "uneven-replicas" Topics [Moves] +OfTopics;
         /// A partition uses fewer racks than it could.

@@ -29,7 +29,8 @@ fn passed() -> Trial {
 
 /// Broker 1 has passed its trial.
 fn standings(cluster: &Cluster, second: Option<Trial>) -> Vec<Standing> {
-    let trials = BTreeMap::from_iter([(1, passed())].into_iter().chain(Some(2).zip(second)));
+    let others = [(1, passed()), (3, passed())];
+    let trials = BTreeMap::from_iter(others.into_iter().chain(Some(2).zip(second)));
     let policy = SafeguardPolicy::resolve(&cluster.image, &cluster.facts.quorum);
     ProtectionEvidence {
         policy,

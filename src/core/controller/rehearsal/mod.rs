@@ -416,7 +416,7 @@ impl Rehearsal {
             && report::log_keeps_removed_replica(
                 self.replayer.image(),
                 logged_record.partition_change(),
-                logged::as_partition_change(kraftd_record),
+                as_partition_change(kraftd_record),
             )
         {
             return true;
