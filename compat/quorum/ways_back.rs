@@ -278,6 +278,10 @@ impl Written {
             // The changes since the loss are dropped.
             let mut apply = kraftd();
             apply.args(["apply", "--accept-loss"]);
+            // The proxies keep the ports of the stopped voters open.
+            for voter in VOTERS {
+                apply.args(["--ignore-port", &self.quorum_addresses(&[voter])]);
+            }
             let ended = run(apply
                 .arg(new.join(format!("node-{id}")))
                 .arg(self.config(id)));

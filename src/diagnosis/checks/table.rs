@@ -248,8 +248,8 @@ checks! {
         /// The only replica of a partition started in another log directory in the last 24 hours.
         /// kraftd cannot see files that were deleted within a directory.
         PartitionEmptied "partition-emptied" Cluster [History] +Loss => KraftPartitionEmptied;
-        /// In the last 24 hours, an election skipped a replica that did not respond, or whose log
-        /// was longer but not provably better.
+        /// In the last 24 hours, an election skipped a replica that did not respond or denied a
+        /// query, or whose log was longer but not provably better.
         PossibleLoss "possible-loss" Cluster [History] +Loss => KraftPossibleLoss;
         /// A topic had an unclean election in the last 24 hours, apart from those in
         /// `recent-rescue`.

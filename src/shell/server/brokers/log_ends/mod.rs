@@ -38,7 +38,8 @@ const ERROR_CHARS_MAX: usize = 200;
 pub(super) const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// Queries a broker over one connection. Questions need READ on the topics, sizes DESCRIBE on the
-/// cluster, and everything else DESCRIBE on the topics. Each response may take [`PeerSettings::request_timeout`].
+/// cluster, and everything else DESCRIBE on the topics. Each response may take
+/// [`PeerSettings::request_timeout`].
 ///
 /// # Errors
 /// Why the broker has answered for no partition.
