@@ -75,6 +75,40 @@ fn acknowledged_messages_can_be_read_after_a_way_back() {
     }
 }
 
+/// The controller begins again at epoch 1, so it rejects the broker's fetches until its own restarts
+/// have brought it to the broker's epoch.
+#[runs::in_ci]
+fn broker_keeps_its_copy_after_the_only_controller_was_formatted_again() {
+    let (controller, broker) = (VOTERS[0], BROKERS[0]);
+    let builder = Builder::quorum(Voters::Dynamic, &[Kind::Kraftd]).lines(&LINES);
+    let mut cluster = Written {
+        cluster: builder.brokers(RELEASE, &[broker]).launch(&[]),
+        acknowledged: Vec::new(),
+    };
+    cluster.restart_only_voter(controller);
+    let lost_epoch = cluster.restart_only_voter(controller);
+    cluster.create(LOST_TOPIC, "100", &[]);
+    cluster.until_current(&[broker]);
+
+    cluster.kill(controller);
+    cluster.wipe(controller);
+    cluster.start(controller);
+    assert!(cluster.until_led(&[]).epoch < lost_epoch);
+    cluster.until_status_reports_loss(true);
+
+    // A restarted broker no longer proves the loss.
+    cluster.kill(broker);
+    while cluster.restart_only_voter(controller) <= lost_epoch {}
+    let fetches = |cluster: &Written| cluster.network.requests(broker, controller, FETCH);
+    let earlier = fetches(&cluster);
+    cluster.spawn(broker);
+    until("repeated fetches", TIMEOUT, || {
+        fetches(&cluster) > earlier + 5
+    });
+    assert!(cluster.has_lost_topic(broker));
+    cluster.until_status_reports_loss(true);
+}
+
 /// The numbers in a batch of messages.
 #[derive(Clone, Copy, Debug)]
 struct Numbers {
@@ -295,6 +329,13 @@ impl Written {
         for id in BROKERS {
             assert!(self.has_lost_topic(id), "broker {id} lacks the topic");
         }
+    }
+
+    /// Returns the epoch in which the voter leads afterwards.
+    fn restart_only_voter(&mut self, id: i32) -> i32 {
+        self.kill(id);
+        self.start(id);
+        self.until_led(&[]).epoch
     }
 
     /// Whether the metadata log of this node has the topic that the backups lack.

@@ -40,11 +40,16 @@ impl Replica {
         }
     }
 
+    /// A replica never returns to an earlier epoch.
+    fn current_epoch(self, leader: &Raft) -> Epoch {
+        leader.epoch().max(self.log_end.epoch)
+    }
+
     fn fetch(self, leader: &Raft) -> Request {
         Request::Fetch(FetchRequest {
             cluster_id: None,
             replica: self.key,
-            current_leader_epoch: leader.epoch().0,
+            current_leader_epoch: self.current_epoch(leader).0,
             fetch_offset: self.log_end.offset.0,
             last_fetched_epoch: self.log_end.epoch.0,
             high_watermark: self.high_watermark,
@@ -58,7 +63,7 @@ impl Replica {
         Request::FetchSnapshot(FetchSnapshotRequest {
             cluster_id: None,
             replica: self.key,
-            current_leader_epoch: leader.epoch().0,
+            current_leader_epoch: self.current_epoch(leader).0,
             id: leader.newest_snapshot().unwrap_or_default(),
             position: 0,
             max_bytes: 1 << 20,
@@ -80,19 +85,12 @@ pub(crate) fn run(config: &Config, seed: u64, trace: &mut impl Hasher) {
 fn play(voters: &mut Voters) {
     voters.make_history(&Vec::from_iter(0..voters.hosts.len()));
 
-    // The lost log has the leader's epoch, as after a controller was formatted again.
+    // Controllers that were formatted again repeat the epochs of the lost log.
     let at = voters.until_leader();
-    let (epoch, end) = voters.position(at);
-    let broker = Replica::committed_up_to(HELD_ID, end.plus(20), epoch);
-    copies_kept::holds(&voters.ask(|leader| broker.fetch(leader)));
-
-    // Once the leader's log has grown past it, the broker's log looks like a prefix.
-    if voters.rng.below(2) == 0 {
-        voters.until("a longer log", |voters| {
-            voters.position(at).1 > broker.log_end.offset
-        });
-        copies_kept::holds(&voters.ask(|leader| broker.fetch(leader)));
-    }
+    let broker = match voters.rng.below(3) {
+        0 => voters.prove_loss_from_later_epoch(at),
+        _ => voters.prove_loss_in_same_epoch(at),
+    };
     voters.invent_replicas();
     voters.until_later_commit();
 
@@ -128,6 +126,39 @@ impl Voters {
         };
         self.until("a leader", |voters| leader(voters).is_some());
         leader(self).expect("a leader")
+    }
+
+    /// Returns the broker that has proven the loss.
+    fn prove_loss_in_same_epoch(&mut self, at: usize) -> Replica {
+        let (epoch, end) = self.position(at);
+        let broker = Replica::committed_up_to(HELD_ID, end.plus(20), epoch);
+        copies_kept::holds(&self.ask(|leader| broker.fetch(leader)));
+
+        // Once the leader's log has grown past it, the broker's log looks like a prefix.
+        if self.rng.below(2) == 0 {
+            self.until("a longer log", |voters| {
+                voters.position(at).1 > broker.log_end.offset
+            });
+            copies_kept::holds(&self.ask(|leader| broker.fetch(leader)));
+        }
+        broker
+    }
+
+    /// Returns the broker that has proven the loss. Later leaders reach and pass its epoch.
+    fn prove_loss_from_later_epoch(&mut self, at: usize) -> Replica {
+        let (epoch, end) = self.position(at);
+        let broker = Replica::committed_up_to(HELD_ID, end.plus(1_000), Epoch(epoch.0 + 2));
+        copies_kept::holds(&self.ask(|leader| broker.fetch(leader)));
+        if self.raft(at).epoch() == epoch {
+            copies_kept::doubts_later_epoch(self.raft(at));
+        }
+
+        // A change of the leader meanwhile would begin the wait for a commit anew.
+        for _ in 0..3 {
+            self.until_later_commit();
+            copies_kept::holds(&self.ask(|leader| broker.fetch(leader)));
+        }
+        broker
     }
 
     /// A record that is appended from now on is committed. The leader may have an open batch.

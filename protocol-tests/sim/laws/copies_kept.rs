@@ -12,15 +12,26 @@ pub(crate) fn error_of(response: &Response) -> ErrorCode {
     }
 }
 
-/// The response is for a replica that has proven a loss.
+/// The response is for a replica that has proven a loss. It may know a later epoch than the leader.
 pub(crate) fn holds(response: &Response) {
     let changes_log = matches!(response, Response::Fetch(fetch)
         if fetch.diverging.or(fetch.snapshot).is_some());
+    let is_rejected = matches!(
+        error_of(response),
+        ErrorCode::BrokerNotAvailable | ErrorCode::UnknownLeaderEpoch
+    );
     law!(
-        error_of(response) == ErrorCode::BrokerNotAvailable
-            && !changes_log
-            && response.payload_bytes() == 0,
+        is_rejected && !changes_log && response.payload_bytes() == 0,
         "a replica with the last copy gets {response:?}"
+    );
+}
+
+/// The leader has got its first fetch from a later epoch, so it may have a successor.
+pub(crate) fn doubts_later_epoch(leader: &Raft) {
+    let proofs = leader.proven_losses();
+    law!(
+        proofs.is_empty(),
+        "a leader that may be deposed stores {proofs:?}"
     );
 }
 

@@ -1,8 +1,12 @@
 //! The leader notices a replica that knows of committed records which the leader lacks, and holds
 //! it (`held_replicas.rs`). kraftd adds this to KRaft.
 //!
-//! The replica fetches in the leader's epoch, so those records were committed in this epoch or an
+//! If the replica fetches in the leader's epoch, those records were committed in this epoch or an
 //! earlier one, and the leader should have them. Brokers send their high watermark since KIP-1166.
+//!
+//! A controller that was formatted again starts at epoch 1, so its brokers usually fetch in a later
+//! epoch. A deposed leader gets such fetches too, without any loss. They are therefore a proof only
+//! once the leader has committed a newer record, which shows that it had no successor.
 //!
 //! Any peer can claim an offset, so the leader keeps serving all other replicas. It only refuses
 //! takeovers and handovers, because its successor might be a Java controller. A voter decides by
@@ -23,10 +27,7 @@ impl LeaderContext<'_> {
         now: Instant,
     ) -> Option<ProvenLoss> {
         if let Some(loss) = self.loss_proven_by(request, comparison) {
-            self.state.claims_expected_until = now.plus_ms(self.config.fetch_timeout_ms);
-            if self.held.hold(loss) {
-                tracing::error!("{loss} `kraftd status` says what to do.");
-            }
+            self.hold(loss, now);
             return Some(loss);
         }
 
@@ -53,6 +54,35 @@ impl LeaderContext<'_> {
             tracing::info!("Node {id} no longer has the lost metadata, so the leader serves it");
         }
         self.held.proof_of(request.replica)
+    }
+
+    /// Stores the proof in a fetch from a later epoch. The leader rejects that fetch anyway, but it
+    /// would serve the replica once a few elections have raised its own epoch.
+    pub(super) fn check_fetch_of_later_epoch(&mut self, request: &FetchRequest, now: Instant) {
+        // A voter brings its epoch into the next election, and then compares the logs by itself.
+        if self.voters.ids().contains(&request.replica.id) {
+            return;
+        }
+
+        let offset = Offset(request.fetch_offset);
+        let comparison = self.log.compare(offset, Epoch(request.last_fetched_epoch));
+        let Some(loss) = self.loss_proven_by(request, comparison) else {
+            return;
+        };
+
+        // The replica repeats its fetch, so the leader need not remember the claim itself.
+        let end_at_first_claim = *self.state.end_at_later_claim.get_or_insert(self.log.end());
+        let had_no_successor = self.high_watermark_in_epoch() > Some(end_at_first_claim);
+        if had_no_successor {
+            self.hold(loss, now);
+        }
+    }
+
+    fn hold(&mut self, loss: ProvenLoss, now: Instant) {
+        self.state.claims_expected_until = now.plus_ms(self.config.fetch_timeout_ms);
+        if self.held.hold(loss) {
+            tracing::error!("{loss} `kraftd status` says what to do.");
+        }
     }
 
     /// The proof, if the sender of `request` has committed records beyond the furthest offset up to

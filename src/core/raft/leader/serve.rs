@@ -204,6 +204,9 @@ impl LeaderContext<'_> {
         step: &mut Step,
     ) -> Result<FetchContent, RaftError> {
         request.validate(self.config, self.extensions)?;
+        if request.current_leader_epoch > self.epoch.0 {
+            self.check_fetch_of_later_epoch(request, step.now.instant);
+        }
         self.check_leads(request.current_leader_epoch)?;
 
         // This only writes a log line for the operator.

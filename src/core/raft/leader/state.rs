@@ -38,6 +38,8 @@ pub(in crate::raft) struct Leader {
     is_unproven: bool,
     /// Until when a replica that has proven a loss may still be fetching; see `proven_loss.rs`.
     pub(super) claims_expected_until: Instant,
+    /// The log end when a replica from a later epoch first claimed records that this leader lacks.
+    pub(super) end_at_later_claim: Option<Offset>,
     /// How long the last commit took that the other voters completed before the local disk.
     pub(super) commit_without_disk_ms: u64,
     pub(super) write_stream: WriteStream,
@@ -79,6 +81,7 @@ impl Leader {
             resignation: None,
             is_unproven: votes.has_unproven_vote,
             claims_expected_until: now,
+            end_at_later_claim: None,
             commit_without_disk_ms: 0,
             write_stream: WriteStream::default(),
             directory_claims: StaticVoterClaims::default(),

@@ -87,6 +87,32 @@ fn only_a_commit_offset_beyond_the_shared_log_proves_a_loss() {
     }
 }
 
+/// A deposed leader gets such fetches too, but commits nothing more.
+#[test]
+fn fetch_of_a_later_epoch_is_a_proof_only_after_a_newer_commit() {
+    let mut rig = Rig::leader();
+    let count_proofs_after_claim = |rig: &mut Rig, replica| {
+        let claim = FetchRequest {
+            current_leader_epoch: 3,
+            last_fetched_epoch: 3,
+            ..fetch_request(replica, 100, 100)
+        };
+        rig.drive(request(1, Request::Fetch(claim)));
+        rig.raft.proven_losses().len()
+    };
+    assert_eq!(count_proofs_after_claim(&mut rig, key(7)), 0);
+    assert_eq!(count_proofs_after_claim(&mut rig, key(7)), 0, "no commit");
+
+    rig.drive(Input::Propose(Proposal {
+        epoch: Epoch(1),
+        first: Offset(1),
+        end: Offset(2),
+        batches: bytes::Bytes::new(),
+    }));
+    assert_eq!(count_proofs_after_claim(&mut rig, key(1)), 0, "a voter");
+    assert_eq!(count_proofs_after_claim(&mut rig, key(7)), 1);
+}
+
 #[test]
 fn hold_ends_only_when_the_copy_is_gone() {
     use Reply::{Held, Served};
