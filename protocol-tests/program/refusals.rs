@@ -50,6 +50,29 @@ fn refused_node_is_a_problem_until_it_registers() {
     assert!(!status(&kraftd).to_string().contains("-refused"));
 }
 
+/// The advice for a refused broker is a restart, which can cost the last copy of the metadata.
+#[test]
+fn refused_broker_gets_no_advice_of_its_own_after_a_loss_of_metadata() {
+    let kraftd = Kraftd::start(&[]);
+    let without_disk = registration(12).with_log_dirs(Vec::new());
+    let is_refused = |status: &Value| !texts(status, "registration-refused").is_empty();
+    let refused = poll(WAIT_MAX, || {
+        kraftd.call(4, &without_disk);
+        Some(status(&kraftd)).filter(is_refused)
+    });
+    assert!(refused.is_some());
+
+    let mut claim = fetch(12, 900_000);
+    claim.topics[0].partitions[0].high_watermark = 900_000;
+    let found = poll(WAIT_MAX, || {
+        kraftd.call(18, &claim);
+        kraftd.call(4, &without_disk);
+        Some(status(&kraftd)).filter(|status| texts(status, "metadata-lost").contains("node 12"))
+    });
+    let found = found.unwrap();
+    assert!(!is_refused(&found), "{found}");
+}
+
 #[test]
 fn broker_that_needs_the_open_default_is_named() {
     for (users, is_named) in [("User:admin", true), ("User:ANONYMOUS", false)] {

@@ -85,6 +85,11 @@ fn uncreatable_topic_finding(
         return None;
     }
 
+    // These configs come from brokers that the quorum does not know, so no other value would help.
+    if broker_count == 0 {
+        return None;
+    }
+
     let text = format!(
         "No {feature} can work: the brokers have {key}={replication_factor}, but the cluster has \
          {}.",

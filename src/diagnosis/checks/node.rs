@@ -16,11 +16,12 @@ use crate::finding::{Finding, Severity};
 use crate::health::{self, LastApplied};
 
 /// The two ways to end the hold of a replica that has proven a loss of metadata.
-const PROVEN_LOSS_ADVICE: &str = "To keep that metadata, stop all nodes, run `kraftd recover` on \
-    that node's log directory, and `kraftd apply` on each controller. To give it up, with the \
-    topics that only it has, stop that node, move its __cluster_metadata-0 away, and start it. If \
-    the node is a controller, first check its list of voters with `kraftd quorum`. See \
-    docs/recovery.md#after-a-loss.";
+const PROVEN_LOSS_ADVICE: &str = "To keep that metadata, stop all nodes, and rebuild the quorum \
+    from that node's log directory: see docs/guide/emergencies.md#lost-majority. To give it up, \
+    with the topics that only it has, stop that node, move its __cluster_metadata-0 away, and \
+    start it: see docs/recovery.md#after-a-loss. A broker in this state may not finish a \
+    controlled shutdown, so you may have to kill it. If the node is a controller, first check its \
+    list of voters with `kraftd quorum`.";
 
 /// Summarizes what is online, such as `2 of 3 brokers, 30 partitions online`.
 pub fn describe_online_counts(image: &Image) -> String {

@@ -63,6 +63,15 @@ fn internal_topic_that_cannot_be_created_is_judged_in_both_views() {
 }
 
 #[test]
+fn brokers_that_the_quorum_does_not_know_need_no_other_replication_factor() {
+    let lines = [(settings::OFFSETS_REPLICATION_FACTOR_KEY, "1")];
+    let mut cluster = Cluster::new("");
+    cluster.facts.brokers = Cluster::new("-").with_files(&lines).facts.brokers;
+
+    assert!(!cluster.checks().contains(&"groups-impossible"));
+}
+
+#[test]
 fn log_directory_on_a_full_volume_is_a_problem() {
     use kraftd_core::types::report::Volume;
 

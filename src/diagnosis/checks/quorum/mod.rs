@@ -165,6 +165,13 @@ pub fn findings(facts: &ClusterFacts, now: Timestamp) -> Vec<Finding> {
             .flat_map(|view| view.report.refusals.clone()),
     );
     findings.extend(refusals::findings(&reported_refusals, &facts.quorum, now));
+
+    // The brokers' registrations are among the lost records. The usual advice for a refused broker
+    // is a restart, which would cost an older broker its copy of those records.
+    let is_loss = |finding: &Finding| finding.check == Check::MetadataLost;
+    if findings.iter().any(is_loss) {
+        findings.retain(|finding| finding.check != Check::RegistrationRefused);
+    }
     findings
 }
 
