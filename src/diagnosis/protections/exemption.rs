@@ -19,8 +19,8 @@ pub struct CrashDetectionExemption {
 }
 
 impl CrashDetectionExemption {
-    pub(super) const RATIONALE: &str = "An earlier failover could lose messages in such a topic: \
-        see docs/guide/protections.md#on-by-default";
+    pub(super) const RATIONALE: &str = "A quicker failover could lose messages in such a topic. For \
+        the causes and their cures, see docs/protection-rules.md#crashed-brokers";
 
     /// Returns `None` if no broker is exempt. This reads all partitions.
     pub fn find(image: &Image, settings: &Settings) -> Option<Self> {
@@ -61,7 +61,7 @@ impl CrashDetectionExemption {
         format!(
             "after a crash of {} {}{}, leaders fail over only after the session timeout, as with \
              the Java controller, because {}",
-            form(broker_count, "broker", "brokers"),
+            form(broker_count, "broker", "one of the brokers"),
             list(self.brokers.iter().take(LISTED_BROKERS_MAX)),
             if broker_count > LISTED_BROKERS_MAX {
                 " and more"
