@@ -137,6 +137,14 @@ impl Trial {
         is_harmed
     }
 
+    /// Whether new work fails now, which then needs a cure.
+    pub(super) fn cannot_work(&mut self) -> bool {
+        let harm = self.try_work().err();
+        let is_harmed = harm.is_some();
+        self.record.passing_harms.extend(harm);
+        is_harmed
+    }
+
     /// Everything must be there, also after more work, and the quorum must have no finding.
     pub(super) fn conclude(mut self) -> Record {
         let mut harms = self.harms();

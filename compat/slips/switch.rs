@@ -222,7 +222,9 @@ pub(super) fn one_directory_emptied() -> Trial {
 pub(super) fn only_directory_emptied() -> Trial {
     let mut trial = prepare(1);
     start_empty(&mut trial, FIRST).expect("kraftd starts");
-    if trial.is_harmed() {
+
+    // A held broker keeps serving its topics, but the new quorum does not know it.
+    if trial.is_harmed() || trial.cannot_work() {
         drop(trial.command("kraftd status", FIRST, &[]));
         Recovery::cure(&mut trial, BROKERS[0]);
     }
