@@ -49,8 +49,10 @@ fn rescue_needs_the_last_message_of_the_candidate() {
 
         assert_eq!(led_by(&cluster, B, 4), [OFFSETS, "aged", "gaps", "large"]);
         assert_eq!(led_by(&cluster, A, 2), ["compacted", "unstamped"]);
-        let history = cluster.kraftd(&["history", "--topic", "compacted"]);
-        assert!(format!("{history:?}").contains(phrase("lacked earlier messages")));
+
+        // The text of `history` sums the election up with the next ISR change, and omits the veto.
+        let history = cluster.kraftd(&["history", "--topic", "compacted", "--json"]);
+        assert!(history.out.contains(r#""veto":"hole""#), "{history:?}");
         assert_eq!(cluster[CONTROLLER].lines_with("mmm"), [""; 0]);
     }
 }
