@@ -75,8 +75,8 @@ fn acknowledged_messages_can_be_read_after_a_way_back() {
     }
 }
 
-/// The controller begins again at epoch 1, so it rejects the broker's fetches until its own restarts
-/// have brought it to the broker's epoch.
+/// The controller begins again at epoch 1, so it rejects the broker's fetches until its own
+/// restarts have brought it to the broker's epoch.
 #[runs::in_ci]
 fn broker_keeps_its_copy_after_the_only_controller_was_formatted_again() {
     let (controller, broker) = (VOTERS[0], BROKERS[0]);

@@ -19,8 +19,8 @@ pub struct CrashDetectionExemption {
 }
 
 impl CrashDetectionExemption {
-    pub(super) const RATIONALE: &str = "A quicker failover could lose messages in such a topic. For \
-        the causes and their cures, see docs/protection-rules.md#crashed-brokers";
+    pub(super) const RATIONALE: &str = "A quicker failover could lose messages in such a topic. \
+        For the causes and their cures, see docs/protection-rules.md#crashed-brokers";
 
     /// Returns `None` if no broker is exempt. This reads all partitions.
     pub fn find(image: &Image, settings: &Settings) -> Option<Self> {

@@ -71,7 +71,8 @@ impl LeaderContext<'_> {
         };
 
         // The replica repeats its fetch, so the leader need not remember the claim itself.
-        let end_at_first_claim = *self.state.end_at_later_claim.get_or_insert(self.log.end());
+        let log_end = self.log.end();
+        let end_at_first_claim = *self.state.end_at_later_claim.get_or_insert(log_end);
         let had_no_successor = self.high_watermark_in_epoch() > Some(end_at_first_claim);
         if had_no_successor {
             self.hold(loss, now);
