@@ -1,7 +1,7 @@
 //! `move` with files, `apply`, and the first start on their directories. `compat/slips` runs Java.
 
 use std::fs;
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
@@ -275,7 +275,7 @@ fn refusal_lists_each_risk_and_the_flag_warns_of_those_that_it_waives() {
     let before = content(site.node.path(""));
     let refused = site.kraftd(&words);
     assert!(content(site.node.path("")) == before);
-    drop(broker);
+    close(broker);
     let accepted = site.kraftd(&format!("{words} --accept-loss"));
 
     refused.assert(1, "node 2 may still run");
@@ -370,7 +370,7 @@ fn unidentified_port_needs_its_flag_and_another_cluster_needs_none() {
     site.apply("new", 11, &broker_flag).assert(1, &voter_flag);
     site.apply("new", 11, &format!("{broker_flag} {voter_flag}"))
         .assert(0, "");
-    drop(proxies);
+    proxies.into_iter().for_each(close);
 
     const OTHER_CLUSTER: &str = "b3RoZXItY2x1c3Rlci0xMg";
     start_without_quorum(OTHER_CLUSTER, 1, site.broker_port);
@@ -527,4 +527,12 @@ fn voter_of_a_second_run_exits_and_the_way_back_keeps_the_directory() {
         .assert(1, "which the folder lacks");
     site.node.configure(&format!("{AUTHORIZER}\n{ACCESS}"));
     site.node.run_until(ACTIVE);
+}
+
+/// Waits until the port is closed, because a child that another test starts has a copy of the
+/// listener for a moment.
+fn close(listener: TcpListener) {
+    let address = listener.local_addr().unwrap();
+    drop(listener);
+    poll(WAIT_MAX, || TcpStream::connect(address).err()).expect("a closed port");
 }
