@@ -146,12 +146,12 @@ pub(crate) const ROWS: &[Row] = &[
         &[Topics, Acls],
         "at most once a minute, it tries the ACLs of the broker's topics",
     ),
-    row("protections: unclean topics and old replicas", |scene| {
+    row("protections: exempt brokers and old replicas", |scene| {
         let settings = &scene.quorum.settings;
         count(|| {
             (
-                CrashDetectionExemption::find(scene.image, settings),
-                brokers_without_directory_ids(scene.image),
+                CrashDetectionExemption::find(|| scene.image.clone(), settings),
+                brokers_without_directory_ids(|| scene.image.clone()),
             )
         });
     })

@@ -139,7 +139,7 @@ pub async fn try_file(
         }
     }
 
-    let without_ids = &brokers_without_directory_ids(image);
+    let without_ids = &brokers_without_directory_ids(|| image.clone());
     Ok(ProtectionEvidence {
         policy,
         user: user(&login),
@@ -147,7 +147,7 @@ pub async fn try_file(
         trials: &trials,
         doubts,
         brokers_without_directory_ids: without_ids,
-        exemption: CrashDetectionExemption::find(image, &settings).as_ref(),
+        exemption: CrashDetectionExemption::find(|| image.clone(), &settings).as_ref(),
     }
     .standings())
 }
@@ -349,10 +349,10 @@ struct DirectoryScan {
 }
 
 impl DirectoryScan {
-    fn renewed(&mut self, image: &Image) -> &[i32] {
+    fn renewed(&mut self, current_image: impl Fn() -> Image) -> &[i32] {
         if self.at.is_none_or(|at| at.elapsed() > 4 * RETRY) {
-            (self.without_ids, self.at) =
-                (brokers_without_directory_ids(image), Some(Instant::now()));
+            self.without_ids = brokers_without_directory_ids(current_image);
+            self.at = Some(Instant::now());
         }
         &self.without_ids
     }
@@ -368,10 +368,14 @@ struct ExemptionScan {
 impl ExemptionScan {
     /// The exempt brokers. The search for them repeats so rarely that it takes about a thousandth
     /// of a core.
-    fn renewed(&mut self, image: &Image, settings: &Settings) -> Option<&CrashDetectionExemption> {
+    fn renewed(
+        &mut self,
+        current_image: impl Fn() -> Image,
+        settings: &Settings,
+    ) -> Option<&CrashDetectionExemption> {
         let start = Instant::now();
         if self.next.is_none_or(|next| next <= start) {
-            self.found = CrashDetectionExemption::find(image, settings);
+            self.found = CrashDetectionExemption::find(current_image, settings);
             self.next = Some(start + (1_000 * start.elapsed()).min(4 * RETRY));
         }
         self.found.as_ref()
@@ -391,11 +395,16 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
     loop {
         trials.wait().await;
         let Some(live) = live.upgrade() else { return };
-        let published = live.published();
-        if !published.is_current {
+        if !live.published().is_current {
             continue;
         }
 
+        // These searches come first, because the rest of the round keeps one image.
+        let current_image = || live.published().image.clone();
+        let without_ids = directories.renewed(current_image);
+        let exemption = exempt.renewed(current_image, settings);
+
+        let published = live.published();
         let image = &published.image;
         let policy = SafeguardPolicy::resolve(image, settings);
         let trier = trier(policy, login, &settings.cluster_id);
@@ -424,8 +433,8 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
             authorizer: settings.authorizer.as_ref(),
             trials: &trials.results,
             doubts: &trials.doubts,
-            brokers_without_directory_ids: directories.renewed(image),
-            exemption: exempt.renewed(image, settings),
+            brokers_without_directory_ids: without_ids,
+            exemption,
         };
         live.set_protections(means.standings(), image);
 

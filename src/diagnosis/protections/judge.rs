@@ -21,29 +21,36 @@ use kraftd_core::types::quote;
 use super::doubts::AccessDoubts;
 use super::exemption::CrashDetectionExemption;
 use super::rights::{self, PermissionAdvisor};
+use super::slices::for_each_slice;
 use crate::Check;
 use crate::facts::meter::PROBE_GROUP_PREFIX;
 use crate::facts::subject;
 
 /// The brokers with a replica that has no directory id, so that the controller could not notice a
 /// new disk. A broker with exactly one log directory needs no such ids. This reads all partitions.
-pub fn brokers_without_directory_ids(image: &Image) -> Vec<i32> {
-    let brokers = image.brokers().values();
-    let brokers_needing_ids = brokers.filter(|broker| broker.directories.len() != 1);
-    let mut candidates = Vec::from_iter(brokers_needing_ids.map(|broker| broker.id.0));
+pub fn brokers_without_directory_ids(current_image: impl Fn() -> Image) -> Vec<i32> {
+    let mut candidates = Vec::new();
+    for broker in current_image().brokers().values() {
+        if broker.directories.len() != 1 {
+            candidates.push(broker.id.0);
+        }
+    }
     if candidates.is_empty() {
         return Vec::new();
     }
 
     let mut affected_broker_ids = Vec::new();
-    for partition in image.partitions() {
-        let directories = partition.state.directories();
-        for (id, directory) in partition.state.replicas().iter().zip(directories.iter()) {
-            if *directory == DIR_MIGRATING {
-                affected_broker_ids.extend(candidates.extract_if(.., |candidate| candidate == id));
+    for_each_slice(current_image, |_, partitions| {
+        for partition in partitions {
+            let directories = partition.state.directories();
+            for (id, directory) in partition.state.replicas().iter().zip(directories.iter()) {
+                if *directory == DIR_MIGRATING {
+                    let affected = candidates.extract_if(.., |candidate| candidate == id);
+                    affected_broker_ids.extend(affected);
+                }
             }
         }
-    }
+    });
     affected_broker_ids.sort_unstable();
     affected_broker_ids
 }

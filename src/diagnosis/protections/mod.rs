@@ -6,6 +6,7 @@ pub mod exemption;
 pub mod judge;
 pub(crate) mod mode;
 pub mod rights;
+mod slices;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,6 @@
 //! The table of the protections. The runbook `secured_switch` fills it with real brokers.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use kraftd_core::controller::Settings;
@@ -39,7 +40,8 @@ fn standings(cluster: &Cluster, second: Option<Trial>) -> Vec<Standing> {
         trials: &trials,
         doubts: &AccessDoubts::default(),
         brokers_without_directory_ids: &[],
-        exemption: CrashDetectionExemption::find(&cluster.image, &Settings::default()).as_ref(),
+        exemption: CrashDetectionExemption::find(|| cluster.image.clone(), &Settings::default())
+            .as_ref(),
     }
     .standings()
 }
@@ -285,6 +287,29 @@ fn exempt_brokers_are_named_without_a_gap() {
     );
     cluster.set(configs::BROKER, "", CRASH_DETECTION, "true");
     assert!(table(&cluster).limited_protections().is_empty());
+}
+
+#[test]
+fn search_for_exempt_brokers_takes_the_image_anew_and_counts_each_topic_once() {
+    let mut cluster = Cluster::new("---");
+    let pair = &[1, 2][..];
+    for name in ["g", "f", "e", "d", "c", "b"] {
+        cluster.topic(name, &[pair; 1_000]);
+    }
+    let first_image = cluster.image.clone();
+    cluster.topic("a", &[&[2, 3]]);
+
+    // The last topic appears while the search runs.
+    let calls = Cell::new(0);
+    let current_image = || match calls.replace(calls.get() + 1) {
+        0..=2 => first_image.clone(),
+        _ => cluster.image.clone(),
+    };
+    let exemption = CrashDetectionExemption::find(current_image, &Settings::default());
+
+    let text = exemption.unwrap().description();
+    assert!(text.contains("brokers 1, 2, 3, leaders"), "{text}");
+    assert!(text.ends_with("topics a, b, c, d, e and 2 more"), "{text}");
 }
 
 #[test]

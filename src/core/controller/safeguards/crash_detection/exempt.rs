@@ -14,7 +14,7 @@ use crate::controller::Settings;
 use crate::controller::configs::min_isr::MinIsrDefaults;
 use crate::controller::configs::unclean::UncleanElections;
 use crate::controller::safeguards::SafeguardPolicy;
-use crate::image::{FoundPartition, Image, TopicRef};
+use crate::image::{FoundPartition, Image};
 
 /// Tells which partitions keep the sessions of their brokers running, even after a crash.
 pub struct CrashExemptions<'a> {
@@ -41,14 +41,11 @@ impl<'a> CrashExemptions<'a> {
         })
     }
 
-    /// The partitions with several replicas in topics that allow unclean elections. All their
-    /// brokers are exempt. This reads the configs of all topics.
-    pub fn unclean_partitions(&self) -> impl Iterator<Item = FoundPartition<'a>> {
-        self.image
-            .topics_unordered()
-            .filter(|topic| self.unclean_elections.allows_unclean(topic.config()))
-            .flat_map(TopicRef::found_partitions)
-            .filter(|found| found.state.replicas().len() > 1)
+    /// Whether the partition has several replicas, and its topic allows unclean elections. All its
+    /// brokers are then exempt.
+    pub fn risks_unclean_election(&self, found: FoundPartition<'_>) -> bool {
+        found.state.replicas().len() > 1
+            && self.unclean_elections.allows_unclean(found.topic.config())
     }
 
     /// Whether one replica would acknowledge writes with `acks=all` alone, once the brokers for

@@ -436,8 +436,8 @@ impl CrashDetector {
             .check_cluster_conditions(view)
             .and_then(|()| self.witness_brokers_to_probe(view, sessions, id, &investigation));
 
-        // The search for an exemption reads all topic configs, so do it only just before the
-        // fencing.
+        // The search for an exemption reads all partitions of the suspect, so do it only just
+        // before the fencing.
         if unprobed.is_ok()
             && investigation.stage == Confirming
             && let Some(exemption) = self.exemption_of(view, id)
@@ -511,8 +511,8 @@ impl CrashDetector {
     fn exemption_of(&self, view: &View<'_>, suspect: NodeId) -> Option<ReasonNotToFence> {
         let exemptions = CrashExemptions::new(view.image, view.settings)?;
 
-        let mut unclean_partitions = exemptions.unclean_partitions();
-        if unclean_partitions.any(|found| found.state.replicas().contains(&suspect.0)) {
+        let mut replicas = view.image.partitions_with_replica(suspect);
+        if replicas.any(|found| exemptions.risks_unclean_election(found)) {
             return Some(ReasonNotToFence::UncleanTopic);
         }
 
