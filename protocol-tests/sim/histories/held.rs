@@ -97,8 +97,8 @@ fn play(voters: &mut Voters) {
     let broker = broker.restarted();
     for _ in 0..4 {
         voters.change_leader();
-        copies_kept::holds(&voters.ask(|leader| broker.fetch(leader)));
-        copies_kept::holds(&voters.ask(|leader| broker.fetch_snapshot(leader)));
+        voters.expect_hold(broker, Replica::fetch);
+        voters.expect_hold(broker, Replica::fetch_snapshot);
         voters.fetch_uncommitted_tail();
     }
 
@@ -132,14 +132,14 @@ impl Voters {
     fn prove_loss_in_same_epoch(&mut self, at: usize) -> Replica {
         let (epoch, end) = self.position(at);
         let broker = Replica::committed_up_to(HELD_ID, end.plus(20), epoch);
-        copies_kept::holds(&self.ask(|leader| broker.fetch(leader)));
+        self.expect_hold(broker, Replica::fetch);
 
         // Once the leader's log has grown past it, the broker's log looks like a prefix.
         if self.rng.below(2) == 0 {
             self.until("a longer log", |voters| {
                 voters.position(at).1 > broker.log_end.offset
             });
-            copies_kept::holds(&self.ask(|leader| broker.fetch(leader)));
+            self.expect_hold(broker, Replica::fetch);
         }
         broker
     }
@@ -148,7 +148,7 @@ impl Voters {
     fn prove_loss_from_later_epoch(&mut self, at: usize) -> Replica {
         let (epoch, end) = self.position(at);
         let broker = Replica::committed_up_to(HELD_ID, end.plus(1_000), Epoch(epoch.0 + 2));
-        copies_kept::holds(&self.ask(|leader| broker.fetch(leader)));
+        self.expect_hold(broker, Replica::fetch);
         if self.raft(at).epoch() == epoch {
             copies_kept::doubts_later_epoch(self.raft(at));
         }
@@ -156,7 +156,7 @@ impl Voters {
         // A change of the leader meanwhile would begin the wait for a commit anew.
         for _ in 0..3 {
             self.until_later_commit();
-            copies_kept::holds(&self.ask(|leader| broker.fetch(leader)));
+            self.expect_hold(broker, Replica::fetch);
         }
         broker
     }
@@ -179,7 +179,7 @@ impl Voters {
     }
 
     /// Sends a request to the leader, and repeats it if the leader changes meanwhile.
-    fn ask(&mut self, request: impl Fn(&Raft) -> Request) -> Response {
+    fn ask(&mut self, mut request: impl FnMut(&Raft) -> Request) -> Response {
         loop {
             let leader = self.until_leader();
             let ticket = self.send(leader, request(self.raft(leader)));
@@ -195,6 +195,16 @@ impl Voters {
                 return response;
             }
         }
+    }
+
+    /// Sends the leader a request of `broker`, which has proven a loss.
+    fn expect_hold(&mut self, broker: Replica, request: fn(Replica, &Raft) -> Request) {
+        let mut knows_later_epoch = false;
+        let response = self.ask(|leader| {
+            knows_later_epoch = broker.log_end.epoch > leader.epoch();
+            request(broker, leader)
+        });
+        copies_kept::holds(&response, knows_later_epoch);
     }
 
     /// Another broker has records of a deposed leader, which were never committed.

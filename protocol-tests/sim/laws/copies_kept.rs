@@ -12,14 +12,16 @@ pub(crate) fn error_of(response: &Response) -> ErrorCode {
     }
 }
 
-/// The response is for a replica that has proven a loss. It may know a later epoch than the leader.
-pub(crate) fn holds(response: &Response) {
+/// The response is for a replica that has proven a loss. Only if the replica knows a later epoch
+/// than the leader may the epoch be the reason for the rejection.
+pub(crate) fn holds(response: &Response, knows_later_epoch: bool) {
     let changes_log = matches!(response, Response::Fetch(fetch)
         if fetch.diverging.or(fetch.snapshot).is_some());
-    let is_rejected = matches!(
-        error_of(response),
-        ErrorCode::BrokerNotAvailable | ErrorCode::UnknownLeaderEpoch
-    );
+    let is_rejected = match error_of(response) {
+        ErrorCode::BrokerNotAvailable => true,
+        ErrorCode::UnknownLeaderEpoch => knows_later_epoch,
+        _ => false,
+    };
     law!(
         is_rejected && !changes_log && response.payload_bytes() == 0,
         "a replica with the last copy gets {response:?}"
