@@ -8,6 +8,7 @@ use super::calls::{Call, CallKind};
 use super::follower::download::SnapshotPart;
 use super::follower::rejection::Rejection;
 use super::input::LoadedSnapshot;
+use super::log::LogComparison;
 use super::loss::ProvenLoss;
 use super::machine::Raft;
 use super::messages::{FetchRequest, FetchResponse, FetchSnapshotResponse, FetchedBatch, Request};
@@ -133,9 +134,13 @@ impl Raft {
         let is_from_leader = response.hint.epoch == self.epoch
             && matches!(&self.role, Role::Follower(follower)
                 if Some(follower.leader) == response.hint.leader);
+
+        // A voter with an outdated voter set can have led by itself since the proof, so its log may
+        // go on after the proven records.
         let is_confirmed = |proof: &ProvenLoss| {
+            let proven_end = proof.log_end;
             proof.replica == self.config.node
-                && proof.log_end == self.log.end_and_epoch()
+                && self.log.compare(proven_end.offset, proven_end.epoch) == LogComparison::Prefix
                 && proof.shared_end < self.log.truncation_floor()
         };
 

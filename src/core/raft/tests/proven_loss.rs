@@ -172,8 +172,16 @@ fn held_broker_gets_its_error_after_the_max_wait() {
 /// The leader's error has the proof, which the follower checks against its own log.
 #[test]
 fn held_voter_halts_only_if_its_log_confirms_the_proof() {
-    for (log_end, shared_end, is_halted) in [(30, 10, true), (31, 10, false), (30, 30, false)] {
-        let mut node = follower::Node::start(30, &[(1, 0)]);
+    // The voter's log has epoch 1 up to offset 20, and epoch 3 up to offset 30.
+    for (epoch, log_end, shared_end, is_halted) in [
+        (3, 30, 10, true),
+        (1, 20, 10, true),
+        (3, 31, 10, false),
+        (1, 21, 10, false),
+        (2, 20, 10, false),
+        (3, 30, 30, false),
+    ] {
+        let mut node = follower::Node::start(30, &[(1, 0), (3, 20)]);
         node.rig.raft.extensions.on_begin_quorum_epoch(Epoch(5));
         node.fetched(follower::records(30, &[]));
 
@@ -181,9 +189,9 @@ fn held_voter_halts_only_if_its_log_confirms_the_proof() {
             replica: key(1),
             log_end: OffsetAndEpoch {
                 offset: Offset(log_end),
-                epoch: Epoch(1),
+                epoch: Epoch(epoch),
             },
-            committed: Offset(30),
+            committed: Offset(log_end),
             shared_end: Offset(shared_end),
         };
         let mut answer = follower::records(30, &[]).response();
@@ -193,7 +201,11 @@ fn held_voter_halts_only_if_its_log_confirms_the_proof() {
         }
         let (call, ..) = node.fetch();
         node.answer(call, answer);
-        assert_eq!(node.rig.raft.is_halted_by_conflict(), is_halted);
+        assert_eq!(
+            node.rig.raft.is_halted_by_conflict(),
+            is_halted,
+            "{proof:?}"
+        );
     }
 }
 
