@@ -213,6 +213,8 @@ message! {
         is_stopping: bool, 0+, tag 25;
         /// The other voters that the node knows to be kraftd.
         kraftd_voters: Vec<i32>, 0+, tag 26;
+        /// The voters that the node holds as the leader; see [`HeldReplica`].
+        held_voters: Vec<i32>, 0+, tag 27;
     }
 
     /// A protection in [`LocalStatus`].

@@ -22,6 +22,8 @@ pub struct NodeReport {
     pub is_stopping: bool,
     /// The other voters that were kraftd when they last responded to this node.
     pub kraftd_voters: Vec<NodeId>,
+    /// The voters that this leader holds, because they have committed records that it lacks.
+    pub held_voters: Vec<NodeId>,
 }
 
 /// The volume with the metadata log, in bytes.

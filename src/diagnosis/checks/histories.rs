@@ -16,6 +16,14 @@ pub struct ConflictSide {
     pub topic_count: Option<usize>,
 }
 
+/// The two ways out for a voter with committed records that the leader lacks.
+pub(super) const KEEP_ADVICE: &str = "Run `kraftd diff DIR DIR` against the leader and a broker to \
+    see what only this log has. To keep it, follow \"Lost majority\" in docs/guide/emergencies.md \
+    with this directory as the source; the leader's metadata log is then lost.";
+pub(super) const DISCARD_ADVICE: &str = "To discard this log while the other voters have a leader, \
+    stop the voter, move its __cluster_metadata-0 away, and start it. If they have no leader, see \
+    docs/recovery.md#conflicting-metadata-logs.";
+
 /// Reports voter `id`, which has halted because of conflicting metadata logs while the other voters
 /// continue. Returns `None` if the whole quorum halts. A quorum with a Java voter never halts as a
 /// whole, because the Java controller ignores such conflicts.
@@ -25,20 +33,11 @@ pub fn halted_voter_finding(
     topic_count: Option<usize>,
     has_java_voter: bool,
 ) -> Option<Finding> {
-    let discard_advice = "To discard this log while the other voters have a leader, stop the \
-                          voter, move its __cluster_metadata-0 away, and start it. If they have \
-                          no leader, see docs/recovery.md#conflicting-metadata-logs.";
-    let keep_or_discard_advice = format!(
-        "Run `kraftd diff DIR DIR` against the leader and a broker to see what only this log has. \
-         To keep it, follow \"Lost majority\" in docs/guide/emergencies.md with this directory as \
-         the source; the leader's metadata log is then lost. {discard_advice}"
-    );
-
     let advice = match conflict.halt_scope {
         HaltScope::Quorum if has_java_voter => format!(
             "Java controllers do not stop for such a conflict. Restart no broker now: a broker \
              that starts renames the partitions that the leader lacks to *-stray, and this log may \
-             be the only copy of their metadata. {keep_or_discard_advice}"
+             be the only copy of their metadata. {KEEP_ADVICE} {DISCARD_ADVICE}"
         ),
         HaltScope::Quorum => return None,
         HaltScope::Undecided => {
@@ -46,12 +45,13 @@ pub fn halted_voter_finding(
         }
         HaltScope::Voter if topic_count == Some(0) => format!(
             "This log assigns no replicas to any broker, so the other voters continue. `kraftd \
-             diff DIR DIR` shows what else this log has. {discard_advice}"
+             diff DIR DIR` shows what else this log has. {DISCARD_ADVICE}"
         ),
         HaltScope::Voter => format!(
             "The brokers in this log have since started with the leader's metadata, so the other \
              voters continue. A broker that starts renames the partitions that the leader lacks to \
-             *-stray, and this log may be the only copy of their metadata. {keep_or_discard_advice}"
+             *-stray, and this log may be the only copy of their metadata. {KEEP_ADVICE} \
+             {DISCARD_ADVICE}"
         ),
     };
 

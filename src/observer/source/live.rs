@@ -14,7 +14,7 @@ use kraftd_core::keys::PROTECTIONS;
 use kraftd_core::node::{PublishedState, Status};
 use kraftd_core::types::protection::{Force, Protection, Standing};
 use kraftd_core::types::report::NodeReport;
-use kraftd_core::types::{BrokerNote, Diagnosis, NodeId, Offset, Timestamp};
+use kraftd_core::types::{BrokerNote, Diagnosis, NodeId, Offset, ReplicaKey, Timestamp};
 use kraftd_diagnosis::checks::quorum::mark_voters_with_findings;
 use kraftd_diagnosis::facts::broker::Brokers;
 use kraftd_diagnosis::facts::node::{LocalNode, VoterQueryResult, controller_answers};
@@ -224,11 +224,22 @@ impl Live {
             .filter(|(id, is_kraftd)| **is_kraftd && **id != status.node_id)
             .map(|(id, _)| *id);
 
+        // The proof of another directory with a voter's id does not hold that voter.
+        let held_voters = status.voters.iter().filter(|voter| {
+            let key = ReplicaKey {
+                id: voter.id,
+                directory: voter.directory_id,
+            };
+            let mut proofs = status.proven_losses.iter();
+            proofs.any(|proof| key.names(proof.replica))
+        });
+
         NodeReport {
             refusals: refusals.cloned().collect(),
             uptime_ms: Some(status.uptime_ms),
             is_stopping: status.is_stopping,
             kraftd_voters: kraftd_voters.collect(),
+            held_voters: held_voters.map(|voter| voter.id).collect(),
             protections: self
                 .protections()
                 .map(|own| own.to_vec())

@@ -283,6 +283,28 @@ fn restarted_voter_lags_until_its_own_first_fetch() {
 }
 
 #[test]
+fn held_voter_gets_the_choice_of_a_log_once_its_voter_set_is_right() {
+    let mut survey = Survey::healthy();
+    let mut leader_view = LocalStatus {
+        key: key(0, 7),
+        role: RoleName::Leader,
+        is_recovering: false,
+        high_watermark: 100,
+        ..recovering_view()
+    };
+    leader_view.report.held_voters = vec![NodeId(1)];
+    survey.view(0).local_status = Some(leader_view);
+    survey.shows(
+        &["lag"],
+        "Voter 1 has committed records that the leader lacks",
+    );
+    survey.shows(&["lag"], "move its __cluster_metadata-0 away");
+
+    survey.view(1).voters.pop();
+    survey.shows(&["stale-voter-set"], "Node 1 has the voters 0 (");
+}
+
+#[test]
 fn other_directory_counts_only_if_it_fetched_last() {
     let mut survey = Survey::healthy();
     survey.replication().observers = vec![replica(key(1, 9), 100, 3_000)];

@@ -10,10 +10,11 @@ use super::reachability::{
     unreachable_member_finding, wrong_address_finding, wrong_advertised_address_finding,
 };
 use crate::checks::agreement;
-use crate::checks::histories;
+use crate::checks::histories::{self, DISCARD_ADVICE, KEEP_ADVICE};
 use crate::facts::members::{Controller, Quorum};
 use crate::facts::phase::NodePhase;
 use crate::facts::voter::VoterFacts;
+use crate::finding::Severity;
 use crate::remedies::Action;
 use crate::{Check, Finding, health};
 
@@ -30,6 +31,7 @@ pub(super) fn member_findings(
         .or_else(|| other_directory_finding(quorum, member))
         .or_else(|| slow_disk_finding(member))
         .or_else(|| recovering_finding(member))
+        .or_else(|| held_voter_finding(quorum, member))
         .or_else(|| not_following_finding(quorum, member))
         .or_else(|| not_voting_finding(quorum, member));
 
@@ -100,6 +102,31 @@ fn is_running_but_not_reconnected(quorum: &Quorum<'_>, member: &Controller<'_>) 
 fn log_conflict_finding(member: &Controller<'_>, has_java_voter: bool) -> Option<Finding> {
     let status = member.view?.local_status.as_ref()?;
     histories::halted_voter_finding(status.conflict?, member.id, status.topics, has_java_voter)
+}
+
+/// Reports a running voter that the leader holds. A kraftd voter usually halts instead, but a Java
+/// voter keeps fetching.
+fn held_voter_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+    let leader_report = &quorum.leader()?.local_status.as_ref()?.report;
+    if !leader_report.held_voters.contains(&member.id) || !is_running(quorum, member) {
+        return None;
+    }
+
+    // The voter set must be corrected first, or the voter would form a quorum of its own again.
+    if stale_voter_set_finding(quorum, member).is_some() {
+        return None;
+    }
+
+    let text = format!(
+        "Voter {} has committed records that the leader lacks. The leader sends it nothing, so \
+         that it keeps them.",
+        member.id
+    );
+    let advice = format!("{KEEP_OTHER_VOTERS_WARNING} {KEEP_ADVICE} {DISCARD_ADVICE}");
+    Some(Finding {
+        warning: Some(KEEP_OTHER_VOTERS_WARNING),
+        ..Finding::new(Check::Lag, Severity::Degraded, text, &advice)
+    })
 }
 
 /// Reports a controller that has responded, but that the leader does not list as a voter. A

@@ -58,6 +58,7 @@ pub(super) fn encode(report: NodeReport) -> rpc::LocalStatus {
         uptime_ms: report.uptime_ms.map_or(0, |ms| ms.max(1).cast_signed()),
         is_stopping: report.is_stopping,
         kraftd_voters: report.kraftd_voters.iter().map(|id| id.0).collect(),
+        held_voters: report.held_voters.iter().map(|id| id.0).collect(),
         volume_bytes: report.volume.map_or(0, |volume| volume.total),
         free_bytes: report.volume.map_or(0, |volume| volume.free),
         topics_sum: report.topics.map_or(0, |digest| digest.sum),
@@ -117,6 +118,7 @@ pub(super) fn decode(view: &rpc::LocalStatus) -> NodeReport {
         uptime_ms: (view.uptime_ms > 0).then_some(view.uptime_ms.unsigned_abs()),
         is_stopping: view.is_stopping,
         kraftd_voters: view.kraftd_voters.iter().copied().map(NodeId).collect(),
+        held_voters: view.held_voters.iter().copied().map(NodeId).collect(),
         volume: (view.volume_bytes > 0).then_some(Volume {
             total: view.volume_bytes,
             free: view.free_bytes,
