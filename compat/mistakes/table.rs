@@ -6,30 +6,35 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::{env, fs};
 
-use super::hosts::Hosts;
+use super::hosts::{BROKER, Hosts};
 use super::outcome::{HEADER, Outcome, WATCH, fixture, recorded};
 use super::remedies::Operator;
 use super::scene::{Cast, Mistake, Plot, Scene};
-use super::stage::Stage;
+use super::stage::{ORDERS, Stage};
 use crate::harness::{Report, Scenes};
 
 /// A scene mostly waits.
 const JOBS: usize = 6;
 
 /// The row of "Where kraftd can do worse" in docs/differences.md that allows this outcome.
-fn exception(scene: Scene, cast: Cast, own: Outcome, java: Outcome) -> Option<&'static str> {
+fn exception(stage: &Stage, own: Outcome, java: Outcome) -> Option<&'static str> {
     let with_broker = Outcome {
         broker_follows: true,
         ..own
     };
-    match scene.plot {
+    let only_lacks_broker = stage.cast == Cast::OddKraftd && with_broker.compare(java).is_ge();
+
+    match stage.scene.plot {
         Plot::Mistake(Mistake::OldVolumeRetiredBroker, _) if own.keeps_topic => {
             Some("a voter has another metadata log than the leader")
         }
-        Plot::Mistake(Mistake::GrownInWrongOrder, _)
-            if cast == Cast::OddKraftd && with_broker.compare(java).is_ge() =>
-        {
+        Plot::Mistake(Mistake::GrownInWrongOrder, _) if only_lacks_broker => {
             Some("a broker lists only that voter")
+        }
+        Plot::Mistake(Mistake::OldVolumeAndRestarts | Mistake::SnapshotOfSecondCopy, _)
+            if only_lacks_broker && !own.keeps_topic && stage.log_has(BROKER, ORDERS) =>
+        {
+            Some("a broker has committed metadata that the quorum has lost")
         }
         _ => None,
     }
@@ -94,11 +99,13 @@ fn compare(follows_remedies: bool) -> Report {
         };
         println!("{verdict}\t{scene}/{cast:?}\t{own}\tJava:\t{java}");
         *tally.lock().expect("no panic").entry(verdict).or_default() += 1;
+
+        // The remedies change the logs, so look at them first.
+        let table = include_str!("../../docs/differences.md");
+        let is_listed = exception(&stage, own, java).is_some_and(|row| table.contains(row));
         if follows_remedies && matches!(scene.plot, Plot::Mistake(..)) {
             follow_remedies(stage, own, true);
         }
-        let table = include_str!("../../docs/differences.md");
-        let is_listed = exception(scene, cast, own, java).is_some_and(|row| table.contains(row));
         assert!(own.compare(java).is_ge() || is_listed, "worse than Java");
         verdict.to_owned()
     });
