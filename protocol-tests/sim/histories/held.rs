@@ -2,6 +2,7 @@
 //! that it no longer knows its high watermark. Voters restart, and leaders change.
 
 use std::hash::Hasher;
+use std::ops::Range;
 
 use kraftd_core::raft::{FetchRequest, FetchSnapshotRequest, ProvenLoss, Raft, Request, Response};
 use kraftd_core::types::{Epoch, ErrorCode, Offset, OffsetAndEpoch, ReplicaKey};
@@ -13,7 +14,10 @@ use crate::laws::copies_kept;
 
 const HELD_ID: i32 = 100;
 const BYSTANDER_ID: i32 = 101;
+const STANDALONE_DIRECTORY: i32 = 102;
 const FIRST_INVENTED_ID: i32 = 1_000;
+/// In this time, the lone voter commits more records than the others do in the same epoch.
+const LONE_LEADERSHIP_MS: u64 = 15_000;
 
 /// What a broker says about its metadata log in a fetch.
 #[derive(Clone, Copy)]
@@ -85,12 +89,18 @@ pub(crate) fn run(config: &Config, seed: u64, trace: &mut impl Hasher) {
 fn play(voters: &mut Voters) {
     voters.make_history(&Vec::from_iter(0..voters.hosts.len()));
 
+    let is_static = voters.config.kraft_version == 0;
+    if is_static && voters.hosts.len() >= 3 && voters.rng.below(3) == 0 {
+        return voters.hold_voter_that_led_alone();
+    }
+
     // Controllers that were formatted again repeat the epochs of the lost log.
     let at = voters.until_leader();
     let broker = match voters.rng.below(3) {
         0 => voters.prove_loss_from_later_epoch(at),
         _ => voters.prove_loss_in_same_epoch(at),
     };
+    voters.prove_loss_as_standalone_voter();
     voters.invent_replicas();
     voters.until_later_commit();
 
@@ -118,12 +128,14 @@ impl Voters {
         self.hosts[at].raft().expect("a process")
     }
 
+    fn leader_among(&self, nodes: Range<usize>) -> Option<usize> {
+        let leaders = nodes.filter(|at| self.raft(*at).is_leader());
+        leaders.max_by_key(|at| self.raft(*at).epoch())
+    }
+
     /// Returns as soon as a node leads, even if it has not replayed its log yet.
     fn until_leader(&mut self) -> usize {
-        let leader = |voters: &Self| {
-            let leaders = (0..voters.hosts.len()).filter(|at| voters.raft(*at).is_leader());
-            leaders.max_by_key(|at| voters.raft(*at).epoch())
-        };
+        let leader = |voters: &Self| voters.leader_among(0..voters.hosts.len());
         self.until("a leader", |voters| leader(voters).is_some());
         leader(self).expect("a leader")
     }
@@ -159,6 +171,72 @@ impl Voters {
             self.expect_hold(broker, Replica::fetch);
         }
         broker
+    }
+
+    /// A Java voter was formatted with `--standalone`, and has committed records by itself. It must
+    /// get the response at which it exits. After its restart, that response would cost it its log.
+    fn prove_loss_as_standalone_voter(&mut self) {
+        // The voters of a static quorum have no directory ids that tell the two nodes apart.
+        let at = self.until_leader();
+        let mut voter_keys = self.raft(at).voters().iter().map(|voter| voter.key);
+        let Some(voter) = voter_keys.find(|voter| !voter.directory.is_nil()) else {
+            return;
+        };
+
+        let (epoch, end) = self.position(at);
+        let standalone = Replica {
+            key: ReplicaKey {
+                id: voter.id,
+                ..key(STANDALONE_DIRECTORY)
+            },
+            ..Replica::committed_up_to(voter.id.0, end.plus(1_000), epoch)
+        };
+        copies_kept::ends_voter(&self.ask(|leader| standalone.fetch(leader)));
+        if self.raft(at).is_leader() && self.raft(at).epoch() == epoch {
+            self.expect_hold(standalone.restarted(), Replica::fetch);
+        }
+    }
+
+    /// The first voter lists only itself. It proves a loss, and then leads on by itself. With the
+    /// right list, it no longer knows its high watermark, but must still notice the conflict.
+    fn hold_voter_that_led_alone(&mut self) {
+        let count = self.hosts.len();
+        let full_config = self.config.clone();
+        (0..count).for_each(|at| self.kill(at));
+
+        (self.config.voters, self.config.listed) = (1, 1);
+        self.restart(0);
+        self.wait(LONE_LEADERSHIP_MS);
+        let (lone_epoch, _) = self.position(0);
+        let committed = self.raft(0).high_watermark().expect("a commit");
+        let lone_voter = Replica {
+            key: self.hosts[0].key,
+            ..Replica::committed_up_to(0, committed, lone_epoch)
+        };
+        self.until_later_commit();
+        self.kill(0);
+
+        // In the same epoch, the lone voter could win the next election.
+        self.config = full_config;
+        let leader = loop {
+            (1..count).for_each(|at| self.restart(at));
+            self.until_all_commit("a leader of the other voters");
+            let leader = self.leader_among(1..count).expect("a leader");
+            if self.raft(leader).epoch() > lone_epoch {
+                break leader;
+            }
+        };
+
+        let ticket = self.send(leader, lone_voter.fetch(self.raft(leader)));
+        self.until("a response", |voters| {
+            voters.responses.contains_key(&ticket)
+        });
+        self.until_later_commit();
+
+        self.restart(0);
+        self.until("a held voter notices the conflict", |voters| {
+            voters.raft(0).conflict().is_some()
+        });
     }
 
     /// A record that is appended from now on is committed. The leader may have an open batch.

@@ -1,5 +1,7 @@
 //! A replica that has proven a loss of committed records gets no truncation, snapshot or records
 //! from any later leader, until it fetches from offset 0. Its claim stops no other replica.
+//!
+//! The exception is a truncation that a voter is certain to refuse.
 
 use kraftd_core::raft::{ProvenLoss, Raft, Response};
 use kraftd_core::types::{Epoch, ErrorCode};
@@ -25,6 +27,14 @@ pub(crate) fn holds(response: &Response, knows_later_epoch: bool) {
     law!(
         is_rejected && !changes_log && response.payload_bytes() == 0,
         "a replica with the last copy gets {response:?}"
+    );
+}
+
+/// The response is for a voter that has sent its high watermark, and so will refuse to truncate.
+pub(crate) fn ends_voter(response: &Response) {
+    law!(
+        matches!(response, Response::Fetch(fetch) if fetch.diverging.is_some()),
+        "a voter that could elect itself keeps running after {response:?}"
     );
 }
 

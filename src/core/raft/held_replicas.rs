@@ -5,6 +5,8 @@
 //! longer knows its high watermark, and cannot repeat the proof. So the leader stores the proofs
 //! with its election state, and sends them to the voters in each fetch response.
 //!
+//! The exception is a truncation that a voter is certain to refuse.
+//!
 //! A voter stores its leader's proofs before it fetches again. So once a record that follows a
 //! proof is committed, a majority has the proof, and the next leader knows it before it serves its
 //! first fetch. The proofs are no metadata records, because a new leader serves fetches before it

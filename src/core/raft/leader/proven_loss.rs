@@ -19,7 +19,8 @@ use crate::raft::messages::FetchRequest;
 use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch};
 
 impl LeaderContext<'_> {
-    /// Begins or ends the hold of the sender of a valid fetch. Returns the proof if it is held.
+    /// Begins or ends the hold of the sender of a valid fetch. Returns the proof if the response
+    /// must be an error.
     pub(super) fn update_hold(
         &mut self,
         request: &FetchRequest,
@@ -28,7 +29,13 @@ impl LeaderContext<'_> {
     ) -> Option<ProvenLoss> {
         if let Some(loss) = self.loss_proven_by(request, comparison) {
             self.hold(loss, now);
-            return Some(loss);
+
+            // A voter refuses to truncate below the high watermark that it has just sent: Java
+            // exits, and kraftd halts. An error would keep a Java voter running. If its voter set
+            // is wrong, as after `--standalone`, it would elect itself and depose this leader.
+            let is_voter = self.voters.ids().contains(&request.replica.id);
+            let refuses_response = is_voter && matches!(comparison, LogComparison::Diverging(_));
+            return (!refuses_response).then_some(loss);
         }
 
         // A prefix alone ends no hold: a controller that was formatted again repeats the epochs of

@@ -148,6 +148,17 @@ fn second_process_with_the_id_is_served_and_ends_the_hold_only_after_the_first_h
 }
 
 #[test]
+fn voter_gets_a_truncation_only_while_it_knows_enough_to_refuse_it() {
+    let mut rig = Rig::leader();
+    let standalone = ReplicaKey {
+        id: NodeId(1),
+        ..key(8)
+    };
+    assert_eq!(fetch(&mut rig, standalone, 10, 10), Reply::Truncation);
+    assert_eq!(fetch(&mut rig, standalone, 10, -1), Reply::Held);
+}
+
+#[test]
 fn repeated_proof_is_not_written_again() {
     let mut rig = Rig::leader();
     fetch(&mut rig, key(7), 10, 10);

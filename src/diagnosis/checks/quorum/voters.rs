@@ -105,7 +105,7 @@ fn log_conflict_finding(member: &Controller<'_>, has_java_voter: bool) -> Option
 }
 
 /// Reports a running voter that the leader holds. A kraftd voter usually halts instead, but a Java
-/// voter keeps fetching.
+/// voter keeps fetching after its restart.
 fn held_voter_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let leader_report = &quorum.leader()?.local_status.as_ref()?.report;
     if !leader_report.held_voters.contains(&member.id) || !is_running(quorum, member) {
