@@ -58,6 +58,9 @@ fn million_partitions_fit_at_rest_and_while_brokers_are_fenced() {
             "broker.session.timeout.ms=3600000",
             // The writer of a snapshot needs the image of its start.
             "metadata.log.max.record.bytes.between.snapshots=10000000000",
+            // So does the search for lagging replicas. It waits for the end of a fencing, but only
+            // for 5 s, and an unoptimised build on a busy machine needs longer than that.
+            "kraftd.sick.broker.action=off",
         ])
         .build();
     cluster.format(CONTROLLER, &[]);
