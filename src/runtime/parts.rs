@@ -284,7 +284,8 @@ pub(super) fn settings(config: &Config, cluster_id: &str) -> Settings {
     // `DescribeConfigs` lists the names of unknown configs, too.
     let originals = config.originals.iter();
     let originals = originals.filter(|(key, _)| !config.redaction.hides_name(key));
-    let texts = originals.map(|(key, value)| (key.clone(), value.0.clone()));
+    let texts =
+        originals.map(|(key, value)| (key.clone(), config::hide_url_credentials(key, &value.0)));
     Settings {
         node_id: config.node_id,
         cluster_id: cluster_id.to_owned(),

@@ -241,7 +241,7 @@ fn mistake(line: &Line, role: Role) -> Option<String> {
         _ if key == acceptance::IGNORE_CONFIG => {
             let error = line.value.parse::<Acceptance>().err()?;
             // The error quotes the value, which a stray backslash may have joined with a secret.
-            if line.joined_at.is_some() {
+            if !line.joins.is_empty() {
                 format!("{key} has an invalid rule in this line or in those that continue it")
             } else {
                 error.to_string()

@@ -3,11 +3,18 @@
 
 use std::fmt;
 use std::path::Path;
+use std::sync::LazyLock;
 
 use kraftd_core::keys::{self as keys, Kind};
 use kraftd_core::types::quote;
+use regex::Regex;
 
 use super::origin::{PropertyOrigin, PropertyOrigins};
+
+/// The user and the password in an address. A list of listeners or voters does not match.
+static URL_PASSWORD: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"://[^\s,/@]*:[^\s,@]*@").expect("a constant pattern that the tests compile")
+});
 
 /// What a [`Finding`] means for the start of the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -107,8 +114,15 @@ impl Finding {
     /// key, which its user has never seen.
     #[must_use]
     pub fn problem(&self) -> String {
-        let Self { key, rule, .. } = self;
-        match (self.origin.as_deref(), &self.value) {
+        let key = &self.key;
+        // A user may put credentials into any address, which the rule then quotes too.
+        let hide = |text: &str| {
+            URL_PASSWORD
+                .replace_all(text, format!("://{HIDDEN}@"))
+                .into_owned()
+        };
+        let rule = hide(&self.rule);
+        match (self.origin.as_deref(), &self.value.as_deref().map(hide)) {
             (Some(PropertyOrigin::Flag(flag)), Some(value)) => {
                 format!("{flag} {}: {rule}", quote(value))
             }
@@ -169,11 +183,21 @@ pub(crate) fn shown_value(key: &str, written: &str) -> Option<String> {
     match keys::find_prefixed(key) {
         Some(key) if key.kind == Kind::Password => Some(HIDDEN.to_owned()),
         None if keys::range_key(key).is_none() => None,
-        _ => Some(written.to_owned()),
+        _ => Some(hide_url_credentials(key, written)),
     }
 }
 
-/// One line: `key=value: rule; fix (from ORIGIN)`.
+/// The value of the config `key`. If that is a URL, its user and password are hidden.
+#[must_use]
+pub fn hide_url_credentials(key: &str, value: &str) -> String {
+    // A password can contain any character, so it reaches up to the last `@`.
+    let scheme = value.split_once("://").map(|(scheme, _)| scheme);
+    match scheme.zip(value.rsplit_once('@')) {
+        Some((scheme, (_, rest))) if key.ends_with(".url") => format!("{scheme}://{HIDDEN}@{rest}"),
+        _ => value.to_owned(),
+    }
+}
+
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message())?;

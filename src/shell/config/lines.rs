@@ -17,9 +17,9 @@ pub struct Line {
     pub value: String,
     /// False if the key may be a secret or contain one, as after a missing `=`.
     pub has_public_name: bool,
-    /// The position in the value at which the text of continued lines begins. No message shows
-    /// such a value: after a stray backslash, that text is the next property.
-    pub joined_at: Option<usize>,
+    /// The positions in the value at which continued lines begin. No message shows such a value:
+    /// after a stray backslash, the continued line is the next property.
+    pub joins: Vec<usize>,
 }
 
 impl Line {
@@ -30,7 +30,7 @@ impl Line {
             has_public_name: secret_names::is_public(&key, &value, None),
             key,
             value,
-            joined_at: None,
+            joins: Vec::new(),
         }
     }
 
@@ -57,7 +57,7 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Line>, Malformed> {
             key: property.key,
             value: property.value,
             has_public_name,
-            joined_at: property.joined_at,
+            joins: property.joins,
         });
     }
     Ok(lines)

@@ -54,7 +54,9 @@ pub mod yaml;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-pub use finding::{Finding, FindingKind, InvalidConfig, Severity, add_further};
+pub use finding::{
+    Finding, FindingKind, InvalidConfig, Severity, add_further, hide_url_credentials,
+};
 pub use kraftd_core::keys;
 pub(crate) use limits::{blocks_all, overrides as per_ip_overrides};
 pub use lines::{FileError, Line, read_lines, without_keys};

@@ -128,8 +128,8 @@ pub(super) struct Property {
     pub(super) line: usize,
     pub(super) key: String,
     pub(super) value: String,
-    /// The position in the value at which the text of continued lines begins, if it has any.
-    pub(super) joined_at: Option<usize>,
+    /// The positions in the value at which continued lines begin.
+    pub(super) joins: Vec<usize>,
 }
 
 /// Parses the pairs, with duplicates.
@@ -154,17 +154,24 @@ pub(super) fn parse_lines(bytes: &[u8], charset: Charset) -> Result<Vec<Property
     };
     let mut properties = parse_text(&text)?;
 
-    // The library does not say where it has joined lines, so a first line is parsed again, alone.
+    // The library does not say where it has joined lines, so each line is parsed again, alone.
     let text = text.replace("\r\n", "\n");
     let lines = Vec::from_iter(text.split(['\n', '\r']));
     for property in &mut properties {
-        let first_line = lines.get(property.line.saturating_sub(1));
-        let Some(first_line) = first_line.filter(|line| line.ends_with('\\')) else {
-            continue;
-        };
-        let alone = parse_text(first_line).unwrap_or_default();
-        let length = alone.first().map_or(0, |start| start.value.len());
-        property.joined_at = (length < property.value.len()).then_some(length);
+        let first = property.line.saturating_sub(1);
+        let own_lines = lines.get(first..).unwrap_or_default();
+        let continued = own_lines.iter().take_while(|line| line.ends_with('\\'));
+
+        let mut length = 0;
+        for (index, line) in continued.enumerate() {
+            let name = if index == 0 { "" } else { "name=" };
+            let alone = parse_text(&format!("{name}{line}")).unwrap_or_default();
+            length += alone.first().map_or(0, |part| part.value.len());
+            if length >= property.value.len() {
+                break;
+            }
+            property.joins.push(length);
+        }
     }
     Ok(properties)
 }
@@ -184,7 +191,7 @@ fn parse_text(text: &str) -> Result<Vec<Property>, Malformed> {
                 line: number,
                 key,
                 value,
-                joined_at: None,
+                joins: Vec::new(),
             });
         }
     }

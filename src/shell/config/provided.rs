@@ -61,6 +61,24 @@ impl Provided {
         }
     }
 
+    /// Replaces the variables in the value of a dynamic config, with the providers of
+    /// `server.properties`. `None` if one has no value. Blocks.
+    ///
+    /// Whoever may alter configs can name any file here, so the result must never be shown
+    /// (CVE-2024-31141).
+    #[must_use]
+    pub fn resolve_dynamic(&self, value: &str) -> Option<String> {
+        const NAME: &str = "dynamic";
+
+        let mut pairs = self.0.clone();
+        pairs.retain(|key, _| key.starts_with(PROVIDERS));
+        pairs.insert(NAME.to_owned(), Entry::of(value));
+        resolve(&mut pairs, Environment::of_process());
+
+        let entry = pairs.remove(NAME)?;
+        (!entry.is_unresolved && entry.text != entry.written).then_some(entry.text)
+    }
+
     /// The keys with their values.
     pub fn texts(&self) -> impl Iterator<Item = (String, String)> {
         self.0

@@ -60,8 +60,8 @@ impl Redaction {
 
         // No message has the value of a secret or of an unknown config anyway.
         let is_shown = secret_names::has_public_value(&line.key);
-        match line.joined_at {
-            Some(at) if is_shown => self.values.insert(key, JoinedValue::new(&line.value, at)),
+        match line.joins.first() {
+            Some(&at) if is_shown => self.values.insert(key, JoinedValue::new(&line.value, at)),
             _ => self.values.remove(&key),
         };
     }

@@ -87,8 +87,11 @@ impl<'a> Report<'a> {
 
     fn push(&mut self, severity: Severity, key: &str, is_secret: bool, rule: &str, fix: &str) {
         let value = self.scope.set(key).map(|text| {
-            let shown = if is_secret { "[hidden]" } else { &text.0 };
-            shown.to_owned()
+            if is_secret {
+                super::finding::HIDDEN.to_owned()
+            } else {
+                super::hide_url_credentials(key, &text.0)
+            }
         });
         let kind = if key.starts_with("ssl.") || key.starts_with("kraftd.ssl.") {
             FindingKind::Tls

@@ -40,10 +40,12 @@ pub(super) fn is_public(name: &str, value: &str, previous: Option<(&str, &str)>)
     }
 
     // A token or a passphrase can have dots, too. Unlike a config, it stands alone on its line,
-    // or where the value of the previous property is missing.
+    // or follows the property of a secret.
     let has_value = !value.trim().trim_matches('=').is_empty();
-    let is_expected_secret =
-        previous.is_some_and(|(name, value)| is_secret(name) && value.trim().is_empty());
+    let is_expected_secret = previous.is_some_and(|(previous_name, previous_value)| {
+        // The second half of a wrapped secret does not begin as the names of configs do.
+        is_secret(previous_name) && (previous_value.trim().is_empty() || !has_known_start(name))
+    });
     (is_dotted(name) && has_value && !is_expected_secret) || is_misspelt(name)
 }
 
@@ -59,6 +61,13 @@ fn is_known(name: &str) -> bool {
         || keys::range_key(name).is_some()
         || OF_CLIENTS.contains(&name)
         || unknown::is_removed(name)
+}
+
+/// Whether a known config begins with the same word as `name`.
+fn has_known_start(name: &str) -> bool {
+    let first_word = name.split('.').next();
+    let mut known = keys::all().map(|key| key.name).chain(OF_CLIENTS);
+    known.any(|config| config.split('.').next() == first_word)
 }
 
 /// Whether messages show the value of this config. That of an unknown one may be a secret.
@@ -81,6 +90,15 @@ pub(super) fn find_secret_property(value: &str) -> Option<usize> {
     let mentions = secret_configs().flat_map(|name| value.match_indices(name));
     let properties = mentions.filter(|(at, name)| has_secret(&value[at + name.len()..]));
     properties.map(|(at, _)| at).min()
+}
+
+/// Whether `text` begins with a property whose value no message shows, such as that of a plugin.
+pub(super) fn begins_hidden_property(text: &str) -> bool {
+    let Some((name, _)) = text.split_once('=') else {
+        return false;
+    };
+    let name = name.trim_end().to_ascii_lowercase();
+    (is_dotted(&name) || SECRET_WORDS.contains(&name.as_str())) && !has_public_value(&name)
 }
 
 fn secret_configs() -> impl Iterator<Item = &'static str> {

@@ -130,10 +130,15 @@ impl Source {
 /// HTTP pages and `DescribeConfigs` show the values that are in use.
 fn cut_joined_secret(line: &mut Line) -> Option<Finding> {
     // A JAAS entry has options such as `ssl.truststore.password`, and is never shown.
-    if line.joined_at.is_none() || !secret_names::has_public_value(&line.key) {
+    if line.joins.is_empty() || !secret_names::has_public_value(&line.key) {
         return None;
     }
-    let secret_start = secret_names::find_secret_property(&line.value)?;
+    let of_kafka = secret_names::find_secret_property(&line.value);
+    let of_plugin = line.joins.iter().copied().find(|start| {
+        let continued = line.value.get(*start..);
+        continued.is_some_and(secret_names::begins_hidden_property)
+    });
+    let secret_start = of_kafka.into_iter().chain(of_plugin).min()?;
     line.value.truncate(secret_start);
 
     // The rest is not the value that Java reads, so kraftd must not run with it.
@@ -150,7 +155,8 @@ fn cut_joined_secret(line: &mut Line) -> Option<Finding> {
         key: quote(&line.key),
         origin: None,
         value: Some(HIDDEN.to_owned()),
-        rule: "includes the next property, a secret, because a \\ continues its line".to_owned(),
+        rule: "includes the next property, which may be a secret, because a \\ continues its line"
+            .to_owned(),
         fix: "remove the \\ at the end of the value".to_owned(),
     })
 }

@@ -21,7 +21,7 @@ use self::properties::{
     BOOTSTRAP_CONTROLLERS, BOOTSTRAP_SERVERS, QUORUM_SERVERS, REQUEST_TIMEOUT, SELECTORS, entries,
     text,
 };
-use super::finding::{Finding, InvalidConfig};
+use super::finding::{Finding, InvalidConfig, Severity};
 use super::model::{Config, HostPort, SecurityProtocol};
 use super::origin::{Override, PropertyOrigin, PropertyOrigins};
 use super::pairs::{Entry, Pairs};
@@ -125,6 +125,10 @@ impl Resolved {
             ..
         } = source;
 
+        // A client uses configs that a controller leaves to the brokers, so no cut value may stay.
+        for finding in &mut findings {
+            finding.severity = Severity::Unsupported;
+        }
         findings.extend(providers::resolve(&mut pairs, Environment::of_process()));
         if findings.iter().any(Finding::refuses) {
             origins.locate(&mut findings);

@@ -136,7 +136,7 @@ impl NodeFile {
         };
 
         // A derived value can have the text of a joined one.
-        let is_joined = line.joined_at.is_some() || find_secret_property(&line.value).is_some();
+        let is_joined = !line.joins.is_empty() || find_secret_property(&line.value).is_some();
         let value = if is_joined {
             None
         } else {

@@ -199,3 +199,48 @@ fn replaced_file_is_described_without_hidden_names() {
     let old = read(&format!("{VALID}ssl.key.passwordhush\nnum.partitions=3\n"));
     assert_eq!(read(VALID).reverts(&old), ["line 7", "num.partitions"]);
 }
+
+#[test]
+fn joined_property_of_a_plugin_is_never_used() {
+    for lines in [
+        "log.dirs=/a\\\nmy.plugin.password=hush",
+        "log.dirs=/a\\\n  rsm.config.storage.aws.secretKey = hush",
+        "log.dirs=/a,\\\n  /b\\\npassword=hush",
+    ] {
+        let found = findings(lines, &[]);
+        assert!(
+            found[0].refuses() && found[0].key == "log.dirs",
+            "{found:?}"
+        );
+        assert_no_secret(&found);
+    }
+
+    let subjects = findings("super.users=User:CN=a.example,\\\n  OU=b;\\\n  User:c", &[]);
+    assert!(!subjects.iter().any(Finding::refuses), "{subjects:?}");
+}
+
+#[test]
+fn half_of_a_password_and_credentials_in_a_url_are_hidden() {
+    for lines in [
+        "ssl.key.password=first\nhush.hush=x",
+        "sasl.oauthbearer.jwks.endpoint.url=https://user:hush@idp.example/keys",
+        "sasl.oauthbearer.token.endpoint.url=https://user:a/hush@b@idp.example/token",
+    ] {
+        assert_no_secret(&findings(lines, &[]));
+    }
+
+    for key in [
+        "advertised.listeners",
+        "controller.quorum.bootstrap.servers",
+    ] {
+        let found = findings(&format!("{key}=CONTROLLER://user:hush@host:9093"), &[]);
+        let texts = Vec::from_iter(found.iter().map(Finding::to_string)).join("\n");
+        assert!(
+            texts.contains("[hidden]@") && !texts.contains("hush"),
+            "{texts}"
+        );
+    }
+
+    let url = hide_url_credentials("a.url", "https://user:hush@idp.example/keys");
+    assert_eq!(url, "https://[hidden]@idp.example/keys");
+}
