@@ -1,8 +1,9 @@
 //! `kraftd backup`: the metadata of a directory or a cluster as one verified file.
 
-use std::fs::File;
+use std::fs::{File, Permissions};
 use std::io::{self, IsTerminal as _};
 use std::os::fd::AsFd as _;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -16,7 +17,7 @@ use kraftd_shell::storage::directory::random_id;
 use serde_json::json;
 
 use super::addresses::FetchArgs;
-use super::past::Past;
+use super::past::{self, Past};
 use super::progress::phase;
 use super::remote::Remote;
 use super::verified;
@@ -82,13 +83,20 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
         json!({"file": name, "clusterId": cluster_id, "metadata": metadata}).to_string()
     } else {
         let name = OneLine(if is_stream { "the backup" } else { &name });
-        format!("Wrote and verified {name}: {}", verified::summary(&past))
+        let summary = verified::summary(&past);
+        if past.is_partial() {
+            format!("Wrote {name}, without the tagged fields that kraftd does not know: {summary}")
+        } else {
+            format!("Wrote and verified {name}: {summary}")
+        }
     };
-    if is_stream {
+    let printed = if is_stream {
         report::complain(&line);
-        return Ok(ExitCode::SUCCESS);
-    }
-    Ok(report::print(|out| writeln!(out, "{line}")))
+        ExitCode::SUCCESS
+    } else {
+        report::print(|out| writeln!(out, "{line}"))
+    };
+    Ok(past::exit_code_of_copy(printed, &past))
 }
 
 /// Rejects invalid arguments before any work.
@@ -120,8 +128,20 @@ fn stream(origin: Origin, cluster_id: Option<&str>) -> anyhow::Result<(String, P
         // A signal while the reader is slow leaves no secrets behind.
         drop((dir, origin));
         let mut out = File::from(io::stdout().as_fd().try_clone_to_owned()?);
+        let metadata = out.metadata()?;
+
+        // The shell has created the file, usually readable by all, and a backup has secrets.
+        let without_others = Permissions::from_mode(metadata.permissions().mode() & !0o007);
+        if metadata.is_file()
+            && let Err(error) = out.set_permissions(without_others)
+        {
+            report::note(&format!(
+                "other users may be able to read the backup: {error}"
+            ));
+        }
+
         io::copy(&mut backup, &mut out)?;
-        if out.metadata()?.is_file() {
+        if metadata.is_file() {
             out.sync_all()?;
         }
         Ok(())

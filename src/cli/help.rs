@@ -186,6 +186,7 @@ kraftd recover --json: one object
   metadata               what is kept, as in backup; every later change is lost
   notes                  warnings about the source
   oldVoters, newVoters   each with id and address (or null); new ones also with their directory
+  complete               whether all of SOURCE could be read
   newLog                 startOffset, epoch
   newerCopy              the newest path of --compare if it is newer than the source, else null
   lost                   its changes as in diff; null if no copy was compared

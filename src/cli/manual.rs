@@ -30,8 +30,18 @@ pub(super) fn completions(args: &CompletionsArgs, mut program: Command) -> ExitC
 }
 
 pub(super) fn man(ManArgs { dir }: &ManArgs, program: Command) -> anyhow::Result<ExitCode> {
-    std::fs::create_dir_all(dir)
-        .and_then(|()| clap_mangen::generate_to(program, dir))
-        .with_context(|| format!("cannot write to {}", dir.display()))?;
+    let write_pages = || -> std::io::Result<()> {
+        std::fs::create_dir_all(dir)?;
+
+        // Each page gets its name only once it is complete.
+        let draft = tempfile::tempdir_in(dir)?;
+        clap_mangen::generate_to(program, &draft)?;
+        for page in std::fs::read_dir(&draft)? {
+            let page = page?;
+            std::fs::rename(page.path(), dir.join(page.file_name()))?;
+        }
+        Ok(())
+    };
+    write_pages().with_context(|| format!("cannot write to {}", dir.display()))?;
     Ok(ExitCode::SUCCESS)
 }

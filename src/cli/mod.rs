@@ -28,6 +28,7 @@ mod logging;
 mod manual;
 mod migration;
 mod network;
+mod new_file;
 mod observe;
 mod overview;
 mod past;
@@ -104,7 +105,7 @@ enum Command {
     CanStop(can_stop::CanStopArgs),
     /// Print a reassignment that drains or balances brokers, without executing it.
     ///
-    /// Exit codes: 0 complete, 2 some replicas cannot move, 1 failure.
+    /// Exit codes: 0 complete, 2 incomplete or not safe to execute, 1 failure.
     Plan(plan::PlanArgs),
     /// Compare the replicas of partitions without a leader; with --execute, elect the best ones.
     ///
@@ -136,8 +137,12 @@ enum Command {
     /// Verify a metadata log directory without changing it; it may be in use.
     Fsck(FsckArgs),
     /// Back up the metadata of a log directory or running cluster to a verified file.
+    ///
+    /// Exit codes: 0 complete, 2 written without unknown tagged fields, 1 failure.
     Backup(backup::BackupArgs),
     /// Write log directories for a new quorum, to restore a backup or replace a lost majority.
+    ///
+    /// Exit codes: 0 complete, 2 SOURCE was only partly readable, 1 failure.
     Recover(recover::RecoverArgs),
     /// Move a stopped quorum to other nodes, such as from combined nodes to dedicated controllers.
     Move(recover::relocate::MoveArgs),
@@ -210,6 +215,9 @@ fn run() -> anyhow::Result<ExitCode> {
     if let Some(line) = jvm::command_line() {
         return launcher::run(&line);
     }
+
+    // A command holds each segment of a log directory open, and a connection to each broker.
+    kraftd_shell::server::OpenFiles::raise();
 
     // The parser would take a mistyped command for the FILE of `kraftd FILE`.
     let arguments = Vec::from_iter(env::args_os());

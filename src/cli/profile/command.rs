@@ -107,7 +107,8 @@ pub(in crate::cli) fn run(args: &ProfileArgs) -> anyhow::Result<ExitCode> {
 
     let file = profiles.folder()?.join(CURRENT);
     let dir = profiles.path(name)?;
-    fs::write(&file, format!("{name}\n")).with_context(|| cannot_write(&file))?;
+    let written = crate::cli::new_file::replace(&file, format!("{name}\n").as_bytes());
+    written.with_context(|| cannot_write(&file))?;
     Ok(report::print_lines(|out| {
         writeln!(out, "The current profile is {name}, in {}", dir.display())
     }))
@@ -191,7 +192,7 @@ fn show(profiles: &Profiles, name: Option<String>) -> anyhow::Result<ExitCode> {
                 );
                 continue;
             }
-            let is_public = super::check::is_public(&line.key) && line.joined_at.is_none();
+            let is_public = super::check::is_public(&line.key) && line.joins.is_empty();
             let value = if is_public { &line.value } else { "[hidden]" };
             text += &(one_line(&format!("{}={value}", line.key)) + "\n");
         }

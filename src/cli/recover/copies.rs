@@ -88,9 +88,9 @@ pub(super) fn check_complete(
     copies: &[LogCopy<'_>],
 ) -> anyhow::Result<()> {
     let source = source.display();
-    if plan.kept_metadata.lacks_records {
+    if plan.kept_metadata.is_partial() {
         bail!(
-            "{source} lacks records: {}",
+            "{source} lacks records, or cannot be copied whole: {}",
             plan.kept_metadata.notes.join("; ")
         );
     }

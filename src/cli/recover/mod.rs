@@ -79,15 +79,19 @@ pub(super) fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
         anyhow::Ok(plan)
     })?;
 
-    if args.json {
-        return Ok(report::print(|out| plan.print_json(args.dry_run, out)));
-    }
-    Ok(report::print_lines(|out| {
-        plan.print(out)?;
-        if args.dry_run {
-            writeln!(out, "\nDry run: nothing was written.")
-        } else {
-            plan.print_next_steps(out)
-        }
-    }))
+    let printed = if args.json {
+        report::print(|out| plan.print_json(args.dry_run, out))
+    } else {
+        report::print_lines(|out| {
+            plan.print(out)?;
+            if args.dry_run {
+                writeln!(out, "\nDry run: nothing was written.")
+            } else {
+                plan.print_next_steps(out)
+            }
+        })
+    };
+
+    // The source may be the last copy, so its readable part is written, but not as a success.
+    Ok(super::past::exit_code_of_copy(printed, &plan.kept_metadata))
 }

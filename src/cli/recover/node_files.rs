@@ -214,7 +214,13 @@ impl<'a> NewConfigFiles<'a> {
         for node in &self.nodes {
             let dir = plan.directory(node.id);
             create_private_dirs(&dir, None)?;
-            write_private(&dir.join(CONFIG_FILE_NAME), &node.file.bytes(), || Ok(()))?;
+
+            // `apply` must never find a part of the file.
+            let file = dir.join(CONFIG_FILE_NAME);
+            let draft = file.with_added_extension("part");
+            write_private(&draft, &node.file.bytes(), || Ok(()))?;
+            std::fs::rename(draft, &file)
+                .with_context(|| format!("cannot write {}", file.display()))?;
         }
         Ok(())
     }

@@ -101,8 +101,12 @@ pub(super) fn plan_new_quorum(request: &RecoveryRequest<'_>) -> anyhow::Result<N
     let mut compared_paths = request.compared_paths.to_vec();
     compared_paths.retain(|copy| copy != source_name);
     // `--from` drops the later records of the source, so the source is one more copy to compare.
-    if request.checkpoint.is_some() && load(&source).is_ok_and(|past| is_complete(&past)) {
-        compared_paths.push(source_name.to_owned());
+    if request.checkpoint.is_some() {
+        if load(&source).is_ok_and(|past| is_complete(&past)) {
+            compared_paths.push(source_name.to_owned());
+        } else {
+            report::note("SOURCE is empty or lacks records, so it cannot show what --from loses");
+        }
     }
     let newest_copy = read_newest_copy(&compared_paths, &cluster_id)?;
 

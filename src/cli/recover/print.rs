@@ -150,6 +150,7 @@ impl NewQuorumPlan {
             "clusterId": self.cluster_id,
             "dryRun": is_dry_run,
             "metadata": verified::summary_json(&self.kept_metadata),
+            "complete": !self.kept_metadata.is_partial(),
             "notes": self.kept_metadata.notes,
             "oldVoters": Vec::from_iter(self.old_quorum.voters.iter().map(voter_json)),
             "newVoters": Vec::from_iter(new_voters),
@@ -168,6 +169,12 @@ impl NewQuorumPlan {
                 path.display()
             )?;
         }
+        if self.kept_metadata.image.has_omitted_fields() {
+            writeln!(
+                out,
+                "\nWARNING: the result lacks tagged fields, see the notes above."
+            )?;
+        }
         if self.kept_metadata.lacks_records {
             writeln!(
                 out,
@@ -176,7 +183,14 @@ impl NewQuorumPlan {
             )?;
         }
 
-        writeln!(out, "\nWritten and verified. Next:")?;
+        if self.kept_metadata.is_partial() {
+            writeln!(
+                out,
+                "\nThe readable part is written. If no better copy exists:"
+            )?;
+        } else {
+            writeln!(out, "\nWritten and verified. Next:")?;
+        }
         let stop = "Stop all brokers and old controllers.".to_owned();
         print_steps([stop].into_iter().chain(self.manual_steps()), out)
     }

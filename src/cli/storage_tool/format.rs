@@ -41,8 +41,7 @@ pub(crate) fn format(args: &FormatArgs) -> anyhow::Result<ExitCode> {
     Ok(code)
 }
 
-/// Formats for a start of kraftd: without the output, which has the keys of SCRAM users, and
-/// without the warnings.
+/// Formats for a start of kraftd: without the output and the warnings.
 pub(crate) fn format_silently(args: &FormatArgs, overrides: &[String]) -> anyhow::Result<()> {
     run(args, &args.config.load(overrides)?, &mut String::new()).map(drop)
 }
@@ -404,28 +403,17 @@ fn describe(plan: &Plan) -> String {
     )
 }
 
+/// A record as Kafka's tool prints it, but without the SCRAM keys: this output often ends in a log.
 fn describe_record(record: &Record) -> String {
-    let signed = |bytes: &[u8]| {
-        let numbers: Vec<String> = bytes
-            .iter()
-            .map(|byte| byte.cast_signed().to_string())
-            .collect();
-        format!("[{}]", numbers.join(", "))
-    };
     match record {
         Record::FeatureLevel(record) => format!(
             "FeatureLevelRecord(name='{}', featureLevel={})",
             record.name, record.feature_level
         ),
         Record::UserScramCredential(record) => format!(
-            "UserScramCredentialRecord(name='{}', mechanism={}, salt={}, storedKey={}, \
-             serverKey={}, iterations={})",
-            record.name,
-            record.mechanism,
-            signed(&record.salt),
-            signed(&record.stored_key),
-            signed(&record.server_key),
-            record.iterations
+            "UserScramCredentialRecord(name='{}', mechanism={}, salt=[hidden], \
+             storedKey=[hidden], serverKey=[hidden], iterations={})",
+            record.name, record.mechanism, record.iterations
         ),
         other => other.record_type().name.to_owned(),
     }

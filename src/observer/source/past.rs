@@ -70,6 +70,43 @@ pub fn parse_after(text: &str) -> Result<At, ParseAtError> {
     }
 }
 
+/// [`parse_at`] for the end of a span that includes it. A date or a time stands for its last
+/// millisecond, so that `--until 2026-01-31` includes that day, and `--until 21:55` that minute.
+pub fn parse_until(text: &str) -> Result<At, ParseAtError> {
+    match parse_at(text)? {
+        At(Target::Time(start)) => {
+            let last = start.0 + written_unit_ms(text) - 1;
+            Ok(At(Target::Time(Timestamp(last))))
+        }
+        other => Ok(other),
+    }
+}
+
+/// The smallest unit that the valid time `text` names, in milliseconds.
+fn written_unit_ms(text: &str) -> i64 {
+    let text = text.trim_end_matches(" UTC");
+    if parse_age(text).is_some() || !text.contains(['-', ':']) {
+        return 1;
+    }
+
+    let time_of_day = match text.split_once(['T', 't', ' ']) {
+        Some((_, time_of_day)) => time_of_day,
+        None if text.contains(':') => text,
+        None => return DAY_MS,
+    };
+    let without_zone = time_of_day.split(['Z', 'z', '+', '-', '[']).next();
+    let digits = without_zone
+        .unwrap_or_default()
+        .chars()
+        .filter(char::is_ascii_digit);
+    match digits.count() {
+        2 => 3_600_000,
+        4 => 60_000,
+        6 => 1_000,
+        _ => 1,
+    }
+}
+
 fn parse(text: &str, now: Timestamp) -> Result<At, ParseAtError> {
     let digits = text.replace(',', "").parse::<i64>().ok();
     if let Some(value) = digits.filter(|it| !text.contains(',') || number(it) == text) {
@@ -195,6 +232,11 @@ pub struct Past {
 }
 
 impl Past {
+    /// Whether a copy of this image would lack records or fields of its source.
+    pub fn is_partial(&self) -> bool {
+        self.lacks_records || self.image.has_omitted_fields()
+    }
+
     fn add_recorded_loss(&mut self, source: &Source, target: Target) {
         if target != Target::Newest || !is_directory(source) {
             return;
@@ -205,7 +247,11 @@ impl Past {
                 self.lacks_records |= loss.lacks_records;
                 self.notes.push(loss.what);
             }
-            Err(error) => self.notes.push(error.to_string()),
+            // The unreadable file may record such a loss.
+            Err(error) => {
+                self.lacks_records = true;
+                self.notes.push(error.to_string());
+            }
         }
     }
 }
@@ -346,15 +392,17 @@ pub(super) fn load_with(
         });
     }
 
-    if let Some(known) = provenance.committed
-        && target == Target::Newest
-        && known > provenance.offset
+    if target == Target::Newest
+        && let Some(note) = missing_end(&source, provenance)
     {
         lacks_records = true;
+        notes.push(note);
+    }
+    if let Some(damage) = replay.skipped_damage() {
+        lacks_records = true;
         notes.push(format!(
-            "records are missing: the log was committed up to offset {known}, but can be read only \
-             up to offset {}",
-            provenance.offset
+            "earlier records are missing: {}.",
+            damage.description
         ));
     }
     if let Some(fault) = source.wrong_topic_error() {
@@ -365,7 +413,7 @@ pub(super) fn load_with(
         lacks_records |= is_open_end && took_part(&source);
         notes.push(note);
     }
-    let omitted = "tagged fields that a newer Kafka release wrote are omitted: upgrade kraftd";
+    let omitted = "tagged fields that a fork or a newer release of Kafka wrote are omitted";
     notes.extend(image.has_omitted_fields().then(|| omitted.to_owned()));
     notes.extend(open_transaction(&image, provenance));
     notes.extend(uncommitted(&source, target, provenance));
@@ -382,6 +430,22 @@ pub(super) fn load_with(
     };
     past.add_recorded_loss(&source, target);
     Ok(past)
+}
+
+/// The note about a log that once reached further than it can be read, as after the loss of its
+/// last segment.
+fn missing_end(source: &Source, provenance: Provenance) -> Option<String> {
+    let readable = provenance.offset;
+    let written = source.recorded_end().map(Offset::prev);
+    let (verb, known) = match (provenance.committed, written) {
+        (Some(committed), _) if committed > readable => ("committed", committed),
+        (_, Some(written)) if written > readable => ("written", written),
+        _ => return None,
+    };
+    Some(format!(
+        "records are missing: the log was {verb} up to offset {known}, but can be read only up to \
+         offset {readable}"
+    ))
 }
 
 fn cluster_id(location: &Location) -> Option<String> {
@@ -580,6 +644,33 @@ mod tests {
             let is_noted = past.notes.iter().any(|note| note.contains("are missing"));
             assert_eq!(is_noted, lacks, "{:?}", past.notes);
         }
+    }
+
+    #[test]
+    fn until_includes_the_whole_unit_that_is_written() {
+        let ms = |at: Result<At, ParseAtError>| match at.unwrap().0 {
+            Target::Time(time) => time.0,
+            other => panic!("{other:?}"),
+        };
+        for (text, unit_ms) in [
+            ("2026-01-31", DAY_MS),
+            ("2026-01-31T12", 3_600_000),
+            ("2026-01-31 12:00", 60_000),
+            ("2026-01-31T12:00+01:00", 60_000),
+            ("2026-01-31T12:00:00Z", 1_000),
+            ("2026-01-31 12:00:00 UTC", 1_000),
+            ("2026-01-31T12:00:00.250Z", 1),
+            ("1769860800000", 1),
+        ] {
+            assert_eq!(
+                ms(parse_until(text)),
+                ms(parse_at(text)) + unit_ms - 1,
+                "{text}"
+            );
+        }
+        assert_eq!(written_unit_ms("21:55"), 60_000);
+        assert_eq!(written_unit_ms("-5m"), 1);
+        assert_eq!(parse_until("1,510"), parse_at("1510"));
     }
 
     #[test]

@@ -113,6 +113,10 @@ pub fn open_store(options: &DirectoryOptions) -> Result<OpenedDirectories<Store>
     let (disk, recovered) = Store::open(&partition_options, plan, locks)?;
     presence::mark_started(&options.metadata_log_dir)?;
 
+    // Kafka and kraftd 0.8.0 leave these readable by all, and they hold SCRAM keys and passwords.
+    fs::close_to_others(&partition_options.dir);
+    fs::close_to_others(&options.metadata_log_dir.join(bootstrap::BOOTSTRAP_FILE));
+
     Ok(OpenedDirectories {
         cluster_id: checked_dirs.cluster_id,
         directory_id,

@@ -34,6 +34,7 @@ pub fn write(
     if let Some(bootstrap) = snapshot {
         let partition_dir = root.join(PARTITION_DIR);
         create_dir(&partition_dir)?;
+        fs::close_to_others(&partition_dir);
         let mut writer = SnapshotWriter::create(
             &partition_dir,
             OffsetAndEpoch::BOOTSTRAP,

@@ -75,7 +75,7 @@ pub fn copy_log(from: &Path, to: &Path, owner: Option<Owner>) -> Result<()> {
         if fs::is_file(&source) {
             fs::copy(&source, &copy).context("write", &copy)?;
             // The copy has the mode of its source, which may be read-only.
-            fs::set_mode(&copy, 0o644).context("write", &copy)?;
+            fs::set_mode(&copy, 0o640).context("write", &copy)?;
             Owner::chown_if_root(owner, &copy)?;
             let file = File::open(&copy).context("write", &copy)?;
             file.sync_all().context("write", &copy)?;

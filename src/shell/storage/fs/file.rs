@@ -12,6 +12,10 @@ use rustix::io::Errno;
 
 use super::mounted::{Handle, Metadata, Mode, Space, mounted_file_system};
 
+/// The mode of a new file, before the umask. The metadata has secrets, so other users get no
+/// access. The group keeps it, because some platforms change the user between two starts.
+pub(crate) const FILE_MODE: u32 = 0o660;
+
 /// An open file with the operations of `std::fs::File`, which also works on a simulated file
 /// system.
 #[derive(Debug)]
@@ -20,6 +24,9 @@ pub(crate) enum File {
     /// A file of a simulated file system, with the current position for [`io::Read`] and
     /// [`io::Write`].
     Mounted(Arc<dyn Handle>, u64),
+    /// A file that never changes, and is opened again for each read, so that it takes no file
+    /// descriptor in between. Only its metadata and its content can be read.
+    Closed(PathBuf),
 }
 
 impl File {
@@ -28,7 +35,7 @@ impl File {
     }
 
     pub(crate) fn create(path: &Path) -> io::Result<Self> {
-        Self::open_as(path, Mode::Truncate(0o666))
+        Self::open_as(path, Mode::Truncate(FILE_MODE))
     }
 
     pub(crate) fn open_as(path: &Path, mode: Mode) -> io::Result<Self> {
@@ -39,7 +46,10 @@ impl File {
         match mode {
             Mode::Read => options.read(true),
             Mode::Write => options.write(true),
-            Mode::ReadWriteOrCreate => options.read(true).write(true).create(true).truncate(false),
+            Mode::ReadWriteOrCreate => {
+                options.read(true).write(true);
+                options.create(true).truncate(false).mode(FILE_MODE)
+            }
             Mode::Truncate(bits) => options.write(true).create(true).truncate(true).mode(bits),
             Mode::CreateNew(bits) => options.write(true).create_new(true).mode(bits),
         };
@@ -50,6 +60,7 @@ impl File {
         match self {
             Self::Real(file) => file.metadata().map(Metadata::from),
             Self::Mounted(file, _) => file.metadata(),
+            Self::Closed(path) => Self::open(path)?.metadata(),
         }
     }
 
@@ -58,12 +69,14 @@ impl File {
         match self {
             Self::Real(file) => created_ns(file),
             Self::Mounted(file, _) => file.created_ns(),
+            Self::Closed(_) => None,
         }
     }
 
     pub(crate) fn read_exact_at(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
         match self {
             Self::Real(file) => file.read_exact_at(buffer, position),
+            Self::Closed(path) => Self::open(path)?.read_exact_at(buffer, position),
             Self::Mounted(file, _) => {
                 if file.read_at(buffer, position)? != buffer.len() {
                     return Err(ErrorKind::UnexpectedEof.into());
@@ -77,6 +90,7 @@ impl File {
         match self {
             Self::Real(file) => file.write_all_at(bytes, position),
             Self::Mounted(file, _) => file.write_all_at(bytes, position),
+            Self::Closed(_) => Err(ErrorKind::Unsupported.into()),
         }
     }
 
@@ -84,6 +98,7 @@ impl File {
         match self {
             Self::Real(file) => file.set_len(bytes),
             Self::Mounted(file, _) => file.set_len(bytes),
+            Self::Closed(_) => Err(ErrorKind::Unsupported.into()),
         }
     }
 
@@ -105,6 +120,7 @@ impl File {
         let sync_result = match self {
             Self::Real(file) => sync_real_file(file),
             Self::Mounted(file, _) => file.sync(Location::caller()),
+            Self::Closed(path) => Self::open(path)?.sync(sync_real_file),
         };
         sync_result.inspect_err(|_| self.evict(0, 0))
     }
@@ -115,6 +131,7 @@ impl File {
         match self {
             Self::Real(file) => evict(file, position, bytes),
             Self::Mounted(file, _) => file.evict(),
+            Self::Closed(_) => {}
         }
     }
 
@@ -122,6 +139,7 @@ impl File {
         match self {
             Self::Real(file) => file.set_permissions(Permissions::from_mode(0o400)),
             Self::Mounted(..) => Ok(()),
+            Self::Closed(_) => Err(ErrorKind::Unsupported.into()),
         }
     }
 
@@ -148,6 +166,7 @@ impl File {
                 })
             }
             Self::Mounted(file, _) => file.space(),
+            Self::Closed(_) => None,
         }
     }
 
@@ -161,6 +180,7 @@ impl File {
                 Err(error) => Err(error.into()),
             },
             Self::Mounted(file, _) => file.try_lock(),
+            Self::Closed(_) => Err(ErrorKind::Unsupported.into()),
         }
     }
 
@@ -168,7 +188,7 @@ impl File {
     /// deleted later.
     pub(crate) fn removable_path(&self, path: PathBuf) -> RemovablePath {
         let owner = match self {
-            Self::Real(_) => None,
+            Self::Real(_) | Self::Closed(_) => None,
             Self::Mounted(file, _) => Some(Arc::clone(file)),
         };
         RemovablePath {
@@ -182,6 +202,7 @@ impl io::Read for File {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match self {
             Self::Real(file) => file.read(buffer),
+            Self::Closed(_) => Err(ErrorKind::Unsupported.into()),
             Self::Mounted(file, position) => {
                 let bytes_read = file.read_at(buffer, *position)?;
                 *position += bytes_read as u64;
@@ -195,6 +216,7 @@ impl io::Write for File {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self {
             Self::Real(file) => file.write(bytes),
+            Self::Closed(_) => Err(ErrorKind::Unsupported.into()),
             Self::Mounted(file, position) => {
                 file.write_all_at(bytes, *position)?;
                 *position += bytes.len() as u64;

@@ -102,6 +102,26 @@ pub(crate) fn set_mode(path: &Path, bits: u32) -> io::Result<()> {
     }
 }
 
+/// Takes all permissions for `path` from users outside its group, if it exists. A failure only
+/// causes a warning: the file may belong to another user, or its file system may have no modes.
+pub(crate) fn close_to_others(path: &Path) {
+    const OTHERS: u32 = 0o007;
+    let Some(metadata) = ownership(path) else {
+        return;
+    };
+
+    let mode = metadata.permissions().mode();
+    if mode & OTHERS != 0
+        && let Err(error) = set_mode(path, mode & !OTHERS)
+    {
+        tracing::warn!(
+            "Cannot take the permissions for {} from other users, who may be able to read the \
+             secrets in the metadata: {error}",
+            path.display()
+        );
+    }
+}
+
 pub fn create_dir_all(dir: &Path) -> io::Result<()> {
     let Some(fs) = mounted_file_system() else {
         return std::fs::create_dir_all(dir);

@@ -93,6 +93,11 @@ impl MetadataFile {
         }))
     }
 
+    /// Gives up the file descriptor of a checkpoint. A read then fails if the file was deleted.
+    pub(super) fn close(&mut self) {
+        self.file = File::Closed(self.path.clone());
+    }
+
     /// The base offset of a segment, or the end offset of a checkpoint.
     pub const fn offset(&self) -> Offset {
         match self.role {

@@ -10,7 +10,7 @@ use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 use super::file::{MetadataFile, Role};
 use super::source::{Source, SourceKind};
 use super::survey::{LogSurvey, survey};
-use super::walk::{Damage, Item, LogWalk, Walk};
+use super::walk::{Damage, DamageKind, Item, LogWalk, Walk};
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::snapshot;
 
@@ -68,6 +68,15 @@ impl LogReach {
             .max_by_key(|point| point.id())
             .or(oldest_point)
             .copied()
+    }
+
+    /// The damage before `start`, if records from before `start` are wanted.
+    fn skipped_damage(self, start: StartingPoint<'_>, log: &LogSurvey) -> Option<Box<Damage>> {
+        if !matches!(self, Self::Since(since) if !start.precedes(since)) {
+            return None;
+        }
+        let earlier_ranges = &log.valid_ranges[..start.range_index?];
+        earlier_ranges.last()?.damage.clone()
     }
 }
 
@@ -240,6 +249,7 @@ pub struct Replay<'a> {
     oldest_start: Option<(Offset, Timestamp)>,
     checkpoint_faults: Vec<StorageFault>,
     damage: Option<Box<Damage>>,
+    skipped_damage: Option<Box<Damage>>,
     total_bytes: u64,
     bytes_read: u64,
     last_epoch_and_time: Option<(Epoch, Timestamp)>,
@@ -283,6 +293,7 @@ impl<'a> Replay<'a> {
         match (point, target_offset) {
             (Some(point), Some(target_offset)) => Ok(Self {
                 oldest_start: oldest_point.and_then(|point| point.first_log_offset_and_time(&log)),
+                skipped_damage: reach.skipped_damage(point, &log),
                 ..Self::start(source, &log, Some(point), target_offset, checkpoint_faults)
             }),
             // Files without any record are not an error: their newest state is the empty state.
@@ -317,7 +328,7 @@ impl<'a> Replay<'a> {
         let damage = match range {
             Some(range) if range.end.prev() == last => range.damage.clone(),
             Some(_) => None,
-            None => log.damage.clone(),
+            None => log.damage.clone().or_else(|| gap_after(source, last)),
         };
 
         let checkpoint = point.and_then(|point| point.checkpoint);
@@ -342,6 +353,7 @@ impl<'a> Replay<'a> {
             oldest_start: None,
             checkpoint_faults: skipped,
             damage,
+            skipped_damage: None,
             total_bytes: files.map(|file| file.bytes).sum(),
             bytes_read: 0,
             last_epoch_and_time: checkpoint
@@ -400,6 +412,12 @@ impl<'a> Replay<'a> {
     /// records are missing; any other kind means that later records are.
     pub fn damage(&self) -> Option<&Damage> {
         self.damage.as_deref()
+    }
+
+    /// The damage that keeps wanted records of the log from being read, because the replay had to
+    /// start from a checkpoint after it. The state at the target is whole nevertheless.
+    pub fn skipped_damage(&self) -> Option<&Damage> {
+        self.skipped_damage.as_deref()
     }
 
     /// The most bytes that the replay has to read, and the bytes that it has read so far.
@@ -526,6 +544,29 @@ impl Iterator for Replay<'_> {
         self.has_failed = next_record.is_err();
         next_record.transpose()
     }
+}
+
+/// The gap between a checkpoint that no batch continues, whose last offset is `last`, and a later
+/// segment. A walk over the log does not see that gap if no segment precedes it.
+fn gap_after(source: &Source, last: Offset) -> Option<Box<Damage>> {
+    let mut segments = source.segments.iter();
+    let later = segments.find(|segment| segment.offset() > last.next())?;
+    Some(Box::new(Damage {
+        path: later.path.clone(),
+        position: 0,
+        offset: last.next(),
+        kind: DamageKind::Gap,
+        fault: None,
+        header: None,
+        bytes_left: later.bytes,
+        next_batch: None,
+        description: format!(
+            "no segment has the offsets {} to {}, between the newest checkpoint and {}",
+            last.next(),
+            later.offset().prev(),
+            later.path.display()
+        ),
+    }))
 }
 
 /// The error for a target whose state the files cannot rebuild. The message lists the offset ranges

@@ -22,6 +22,11 @@ use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 /// deleted before it is opened.
 const OPEN_ATTEMPTS_MAX: u32 = 100;
 
+/// How many of the newest checkpoints stay open, so that a running node cannot delete them under a
+/// reader. Kafka's default retention keeps about 170. A long one keeps more than the usual limit of
+/// 1,024 open files.
+const OPEN_CHECKPOINTS_MAX: usize = 200;
+
 /// What kind of directory or file the path of a [`Source`] refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SourceKind {
@@ -175,11 +180,21 @@ impl Source {
     /// file was deleted in between, so that the caller must try again.
     fn try_open_all(&mut self) -> Result<bool> {
         self.listing = listing::list(&self.dir)?;
-        for id in self.listing.checkpoints.clone() {
+        let closed_count = self
+            .listing
+            .checkpoints
+            .len()
+            .saturating_sub(OPEN_CHECKPOINTS_MAX);
+        for (index, id) in self.listing.checkpoints.clone().into_iter().enumerate() {
             let path = self.dir.join(checkpoint_name(id));
             let file = MetadataFile::open_checkpoint(&path, Some(id));
             match self.skip_if_not_a_file(file)? {
-                Some(Some(file)) => self.checkpoints.push(file),
+                Some(Some(mut file)) => {
+                    if index < closed_count {
+                        file.close();
+                    }
+                    self.checkpoints.push(file);
+                }
                 Some(None) => return Ok(false),
                 None => {}
             }
@@ -229,6 +244,12 @@ impl Source {
         let mut segments = self.segments.iter();
         checkpoints.any(|file| file.id() != Some(OffsetAndEpoch::BOOTSTRAP))
             || segments.any(|file| file.offset() > Offset::ZERO || file.bytes > 0)
+    }
+
+    /// The highest offset at which the log has ended a segment or was closed, as the name of an
+    /// `OFFSET.snapshot` file shows. A truncation deletes the later ones of these files.
+    pub fn recorded_end(&self) -> Option<Offset> {
+        self.listing.producer_snapshot_offsets.last().copied()
     }
 
     /// All files: `bootstrap.checkpoint`, checkpoints, segments.

@@ -61,7 +61,7 @@ impl Pace {
 
         // A simulation must not wait in real time.
         match file {
-            File::Real(_) => {
+            File::Real(_) | File::Closed(_) => {
                 self.cancellation_receiver.recv_timeout(PAUSE)
                     == Err(RecvTimeoutError::Disconnected)
             }

@@ -16,7 +16,7 @@ impl TemporaryFile {
     /// Creates an empty file at `path`. Deletes a file that a crash may have left there.
     pub(super) fn create(path: PathBuf) -> Result<(Self, File)> {
         atomic::remove(&path)?;
-        let file = File::open_as(&path, Mode::CreateNew(0o666)).context("create", &path)?;
+        let file = File::open_as(&path, Mode::CreateNew(fs::FILE_MODE)).context("create", &path)?;
         let temporary = Self {
             removable_path: file.removable_path(path),
             is_finished: false,
