@@ -69,6 +69,8 @@ pub struct Settings {
     pub policies: policies::Policies,
     /// Whether the metadata log records who sent each admin request (`kraftd.audit.records`).
     pub has_audit_records: bool,
+    /// Whether snapshots may drop unknown tagged fields (`kraftd.accept.unknown.fields`).
+    pub accepts_unknown_fields: bool,
     /// How long the response to a forwarded admin request may be held back until the brokers have
     /// fetched its records (`kraftd.broker.propagation.wait.ms`). With 0, no response is held back.
     pub propagation_wait_ms: u64,
@@ -148,6 +150,7 @@ impl Settings {
             authorizer: None,
             policies: policies::Policies::default(),
             has_audit_records: properties.is_true("kraftd.audit.records"),
+            accepts_unknown_fields: properties.is_true(keys::ACCEPT_UNKNOWN_FIELDS),
             propagation_wait_ms: properties.number("kraftd.broker.propagation.wait.ms"),
             log_comparison_ms: properties
                 .value(keys::COMPARE_MS)

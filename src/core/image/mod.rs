@@ -179,9 +179,9 @@ impl Image {
         self.zk_migration
     }
 
-    /// Whether a replayed record had tagged fields that only a newer release knows. The image drops
-    /// such fields, because it does not know how later records change them. Comparisons of images
-    /// ignore this flag.
+    /// Whether a replayed record had tagged fields that only a fork or a newer release knows. The
+    /// image drops such fields, because it does not know how later records change them. Comparisons
+    /// of images ignore this flag.
     #[must_use]
     pub fn has_omitted_fields(&self) -> bool {
         self.has_omitted_fields

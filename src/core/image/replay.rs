@@ -200,9 +200,7 @@ impl Image {
             }
         }
 
-        // kraftd stores its own records in the tagged fields of a NoOpRecord. They are not cluster
-        // metadata, so they do not count as omitted.
-        self.has_omitted_fields |= record.has_unknown_tags() && !matches!(record, Record::NoOp(_));
+        self.has_omitted_fields |= record.has_foreign_fields();
         Ok(())
     }
 

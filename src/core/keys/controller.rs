@@ -15,6 +15,8 @@ pub const MIN_ISR: &str = "min.insync.replicas";
 
 /// The address of kraftd's HTTP listener, which `--http` also sets.
 pub const HTTP_LISTENER: &str = "kraftd.http.listener";
+/// The config that lets snapshots drop the tagged fields of a fork of Kafka.
+pub const ACCEPT_UNKNOWN_FIELDS: &str = "kraftd.accept.unknown.fields";
 
 // The keys of kraftd that can change while the node runs.
 pub const SHUTDOWN_GUARD: &str = "kraftd.shutdown.guard.ms";
@@ -188,7 +190,8 @@ pub(super) const KEYS: &[Key] = &[
     unset(HTTP_LISTENER, String)
         .about("`HOST:PORT` or `https://HOST:PORT` for health checks, metrics and the status page"),
     unset("kraftd.http.anonymous", String).one_of(&["health", "metrics", "all"])
-        .about("Pages that need no authentication; default: `all` on loopback, else `health`"),
+        .about("Pages that need no authentication; default: `health`, but on loopback `metrics`, \
+            or `all` if the cluster is open"),
     key("kraftd.http.hosts", List, "")
         .about("Additional host names that HTTP clients may use; `*` allows all"),
     key("kraftd.http.certificate.login", Boolean, "false")
@@ -248,6 +251,8 @@ pub(super) const KEYS: &[Key] = &[
     key("kraftd.broker.propagation.wait.ms", Int, "25").range(0, 250)
         .about("How long the response to an admin write waits at most for the brokers to have it; \
             0: off"),
+    key(ACCEPT_UNKNOWN_FIELDS, Boolean, "false")
+        .about("Run on a log with tagged fields of a fork of Kafka, and drop them in snapshots"),
     key("kraftd.audit.records", Boolean, "false")
         .about("Record who made each admin change, and how, in the metadata log"),
     unset("kraftd.create.topic.policy.max.partitions", Int).min(1)

@@ -400,6 +400,7 @@ impl Node {
 
         metadata.fill_status(&mut status);
         self.snapshots.fill_status(now, &mut status);
+        status.keeps_unknown_fields = self.keeps_unknown_fields();
         self.vitals
             .update_and_fill_status(raft, metadata, &self.snapshots, now, &mut status);
         status

@@ -52,6 +52,7 @@ pub use interface::{
 pub use responses::validate;
 pub use snapshots::retention::{REPLAYABLE_PERIOD_MS, RetentionRules, StoredFiles};
 pub use snapshots::snapshot_state::SnapshotRules;
+pub use snapshots::{UNKNOWN_FIELDS_ADVICE, UNKNOWN_FIELDS_PROBLEM};
 pub use status::counters::Counters;
 pub use status::{
     BrokerAccessState, Connection, Election, FollowedFilesState, Reachability, Replica, Status,

@@ -94,7 +94,14 @@ macro_rules! records {
                 }
             }
 
-            /// Whether the record has tagged fields of a newer release, at any depth.
+            /// Whether the record has metadata in tagged fields of a fork or a newer release. The
+            /// tagged fields of a NoOpRecord hold kraftd's own records, which are no metadata.
+            #[must_use]
+            pub fn has_foreign_fields(&self) -> bool {
+                self.has_unknown_tags() && !matches!(self, Self::NoOp(_))
+            }
+
+            /// Whether the record has unknown tagged fields, at any depth.
             #[must_use]
             pub fn has_unknown_tags(&self) -> bool {
                 match self {

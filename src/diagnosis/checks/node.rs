@@ -3,6 +3,7 @@
 
 use kraftd_core::image::Image;
 use kraftd_core::node::Status;
+use kraftd_core::node::{UNKNOWN_FIELDS_ADVICE, UNKNOWN_FIELDS_PROBLEM};
 use kraftd_core::raft::ProvenLoss;
 use kraftd_core::types::format::{age_ms, clock, count, duration, examples, list, number};
 use kraftd_core::types::report::OwnFinding;
@@ -102,7 +103,20 @@ pub fn findings(node: &LocalNode, now: Timestamp) -> Vec<Finding> {
         node.expiring_certificates.iter().cloned(),
         now,
     ));
+    findings.extend(unknown_fields_finding(&node.status));
     findings
+}
+
+fn unknown_fields_finding(status: &Status) -> Option<Finding> {
+    status.keeps_unknown_fields.then(|| {
+        let text = UNKNOWN_FIELDS_PROBLEM.to_owned();
+        Finding::new(
+            Check::Incomplete,
+            Severity::Degraded,
+            text,
+            UNKNOWN_FIELDS_ADVICE,
+        )
+    })
 }
 
 /// Reports this node's certificates that expire soon or have expired. `expiring` has the name of
@@ -145,6 +159,7 @@ pub fn findings_to_report(
         status.expiring_certificates.iter().cloned(),
         now,
     ));
+    findings.extend(unknown_fields_finding(status));
     Vec::from_iter(findings.into_iter().map(|finding| OwnFinding {
         check: finding.check.name().to_owned(),
         severity: finding.severity.key().to_owned(),

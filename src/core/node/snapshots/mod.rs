@@ -26,6 +26,14 @@ use crate::raft::{ControlRecord, Input, LoadedSnapshot};
 use crate::records::VersionedRecord;
 use crate::types::{Now, Offset, OffsetAndEpoch, Timestamp};
 
+/// What the server log and `kraftd status` say while [`Status::keeps_unknown_fields`] is set.
+///
+/// [`Status::keeps_unknown_fields`]: super::Status::keeps_unknown_fields
+pub const UNKNOWN_FIELDS_PROBLEM: &str = "The metadata log has tagged fields of a fork or a newer \
+    release of Kafka. A snapshot would drop them, so this node writes none, and its log grows.";
+pub const UNKNOWN_FIELDS_ADVICE: &str = "Upgrade kraftd, or return to the controller that wrote \
+    these fields. If no node needs them, set kraftd.accept.unknown.fields=true, and restart.";
+
 /// An image as the content of a snapshot.
 #[derive(Debug)]
 struct ImageContent(Image);
@@ -37,7 +45,7 @@ impl Content for ImageContent {
         }
         if self.0.has_omitted_fields() {
             tracing::warn!(
-                "The snapshot omits tagged fields that a newer Kafka release wrote; upgrade kraftd"
+                "The snapshot omits unknown tagged fields, as kraftd.accept.unknown.fields allows"
             );
         }
     }
@@ -63,6 +71,8 @@ impl Node {
             tracing::info!("A snapshot is being written; the requested one will follow it");
         } else if committed.skipped_records().is_some() {
             tracing::info!("Snapshot skipped: this node's view of the metadata is incomplete");
+        } else if self.keeps_unknown_fields() {
+            tracing::info!("Snapshot skipped: it would drop unknown tagged fields");
         } else if committed.image().open_transaction().is_some() {
             tracing::info!("The snapshot is delayed until the open metadata transaction ends");
         }
@@ -89,6 +99,12 @@ impl Node {
         if committed.skipped_records().is_some() {
             return;
         }
+        if self.keeps_unknown_fields() {
+            if !std::mem::replace(&mut self.snapshots.has_reported_unknown_fields, true) {
+                tracing::warn!("{UNKNOWN_FIELDS_PROBLEM} {UNKNOWN_FIELDS_ADVICE}");
+            }
+            return;
+        }
 
         let Some(why) = self.snapshots.check_due(now.instant, end) else {
             return;
@@ -108,6 +124,13 @@ impl Node {
             content: Arc::new(ImageContent(image.clone())),
             bytes_expected: self.snapshots.stored_files.newest_snapshot_bytes(),
         })));
+    }
+
+    /// Whether this node writes no snapshots, because only its log has the tagged fields of a fork
+    /// or a newer release. Brokers that loaded such a snapshot would lose those fields.
+    pub(super) fn keeps_unknown_fields(&self) -> bool {
+        let image = self.metadata.committed().image();
+        image.has_omitted_fields() && !self.settings.accepts_unknown_fields
     }
 
     /// The control records for a snapshot that ends at `end`. A quorum with static voters has none.

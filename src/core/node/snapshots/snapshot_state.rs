@@ -60,6 +60,8 @@ pub(in crate::node) struct Snapshots {
     /// Whether the last download of a leader's snapshot failed because the disk was full. While
     /// this is set, the warning about it is not repeated.
     pub(in crate::node) is_disk_full: bool,
+    /// Whether the server log already says that unknown tagged fields prevent snapshots.
+    pub(in crate::node) has_reported_unknown_fields: bool,
     /// Whether the shell is replaying the leader's snapshot.
     pub(super) is_loading: bool,
     /// The time and size of the last snapshot that this process wrote.
@@ -87,6 +89,7 @@ impl Snapshots {
             retention_check_at: None,
             fetched_at: None,
             is_disk_full: false,
+            has_reported_unknown_fields: false,
             is_loading: false,
             last_written: None,
         }

@@ -110,6 +110,8 @@ pub struct Status {
     pub session_timeout_ms: u64,
     /// The records that an observer has skipped.
     pub skipped_records: Option<SkippedRecords>,
+    /// Whether the node writes no snapshots, because they would drop unknown tagged fields.
+    pub keeps_unknown_fields: bool,
     /// The loss of votes or records from which this node is recovering.
     pub loss: Option<Loss>,
     /// The proofs of the replicas that this leader holds.

@@ -215,6 +215,11 @@ impl Raft {
             if let Some(mut follower) = self.as_follower() {
                 follower.on_update_accepted(deadline);
             }
+        } else if response.error == ErrorCode::VoterNotFound {
+            tracing::warn!(
+                "The leader does not list this node as a voter. While a static quorum grows, that \
+                 ends once the leader has restarted with the new controller.quorum.voters"
+            );
         } else if error != RaftError::None {
             tracing::warn!(
                 code = %response.error,

@@ -61,8 +61,9 @@ pub(crate) fn respond(
         return response;
     }
     let response = response.with_supported_features(supported(version, settings));
-    if published.image.features().metadata_version().is_none() {
-        // No feature is finalized; their epoch stays -1.
+    // Until a node has caught up, its image is that of its last snapshot, whose levels may be
+    // outdated. Like the Java controller, it then reports no finalized feature, and the epoch -1.
+    if !published.is_current || published.image.features().metadata_version().is_none() {
         return response;
     }
     let kraft = Some((KRAFT_VERSION, published.kraft_version));
