@@ -22,7 +22,8 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: kraftd}
 ---
-# The controller listener has no authentication, so only pods of this namespace may reach it.
+# The controller listener has no authentication, so only the cluster's own pods may reach it. Give
+# the brokers' pods the label app.kubernetes.io/name=kafka, or add theirs here.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -31,7 +32,10 @@ spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: kraftd}
   ingress:
-    - from: [{podSelector: {}}]
+    - from:
+        - podSelector:
+            matchExpressions:
+              - {key: app.kubernetes.io/name, operator: In, values: [kraftd, kraftd-observer, kafka]}
     - ports: [{port: 9404}]
 ---
 # The observer. Its status page has no authentication, so it listens only inside the pod:

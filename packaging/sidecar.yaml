@@ -1,12 +1,17 @@
 # An observer beside a broker or a controller. It needs no credentials: it reads the node's volume.
 #   kubectl patch statefulset NAME --patch-file sidecar.yaml
 #   kubectl port-forward NAME-0 19404
-# Adjust the name and the path of the volume "data", and run as the node's user: Kafka's snapshots
-# are readable only by their owner.
+# The page asks for a token as the password. kraftd's image has no `cat`, so the node reads it:
+#   kubectl exec NAME-0 -c kafka -- cat /var/lib/kraftd/observer/kraftd-http-token
+# Adjust the name of the container "kafka", and the name and the path of the volume "data". Run as
+# the node's user: Kafka's snapshots are readable only by their owner.
 spec:
   template:
     spec:
       containers:
+        - name: kafka
+          volumeMounts:
+            - {name: kraftd-observer, mountPath: /var/lib/kraftd, readOnly: true}
         - name: kraftd-observer
           image: kraftd:0.8.0
           args:

@@ -73,7 +73,8 @@ spec:
 #   kubectl -n kafka create secret generic kraftd-observer --from-file observer.pem \
 #     --from-literal cluster-id="$(get kafka/my-cluster .status.clusterId)"
 #
-# The status page has no authentication, so it listens only inside the pod:
+# The status page listens only inside the pod, which runs no other process. So it needs no token,
+# and Kubernetes' permission for this command decides who sees the metadata:
 #   kubectl -n kafka port-forward kraftd-observer-0 9404
 apiVersion: apps/v1
 kind: StatefulSet
@@ -110,6 +111,7 @@ spec:
             - --cluster-id=$(CLUSTER_ID)
             - --dir=/var/lib/kafka/data/observer
             - --http=127.0.0.1:9404
+            - --override=kraftd.http.anonymous=all
             - --override=security.protocol=SSL
             - --override=ssl.keystore.type=PEM
             - --override=ssl.keystore.location=/etc/kafka/secrets/observer.pem

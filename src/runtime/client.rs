@@ -1,17 +1,20 @@
 //! A process that connects to a cluster without being one of its nodes: loads the keystores and
 //! the credentials that its [`ClientConfig`] names.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
-use std::sync::Once;
+use std::sync::{Arc, Mutex, Once, PoisonError};
 use std::time::Duration;
 
 use kraftd_common::{Failure, FailureKind};
+use kraftd_core::types::Timestamp;
+use kraftd_shell::auth::ClientLogin;
+use kraftd_shell::auth::oauth::Origin;
 use kraftd_shell::config::client::{
     API_TIMEOUT, BootstrapAddresses, ClientConfig, ClientConfigError, PeerKind,
 };
-use kraftd_shell::config::{Config, Finding, HostPort, InvalidConfig};
-use kraftd_shell::net::{Tls, oauth};
+use kraftd_shell::config::{Config, Finding, HostPort, InvalidConfig, Scope, keys};
+use kraftd_shell::net::{Tls, oauth, wall_clock};
 use kraftd_shell::server::PeerSettings;
 use kraftd_shell::server::security::Outgoing;
 
@@ -87,14 +90,15 @@ impl Client {
         })
     }
 
-    /// Waits for the first OAUTHBEARER token, if the credentials need one. From then on, it keeps
-    /// certificates and tokens current.
+    /// Waits for an OAUTHBEARER token, if the credentials need one and have none that is current.
+    /// From then on, it keeps certificates and tokens current.
     ///
     /// # Errors
     /// The reason why no token could be obtained.
     pub async fn start(&self) -> Result<(), Failure> {
         let tokens = self.secured.security.tokens();
-        if let Some(tokens) = tokens.filter(|tokens| tokens.refresh_at().is_none()) {
+        let is_past = |time: Option<Timestamp>| time.is_none_or(|time| time <= wall_clock());
+        if let Some(tokens) = tokens.filter(|tokens| is_past(tokens.refresh_at())) {
             let limit = self.api_timeout.unwrap_or(TOKEN_TIMEOUT);
             let renewed = tokio::time::timeout(limit, oauth::renew(&tokens)).await;
             let renewed = renewed.unwrap_or_else(|_| {
@@ -104,14 +108,26 @@ impl Client {
                      ({API_TIMEOUT})"
                 )
             });
-            renewed.map_err(|error| {
-                FailureKind::Invalid.with(format!("Cannot get an OAUTHBEARER token: {error:#}"))
-            })?;
+
+            // The token of an earlier step serves until it expires.
+            if let Err(error) = renewed
+                && is_past(tokens.expires_at())
+            {
+                let message = format!("Cannot get an OAUTHBEARER token: {error:#}");
+                return Err(FailureKind::Invalid.with(message));
+            }
         }
 
         self.started
             .call_once(|| self.secured.keep_current(&self.config));
         Ok(())
+    }
+
+    /// Whether this client authenticates, with SASL or with a certificate.
+    pub(super) fn has_credentials(&self) -> bool {
+        let outgoing = &self.secured.security.outgoing;
+        let own_certificate = outgoing.tls.as_ref().and_then(Tls::expiry);
+        outgoing.login.is_some() || own_certificate.is_some()
     }
 
     /// Replaces the controllers by `servers`, which has the notation of `--bootstrap-controller`.
@@ -145,9 +161,27 @@ fn load_outgoing(config: &ClientConfig, findings: &mut Vec<Finding>) -> Outgoing
     }
     if config.protocol.has_sasl() {
         match security::client_login(&config.security) {
-            Ok(login) => outgoing.login = Some(login),
+            Ok(login) => outgoing.login = Some(shared_login(&config.security, login)),
             Err(refusals) => findings.extend(refusals),
         }
     }
     outgoing
+}
+
+/// Returns the first login of this process with the same SASL configs, if it gets its tokens from
+/// an identity provider. A command loads a client for each step, and providers limit tokens.
+fn shared_login(scope: &Scope, login: Arc<ClientLogin>) -> Arc<ClientLogin> {
+    type SaslConfigs = Vec<Option<String>>;
+    static LOGINS: Mutex<BTreeMap<SaslConfigs, Arc<ClientLogin>>> = Mutex::new(BTreeMap::new());
+
+    let origin = login.oauth().map(|tokens| &tokens.origin);
+    if !matches!(origin, Some(Origin::Provider(_))) {
+        return login;
+    }
+
+    let scope = scope.for_mechanism(login.mechanism());
+    let sasl_keys = keys::all().filter(|key| key.name.starts_with("sasl."));
+    let configs = sasl_keys.map(|key| scope.text(key.name)).collect();
+    let mut logins = LOGINS.lock().unwrap_or_else(PoisonError::into_inner);
+    Arc::clone(logins.entry(configs).or_insert(login))
 }

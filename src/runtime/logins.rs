@@ -9,6 +9,7 @@ use kraftd_shell::config::{Config, Finding, FindingKind, InvalidConfig, Severity
 use kraftd_shell::server::brokers::BROKER_TIMEOUT;
 
 use super::client::{Client, ClientWarning};
+use super::monitor::Readers;
 use super::security::{self, Secured};
 
 /// The certificates and credentials in the files that a controller's config names.
@@ -16,6 +17,21 @@ use super::security::{self, Secured};
 pub struct Logins {
     pub(super) own: Secured,
     pub(super) brokers: Option<Client>,
+}
+
+impl Logins {
+    /// Who can learn through Kafka's protocol what this controller's page shows.
+    pub(super) fn readers<'a>(&self, config: &'a Config) -> Readers<'a> {
+        let is_restricted = config.authorizer.is_some()
+            || self.own.security.asks_for_credentials()
+            || self.brokers.as_ref().is_some_and(Client::has_credentials);
+        if is_restricted {
+            let token_dir = &config.metadata_log_dir;
+            Readers::Restricted { token_dir }
+        } else {
+            Readers::Everyone
+        }
+    }
 }
 
 /// Reads the key stores, JAAS entries and files that `config` names. Also returns warnings.

@@ -35,6 +35,7 @@ mod status;
 pub mod stderr;
 mod systemd;
 mod thread;
+mod unknown_fields;
 mod variables;
 mod voters;
 
@@ -151,6 +152,15 @@ struct Loaded {
 impl Start<'_> {
     /// Opens the directories, and adds the environment's options for what they contain.
     async fn open(&mut self) -> anyhow::Result<OpenedDirectories> {
+        tracing::info!("opening {}", self.config.metadata_log_dir.display());
+        if !parts::settings(self.config, "").accepts_unknown_fields {
+            let dir = self.config.metadata_log_dir.clone();
+            let checked = self
+                .thread
+                .run(move || unknown_fields::check_first_start(&dir));
+            checked.await.map_err(|_| anyhow!(snapshot::PANIC))??;
+        }
+
         let open = |options| shell::open(options, &self.channel.0, &self.thread);
         let opened = match open(self.directories.clone()).await? {
             Ok(opened) => opened,
@@ -183,6 +193,7 @@ impl Start<'_> {
         let listeners = config.controller_listeners();
         let security = secured.security.clone();
         let listening = server::bind(listeners, &config.sockets, self.files, security).await?;
+        let listening = listening.with_providers(config.provided.clone());
         let ports = listening.addresses();
         let ports: HashMap<String, u16> = ports
             .map(|(name, address)| (name.to_owned(), address.port()))
@@ -254,7 +265,7 @@ impl Start<'_> {
 async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> anyhow::Result<()> {
     let Signals { mut stop, snapshot } = signals;
     let config = start.config;
-    let monitor = Monitor::start(&start.logins.own)?;
+    let monitor = Monitor::start(&start.logins.own, start.logins.readers(config))?;
     let loaded = tokio::select! {
         biased;
         () = stop.received() => {

@@ -1,6 +1,10 @@
 //! Connects a node with its monitoring: the HTTP server, systemd, and progress in the log.
 
+use std::io::{self, IsTerminal as _};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 
 use kraftd_core::controller::Settings;
 use kraftd_shell::config::Config;
@@ -10,30 +14,102 @@ use tokio::sync::watch;
 use super::core::Core;
 use super::prober::Prober;
 use super::security::Secured;
-use super::{feed, progress, systemd, voters};
-use crate::observer::http;
+use super::{feed, progress, stderr, systemd, voters};
+use crate::observer::http::{self, TOKEN_FILE, Token};
 use crate::observer::source::live::Live;
 
 /// The HTTP server, if it is configured. Dropping it stops the server.
-pub(super) struct Monitor(Option<http::Server>);
+pub(super) struct Monitor {
+    server: Option<http::Server>,
+    token: Option<OwnToken>,
+}
+
+struct OwnToken {
+    token: Token,
+    dir: PathBuf,
+    is_handed_over: AtomicBool,
+}
+
+/// Who can read the metadata of this process through Kafka's protocol or the file system.
+#[derive(Clone, Copy)]
+pub(super) enum Readers<'a> {
+    /// Every client that can connect, so HTTP on loopback reveals nothing more.
+    Everyone,
+    /// Only those with credentials or permissions, so HTTP on loopback requires a token.
+    Restricted { token_dir: &'a Path },
+}
 
 impl Monitor {
     /// Opens the listener, so that probes get a response during a long start.
-    pub(super) fn start(secured: &Secured) -> anyhow::Result<Self> {
-        let start = |settings| http::start(settings, secured.security.clone());
-        secured.http.clone().map(start).transpose().map(Self)
+    pub(super) fn start(secured: &Secured, readers: Readers<'_>) -> anyhow::Result<Self> {
+        let settings = secured.http.clone();
+        let token = match readers {
+            Readers::Restricted { token_dir } if settings.iter().any(|it| it.allows_token()) => {
+                Some(OwnToken {
+                    token: Token::stored_or_new(token_dir)?,
+                    dir: token_dir.to_path_buf(),
+                    is_handed_over: AtomicBool::new(false),
+                })
+            }
+            _ => None,
+        };
+
+        let shared_token = token.as_ref().map(|own| own.token.clone());
+        let start = |settings| http::start(settings, secured.security.clone(), shared_token);
+        Ok(Self {
+            server: settings.map(start).transpose()?,
+            token,
+        })
+    }
+
+    /// Gives the token to the user who has started this process, unless that user has it. It never
+    /// goes into a log, which other people and systems read.
+    ///
+    /// This may write to the token's directory, so that directory must have passed its checks.
+    pub(super) fn hand_over_token(&self) {
+        let (Some(server), Some(own)) = (&self.server, &self.token) else {
+            return;
+        };
+        let is_first_time = !own.is_handed_over.swap(true, Relaxed);
+
+        if io::stderr().is_terminal() {
+            if is_first_time {
+                stderr::say(&format!(
+                    "Open the status page: {}",
+                    own.token.link(server.url())
+                ));
+            }
+            return;
+        }
+
+        // An observer goes on after someone has deleted its directory.
+        if !is_first_time && own.dir.join(TOKEN_FILE).exists() {
+            return;
+        }
+        match own.token.store(&own.dir) {
+            Ok(path) => tracing::info!(
+                "The status page and the API require the token in {}",
+                path.display()
+            ),
+            // The node's work does not depend on its page.
+            Err(error) => tracing::warn!(
+                "Cannot store the token for the status page in {}, so only a password opens the \
+                 page: {error}",
+                own.dir.display()
+            ),
+        }
     }
 
     /// Tells HTTP why the node has no metadata yet, or that it no longer waits.
     pub(super) fn set_obstacle(&self, why: Option<&str>) {
-        if let Some(server) = &self.0 {
+        if let Some(server) = &self.server {
             server.set_obstacle(why);
         }
     }
 
     /// The handle with which the HTTP server can be given another source; `None` without HTTP.
     pub(super) fn substitute(&self) -> Option<http::Substitute> {
-        self.0.as_ref()?.substitute()
+        self.server.as_ref()?.substitute()
     }
 
     /// Serves a node that is about to run. Its tasks end when the result is dropped.
@@ -48,7 +124,7 @@ impl Monitor {
         let live = Arc::clone(&core.live);
         let probed = Arc::clone(&core.reporter.probed);
         let running = self.serve(&live, settings, report_progress)?;
-        if self.0.is_none() {
+        if self.server.is_none() {
             return Ok(running);
         }
 
@@ -72,6 +148,8 @@ impl Monitor {
         settings: Arc<Settings>,
         report_progress: fn(&str),
     ) -> anyhow::Result<watch::Sender<()>> {
+        self.hand_over_token();
+
         let (running, stop) = watch::channel(());
         tokio::spawn(systemd::notify(Arc::clone(live), stop.clone()));
         tokio::spawn(progress::report_catch_up(
@@ -79,7 +157,7 @@ impl Monitor {
             stop.clone(),
             report_progress,
         ));
-        if let Some(server) = &self.0 {
+        if let Some(server) = &self.server {
             feed::fill_recent(live, stop)?;
             let live = Arc::clone(live);
             server.attach(http::Sources { live, settings });

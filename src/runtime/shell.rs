@@ -87,7 +87,6 @@ pub(super) async fn open(
     sender: &Sender<Message>,
     thread: &CoreThread,
 ) -> anyhow::Result<Result<OpenedDirectories, StorageFault>> {
-    tracing::info!("opening {}", options.metadata_log_dir.display());
     let completions = sender.clone();
     let notify = move |completion| {
         // The core may have ended.

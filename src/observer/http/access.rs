@@ -1,16 +1,16 @@
-//! Who may read what: the `Host` header, basic authentication (RFC 7617) and access control.
+//! Who may read what: the `Host` header, the token, basic authentication (RFC 7617) and ACLs.
 
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use base64::prelude::{BASE64_STANDARD, Engine as _};
 use hyper::header::{AUTHORIZATION, HOST, HeaderValue};
 use hyper::{HeaderMap, StatusCode};
 use kraftd_core::controller::security::authorize::{
-    self, Audit, AuthorizerRules, Operation, Requester, Resource,
+    self, ALLOW, Audit, AuthorizerRules, OPERATION_ALL, Operation, Requester, Resource,
 };
+use kraftd_core::image::Acls;
 use kraftd_core::node::PublishedState;
 use kraftd_core::types::{Principal, quote};
 use kraftd_shell::auth::is_scram_password;
@@ -23,6 +23,7 @@ use tokio::time::{Instant, sleep};
 use super::guesses::Guesses;
 use super::response::Error;
 use super::settings::{LISTENER, Level, Settings};
+use super::token::{Token, parse_basic};
 use super::workers::Workers;
 
 /// How long a connection may repeat a password without another check, which takes milliseconds.
@@ -83,19 +84,32 @@ impl Client {
 pub(super) struct Access {
     pub(super) settings: Settings,
     pub(super) security: Security,
+    pub(super) token: Option<Token>,
     logins: Workers,
     guesses: Arc<Guesses>,
     warnings: Arc<Warnings>,
 }
 
 impl Access {
-    pub(super) fn new(settings: Settings, security: Security) -> Self {
+    pub(super) fn new(mut settings: Settings, security: Security, token: Option<Token>) -> Self {
+        if token.is_some() {
+            settings.anonymous = settings.anonymous.min(Level::Metrics);
+        }
         Self {
             settings,
             security,
+            token,
             logins: Workers::new(1),
             guesses: Arc::default(),
             warnings: Arc::new(Warnings::new(Instant::now())),
+        }
+    }
+
+    /// The routes that a request with these headers may read without a password.
+    pub(super) fn level_without_password(&self, headers: &HeaderMap) -> Level {
+        match &self.token {
+            Some(token) if token.is_in(headers) => Level::All,
+            _ => self.settings.anonymous,
         }
     }
 
@@ -125,7 +139,7 @@ impl Access {
         published: Arc<PublishedState>,
         rules: Option<&AuthorizerRules>,
     ) -> Result<(), Error> {
-        if level <= self.settings.anonymous {
+        if level <= self.level_without_password(headers) {
             return Ok(());
         }
         if !self.settings.address.is_private() {
@@ -177,7 +191,28 @@ impl Access {
                 return Err(Error::new(denial, message));
             }
         }
+
+        // The page and the API show all topics and groups, or none.
+        if level == Level::All && rules.is_some_and(|rules| hides_any(rules, acls, requester)) {
+            let message = format!(
+                "The ACLs hide a topic or a group from {principal}, and this route shows all of \
+                 them."
+            );
+            return Err(Error::new(denial, message));
+        }
         Ok(())
+    }
+
+    /// The error for a request without valid credentials.
+    pub(super) fn unauthorized(&self) -> Error {
+        let message = if self.token.is_some() {
+            "Log in with this node's token as the password, under any name. The node has printed \
+             it to its terminal, or has logged the path of its file. The name and password of a \
+             SCRAM user, or of a controller's PLAIN user, work too."
+        } else {
+            "Log in with the name and password of a SCRAM or PLAIN user."
+        };
+        Error::new(StatusCode::UNAUTHORIZED, message)
     }
 
     /// Checks the password of basic authentication, and returns the name of the user.
@@ -187,10 +222,7 @@ impl Access {
         client: &Client,
         published: Arc<PublishedState>,
     ) -> Result<String, Error> {
-        let rejected = || {
-            let message = "Log in with the name and password of a SCRAM or PLAIN user.";
-            Error::new(StatusCode::UNAUTHORIZED, message)
-        };
+        let rejected = || self.unauthorized();
         let header = headers.get(AUTHORIZATION).ok_or_else(rejected)?;
         let (user, password) = parse_basic(header).ok_or_else(rejected)?;
 
@@ -239,6 +271,45 @@ impl Access {
     }
 }
 
+/// Whether the ACLs deny `requester` the description of a topic or a group, although it has the
+/// permission for the topic `*`.
+fn hides_any(rules: &AuthorizerRules, acls: &Acls, requester: Requester<'_>) -> bool {
+    let is_allowed = |operation, resource| {
+        authorize::allows(
+            Some(rules),
+            acls,
+            requester,
+            (operation, resource),
+            Audit::Nothing,
+        )
+    };
+    let (topic_type, _) = Resource::Topic("").type_and_name();
+    let (group_type, _) = Resource::Group("").type_and_name();
+    let principal = requester.principal.to_string();
+
+    acls.in_order().any(|acl| {
+        let resource = match acl.resource_type {
+            found if found == topic_type => Resource::Topic(&acl.resource_name),
+            found if found == group_type => Resource::Group(&acl.resource_name),
+            _ => return false,
+        };
+
+        let is_for_requester = acl.principal == principal || acl.principal == "User:*";
+        if acl.permission_type != ALLOW && is_for_requester {
+            // A denial of another operation, such as Write, hides nothing.
+            [Operation::Describe, Operation::DescribeConfigs]
+                .into_iter()
+                .filter(|operation| [operation.code(), OPERATION_ALL].contains(&acl.operation))
+                .any(|operation| !is_allowed(operation, resource))
+        } else {
+            // The permission for `*` may rest on this default, which any ACL ends for its topic.
+            rules.allow_everyone_if_no_acl_found
+                && acl.resource_type == topic_type
+                && !is_allowed(Operation::DescribeConfigs, resource)
+        }
+    })
+}
+
 /// Rejects cross-site requests: other web pages may link here, but not make a browser send requests
 /// in the background.
 pub(super) fn check_site(headers: &HeaderMap) -> Result<(), Error> {
@@ -252,17 +323,9 @@ pub(super) fn check_site(headers: &HeaderMap) -> Result<(), Error> {
     Ok(())
 }
 
-fn parse_basic(header: &HeaderValue) -> Option<(String, String)> {
-    let (scheme, token) = header.to_str().ok()?.split_once(' ')?;
-    let text = String::from_utf8(BASE64_STANDARD.decode(token.trim()).ok()?).ok()?;
-    let (user, password) = text.split_once(':')?;
-    scheme
-        .eq_ignore_ascii_case("basic")
-        .then(|| (user.to_owned(), password.to_owned()))
-}
-
 #[cfg(test)]
 mod tests {
+    use base64::prelude::{BASE64_STANDARD, Engine as _};
     use kraftd_shell::auth::{Credentials, NoCredentials};
 
     use super::*;
@@ -285,7 +348,11 @@ mod tests {
             .config;
         let credentials: Arc<dyn Credentials> = Arc::new(NoCredentials);
         let (security, _) = kraftd_shell::server::security::load(&config, &credentials).unwrap();
-        Some(Access::new(Settings::load(&config).ok()?.0?, security))
+        Some(Access::new(
+            Settings::load(&config).ok()?.0?,
+            security,
+            None,
+        ))
     }
 
     #[tokio::test]

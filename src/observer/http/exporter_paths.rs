@@ -12,7 +12,7 @@ use super::settings::Level;
 const OWN_PREFIXES: [&str; 4] = ["/api/", "/page/", "/livez", "/readyz"];
 
 /// The route of kraftd that stands for the exporter's path in this request. It is one for metrics
-/// or health, so no client reads more than before. `anonymous` is what needs no authentication.
+/// or health, so no client reads more than before. `anonymous` is what it reads without a password.
 pub(super) fn route(request: &Parts, anonymous: Level) -> Option<&'static str> {
     match request.uri.path() {
         "/" => is_scrape(request, anonymous).then_some("/metrics"),

@@ -26,6 +26,7 @@ mod response;
 mod routes;
 mod settings;
 mod substitute;
+mod token;
 mod workers;
 
 use std::sync::Arc;
@@ -44,6 +45,7 @@ pub use self::reader::Sources;
 use self::routes::Service;
 pub use self::settings::{LISTENER, Settings};
 pub use self::substitute::{Shown, Substitute};
+pub use self::token::{TOKEN_FILE, Token};
 
 /// The running HTTP server. Dropping it closes all connections.
 pub struct Server {
@@ -51,14 +53,20 @@ pub struct Server {
     runtime: Option<Runtime>,
     service: Arc<Service>,
     maintenance: ArcSwapOption<AbortHandle>,
+    url: String,
 }
 
 /// Opens the port. Until [`Server::attach`] the node is live, but not ready. `security` has the
-/// PLAIN users and the certificates of the other listeners.
+/// PLAIN users and the certificates of the other listeners. With a `token`, the page and the API
+/// require that token or a password.
 ///
 /// # Errors
 /// The port cannot be opened.
-pub fn start(settings: Settings, security: Security) -> anyhow::Result<Server> {
+pub fn start(
+    settings: Settings,
+    security: Security,
+    token: Option<Token>,
+) -> anyhow::Result<Server> {
     let address = settings.address.clone();
     let describe = |error| {
         let host = &address.host;
@@ -74,21 +82,28 @@ pub fn start(settings: Settings, security: Security) -> anyhow::Result<Server> {
     builder.worker_threads(1).thread_name("kraftd-http");
     let runtime = builder.enable_all().build().map_err(describe)?;
     let handle = runtime.handle().clone();
-    let server = Server {
+    let mut server = Server {
         runtime: Some(runtime),
-        service: Arc::new(Service::new(Access::new(settings, security))),
+        service: Arc::new(Service::new(Access::new(settings, security, token))),
         maintenance: ArcSwapOption::empty(),
+        url: String::new(),
     };
 
     let _context = handle.enter();
     let socket = listener::bind(&address).map_err(describe)?;
     let bound = socket.local_addr().map_err(describe)?;
-    tracing::info!("HTTP listens on {}://{bound}", address.scheme());
+    server.url = format!("{}://{bound}", address.scheme());
+    tracing::info!("HTTP listens on {}", server.url);
     handle.spawn(listener::run(socket, Arc::clone(&server.service)));
     Ok(server)
 }
 
 impl Server {
+    /// The scheme and the bound address.
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
     /// Sets why the node has no metadata yet: a sentence without its full stop.
     pub fn set_obstacle(&self, why: Option<&str>) {
         let why = why.map(|it| Arc::new(it.to_owned()));

@@ -122,6 +122,17 @@ pub(super) fn json(status: StatusCode, value: &Value) -> Response {
     response
 }
 
+/// Sets a cookie, and sends the browser on to `target`. Both must be ASCII.
+pub(super) fn redirect(target: &str, cookie: &str) -> Response {
+    let mut response = whole("text/plain", "");
+    *response.status_mut() = StatusCode::SEE_OTHER;
+    for (name, text) in [(header::LOCATION, target), (header::SET_COOKIE, cookie)] {
+        let value = HeaderValue::from_str(text).expect("a URL and a token are encoded in ASCII");
+        response.headers_mut().insert(name, value);
+    }
+    response
+}
+
 /// A response whose body is written while the client reads it.
 pub(super) fn streamed(content_type: &'static str) -> (Response, Chunks) {
     let (sender, body) = Channel::new(2);

@@ -21,6 +21,7 @@ use super::query::Query;
 use super::reader::{Metadata, Reader};
 use super::response::{self, Error, Response};
 use super::settings::{LISTENER, Level};
+use super::token::TOKEN_PARAMETER;
 use super::workers::Workers;
 use super::{api, can_stop, document, events, exporter_paths, metrics, page, permission};
 use crate::observer::source::past::{parse_after, parse_at};
@@ -85,20 +86,21 @@ impl Service {
 
     /// The route that stands for a path of the exporter whose port this node serves.
     fn exporter_route(&self, request: &Parts) -> Option<&'static str> {
-        let settings = &self.access.settings;
-        if !settings.is_of_exporter {
+        if !self.access.settings.is_of_exporter {
             return None;
         }
-        exporter_paths::route(request, settings.anonymous)
+        let level = self.access.level_without_password(&request.headers);
+        exporter_paths::route(request, level)
     }
 
-    /// Why the node is not ready yet. No credentials can be checked yet, so only a node that is
-    /// open to all names addresses and errors.
-    fn why_starting(&self) -> String {
+    /// Why the node is not ready yet. No password can be checked yet, so only a client that needs
+    /// none learns addresses and errors.
+    fn why_starting(&self, request: &Parts) -> String {
         let obstacle = self.obstacle.load();
+        let level = self.access.level_without_password(&request.headers);
         match obstacle.as_deref() {
             None => format!("This node is starting: {LOADING}."),
-            Some(why) if self.access.settings.anonymous == Level::All => {
+            Some(why) if level == Level::All => {
                 format!("This node is starting. {why}.")
             }
             Some(_) => format!("This node is starting: {HIDDEN}."),
@@ -107,8 +109,10 @@ impl Service {
 
     async fn admit(&self, path: &str, request: &Parts, client: &Client) -> Result<Response, Error> {
         // Scrapers and an exporter's probes use names that the node cannot know, such as those of
-        // services.
-        let is_open = self.access.settings.anonymous >= Level::Metrics;
+        // services. On loopback, another name is more likely that of a foreign web page.
+        let settings = &self.access.settings;
+        let is_for_scrapers = settings.is_of_exporter || !settings.address.is_loopback;
+        let is_open = is_for_scrapers && settings.anonymous >= Level::Metrics;
         if !(is_open && (path == "/metrics" || self.exporter_route(request).is_some())) {
             self.access.check_host(&request.headers)?;
         }
@@ -122,6 +126,11 @@ impl Service {
         if let Some(asset) = page::asset(path) {
             return Ok(asset);
         }
+        if path == "/"
+            && let Some(redirect) = self.redeem_link(request)
+        {
+            return redirect;
+        }
 
         // The core thread publishes the first status.
         let own = self
@@ -132,11 +141,16 @@ impl Service {
         let reader = substitute.as_ref().or(own.as_ref());
         let level = match path {
             "/livez" => return Ok(api::live(reader.map(Arc::as_ref))),
-            "/readyz" => return Ok(api::ready(reader.map(Arc::as_ref), self.why_starting())),
+            "/readyz" => {
+                return Ok(api::ready(
+                    reader.map(Arc::as_ref),
+                    self.why_starting(request),
+                ));
+            }
             "/metrics" => Level::Metrics,
             _ => Level::All,
         };
-        let reader = reader.ok_or_else(|| Error::unavailable(self.why_starting()))?;
+        let reader = reader.ok_or_else(|| Error::unavailable(self.why_starting(request)))?;
 
         // Only the log has the SCRAM users.
         let own = own
@@ -163,6 +177,20 @@ impl Service {
         self.route(path, request, Arc::clone(reader)).await
     }
 
+    /// Moves the token of a link into a cookie, so that it is in no later URL. Returns `None` for
+    /// any other request.
+    fn redeem_link(&self, request: &Parts) -> Option<Result<Response, Error>> {
+        let token = self.access.token.as_ref()?;
+        let known = [&page::PARAMETERS[..], &[TOKEN_PARAMETER]].concat();
+        let query = Query::parse(request.uri.query(), &known).ok()?;
+        if !token.matches(query.get(TOKEN_PARAMETER)?) {
+            return Some(Err(self.access.unauthorized()));
+        }
+
+        let target = query.with(TOKEN_PARAMETER, "").link();
+        Some(Ok(response::redirect(&target, &token.cookie())))
+    }
+
     fn rules(&self, reader: &Reader) -> Option<AuthorizerRules> {
         let status = reader.live.status();
         let assumed = status
@@ -187,7 +215,7 @@ impl Service {
         match path {
             "/" => {
                 if live.status().log_end == Offset::ZERO && self.obstacle.load().is_some() {
-                    return Err(Error::unavailable(self.why_starting()));
+                    return Err(Error::unavailable(self.why_starting(request)));
                 }
                 let query = query(&page::PARAMETERS)?;
                 let workers = query.get("at").map_or(&self.pages, |_| &self.replays);

@@ -30,6 +30,8 @@ pub(super) enum Level {
 pub struct Settings {
     pub(super) address: Address,
     pub(super) anonymous: Level,
+    /// Whether `kraftd.http.anonymous` opens all routes explicitly.
+    is_opened_by_config: bool,
     pub(super) cluster_name: Option<String>,
     pub(super) acceptance: Arc<Acceptance>,
     /// The authorizer rules that an observer assumes, because it may lack the cluster's config.
@@ -49,7 +51,7 @@ pub(super) struct Address {
     pub(super) host: String,
     pub(super) port: u16,
     pub(super) is_https: bool,
-    is_loopback: bool,
+    pub(super) is_loopback: bool,
 }
 
 impl Address {
@@ -225,6 +227,7 @@ impl Settings {
                 hosts: own_hosts(config, &global, &address),
                 address,
                 anonymous,
+                is_opened_by_config: global.text(ANONYMOUS).as_deref() == Some("all"),
                 cluster_name: global
                     .text("kraftd.http.cluster.name")
                     .filter(|it| !it.is_empty()),
@@ -236,6 +239,13 @@ impl Settings {
             }),
             findings,
         ))
+    }
+
+    /// Whether a token protects the page and the API if the cluster restricts access. Other
+    /// addresses than loopback require a password anyway.
+    #[must_use]
+    pub const fn allows_token(&self) -> bool {
+        self.address.is_loopback && !self.is_opened_by_config
     }
 
     /// The certificates of HTTPS, which the caller keeps current.

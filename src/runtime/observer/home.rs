@@ -15,6 +15,8 @@ use kraftd_shell::storage::formats::quorum_state::QUORUM_STATE_FILE;
 use kraftd_shell::storage::fs::lock::DirLock;
 use kraftd_shell::storage::reader::Source;
 
+use crate::observer::http::TOKEN_FILE;
+
 /// The file that marks the directory of an observer. It lists the known controllers, a host and a
 /// port in each line.
 const MARKER_FILE: &str = "kraftd-observer";
@@ -23,7 +25,7 @@ const DOWNLOAD_DIR: &str = "kraftd-download";
 /// The lowest id of an observer.
 pub(super) const FIRST_ID: NodeId = NodeId::FIRST_OBSERVER;
 /// Entries that do not count as content.
-const IGNORED: [&str; 2] = [".lock", "lost+found"];
+const IGNORED: [&str; 3] = [".lock", "lost+found", TOKEN_FILE];
 
 /// A random id far above those that operators and their tools give to nodes.
 pub(super) fn new_node_id() -> NodeId {

@@ -27,6 +27,7 @@ use kraftd_core::controller::Settings;
 use kraftd_core::image::Image;
 use kraftd_core::node::{Event, Node};
 use kraftd_core::types::{NodeId, Offset};
+use kraftd_shell::config::keys::BROKER_CLIENT_CONFIG;
 use kraftd_shell::server::{PeerSettings, Peers};
 use kraftd_shell::storage::FaultKind;
 use kraftd_shell::storage::directory::{OpenedDirectories, PARTITION_DIR};
@@ -41,7 +42,7 @@ use self::stall::Stall;
 use super::client::Client;
 use super::core::{Core, End};
 use super::message::Message;
-use super::monitor::Monitor;
+use super::monitor::{Monitor, Readers};
 use super::parts::{self, FirstImage};
 use super::shell::{self, Shell};
 use super::{credentials, peers, progress, snapshot, stderr};
@@ -120,7 +121,8 @@ impl Observer {
             let known = home.identity()?.and_then(|it| it.node_id);
             config.node_id = known.unwrap_or_else(home::new_node_id);
         }
-        let monitor = Monitor::start(&self.client.secured)?;
+        let monitor = Monitor::start(&self.client.secured, self.readers())?;
+        monitor.hand_over_token();
         let published = Arc::clone(&self.client.secured.published);
         let live = Arc::new(Live::new(published, dir.join(PARTITION_DIR)));
         let standby = self.start_fallback(&live, &monitor, shell.clock).await?;
@@ -140,6 +142,24 @@ impl Observer {
         };
         self.follow_log(home, shell, &live, &monitor, &cluster_id)
             .await
+    }
+
+    /// Who else can read what this observer reads. Without credentials it is `User:ANONYMOUS`, as
+    /// every other process of the machine can be.
+    fn readers(&self) -> Readers<'_> {
+        let brokers = self.brokers.as_ref().map(|entrance| &entrance.client);
+        let config = &self.client.config;
+        let is_restricted = self.source.is_some()
+            || self.client.has_credentials()
+            || brokers.is_some_and(Client::has_credentials)
+            || config.originals.contains_key(BROKER_CLIENT_CONFIG)
+            || config.authorizer.is_some();
+        if is_restricted {
+            let token_dir = &self.dir;
+            Readers::Restricted { token_dir }
+        } else {
+            Readers::Everyone
+        }
     }
 
     /// Runs the node, and another one after the deletion of its directory.
@@ -231,6 +251,8 @@ impl Observer {
         shell: &Shell,
         sender: &Sender<Message>,
     ) -> anyhow::Result<OpenedDirectories> {
+        tracing::info!("opening {}", self.dir.display());
+
         // An observer has no vote to lose.
         let options = shell::directories(&self.client.config, None, Default::default());
         let opened = match shell::open(options.clone(), sender, &shell.thread).await? {

@@ -166,7 +166,11 @@ impl Observer {
 
     pub(super) async fn mirror(&self, path: &Path, mut shell: Shell) -> anyhow::Result<()> {
         let config = &self.client.config;
-        let monitor = Monitor::start(&self.client.secured)?;
+        // The token must not end up in a directory of the node.
+        let foreign = [&self.client.foreign_dirs[..], &[path.to_path_buf()]].concat();
+        Home::check(&self.dir, &foreign)?;
+        let monitor = Monitor::start(&self.client.secured, self.readers())?;
+        monitor.hand_over_token();
         let source = tokio::select! {
             () = shell.signals.stop.received() => return Ok(()),
             found = self.await_source(path, &monitor) => found?,

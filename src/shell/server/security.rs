@@ -175,6 +175,14 @@ impl Security {
         listeners.filter_map(|(name, it)| Some((name.as_str(), it.tls.as_ref()?)))
     }
 
+    /// Whether a listener asks its clients for SASL credentials or for a certificate.
+    #[must_use]
+    pub fn asks_for_credentials(&self) -> bool {
+        self.listeners.values().any(|listener| {
+            listener.sasl.is_some() || listener.tls.as_ref().is_some_and(Tls::checks_clients)
+        })
+    }
+
     /// The validators of OAUTHBEARER tokens, one for each listener that accepts them.
     pub fn validators(&self) -> impl Iterator<Item = Arc<Validator>> {
         let sasl = self.listeners.values().filter_map(|it| it.sasl.as_ref());

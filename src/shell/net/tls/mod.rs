@@ -232,6 +232,11 @@ impl Tls {
         is_tls.then(|| words::handshake(error, Role::Server))
     }
 
+    /// Whether the listener asks its clients for certificates.
+    pub(crate) fn checks_clients(&self) -> bool {
+        self.shared.loaded.load().checks_clients
+    }
+
     /// The certificate that expires first.
     #[must_use]
     pub fn expiry(&self) -> Option<Expiry> {

@@ -24,7 +24,7 @@ pub const WILDCARD: &str = "*";
 /// The code of the permission type ALLOW.
 pub const ALLOW: i8 = 3;
 /// The code of the operation ALL, with which an ACL applies to every operation.
-const OPERATION_ALL: i8 = 2;
+pub const OPERATION_ALL: i8 = 2;
 
 /// The name of the cluster resource.
 pub const CLUSTER_RESOURCE_NAME: &str = "kafka-cluster";
