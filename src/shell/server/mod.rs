@@ -58,6 +58,7 @@ const FRAME_TIME_MAX: Duration = Duration::from_secs(60);
 pub struct Listening {
     bound: Vec<BoundListener>,
     sockets: config::Sockets,
+    providers: config::Provided,
     files: OpenFiles,
     /// `max.connections.per.ip.overrides`, resolved.
     overrides: HashMap<IpAddr, u32>,
@@ -130,12 +131,19 @@ pub async fn bind<'a>(
     Ok(Listening {
         bound,
         sockets: sockets.clone(),
+        providers: config::Provided::default(),
         files,
         overrides: limits::hosts::resolve_limits(&overrides).await,
     })
 }
 
 impl Listening {
+    /// Sets the config providers that resolve the variables in dynamic connection limits.
+    #[must_use]
+    pub fn with_providers(self, providers: config::Provided) -> Self {
+        Self { providers, ..self }
+    }
+
     /// The name and the address of each listener; the port is never 0.
     pub fn addresses(&self) -> impl Iterator<Item = (&str, SocketAddr)> {
         self.bound.iter().map(|bound| (&*bound.name, bound.address))
@@ -167,7 +175,7 @@ impl Listening {
         });
         let (stop, stopped) = watch::channel(false);
         let mut tasks = JoinSet::new();
-        let dynamic_limits = DynamicLimits::new(&shared, &self.bound, sockets);
+        let dynamic_limits = DynamicLimits::new(&shared, &self.bound, sockets, self.providers);
         tasks.spawn(dynamic_limits.run(stopped.clone()));
         for bound in self.bound {
             tasks.spawn(run_listener(bound, Arc::clone(&shared), stopped.clone()));

@@ -8,6 +8,7 @@ use indexmap::IndexMap;
 use super::dynamic::{Level, why_ignored};
 use super::{client_metrics, group, places, releases, topic};
 use crate::controller::security::authorize::{Operation, Resource, authorization_error};
+use crate::controller::topics::protection::is_internal;
 use crate::controller::topics::topic_names;
 use crate::controller::{
     Context, SoftState, View, check_batch_item_limit, check_record_limit, levels,
@@ -203,7 +204,16 @@ pub(super) fn check_resource_changes(
         }
     }
 
-    view.settings.policies.check_change(resource, changes)
+    // Brokers choose the configs of the topics that groups and transactions need.
+    if is_new_topic && is_internal(&resource.name) {
+        return Ok(());
+    }
+
+    // An omission in AlterConfigs changes a config too, and a repeated value does not.
+    let is_change =
+        |(key, value): &&ConfigChange| old_configs.and_then(|map| map.get(key)) != value.as_deref();
+    let all_changes = changes.iter().chain(implicit_deletions).filter(is_change);
+    view.settings.policies.check_changes(resource, all_changes)
 }
 
 /// Rejects a value that is too long to be stored.

@@ -3,9 +3,10 @@
 
 use regex::Regex;
 
-use crate::image::ConfigResource;
+use crate::image::{ConfigResource, configs};
 use crate::keys::pattern::{PatternError, whole};
 use crate::keys::policy::{AlterConfigRules, CreateTopicRules};
+use crate::keys::{Key, TOPIC_KEYS};
 use crate::types::{ApiError, ErrorCode};
 
 /// The rules that replace Kafka's `CreateTopicPolicy` and `AlterConfigPolicy`.
@@ -78,10 +79,10 @@ impl Policies {
     }
 
     /// Rejects config changes that violate the policy. The value `None` deletes a config.
-    pub(super) fn check_change(
+    pub(super) fn check_changes<'a>(
         &self,
         resource: &ConfigResource,
-        changes: &[(String, Option<String>)],
+        changes: impl Iterator<Item = &'a (String, Option<String>)>,
     ) -> Result<(), ApiError> {
         let rules = &self.alter_config;
         if !rules.resources.contains(&resource.kind) {
@@ -89,16 +90,28 @@ impl Policies {
         }
 
         for (key, value) in changes {
+            // A broker's default, such as `log.retention.ms`, changes that config of the topics.
+            let is_default_of = |topic_key: &&Key| {
+                resource.kind == configs::BROKER && topic_key.fallbacks.first() == Some(&&**key)
+            };
+            let topic_key = TOPIC_KEYS
+                .iter()
+                .find(is_default_of)
+                .map(|topic_key| topic_key.name);
+            let names = [key.as_str(), topic_key.unwrap_or(key)];
+
+            let is_denied = rules
+                .denied_keys
+                .iter()
+                .any(|denied| names.contains(&denied.as_str()));
             let allowed_keys = rules.allowed_keys.as_ref();
-            if allowed_keys.is_some_and(|allowed| !allowed.contains(key))
-                || rules.denied_keys.contains(key)
-            {
+            if allowed_keys.is_some_and(|allowed| !allowed.contains(key)) || is_denied {
                 return Err(violation(format!("{key} must not be changed")));
             }
 
-            let range = rules.ranges.get(key);
-            if let (Some(range), Some(value)) = (range, value)
-                && !range.allows(value)
+            let mut ranges = names.iter().filter_map(|name| rules.ranges.get(*name));
+            if let Some(value) = value
+                && let Some(range) = ranges.find(|range| !range.allows(value))
             {
                 let range_text = &range.text;
                 let message = format!("{key} must be in {range_text}, not {value}");
@@ -193,6 +206,79 @@ mod tests {
             .unwrap();
         let reply = reply!(reply, IncrementalAlterConfigs);
         ErrorCode::of(reply.responses[0].error_code)
+    }
+
+    #[test]
+    fn internal_topics_are_created_whatever_the_policy() {
+        let mut world = world();
+        let configs = [("cleanup.policy", "compact"), ("retention.ms", "-1")];
+        for name in [
+            "__consumer_offsets",
+            "__transaction_state",
+            "__share_group_state",
+        ] {
+            let (code, message) = create(&mut world, name, (50, 3), &configs, false);
+            assert_eq!(code, ErrorCode::None, "{message}");
+
+            let changed = alter(&mut world, 2, name, "cleanup.policy", Some("delete"));
+            assert_eq!(changed, ErrorCode::PolicyViolation);
+        }
+    }
+
+    #[test]
+    fn alter_configs_cannot_delete_a_denied_config_by_omitting_it() {
+        use kafka_protocol::messages::{AlterConfigsRequest, alter_configs_request as legacy};
+
+        let mut world = world();
+        let policies = std::mem::take(&mut world.settings.policies);
+        create(
+            &mut world,
+            "a",
+            (1, 2),
+            &[("cleanup.policy", "compact")],
+            false,
+        );
+        world.settings.policies = policies;
+
+        let retention = ("retention.ms", "1500");
+        for (configs, expected) in [
+            (&[retention][..], ErrorCode::PolicyViolation),
+            (&[retention, ("cleanup.policy", "compact")], ErrorCode::None),
+        ] {
+            let configs = configs.iter().map(|(key, value)| {
+                legacy::AlterableConfig::default()
+                    .with_name(text(key))
+                    .with_value(Some(text(value)))
+            });
+            let resource = legacy::AlterConfigsResource::default()
+                .with_resource_type(2)
+                .with_resource_name(text("a"))
+                .with_configs(configs.collect());
+            let request = AlterConfigsRequest::default().with_resources(vec![resource]);
+            let reply = world.run(2, Request::AlterConfigs(request)).unwrap();
+            let reply = reply!(reply, AlterConfigs);
+            assert_eq!(ErrorCode::of(reply.responses[0].error_code), expected);
+        }
+    }
+
+    #[test]
+    fn rule_for_a_topic_config_also_judges_its_default_at_the_brokers() {
+        let mut world = world();
+        let rules = &mut world.settings.policies.alter_config;
+        rules.resources = [2, 4].into();
+        rules.allowed_keys = None;
+
+        for (key, value, expected) in [
+            ("log.retention.ms", "5", ErrorCode::PolicyViolation),
+            ("log.retention.ms", "1500", ErrorCode::None),
+            ("log.cleanup.policy", "compact", ErrorCode::PolicyViolation),
+        ] {
+            assert_eq!(
+                alter(&mut world, 4, "", key, Some(value)),
+                expected,
+                "{key}"
+            );
+        }
     }
 
     #[test]

@@ -4,7 +4,7 @@ use super::dynamic::{Level, value_type_of, why_ignored};
 use super::topic;
 use crate::controller::settings::Settings;
 use crate::image::{ConfigResource, Image};
-use crate::keys::{self as keys, Kind, MIN_ISR};
+use crate::keys::{self as keys, Kind, MIN_ISR, Reader};
 
 /// A dynamic config of this node, or a cluster default, that has no effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +36,13 @@ pub fn ignored_configs<'a>(
     layers.into_iter().flat_map(move |(level, map)| {
         let configs = map.into_iter().flat_map(|map| map.iter());
         configs.filter_map(move |(key, value)| {
+            // Only a broker knows whether its config providers resolve a variable, and what it does
+            // with its own configs.
+            let reader = keys::find_prefixed(key).map(|definition| definition.reader);
+            if value.contains("${") || reader == Some(Reader::Brokers) {
+                return None;
+            }
+
             let why = why_ignored(key, value, level)?;
             let effective_value = used_value(image, settings, key);
 

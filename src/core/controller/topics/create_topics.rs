@@ -10,7 +10,7 @@ use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, TopicN
 
 use super::mutation_quota::{self, QuotaMeter};
 use super::new_partitions::{self, ALL_FENCED, AssignmentError, NewPartition};
-use super::protection::PartitionLimits;
+use super::protection::{PartitionLimits, is_internal};
 use super::{leftovers, topic_names};
 use crate::controller::configs::incremental::{self, Operation};
 use crate::controller::security::authorize::{self, Audit, Resource};
@@ -214,8 +214,12 @@ fn create_topic(
     let replication_factor = partitions
         .first()
         .map_or(0, |partition| partition.replicas.len());
-    let policies = &view.settings.policies;
-    policies.check_new_topic(name, partitions.len(), replication_factor)?;
+
+    // Without Kafka's internal topics, no group and no transaction works.
+    if !is_internal(name) {
+        let policies = &view.settings.policies;
+        policies.check_new_topic(name, partitions.len(), replication_factor)?;
+    }
     partition_limits.add_partitions(
         name,
         partitions.iter().map(|partition| &partition.replicas[..]),

@@ -1,8 +1,11 @@
 //! Connection limits that change while the node runs (KIP-402, KIP-612): dynamic configurations of
 //! this node, then those of all nodes, override the configuration file. Invalid ones are ignored
 //! with a warning, and so are limits that would block all connections.
+//!
+//! A value can have the variables of config providers. No message shows what they resolve to.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,10 +15,11 @@ use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::keys::BLOCKS_ALL;
 use kraftd_core::types::{NodeId, quote};
 use tokio::sync::watch;
+use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{Rate, Slots, hosts};
-use crate::config;
+use crate::config::{self, Provided};
 use crate::server::dispatch::Dispatch;
 use crate::server::listener::{BoundListener, Shared};
 
@@ -33,7 +37,11 @@ pub(in crate::server) struct DynamicLimits {
     shared: Arc<Shared<Dispatch>>,
     listeners: Vec<ListenerLimits>,
     sockets: config::Sockets,
+    providers: Provided,
 }
+
+/// The dynamic limits that have variables, by their text, with what they resolve to.
+type Resolved = BTreeMap<String, Option<String>>;
 
 struct ListenerLimits {
     /// The prefix of this listener's configs.
@@ -69,17 +77,30 @@ fn values(
     node: NodeId,
     sockets: &config::Sockets,
     listeners: &[(&str, (u32, u32))],
+    resolved: &Resolved,
 ) -> Values {
     let limit = |key: &str, file: u32| {
-        let valid = |text| u32::try_from(parse_dynamic_number(key, text)?).ok();
+        let valid = |text: &str| {
+            let text = resolved.get(text).map_or(Some(text), Option::as_deref)?;
+            u32::try_from(parse_dynamic_number(key, text)?).ok()
+        };
         dynamic(image, node, key).find_map(valid).unwrap_or(file)
     };
     let file_overrides = || {
         let overrides = sockets.connections_per_ip_overrides.iter();
         overrides.map(|(host, max)| (host.clone(), *max)).collect()
     };
-    let overrides =
-        dynamic(image, node, OVERRIDES).find_map(|it| config::per_ip_overrides(it).ok());
+    let overrides = dynamic(image, node, OVERRIDES).find_map(|text| match resolved.get(text) {
+        None => config::per_ip_overrides(text).ok(),
+        // The lookup of a host name would send the provider's value to a name server.
+        Some(value) => config::per_ip_overrides(value.as_deref()?)
+            .ok()
+            .filter(|entries| {
+                entries
+                    .iter()
+                    .all(|(host, _)| host.parse::<IpAddr>().is_ok())
+            }),
+    });
     let mut values = Values {
         connections: limit(MAX, sockets.connections_max),
         rate: limit(RATE, sockets.connection_rate_max),
@@ -103,7 +124,12 @@ fn values(
 }
 
 /// A warning for each dynamic configuration without effect.
-fn warnings(image: &Image, settings: &Settings, values: &Values) -> BTreeSet<String> {
+fn warnings(
+    image: &Image,
+    settings: &Settings,
+    values: &Values,
+    resolved: &Resolved,
+) -> BTreeSet<String> {
     let scope = |of_all: bool| {
         if of_all {
             "all nodes".to_owned()
@@ -144,17 +170,48 @@ fn warnings(image: &Image, settings: &Settings, values: &Values) -> BTreeSet<Str
         )
     });
 
-    let invalid = dynamic(image, settings.node_id, OVERRIDES).filter_map(|text| {
-        let reason = config::per_ip_overrides(text).err()?.to_string();
-        let text = quote(text);
-        Some(format!(
-            "{OVERRIDES}={text} has no effect: it {}",
-            quote(&reason)
-        ))
+    let unresolved = resolved.iter().filter(|(_, value)| value.is_none());
+    let unresolved = unresolved.map(|(text, _)| {
+        format!(
+            "The dynamic connection limit {} does not apply to this controller: the config \
+             providers in its server.properties have no value for it",
+            quote(text)
+        )
     });
 
+    let overrides = dynamic(image, settings.node_id, OVERRIDES);
+    let invalid = overrides
+        .filter(|text| !resolved.contains_key(*text))
+        .filter_map(|text| {
+            let reason = config::per_ip_overrides(text).err()?.to_string();
+            let text = quote(text);
+            Some(format!(
+                "{OVERRIDES}={text} has no effect: it {}",
+                quote(&reason)
+            ))
+        });
+
     let warnings = unusable.chain(min_isr).chain(blocked).chain(invalid);
-    warnings.collect()
+    warnings.chain(unresolved).collect()
+}
+
+fn log_change(values: &Values, listeners: &[ListenerLimits], resolved: &Resolved) {
+    if !resolved.is_empty() {
+        return tracing::info!("Connection limits changed; some come from config providers");
+    }
+
+    let overrides = values.overrides.iter();
+    let overrides = Vec::from_iter(overrides.map(|(host, max)| format!("{host}:{max}")));
+    tracing::info!(
+        "Connection limits changed: {MAX}={} {RATE}={} {PER_IP}={} {OVERRIDES}={}",
+        values.connections,
+        values.rate,
+        values.per_ip,
+        quote(&overrides.join(","))
+    );
+    for (listener, (max, rate)) in listeners.iter().zip(&values.listeners) {
+        tracing::info!("{}{MAX}={max} {RATE}={rate}", listener.prefix);
+    }
 }
 
 impl DynamicLimits {
@@ -162,6 +219,7 @@ impl DynamicLimits {
         shared: &Arc<Shared<Dispatch>>,
         bound: &[BoundListener],
         sockets: &config::Sockets,
+        providers: Provided,
     ) -> Self {
         let listener = |bound: &BoundListener| ListenerLimits {
             prefix: format!("listener.name.{}.", bound.name.to_lowercase()),
@@ -173,13 +231,15 @@ impl DynamicLimits {
             shared: Arc::clone(shared),
             listeners: bound.iter().map(listener).collect(),
             sockets: sockets.clone(),
+            providers,
         }
     }
 
     /// Applies changes until `stop` becomes true.
     pub(in crate::server) async fn run(self, mut stop: watch::Receiver<bool>) {
         let dispatch = &self.shared.service;
-        let mut applied = self.values(&Image::empty());
+        let mut resolved = Resolved::new();
+        let mut applied = self.values(&Image::empty(), &resolved);
         let mut logged = BTreeSet::new();
         let mut period = interval(PERIOD);
         period.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -188,14 +248,17 @@ impl DynamicLimits {
                 _ = period.tick() => {}
                 _ = stop.wait_for(|stop| *stop) => return,
             }
-            let values = self.values(&dispatch.core.published().image);
+
+            let published = dispatch.core.published();
+            self.resolve(&published.image, &mut resolved).await;
+            let values = self.values(&published.image, &resolved);
             if values != applied {
+                log_change(&values, &self.listeners, &resolved);
                 self.apply(&values).await;
                 applied = values;
             }
 
-            let published = dispatch.core.published();
-            let warnings = warnings(&published.image, &dispatch.settings, &applied);
+            let warnings = warnings(&published.image, &dispatch.settings, &applied, &resolved);
             for warning in warnings.difference(&logged).take(WARNINGS_MAX) {
                 tracing::warn!("{warning}");
             }
@@ -203,32 +266,44 @@ impl DynamicLimits {
         }
     }
 
-    fn values(&self, image: &Image) -> Values {
+    /// Resolves the variables of new dynamic limits. As in Kafka, a later change at the provider
+    /// counts only once the config changes.
+    async fn resolve(&self, image: &Image, resolved: &mut Resolved) {
+        let node = self.shared.service.settings.node_id;
+        let of_listeners = self
+            .listeners
+            .iter()
+            .flat_map(|listener| [MAX, RATE].map(|key| format!("{}{key}", listener.prefix)));
+        let keys = [MAX, RATE, PER_IP, OVERRIDES].map(str::to_owned);
+        let keys = Vec::from_iter(keys.into_iter().chain(of_listeners));
+        let texts = keys.iter().flat_map(|key| dynamic(image, node, key));
+        let texts = BTreeSet::from_iter(texts.filter(|text| text.contains("${")));
+
+        resolved.retain(|text, _| texts.contains(text.as_str()));
+        for text in texts {
+            if !resolved.contains_key(text) {
+                let providers = self.providers.clone();
+                let variable = text.to_owned();
+                let read = spawn_blocking(move || providers.resolve_dynamic(&variable));
+                resolved.insert(text.to_owned(), read.await.ok().flatten());
+            }
+        }
+    }
+
+    fn values(&self, image: &Image, resolved: &Resolved) -> Values {
         let listeners = self.listeners.iter();
         let listeners: Vec<_> = listeners
             .map(|it| (it.prefix.as_str(), it.file_limits))
             .collect();
         let node = self.shared.service.settings.node_id;
-        values(image, node, &self.sockets, &listeners)
+        values(image, node, &self.sockets, &listeners, resolved)
     }
 
     async fn apply(&self, values: &Values) {
-        let overrides = values.overrides.iter();
-        let overrides: Vec<_> = overrides
-            .map(|(host, max)| format!("{host}:{max}"))
-            .collect();
-        tracing::info!(
-            "Connection limits changed: {MAX}={} {RATE}={} {PER_IP}={} {OVERRIDES}={}",
-            values.connections,
-            values.rate,
-            values.per_ip,
-            quote(&overrides.join(","))
-        );
         let limits = &self.shared.limits;
         limits.set_connections_max(values.connections);
         limits.rate.set(values.rate);
         for (listener, (max, rate)) in self.listeners.iter().zip(&values.listeners) {
-            tracing::info!("{}{MAX}={max} {RATE}={rate}", listener.prefix);
             listener.slots.set_max(*max);
             listener.rate.set(*rate);
         }
@@ -268,8 +343,14 @@ mod tests {
             node_id: NODE,
             ..Settings::default()
         };
-        let values = values(image, NODE, &sockets(), &[(LISTENER, (5, 6))]);
-        let warnings = warnings(image, &settings, &values);
+        let values = values(
+            image,
+            NODE,
+            &sockets(),
+            &[(LISTENER, (5, 6))],
+            &Resolved::new(),
+        );
+        let warnings = warnings(image, &settings, &values, &Resolved::new());
         (values, warnings)
     }
 
