@@ -56,9 +56,34 @@ struct OpenBrokerDecision {
     /// the broker's record. After that, a partition change that kraftd does not expect is
     /// attributed to another cause.
     has_paused: bool,
+    /// Whether the record of another request has come before the end of this decision.
+    is_interrupted: bool,
     /// The first offset of the batch with the broker's record. An unexpected partition change in an
     /// earlier batch is attributed to another cause.
     batch_start: Offset,
+}
+
+impl OpenBrokerDecision {
+    fn expects(&self, logged: &LoggedRecord) -> bool {
+        let key = logged.partition_change().map(partition_key);
+        key.and_then(|key| self.expected_changes.get(&key)) == Some(&logged.versioned)
+    }
+
+    /// Whether enough changes are left for a further step.
+    fn may_continue(&self) -> bool {
+        self.expected_changes.len() >= STEP_RECORDS_MIN
+    }
+
+    /// Lets the record of another request pass. kraftd serves requests between two steps.
+    fn interrupt(&mut self, other: &LoggedRecord) {
+        self.is_interrupted = true;
+        self.has_paused = true;
+
+        // The next step decides this partition from its new state.
+        if let Some(change) = other.partition_change() {
+            self.expected_changes.swap_remove(&partition_key(change));
+        }
+    }
 }
 
 /// A partition change that kraftd makes in a decision, and that the log may still have later.
@@ -171,6 +196,15 @@ impl Rehearsal {
     /// Compares the remaining records at the end of the log, or at a leader change. The records of
     /// the last decision may be incomplete.
     pub fn finish(&mut self) -> Result<(), BadRecord> {
+        // The log has gone on without the rest of such a decision.
+        if self
+            .open_decision
+            .as_ref()
+            .is_some_and(|open| open.is_interrupted)
+        {
+            self.close_open_decision();
+        }
+
         let open_decision = self.open_decision.take();
         if open_decision.is_some_and(|open_decision| !open_decision.expected_changes.is_empty()) {
             self.report.count_skipped_decision(causes::CUT_SHORT_REASON);
@@ -213,12 +247,24 @@ impl Rehearsal {
             return self.handle_no_op();
         }
 
+        // The requests between two steps come before the next step.
+        let open_decision = self.open_decision.as_ref();
+        if open_decision.is_some_and(|open| open.is_interrupted && open.expects(&next_record)) {
+            self.compare_pending(true)?;
+        }
         if self.compare_with_open_decision(&next_record) {
             return self.replay(&next_record);
         }
-        self.close_open_decision();
 
-        if let Some(cause) = DecisionCause::of_broker_record(record)
+        let broker_cause = DecisionCause::of_broker_record(record);
+        match &mut self.open_decision {
+            Some(open) if broker_cause.is_none() && open.may_continue() => {
+                open.interrupt(&next_record);
+            }
+            _ => self.close_open_decision(),
+        }
+
+        if let Some(cause) = broker_cause
             && !causes::is_bootstrap(self.replayer.image())
         {
             return self.compare_broker_decision(cause, next_record);
@@ -240,7 +286,7 @@ impl Rehearsal {
 
         if let Some(open_decision) = &mut self.open_decision {
             open_decision.has_paused = true;
-            if open_decision.expected_changes.len() < STEP_RECORDS_MIN {
+            if !open_decision.may_continue() {
                 self.close_open_decision();
             }
         }
@@ -506,6 +552,7 @@ impl Rehearsal {
             expected_changes: best_candidate.partition_changes,
             broker_record_offset: broker_record.offset,
             has_paused: false,
+            is_interrupted: false,
             batch_start: self.batch_start,
         });
         for change in changes {
@@ -581,10 +628,9 @@ impl Rehearsal {
         // time after the unfencing. That election is a separate decision.
         let is_after_unfencing =
             open_decision.has_paused && matches!(open_decision.cause, DecisionCause::Unfence(_));
-        if is_after_unfencing
-            && change.leader >= 0
-            && open_decision.expected_changes.get(&key) != Some(&logged.versioned)
-        {
+        let may_have_other_cause =
+            open_decision.is_interrupted || (is_after_unfencing && change.leader >= 0);
+        if may_have_other_cause && !open_decision.expects(logged) {
             return false;
         }
 

@@ -110,6 +110,39 @@ fn unfencing_elects_more_leaders_than_one_step_checks() {
 }
 
 #[test]
+fn request_between_two_steps_of_a_shutdown_is_no_difference() {
+    let count = 3 * STEP_RECORDS_MIN;
+    let world = world(vec![partition(&[1, 2, 3], &[1, 2, 3], 1); count]);
+    let shutdown = BrokerRegistrationChangeRecord {
+        broker_id: 3,
+        broker_epoch: world.epoch(3),
+        in_controlled_shutdown: 1,
+        ..Default::default()
+    };
+    let mut log = vec![Record::from(shutdown).at(1)];
+    log.extend((0..count as i32).map(|index| isr(index, &[1, 2])));
+    let request = [Record::from(ConfigRecord {
+        resource_type: crate::keys::TOPIC,
+        resource_name: "t".to_owned(),
+        name: "retention.ms".to_owned(),
+        value: Some("5".to_owned()),
+        ..Default::default()
+    })
+    .at(0)];
+
+    let (first_step, rest) = log.split_at(STEP_RECORDS_MIN + 1);
+    let equal = log.len() as u64 + 1;
+    assert_eq!(
+        rehearse(&world, &[first_step, &request, rest]),
+        [equal, 0, 0]
+    );
+
+    // Changes that never follow are still missing.
+    let [.., missing] = rehearse(&world, &[first_step, &request]);
+    assert_eq!(missing, rest.len() as u64);
+}
+
+#[test]
 fn unclean_election_in_the_batch_after_an_unfencing_is_a_decision_of_its_own() {
     let mut world = world(vec![partition(&[1, 2], &[1], -1)]);
     (1..=2).for_each(|id| world.change(id, |it| it.fenced = 1));
