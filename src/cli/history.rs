@@ -7,17 +7,19 @@ use std::process::ExitCode;
 use anyhow::anyhow;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
+use kraftd_core::image::Image;
 use kraftd_core::types::format::{clock, number};
-use kraftd_core::types::{Timestamp, quote};
+use kraftd_core::types::{HostPort, SecurityProtocol, Timestamp, quote};
 
 use kraftd_diagnosis::facts::source::describe_log_end;
 use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 
 use super::addresses::SourceArgs;
-use super::past::{self, At};
+use super::past::{self, At, Past};
 use super::progress::Progress;
 use super::remote::Remote;
 use super::{network, report};
+use crate::observer::clients::brokers;
 use crate::observer::history::causes::{Causes, Line, NO_REQUESTER, Sentence, requester};
 use crate::observer::history::feed::Event;
 use crate::observer::history::filter::{Filter, KINDS};
@@ -55,8 +57,9 @@ pub(super) struct HistoryArgs {
     #[arg(long, value_name = "POINT", value_parser = past::parse_at)]
     #[arg(allow_hyphen_values = true)]
     since: Option<At>,
-    /// End at this point, written as for --since. The output includes both ends.
-    #[arg(long, value_name = "POINT", value_parser = past::parse_at)]
+    /// End at this point, written as for --since. The output includes both ends, such as
+    /// the whole day of a date.
+    #[arg(long, value_name = "POINT", value_parser = past::parse_until)]
     #[arg(allow_hyphen_values = true)]
     until: Option<At>,
     /// Print one JSON line for each change, as `observe --follow` does.
@@ -81,16 +84,11 @@ pub(super) fn run(args: &HistoryArgs) -> anyhow::Result<ExitCode> {
         },
         now: Timestamp(jiff::Timestamp::now().as_millisecond()),
     };
-    let defaults = if args.undo {
-        reported_defaults(&remote)?
-    } else {
-        ReportedDefaults::default()
-    };
 
     let mut outcome = None;
     let write = |out: &mut dyn Write| {
         outcome = Some(match (args.undo, args.json) {
-            (true, _) => report.undo(&defaults, out)?,
+            (true, _) => report.undo(&remote, out)?,
             (_, true) => report.json(out)?,
             _ => report.lines(out)?,
         });
@@ -110,13 +108,51 @@ pub(super) fn run(args: &HistoryArgs) -> anyhow::Result<ExitCode> {
     Ok(past::exit_code(printed, &[&end]))
 }
 
-/// The config defaults that the brokers report; empty without `--bootstrap-server`.
-fn reported_defaults(remote: &Remote) -> anyhow::Result<ReportedDefaults> {
-    let Some(brokers) = remote.brokers()? else {
+/// The config defaults that the brokers report; empty if they cannot be asked.
+fn reported_defaults(
+    remote: &Remote,
+    origin: &Origin,
+    end: &Past,
+) -> anyhow::Result<ReportedDefaults> {
+    if let Some(brokers) = remote.brokers()? {
+        let query = async |client: &Client| brokers.topic_defaults(&client.settings).await;
+        return Ok(network::with_client(remote.broker_client()?, None, query)?);
+    }
+    if origin.committed().is_none() || remote.names_brokers() {
         return Ok(ReportedDefaults::default());
+    }
+
+    // Whoever registers a broker chooses its address, so no credentials go there.
+    let client = remote.broker_client()?;
+    if client.settings.protocol() != SecurityProtocol::Plaintext {
+        return Ok(ReportedDefaults::default());
+    }
+    let addresses = plaintext_addresses(&end.image);
+    let query = async |client: &Client| {
+        let brokers = brokers::query(&client.settings, &addresses).await.ok()?;
+        if end.cluster.as_ref() != Some(&brokers.cluster_id) {
+            return None;
+        }
+        Some(brokers.topic_defaults(&client.settings).await)
     };
-    let query = async |client: &Client| brokers.topic_defaults(&client.settings).await;
-    Ok(network::with_client(remote.broker_client()?, None, query)?)
+    Ok(network::with_client(client, None, query)?.unwrap_or_default())
+}
+
+/// A few registered addresses of running brokers that need no credentials.
+fn plaintext_addresses(image: &Image) -> Vec<HostPort> {
+    // Behind a firewall, each address costs a timeout.
+    const ADDRESSES_MAX: usize = 2;
+
+    let brokers = image.brokers().values().filter(|broker| broker.is_active());
+    let endpoints = brokers.flat_map(|broker| &broker.endpoints);
+    endpoints
+        .filter(|endpoint| endpoint.security_protocol == SecurityProtocol::Plaintext.id())
+        .map(|endpoint| HostPort {
+            host: endpoint.host.clone(),
+            port: endpoint.port,
+        })
+        .take(ADDRESSES_MAX)
+        .collect()
 }
 
 /// The result of printing the history. The outer error is one of stdout, the inner one of the
@@ -213,7 +249,7 @@ impl Report<'_> {
         Ok(history)
     }
 
-    fn undo(&self, defaults: &ReportedDefaults, out: &mut dyn Write) -> Outcome {
+    fn undo(&self, remote: &Remote, out: &mut dyn Write) -> Outcome {
         let mut listed = Vec::new();
         let is_wanted =
             |it: &Event| self.filter.accepts(&it.change) && undo::is_relevant(&it.change);
@@ -232,8 +268,12 @@ impl Report<'_> {
             failed => return Ok(failed),
         };
 
+        let defaults = match reported_defaults(remote, &self.origin, &history.end) {
+            Ok(defaults) => defaults,
+            Err(error) => return Ok(Err(error)),
+        };
         let topic = self.args.topic.as_deref();
-        let steps = undo::steps(&history.end.image, defaults, topic, listed.iter().rev());
+        let steps = undo::steps(&history.end.image, &defaults, topic, listed.iter().rev());
         if steps.iter().any(|step| !step.remedies.is_empty()) {
             writeln!(
                 out,

@@ -11,7 +11,7 @@ use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::keys::{self, Key, TOPIC};
 use kraftd_core::types::NodeId;
 
-use super::retention::{UNLIMITED, may_erase, parse_limit, topic_key, unlimited_value};
+use super::retention::{may_erase, parse_limit, topic_key, unlimited_value};
 use crate::facts::meter::defaults::{self, TopicDefaults};
 
 /// The defaults for topics that brokers have reported.
@@ -55,23 +55,26 @@ pub struct EditEffect<'a> {
 enum InheritedValue<'a> {
     /// The broker has reported this value.
     Reported(&'a str),
-    /// The broker has not reported a usable value, so this is the dynamic default in the metadata,
-    /// or else Kafka's default. It is only a guess, and so cannot show that an edit is safe.
-    Assumed(&'a str),
+    /// The broker has not reported a usable value, so this is the dynamic default in the metadata.
+    /// The broker may have rejected it, so it cannot show that an edit is safe.
+    Dynamic(&'a str),
+    /// The value is in the broker's static config, which the broker has not reported.
+    Unknown,
 }
 
 impl<'a> InheritedValue<'a> {
     const fn reported_value(self) -> Option<&'a str> {
         match self {
             Self::Reported(value) => Some(value),
-            Self::Assumed(_) => None,
+            Self::Dynamic(_) | Self::Unknown => None,
         }
     }
 
-    /// The value, whether it is reported or only assumed.
-    const fn likely_value(self) -> &'a str {
+    /// The value, if the broker or the metadata states it.
+    const fn likely_value(self) -> Option<&'a str> {
         match self {
-            Self::Reported(value) | Self::Assumed(value) => value,
+            Self::Reported(value) | Self::Dynamic(value) => Some(value),
+            Self::Unknown => None,
         }
     }
 }
@@ -131,10 +134,9 @@ impl ReportedDefaults {
             for broker in edit.brokers(image) {
                 inherited_values.push(self.inherited_value(image, edit.resource, key, broker));
             }
-            // No broker applies the config yet. Assume Kafka's default for the brokers that will
-            // join later.
+            // No broker applies the config yet, and those that will join later are unknown.
             if inherited_values.is_empty() {
-                inherited_values.push(InheritedValue::Assumed(key.default.unwrap_or_default()));
+                inherited_values.push(InheritedValue::Unknown);
             }
         }
 
@@ -176,11 +178,11 @@ impl ReportedDefaults {
             let follows_metadata = broker_value.unwrap_or(static_value).trim() == effective_value;
             follows_metadata.then(|| dynamic_default.unwrap_or(static_value))
         });
-        let assumed_value = dynamic_default.or(key.default).unwrap_or_default();
-        reported_value.map_or(
-            InheritedValue::Assumed(assumed_value),
-            InheritedValue::Reported,
-        )
+        match (reported_value, dynamic_default) {
+            (Some(value), _) => InheritedValue::Reported(value),
+            (None, Some(value)) => InheritedValue::Dynamic(value),
+            (None, None) => InheritedValue::Unknown,
+        }
     }
 }
 
@@ -213,7 +215,8 @@ impl EditEffect<'_> {
 
     /// A value that raises the retention limit without any risk: with it, each broker keeps at
     /// least as many messages as it does before the edit or would after it. `None` if the edit
-    /// would not raise the limit at any broker, or if no value is known to be safe.
+    /// would not raise the limit at any broker, or if no value is known to be safe. The value is
+    /// always one that has applied to the resource, and never a guess.
     ///
     /// `upcoming_default` is a limit that other edits are about to set as the brokers' default.
     pub fn safe_longer_limit(&self, upcoming_default: Option<i64>) -> Option<i64> {
@@ -224,18 +227,13 @@ impl EditEffect<'_> {
             return None;
         }
 
-        let longest_limit = current_limits.into_iter().fold(wanted_limit, i64::max);
-        if unlimited_limit == UNLIMITED
-            && (self.depends_on_unreported_default() || longest_limit == i64::MAX)
-        {
-            return Some(UNLIMITED);
-        }
-
-        // The compaction configs have no value for "unlimited". `i64::MAX` is no substitute,
-        // because a broker adds these configs to timestamps, which would overflow. So use the
-        // longest likely limit, but only if the value that it replaces is known.
+        // An unknown present limit may be longer than any value that kraftd could choose.
         let is_present_known =
             self.current_value.is_some() || !self.depends_on_unreported_default();
+        let longest_limit = current_limits.into_iter().fold(wanted_limit, i64::max);
+        if longest_limit == i64::MAX {
+            return Some(unlimited_limit);
+        }
         is_present_known.then_some(longest_limit)
     }
 
@@ -248,7 +246,7 @@ impl EditEffect<'_> {
         let defaults = self
             .inherited_values
             .iter()
-            .map(|inherited| inherited.likely_value());
+            .filter_map(|inherited| inherited.likely_value());
         defaults.filter_map(parse_limit).collect()
     }
 }

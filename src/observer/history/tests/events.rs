@@ -348,7 +348,7 @@ fn no_command_harms_another_topic_or_the_eligible_leaders() {
 }
 
 #[test]
-fn lower_min_isr_is_a_command_with_its_cost() {
+fn lower_min_isr_is_a_comment_with_its_cost() {
     let of_topic = |value| config(configs::TOPIC, "a", "min.insync.replicas", value);
     let of_cluster = |value| config(configs::BROKER, "", "min.insync.replicas", value);
 
@@ -365,7 +365,89 @@ fn lower_min_isr_is_a_command_with_its_cost() {
         let lines = undone(2..=2, &[create("a", 7, 1), vec![first], vec![change]]);
         let has_cost = lines[0].contains("can lose acknowledged messages");
         assert_eq!(has_cost, is_lower, "{lines:?}");
-        assert!(lines.last().unwrap().starts_with("kafka-configs"));
+        let start = if is_lower {
+            "# kafka-configs"
+        } else {
+            "kafka-configs"
+        };
+        assert!(lines.last().unwrap().starts_with(start), "{lines:?}");
+    }
+}
+
+#[test]
+fn config_that_widens_access_or_delays_an_fsync_is_a_comment() {
+    // The resource, the config, its old and its new value, and whether the undo is a comment.
+    for (kind, name, key, old, new, is_comment) in [
+        (configs::TOPIC, "a", "flush.messages", "1000", "1", true),
+        (configs::TOPIC, "a", "flush.messages", "1", "1000", false),
+        (
+            configs::BROKER,
+            "",
+            "log.flush.interval.ms",
+            "1000",
+            "1",
+            true,
+        ),
+        (
+            configs::BROKER,
+            "",
+            "kraftd.protected.topics",
+            "a",
+            "a,b",
+            true,
+        ),
+        (
+            configs::BROKER,
+            "1",
+            "listener.name.x.ssl.client.auth",
+            "none",
+            "required",
+            true,
+        ),
+        (configs::BROKER, "", "num.io.threads", "8", "16", false),
+    ] {
+        let set = |value| vec![config(kind, name, key, value)];
+        let lines = undone(2..=2, &[create("a", 7, 1), set(old), set(new)]);
+        let is_active = lines.iter().any(|line| line.starts_with("kafka-configs"));
+        assert_eq!(is_active, !is_comment, "{key}: {lines:?}");
+    }
+}
+
+#[test]
+fn only_acl_commands_that_narrow_access_are_active() {
+    const DENY: i8 = 2;
+    const ALLOW: i8 = 3;
+    let add = |id: u128, permission_type| -> Record {
+        let acl = Acl {
+            resource_type: 2,
+            resource_name: "a".into(),
+            pattern_type: 3,
+            principal: format!("User:{id}"),
+            host: "*".to_owned(),
+            operation: 3,
+            permission_type,
+        };
+        acl.record(Uuid::from_u128(id)).into()
+    };
+    let removal = RemoveAccessControlEntryRecord {
+        id: Uuid::from_u128(2),
+        ..Default::default()
+    };
+
+    // The permission type, the batch to undo (1 adds the ACL, 2 removes it), and the result.
+    for (permission, last, start) in [
+        (ALLOW, 1, "kafka-acls --remove"),
+        (ALLOW, 2, "# kafka-acls --add"),
+        (DENY, 1, "# kafka-acls --remove"),
+        (DENY, 2, "kafka-acls --add"),
+    ] {
+        let batches = [
+            vec![add(1, ALLOW)],
+            vec![add(2, permission)],
+            vec![removal.clone().into()],
+        ];
+        let lines = undone(last..=last, &batches[..=last as usize]);
+        assert!(lines.last().unwrap().starts_with(start), "{lines:?}");
     }
 }
 
@@ -416,13 +498,9 @@ fn first_and_last_acl_of_a_resource_are_only_comments() {
             (2, "locks all other users out"),
         ] {
             let lines = undone(last..=last, &batches[..=last as usize]);
-            let is_comment = lines[0].contains(harm) && lines[1].starts_with("# kafka-acls");
-            let is_command = lines[0].starts_with("kafka-acls");
-            assert_eq!(
-                (is_command, is_comment),
-                (is_covered, !is_covered),
-                "{lines:?}"
-            );
+            assert_eq!(lines[0].contains(harm), !is_covered, "{lines:?}");
+            let is_comment = lines.last().unwrap().starts_with("# kafka-acls");
+            assert!(is_comment || is_covered, "{lines:?}");
         }
     }
     let both = undone(0..=0, &[vec![add(1, "a"), add(2, "a")]]);

@@ -135,14 +135,17 @@ fn short_retention_gets_the_longest_default_if_one_broker_keeps_less() {
 }
 
 #[test]
-fn short_retention_becomes_unlimited_if_a_default_is_unknown() {
-    assert_eq!(script(&[], SHORT, &[]), [UNLIMITED, COMMENT]);
-    assert_eq!(script(&[], SHORT, &[WEEK]), [UNLIMITED, COMMENT]);
+fn short_retention_is_raised_only_to_a_value_that_it_had() {
+    assert_eq!(script(&[], SHORT, &[]), [COMMENT]);
+    let week = "add-config retention.ms=604800000";
+    assert_eq!(script(&[], SHORT, &[WEEK]), [week, COMMENT]);
 
     // Broker 2 has not applied the cluster-wide default.
     let before = ["/log.retention.ms=9000000"];
     let reports = [WEEK.applying(MS, "9000000"), file(HOURS, "1")];
-    assert_eq!(script(&before, SHORT, &reports), [UNLIMITED, COMMENT]);
+    let of_cluster = "add-config retention.ms=9000000";
+    assert_eq!(script(&before, SHORT, &reports), [of_cluster, COMMENT]);
+    assert_eq!(script(&before, SHORT, &[]), [of_cluster, COMMENT]);
 }
 
 #[test]
@@ -160,7 +163,7 @@ fn removed_long_retention_returns_if_it_exceeds_every_default() {
     let comment = "# add-config retention.ms=2592000000";
 
     assert_eq!(undo(&[WEEK; 2]), [&comment[2..]]);
-    assert_eq!(undo(&[]), [UNLIMITED, comment]);
+    assert_eq!(undo(&[]), [comment]);
     let reports = [WEEK, file(MS, "3000000000")];
     assert_eq!(
         undo(&reports),
@@ -176,8 +179,8 @@ fn retention_of_brokers_is_judged_by_the_value_below_it() {
 
     let of_cluster = ["/log.retention.ms=168"];
     assert_eq!(script(&[], &of_cluster, &[short; 2]), [removal]);
-    let unlimited = "add-config log.retention.ms=-1";
-    assert_eq!(script(&[], &of_cluster, &[short]), [unlimited, &comment]);
+    let week = "add-config log.retention.ms=604800000";
+    assert_eq!(script(&[], &of_cluster, &[short]), [week, &comment]);
 
     // Only that broker counts, and the cluster-wide default hides its static config.
     let of_broker = ["1/log.retention.ms=168"];
@@ -204,32 +207,23 @@ fn topic_gets_the_default_that_the_script_restores() {
 
 #[test]
 fn other_configs_that_delete_follow_the_same_rule() {
-    // The change, the brokers' default, and the value that is set while that is unknown.
-    for (line, default, interim) in [
-        (
-            "retention.bytes=100",
-            file("log.retention.bytes", "-1"),
-            Some("-1"),
-        ),
+    // The change, and the brokers' default.
+    for (line, default) in [
+        ("retention.bytes=100", file("log.retention.bytes", "-1")),
         (
             "delete.retention.ms=24",
             file("log.cleaner.delete.retention.ms", "1000"),
-            Some("86400000"),
         ),
         (
             "cleanup.policy=delete",
             file("log.cleanup.policy", "delete"),
-            None,
         ),
     ] {
         let change = format!("a/{line}");
         let (key, _) = line.split_once('=').unwrap();
         let removal = format!("delete-config {key}");
         assert_eq!(script(&[], &[&change], &[default; 2]), [&*removal]);
-
-        let mut expected = Vec::from_iter(interim.map(|value| format!("add-config {key}={value}")));
-        expected.push(format!("# {removal}"));
-        assert_eq!(script(&[], &[&change], &[]), expected);
+        assert_eq!(script(&[], &[&change], &[]), [format!("# {removal}")]);
     }
 
     let deletes = file("log.cleanup.policy", "delete");
@@ -239,7 +233,7 @@ fn other_configs_that_delete_follow_the_same_rule() {
 
 #[test]
 fn local_retention_returns_after_the_retention_is_long_enough_for_it() {
-    let before = ["a/local.retention.ms=3600000"];
+    let before = ["/log.retention.ms=-1", "a/local.retention.ms=3600000"];
     let changes = [
         "a/local.retention.ms=100",
         "a/local.retention.bytes=100",

@@ -35,10 +35,8 @@ pub(super) fn mark(now: &Acls, steps: &mut [Step<'_>]) {
                 _ => None,
             });
         if let Some(harm) = harm {
-            step.needs_consent = true;
-            step.notes.push(format!(
-                "If a node has allow.everyone.if.no.acl.found=true, {harm}. To accept that, \
-                 uncomment the command below."
+            step.require_consent(&format!(
+                "If a node has allow.everyone.if.no.acl.found=true, {harm}."
             ));
         }
     }

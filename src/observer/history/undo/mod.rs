@@ -1,5 +1,6 @@
 //! The remedies that take changes back. Nothing here runs them.
 
+mod access;
 mod interim;
 mod last_acl;
 mod net;
@@ -112,6 +113,7 @@ pub fn steps<'e>(
         confine(&mut steps, topic);
     }
     last_acl::mark(now.acls(), &mut steps);
+    steps.iter_mut().for_each(access::mark);
     order::sort(now, &mut steps);
     steps
 }

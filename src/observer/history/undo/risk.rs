@@ -13,7 +13,8 @@ use super::step::Step;
 use crate::observer::history::change::Change;
 
 const UNREPORTED: &str = "A broker's default for this config is unknown. kraftd reads it with \
-    --bootstrap-server, from a running broker that has applied its dynamic configs.";
+    --bootstrap-server, from a running broker that has applied its dynamic configs. Until you \
+    decide, brokers keep deleting by the present value.";
 
 /// Adds notes on the risks of a step. A command that can cost messages becomes a comment, and one
 /// that Kafka's tool cannot run is removed.
@@ -29,6 +30,16 @@ pub(super) fn mark(now: &Image, defaults: &ReportedDefaults, step: &mut Step<'_>
         let note =
             format!("Undoing this change {effect}. To accept that, uncomment the command below.");
         step.notes.push(note);
+    }
+    // The value in server.properties, which then applies, may turn the protection off.
+    if let Action::DeleteConfigs(_, keys) = &remedy.action
+        && keys.iter().any(|key| key == PROTECTIONS)
+        && change.values.after.as_deref().is_some_and(is_true)
+    {
+        remedy.may_lose = MayLose::Messages;
+        let note = "Undoing this change turns the protections off if the controllers' \
+                    server.properties does. To accept that, uncomment the command below.";
+        step.notes.push(note.to_owned());
     }
     if let Action::SetConfig(target, ..) | Action::DeleteConfigs(target, _) = &remedy.action
         && *target == *PLACEHOLDER_BROKER
@@ -65,8 +76,11 @@ pub(super) fn mark(now: &Image, defaults: &ReportedDefaults, step: &mut Step<'_>
         value: old,
     };
     if lowers_min_isr(now, edit, present) {
-        let note = format!("Undoing this change can lower {MIN_ISR}. {LOWER_MIN_ISR_WARNING}");
-        step.notes.push(note);
+        let harm = format!("Undoing this change can lower {MIN_ISR}. {LOWER_MIN_ISR_WARNING}");
+        return step.require_consent(&harm);
+    }
+    if delays_flush(edit, present) {
+        return step.require_consent("Undoing this change can make the brokers fsync less often.");
     }
 
     let effect = defaults.effect_of(now, edit);
@@ -116,6 +130,23 @@ fn enables_unclean_elections(now: &Image, edit: ConfigEdit<'_>, present: Option<
     let inherits_unclean =
         edit.resource.kind != configs::TOPIC || cluster_default(now, edit).is_none_or(is_true);
     !present.is_some_and(is_true) && edit.value.map_or(inherits_unclean, is_true)
+}
+
+/// Whether the edit can raise the number of messages or the time between two fsyncs. Kafka's
+/// defaults set no limit.
+fn delays_flush(edit: ConfigEdit<'_>, present: Option<&str>) -> bool {
+    const FLUSH_CONFIGS: [&str; 4] = [
+        "flush.messages",
+        "flush.ms",
+        "log.flush.interval.messages",
+        "log.flush.interval.ms",
+    ];
+
+    let limit = |value: Option<&str>| {
+        let number = value.and_then(|text| text.trim().parse::<i64>().ok());
+        number.unwrap_or(i64::MAX)
+    };
+    FLUSH_CONFIGS.contains(&edit.key) && limit(edit.value) > limit(present)
 }
 
 /// Whether the edit can lower `min.insync.replicas`. Without a dynamic default, the brokers' static

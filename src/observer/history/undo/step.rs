@@ -17,12 +17,25 @@ pub struct Step<'e> {
     /// The step does not undo the change. It only ends a short retention, until the operator has
     /// decided about a later step that does.
     pub is_interim: bool,
-    /// The commands can change the rights of other users.
+    /// The commands can change who has access, or lower the durability of messages.
     pub(super) needs_consent: bool,
     pub(super) at: Bootstrap<'static>,
 }
 
 impl Step<'_> {
+    /// Turns the commands into comments. `harm` is a sentence that says why.
+    pub(super) fn require_consent(&mut self, harm: &str) {
+        const HOW: &str = " To accept that, uncomment the command below.";
+
+        // The instruction stands once, after the last reason.
+        if std::mem::replace(&mut self.needs_consent, true)
+            && let Some(earlier) = self.notes.iter_mut().find(|note| note.ends_with(HOW))
+        {
+            earlier.truncate(earlier.len() - HOW.len());
+        }
+        self.notes.push(format!("{harm}{HOW}"));
+    }
+
     /// The change of a config that the step takes back with a command.
     pub(super) fn config_edit(&self) -> Option<ConfigEdit<'_>> {
         let (Change::Config(change), [_]) = (&self.event.change, &self.remedies[..]) else {

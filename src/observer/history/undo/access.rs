@@ -1,0 +1,48 @@
+//! The commands that give a principal more access. Someone may have revoked it for a good reason,
+//! so they are comments.
+
+use kraftd_core::controller::security::authorize::ALLOW;
+use kraftd_core::keys::{LISTENER_PREFIX, PROTECTED_TOPICS};
+use kraftd_diagnosis::remedies::Action;
+
+use super::step::Step;
+
+/// The beginnings of the broker configs that decide who can connect, and as which principal.
+const AUTHENTICATION_CONFIGS: [&str; 6] = [
+    LISTENER_PREFIX,
+    "listener.security.protocol.map",
+    "listeners",
+    "principal.builder.class",
+    "sasl.",
+    "ssl.",
+];
+
+/// Turns the commands of `step` into comments if they can widen access, and says why.
+pub(super) fn mark(step: &mut Step<'_>) {
+    let mut actions = step.remedies.iter().map(|remedy| &remedy.action);
+    if let Some(effect) = actions.find_map(widening) {
+        step.require_consent(&format!("Undoing this change {effect}."));
+    }
+}
+
+fn widening(action: &Action) -> Option<&'static str> {
+    match action {
+        Action::AddAcl(acl) if acl.permission_type == ALLOW => {
+            Some("grants a permission that was revoked")
+        }
+        Action::RemoveAcl(acl) if acl.permission_type != ALLOW => Some("lifts a denial"),
+        Action::SetConfig(_, key, _) => widening_by_config(key),
+        Action::DeleteConfigs(_, keys) => keys.iter().find_map(|key| widening_by_config(key)),
+        _ => None,
+    }
+}
+
+fn widening_by_config(key: &str) -> Option<&'static str> {
+    if key == PROTECTED_TOPICS {
+        return Some("can allow the deletion of topics that are protected now");
+    }
+    let mut prefixes = AUTHENTICATION_CONFIGS.iter();
+    prefixes
+        .any(|prefix| key.starts_with(prefix))
+        .then_some("can admit clients that are rejected now")
+}
