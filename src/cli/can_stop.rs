@@ -209,7 +209,11 @@ fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, F
             "The brokers could not be checked, so a slow or stuck broker may go unnoticed. \
              {failure}."
         );
-        return Ok(unknown(true, vec![why]));
+        // The broker of --bootstrap-server may have just restarted, and not listen yet.
+        let mut answer = unknown(failure.kind != FailureKind::Unreachable, vec![why]);
+        answer.awaits_broker_configs = !answer.is_final;
+        answer.is_stuck = !answer.is_final;
+        return Ok(answer);
     }
     let closed = super::network::block_on(closed_brokers(seen.image()))?;
     if closed.is_empty() {
@@ -240,6 +244,9 @@ fn print_answer(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Res
 
         wait.pause(answer.lines.join(" "));
         has_waited = true;
+        if answer.awaits_broker_configs {
+            collector.remote.forget_brokers();
+        }
     };
 
     let text = if args.json {

@@ -89,16 +89,37 @@ pub(super) fn for_arguments(arguments: &[OsString], all: &clap::Command) -> Opti
     let command = *words.first()?;
 
     // A word after a flag may be that flag's value.
-    let pairs = words.windows(2).filter(|pair| !pair[0].starts_with('-'));
+    let awaits_value = |word: &str| word.starts_with('-') && !word.contains('=');
+    let pairs = words.windows(2).filter(|pair| !awaits_value(pair[0]));
     let mut loose_words = pairs.map(|pair| pair[1]);
     let is_node_list = |word: &&str| {
-        word.split(',').all(|id| id.parse::<u32>().is_ok()) && !Path::new(word).exists()
+        word.trim_matches(',')
+            .split(',')
+            .all(|id| id.parse::<u32>().is_ok())
+            && !Path::new(word).exists()
     };
 
     match command {
         "can-stop" => {
-            let ids = loose_words.find(is_node_list)?;
-            Some(format!("node ids need their flag: write `--node {ids}`"))
+            let loose_ids = Vec::from_iter(loose_words.filter(is_node_list));
+            if loose_ids.is_empty() {
+                return None;
+            }
+
+            // Without the ids that have their flag, the hint would ask about fewer nodes.
+            let flagged_ids = words.windows(2).filter_map(|pair| match pair {
+                ["--node" | "--broker", ids] => Some(*ids),
+                [_, word] => word
+                    .strip_prefix("--node=")
+                    .or_else(|| word.strip_prefix("--broker=")),
+                _ => None,
+            });
+            let all = flagged_ids.chain(loose_ids).flat_map(|ids| ids.split(','));
+            let ids = Vec::from_iter(all.filter(|id| !id.is_empty())).join(",");
+            Some(format!(
+                "node ids need their flag: write `--node {}`",
+                OneLine(&ids)
+            ))
         }
         // The habit from kafka-metadata-quorum.sh.
         "quorum" => loose_words.any(|word| word == "describe").then(|| {

@@ -1,8 +1,7 @@
 //! `kraftd plan`: a reassignment in the JSON of `kafka-reassign-partitions.sh`.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
-use std::io::{self, BufWriter, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -19,7 +18,7 @@ use super::addresses::SourceArgs;
 use super::collect::{Collector, Wanted};
 use super::remote::Remote;
 use super::terminal::Text;
-use super::{network, path, report};
+use super::{network, new_file, path, report};
 use crate::observer::source::observation::{Doubt, Observation};
 use crate::runtime::Client;
 
@@ -86,11 +85,28 @@ fn warnings(seen: &Observation) -> anyhow::Result<Vec<String>> {
     let mut warnings = view.missing_fact_warnings();
     warnings.push(
         "With broker access only, the plan does not account for cordoned directories, brokers that \
-         are shutting down, or topics that this principal may not describe. A drained broker keeps \
-         its replicas of those topics."
+         are shutting down, or topics that this principal may not describe."
             .to_owned(),
     );
     Ok(warnings)
+}
+
+/// Why a plan from the brokers' metadata may miss its goal: that metadata is outdated, or lacks
+/// topics that the plan would have to move.
+fn why_incomplete(args: &PlanArgs, seen: &Observation) -> Option<String> {
+    let view = seen.cluster.source.broker_view()?;
+    let hidden = match &args.drain[..] {
+        // The user has selected the topics among those that the brokers show.
+        _ if args.topic.is_some() => None,
+        [] => view.why_topics_hidden(seen.image()),
+        drained => drained.iter().find_map(|id| view.why_topics_hidden_on(*id)),
+    };
+
+    let lack = view.why_outdated().or(hidden)?;
+    Some(format!(
+        "The plan may be incomplete. {} {}",
+        lack.text, lack.advice
+    ))
 }
 
 /// Queries the disk space of the brokers. Also returns a warning if a broker does not report it.
@@ -146,6 +162,7 @@ pub(super) fn run(args: &PlanArgs) -> anyhow::Result<ExitCode> {
             .try_for_each(|planned| planned.check_not_reassigning(image))?;
     }
     plan.warnings.extend(warnings);
+    plan.failure_messages.extend(why_incomplete(args, &seen));
     publish(args, &plan, space.is_known())
 }
 
@@ -154,23 +171,24 @@ pub(super) fn run(args: &PlanArgs) -> anyhow::Result<ExitCode> {
 fn publish(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> anyhow::Result<ExitCode> {
     let failed = |path: &Path| format!("cannot create {}", path.display());
     let save = |path: &Path, moves: &[Reassignment<'_>], is_inverse| {
-        let written = File::create_new(path)
-            .map(BufWriter::new)
-            .and_then(|mut file| {
-                write(&mut file, moves, is_inverse)?;
-                file.flush()
-            });
-        written.with_context(|| failed(path))
+        new_file::create(path, |out| write(out, moves, is_inverse))
     };
     if let Some(path) = &args.rollback {
-        save(path, &plan.reassignments, true)?;
+        save(path, &plan.reassignments, true).with_context(|| failed(path))?;
     }
     if let Some(dir) = &args.batches {
-        fs::create_dir(dir).with_context(|| failed(dir))?;
-        for (number, batch) in (1..).zip(plan.reassignments.chunks(BATCH)) {
-            save(&dir.join(format!("rollback-{number:05}.json")), batch, true)?;
-            save(&dir.join(format!("batch-{number:05}.json")), batch, false)?;
-        }
+        let save_batches = |draft: &Path| {
+            for (number, batch) in (1..).zip(plan.reassignments.chunks(BATCH)) {
+                save(
+                    &draft.join(format!("rollback-{number:05}.json")),
+                    batch,
+                    true,
+                )?;
+                save(&draft.join(format!("batch-{number:05}.json")), batch, false)?;
+            }
+            Ok(())
+        };
+        new_file::create_dir(dir, save_batches).with_context(|| failed(dir))?;
     }
 
     report::complain(&summary(args, plan, has_sizes));

@@ -117,6 +117,9 @@ fn of_file(file: &Path, fetch: &FetchArgs, remote: &Remote) -> anyhow::Result<Pr
         );
     }
     let past = remote::load(&remote.open(Some(dir), false)?, false)?.known()?;
+    if past.lacks_records {
+        bail!("the metadata log lacks records, so its brokers and topics may be outdated");
+    }
     let cluster_id = past
         .cluster
         .as_deref()

@@ -1,5 +1,6 @@
 //! The connections of a command to a running cluster, and the copy of its log.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -27,6 +28,7 @@ pub(super) struct Remote {
     args: RemoteArgs,
     cluster_id: Option<String>,
     brokers: OnceLock<Result<Brokers, Failure>>,
+    printed_notes: Mutex<BTreeSet<String>>,
 }
 
 impl Remote {
@@ -35,6 +37,7 @@ impl Remote {
             args: fetch.remote.clone(),
             cluster_id: fetch.cluster_id.clone(),
             brokers: OnceLock::new(),
+            printed_notes: Mutex::default(),
         }
     }
 
@@ -139,8 +142,10 @@ impl Remote {
         let found = self.brokers.get_or_init(|| {
             let found = self.query_brokers();
             match &found {
-                Ok(it) => it.notes.iter().for_each(|it| report::note(it)),
-                Err(it) if is_tolerable(it) => report::note(&format!("{it}; skipping the brokers")),
+                Ok(it) => it.notes.iter().for_each(|it| self.note_once(it)),
+                Err(it) if is_tolerable(it) => {
+                    self.note_once(&format!("{it}; skipping the brokers"))
+                }
                 Err(_) => {}
             }
             found
@@ -188,6 +193,22 @@ impl Remote {
     /// Lets [`Self::brokers`] try again. Returns false if it has not failed.
     pub(super) fn forget_broker_failure(&mut self) -> bool {
         self.broker_failure().is_some() && self.brokers.take().is_some()
+    }
+
+    /// Lets [`Self::brokers`] query the brokers again, because some were not running before.
+    pub(super) fn forget_brokers(&mut self) {
+        self.brokers.take();
+    }
+
+    /// Prints a note, unless an earlier query of the brokers has printed it.
+    fn note_once(&self, note: &str) {
+        let mut printed = self
+            .printed_notes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if printed.insert(note.to_owned()) {
+            report::note(note);
+        }
     }
 
     fn controllers(&self) -> Result<Option<&str>, Failure> {

@@ -13,7 +13,7 @@ use kraftd_diagnosis::facts::broker::{BrokerFacts, Brokers, MEASURING_MS_MIN};
 use kraftd_diagnosis::facts::meter::job::{MeterOptions, Pace};
 use kraftd_diagnosis::facts::meter::{MeasuringWait, Meter};
 use kraftd_diagnosis::{ClusterFacts, Fact, SuspectedBrokers};
-use kraftd_shell::server::brokers::{Pool, Rounds};
+use kraftd_shell::server::brokers::{Pool, Rounds, probe_listeners};
 use tokio::time::Instant;
 
 use crate::cli::remote::Remote;
@@ -99,13 +99,21 @@ impl Extent<'_> {
     }
 }
 
-/// Watches the brokers for what `extent` asks. Does nothing without `--bootstrap-server`.
+/// Watches the brokers for what `extent` asks. Without `--bootstrap-server`, it only probes their
+/// listeners.
 pub(super) fn watch(
     remote: &Remote,
     seen: &Observation,
     extent: &Extent<'_>,
 ) -> Result<Watched, Failure> {
     let image = seen.image();
+    if extent.entrances && !remote.names_brokers() {
+        return Ok(Watched {
+            entrances: network::block_on(registered_listeners(image))?,
+            ..Watched::default()
+        });
+    }
+
     let examines = extent.examines(&seen.cluster, image);
     let measures = extent.log_ends || extent.disks || extent.settings;
     let brokers = match remote.brokers()? {
@@ -153,6 +161,18 @@ pub(super) fn watch(
             took_long: clock.start.elapsed() > QUICK,
         }
     })
+}
+
+async fn registered_listeners(image: &Image) -> Brokers {
+    let results = probe_listeners(image).await.into_iter();
+    let facts = results.map(|(id, result)| {
+        let broker = BrokerFacts {
+            new_connection: result.into(),
+            ..BrokerFacts::default()
+        };
+        (id.0, broker)
+    });
+    facts.collect()
 }
 
 async fn only_if<T: Default>(is_wanted: bool, work: impl Future<Output = T>) -> T {

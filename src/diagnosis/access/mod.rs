@@ -285,6 +285,11 @@ pub fn describe_acl(acl: &Acl) -> String {
 /// client may have. The two are equal if the client's address is known.
 type DecisionRange<'a> = [Reason<'a>; 2];
 
+/// Whether the ACL's principal lacks a type such as `User:`, which old releases accepted.
+pub(crate) fn lacks_principal_type(acl: &Acl) -> bool {
+    !acl.principal.contains(':')
+}
+
 /// Whether the ACL's host is a host name rather than an address or the wildcard. Such an ACL never
 /// matches, because Kafka compares the host only with the client's IP address.
 fn is_host_name(acl: &Acl) -> bool {
@@ -428,22 +433,38 @@ impl Question<'_> {
             let note = format!("Assumed: there are no super users on {nodes} (--super-users).");
             answer.assumptions.push(note);
         }
-        let assumes_default =
-            resource_acls.is_empty() && self.allows_without_acl.is_none() && !is_granted;
-        if assumes_default {
-            let note = format!(
-                "Assumed: allow.everyone.if.no.acl.found is false on {nodes} (--allow-if-no-acl)."
-            );
-            answer.assumptions.push(note);
-        }
 
-        let no_acls_text =
-            "the cluster has no ACLs, so it may have no authorizer and allow everything";
-        let may_lack_authorizer = assumes_default && evidence.acls.by_id().is_empty();
-        if let Some(doubt) = evidence
-            .unreliable_reason
-            .or_else(|| may_lack_authorizer.then_some(no_acls_text))
-        {
+        // Kafka hides `allow.everyone.if.no.acl.found`, which alone decides for such a resource.
+        let lacks_default =
+            resource_acls.is_empty() && self.allows_without_acl.is_none() && !is_granted;
+        let default_doubt = lacks_default.then(|| {
+            if evidence.acls.by_id().is_empty() {
+                "the cluster has no ACLs, so it may have no authorizer and allow everything"
+                    .to_owned()
+            } else {
+                format!(
+                    "the resource has no ACL, so it depends on allow.everyone.if.no.acl.found of \
+                     {nodes} (--allow-if-no-acl)"
+                )
+            }
+        });
+
+        // A broker's authorizer throws on such an ACL, unless it has found a super user before.
+        let needs_acls =
+            answer.allowed != Some(false) && !matches!(answer.grant, Some(Grant::SuperUser { .. }));
+        let invalid_acl = resource_acls
+            .iter()
+            .find(|acl| needs_acls && lacks_principal_type(acl));
+        let acl_doubt = invalid_acl.map(|acl| {
+            format!(
+                "Kafka's authorizer fails on an ACL whose principal has no type: {}; see `kraftd \
+                 status`",
+                describe_acl(acl)
+            )
+        });
+
+        let own_doubt = acl_doubt.or(default_doubt);
+        if let Some(doubt) = evidence.unreliable_reason.or(own_doubt.as_deref()) {
             let reason = format!("Unknown: {}.", doubt.trim_end_matches('.'));
             let reason_from_acls = std::mem::replace(&mut answer.reason, reason);
             answer

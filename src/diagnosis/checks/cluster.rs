@@ -55,6 +55,7 @@ const LEADER_SKEW: SkewCheck = SkewCheck {
 
 pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let single_findings = [
+        super::acls::finding(subject),
         missing_rack_finding(subject),
         missing_listener_finding(subject),
         shared_address_finding(subject),

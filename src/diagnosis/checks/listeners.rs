@@ -1,5 +1,6 @@
-//! Reports brokers to which clients cannot connect. Only the listener of `--bootstrap-server` is
-//! checked: a firewall may rightly block this process from the other listeners.
+//! Reports brokers to which clients cannot connect. With `--bootstrap-server`, only its listener
+//! is checked: a firewall may rightly block this process from the others. Without that flag, the
+//! facts come from a probe of the listeners that answer on at least one broker.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,7 @@
 //! The rules that turn the collected facts about a cluster into findings, with one module for each
 //! area. `table` declares each check.
 
+mod acls;
 pub mod agreement;
 mod broker_down;
 pub(super) mod causes;

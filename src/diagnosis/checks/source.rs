@@ -36,7 +36,7 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     }));
 
     match &source.kind {
-        SourceKind::Log => {}
+        SourceKind::Log => findings.extend(no_registered_broker_finding(subject)),
         SourceKind::Nothing => findings.extend(
             source
                 .log_read_failure
@@ -60,6 +60,20 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         unknown_severity_finding(Check::PartialView, format!("{failure}."), advice)
     }));
     findings
+}
+
+/// Reports a working quorum with which no broker has registered, as at a wrong address.
+fn no_registered_broker_finding(subject: &Subject<'_>) -> Option<Finding> {
+    let image = subject.image();
+    let is_working =
+        subject.quorum().leader.is_some() && image.features().metadata_version().is_some();
+    (is_working && image.brokers().is_empty()).then(|| {
+        let text = "No broker is registered, so the cluster can serve no client.";
+        let advice = "Start the brokers. If they are running, their logs say why they cannot \
+                      register: compare their cluster id, their controller.quorum.* addresses and \
+                      their controller listener with those of the controllers.";
+        Finding::new(Check::NoBrokerRegistered, Severity::Degraded, text, advice)
+    })
 }
 
 /// Reports why the metadata may be outdated or incomplete when it was collected from the brokers,

@@ -120,7 +120,8 @@ checks! {
         /// A fenced broker responds to clients, but cannot reach the active controller.
         BrokerCutOff "broker-cut-off" Trouble [Settings] +Restarts => KraftBrokersFenced;
         /// Two attempts to reach a broker on the `--bootstrap-server` listener failed. If no
-        /// advertised address works, as behind a tunnel, the verdict is Unknown.
+        /// advertised address works, as behind a tunnel, the verdict is Unknown. Without that flag:
+        /// a registered listener accepts connections only on some brokers.
         ListenerUnreachable "listener-unreachable" Listeners [Entrance] +Cause +Explains +Restarts;
         /// A broker's heartbeat interval is at least the session timeout, a broker lacks the
         /// inter-broker listener, or `__consumer_offsets` has partitions that a running broker does
@@ -151,6 +152,8 @@ checks! {
         /// Only some nodes have an authorizer.
         AuthorizerMissing "authorizer-missing" Agreement [Settings VoterSettings] +Restarts
             => KraftNodesDisagree;
+        /// The principal of an ACL has no type, so brokers fail the requests for its resource.
+        AclInvalid "acl-invalid" Cluster [Metadata];
         /// A voter of a dynamic quorum and another running node have the same `node.id`.
         SharedId "shared-id" Quorum [Leader] => KraftNodesDisagree;
         /// A running broker's out-of-sync replicas make no progress.
@@ -185,11 +188,14 @@ checks! {
         /// size.
         ReassignmentBlocksWrites "reassignment-blocks-writes" Trouble [Moves TopicSettings]
             => KraftPartitionsBelowMinIsr;
+        /// The quorum has a leader, but no broker is registered.
+        NoBrokerRegistered "no-broker-registered" Source [Log Leader];
         /// `kraftd observe --bootstrap-server` cannot reach any broker.
         NoBroker "no-broker" Source [];
         /// The metadata may be outdated.
         Stale "stale" Quorum|Source [] => KraftNodeNotReady;
-        /// Metadata records are missing or unreadable.
+        /// Metadata records are missing or unreadable, or have tagged fields that kraftd does not
+        /// know.
         Incomplete "incomplete" Quorum|Source [] => KraftViewIncomplete;
         /// The brokers may hide topics or have stale metadata, or no bootstrap broker responds.
         PartialView "partial-view" Source [Metadata] => KraftViewIncomplete;

@@ -19,7 +19,7 @@ use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::Finding;
 
 /// The voters to which a broker with these configs cannot send heartbeats.
-pub(super) fn missing_voters(quorum: &QuorumView, settings: &Settings) -> Vec<NodeId> {
+pub(crate) fn missing_voters(quorum: &QuorumView, settings: &Settings) -> Vec<NodeId> {
     match listed_voters(settings) {
         Some(listed_ids) if quorum.is_static() => {
             let voters = quorum.voter_ids();

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kraftd_common::reason::PortSymptom;
+use kraftd_common::reason::Reason;
 use kraftd_core::controller::configs::unclean::UncleanElections;
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::image::Image;
@@ -114,6 +115,37 @@ impl ClusterFacts {
             .map(|(_, settings)| settings.get(MIN_ISR)?.parse().ok())
             .collect();
         min_isr_values?.into_iter().max()
+    }
+
+    /// The brokers' static `min.insync.replicas`, given that the user has `stated` one or not. A
+    /// stated value stands in for brokers that have not reported theirs, and never lowers one that
+    /// they have.
+    pub fn static_min_isr(&self, image: &Image, stated: Option<usize>) -> Option<usize> {
+        let of_all_brokers = self.highest_broker_min_isr(image);
+        if stated.is_none() {
+            return of_all_brokers;
+        }
+
+        let settings = self.broker_settings(image);
+        let reported = settings.filter_map(|(_, settings)| settings.get(MIN_ISR)?.parse().ok());
+        reported.chain(of_all_brokers).chain(stated).max()
+    }
+
+    /// Whether an active broker has not reported its static config, but probably will: it has just
+    /// started, or has not responded yet.
+    pub(crate) fn awaits_broker_settings(&self, image: &Image) -> bool {
+        let active_brokers = image.brokers().values().filter(|broker| broker.is_active());
+        let has_any = self.broker_settings(image).next().is_some();
+        active_brokers
+            .map(|broker| self.brokers.get(&broker.id.0))
+            .any(|facts| {
+                match facts.map_or(Some(&Reason::NotAsked), |facts| facts.settings.gap()) {
+                    Some(Reason::Failed(call)) => !call.is_rejection,
+                    Some(Reason::Unanswered) => true,
+                    Some(Reason::NotAsked) => has_any,
+                    _ => false,
+                }
+            })
     }
 
     /// In which topics the active controller holds unclean elections. Its `server.properties`

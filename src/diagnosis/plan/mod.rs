@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use foldhash::fast::FixedState;
 use indexmap::IndexSet;
 use kraftd_common::{Failure, FailureKind};
+use kraftd_core::controller::safeguards::SafeguardPolicy;
 use kraftd_core::image::{Broker, FoundPartition, Image};
 use kraftd_core::types::NodeId;
 use smallvec::SmallVec;
@@ -118,8 +119,11 @@ impl<'a> Plan<'a> {
 
         let moves = reassignments(&partitions, &placement);
         let loads = load_changes(&brokers_before, &placement.brokers, &moves, space);
+        let policy = SafeguardPolicy::resolve(image, request.quorum);
+        let mut failures = failure_messages(&partitions, &placement, request.goal);
+        failures.extend(warnings::obstacles(policy, space, &moves, &loads));
         Ok(Self {
-            failure_messages: failure_messages(&partitions, &placement, request.goal),
+            failure_messages: failures,
             warnings: warnings::all_warnings(image, request, space, &placement, &moves, &loads),
             load_changes: loads,
             reassignments: moves,
@@ -354,7 +358,8 @@ const FAILURE_REASONS: [&str; 5] = [
     "cannot be changed until the current reassignment ends",
     "cannot be reassigned while another broker with a replica is down or cordoned; start or \
      uncordon that broker, or drain it too",
-    "cannot move all replicas: too few other brokers are usable",
+    "cannot move all replicas: too few other brokers are usable; add a broker, or first plan fewer \
+     replicas with --replication-factor",
     "cannot move all replicas without using fewer racks; --disable-rack-aware allows that for \
      all partitions, so the failure of one rack can take more replicas offline",
 ];

@@ -32,13 +32,28 @@ pub(super) fn all_warnings(
         min_isr_warnings(image, request, reassignments),
         exclusion_warnings(placement),
         rack_warnings(image, request, reassignments, &placement.brokers),
-        policy_warnings(
+        Vec::from_iter(demotion_warning(
             SafeguardPolicy::resolve(image, request.quorum),
             reassignments,
-        ),
+        )),
         disk_space_warnings(space, loads, reassignments),
     ]
     .concat()
+}
+
+/// Why a finished plan must not be executed as it is. Unlike warnings, these change the exit code.
+pub(super) fn obstacles(
+    policy: SafeguardPolicy<'_>,
+    space: &DiskSpace,
+    reassignments: &[Reassignment<'_>],
+    loads: &[LoadChange],
+) -> Vec<String> {
+    let full_disks = loads
+        .iter()
+        .filter_map(|load| full_broker_obstacle(space, load));
+    full_disks
+        .chain(replica_limit_obstacle(policy, reassignments))
+        .collect()
 }
 
 /// Warns if a broker to be drained is down or cordoned. The plan then cannot be rolled back, and if
@@ -204,10 +219,8 @@ fn rack_warnings(
         .collect()
 }
 
-/// Warns if the plan adds replicas to a demoted broker, or exceeds the limit of replicas on a
-/// broker.
-fn policy_warnings(policy: SafeguardPolicy<'_>, reassignments: &[Reassignment<'_>]) -> Vec<String> {
-    // Count the new replicas of each broker. Only brokers that get new replicas have an entry.
+/// The number of new replicas of each broker that gets any.
+fn new_replica_counts(reassignments: &[Reassignment<'_>]) -> BTreeMap<i32, usize> {
     let mut replica_counts = BTreeMap::<i32, usize>::new();
     for reassignment in reassignments {
         let old_replicas = reassignment.partition.state.replicas();
@@ -219,45 +232,46 @@ fn policy_warnings(policy: SafeguardPolicy<'_>, reassignments: &[Reassignment<'_
             *replica_counts.entry(*id).or_default() += 1;
         }
     }
-    let demoted_ids = Vec::from_iter(
-        policy
-            .demoted()
-            .ids()
-            .filter(|id| replica_counts.contains_key(id)),
-    );
+    replica_counts
+}
+
+/// Warns if the plan adds replicas to a demoted broker.
+fn demotion_warning(
+    policy: SafeguardPolicy<'_>,
+    reassignments: &[Reassignment<'_>],
+) -> Option<String> {
+    let replica_counts = new_replica_counts(reassignments);
+    let demoted = policy.demoted();
+    let demoted_ids = Vec::from_iter(demoted.ids().filter(|id| replica_counts.contains_key(id)));
+
+    (!demoted_ids.is_empty()).then(|| {
+        let who = brokers_have(&demoted_ids);
+        format!("{who} been demoted, but the plan adds replicas there.")
+    })
+}
+
+/// Says so if the plan exceeds the limit of replicas on a broker.
+fn replica_limit_obstacle(
+    policy: SafeguardPolicy<'_>,
+    reassignments: &[Reassignment<'_>],
+) -> Option<String> {
+    let replica_limit: usize = policy.value(BROKER_PARTITIONS_MAX)?.parse().ok()?;
 
     // During the reassignments, a broker has its new replicas and still all of its old ones.
-    let mut over_limit_ids = Vec::new();
-    let replica_limit = policy.value(BROKER_PARTITIONS_MAX);
-    if let Some(replica_limit) = replica_limit.and_then(|text| text.parse::<usize>().ok()) {
-        for id in policy
-            .image
-            .partitions()
-            .flat_map(|partition| partition.state.replicas())
-        {
-            replica_counts.entry(*id).and_modify(|total| *total += 1);
-        }
-        let over_limit_entries = replica_counts
-            .iter()
-            .filter(|(_, total)| **total > replica_limit);
-        over_limit_ids.extend(over_limit_entries.map(|(id, _)| *id));
+    let mut replica_counts = new_replica_counts(reassignments);
+    let partitions = policy.image.partitions();
+    for id in partitions.flat_map(|partition| partition.state.replicas()) {
+        replica_counts.entry(*id).and_modify(|total| *total += 1);
     }
+    replica_counts.retain(|_, total| *total > replica_limit);
 
-    let warnings = [
-        (!demoted_ids.is_empty()).then(|| {
-            let who = brokers_have(&demoted_ids);
-            format!("{who} been demoted, but the plan adds replicas there.")
-        }),
-        (!over_limit_ids.is_empty()).then(|| {
-            format!(
-                "{} too many replicas for {BROKER_PARTITIONS_MAX} during this plan, so the \
-                 controller may refuse reassignments. Raise the limit, or demote a broker that you \
-                 drain.",
-                brokers_have(&over_limit_ids)
-            )
-        }),
-    ];
-    warnings.into_iter().flatten().collect()
+    (!replica_counts.is_empty()).then(|| {
+        format!(
+            "{} too many replicas for {BROKER_PARTITIONS_MAX} during this plan, so the controller \
+             may refuse reassignments. Raise the limit, or demote a broker that you drain.",
+            brokers_have(&Vec::from_iter(replica_counts.into_keys()))
+        )
+    })
 }
 
 /// Warns of brokers that lack disk space, and of reassigned partitions whose size is unknown.
@@ -286,9 +300,24 @@ fn disk_space_warnings(
         .collect()
 }
 
-/// Warns if the plan fills a broker beyond the disk warning level, or gives it no data because it
-/// is already beyond that level. Replicas that leave the broker do not count as freed space,
-/// because they stay on disk until their reassignments finish.
+/// Says so if the plan fills a broker beyond the disk warning level. Replicas that leave the broker
+/// do not count as freed space, because they stay on disk until their reassignments finish.
+fn full_broker_obstacle(space: &DiskSpace, load: &LoadChange) -> Option<String> {
+    let id = load.broker;
+    let spare_bytes = space.spare_bytes(id)?;
+
+    (load.received_bytes > spare_bytes && !space.assumes_shared_volume(id)).then(|| {
+        format!(
+            "The plan must fill broker {id} beyond {DISK_WARN}: the broker receives {}, and has \
+             room for {}. Free or add space first.",
+            bytes(load.received_bytes),
+            bytes(spare_bytes)
+        )
+    })
+}
+
+/// Warns if the plan fills a broker beyond the disk warning level only under a pessimistic guess,
+/// or gives it no data because it is already beyond that level.
 fn full_broker_warning(space: &DiskSpace, load: &LoadChange) -> Option<String> {
     let id = load.broker;
     let spare_bytes = space.spare_bytes(id)?;
@@ -301,14 +330,7 @@ fn full_broker_warning(space: &DiskSpace, load: &LoadChange) -> Option<String> {
             bytes(load.received_bytes),
             bytes(spare_bytes)
         ))
-    } else if load.received_bytes > spare_bytes {
-        Some(format!(
-            "The plan must fill broker {id} beyond {DISK_WARN}: the broker receives {}, and \
-             has room for {}. Free or add space first.",
-            bytes(load.received_bytes),
-            bytes(spare_bytes)
-        ))
-    } else if spare_bytes == 0 && replicas_before <= replicas_after {
+    } else if spare_bytes == 0 && load.received_bytes == 0 && replicas_before <= replicas_after {
         Some(format!(
             "The disk usage of broker {id} is above {DISK_WARN}, so the plan copies no \
              messages there."

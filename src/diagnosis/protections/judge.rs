@@ -180,7 +180,6 @@ impl ProtectionEvidence<'_> {
                 reason: exemption.description(),
                 remedy: CrashDetectionExemption::RATIONALE.to_owned(),
             }),
-            Protection::OutageReport => Some(self.with_missing_permissions(Limitation::default())),
             _ => None,
         }
     }
@@ -317,7 +316,22 @@ impl ProtectionEvidence<'_> {
             Protection::OutageReport => {
                 self.check_broker_monitoring(TopicRead::NotNeeded)?;
                 self.check_cluster_permissions()?;
-                self.check_all_brokers_tested(|trial| trial.shows_disks.is_some())
+                self.check_all_brokers_tested(|trial| trial.shows_disks.is_some())?;
+
+                // A check that lacks its permission misses the outages that it looks for. The
+                // caller adds these permissions to the reason.
+                if self
+                    .topic_config_limitation()
+                    .or_else(|| self.probe_group_limitation())
+                    .is_some()
+                {
+                    return Err(UnmetCondition {
+                        force: Force::Off,
+                        reason: String::new(),
+                        remedy: String::new(),
+                    });
+                }
+                Ok(())
             }
             Protection::SickFailover => {
                 let is_enabled = policy.sick_action() == SickBrokerAction::Failover;

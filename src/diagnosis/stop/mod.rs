@@ -7,6 +7,7 @@
 //!    * a second process tries to register the id of one of the nodes;
 //!    * the nodes leave permanently, but still have replicas or are still voters;
 //!    * a voter stops, and the voters that stay and are caught up are no majority;
+//!    * the quorum's leader stops, and a broker does not list a voter that could take over;
 //!    * a partition would go offline, reject `acks=all`, recover later, or risk an unclean
 //!      election. A partition can be exempt if each of its replicas that stop is either on a hung
 //!      broker, or is an unreachable leader that already blocks writes. `StopForecast::effect` has
@@ -14,7 +15,8 @@
 //! 2. Otherwise it is **unknown** if:
 //!    * the metadata comes from the brokers, and may lack topics or configs;
 //!    * a partition depends on a `min.insync.replicas` that kraftd does not know;
-//!    * a partition depends on another broker that may have died or stalled.
+//!    * a partition depends on another broker that may have died or stalled, or whose disk is
+//!      about to be full.
 //! 3. Otherwise it is **yes**.
 //! 4. Finally, any answer, even a no, becomes **unknown** if the caller passes a reason why the
 //!    facts may be outdated or incomplete. So does a yes if the quorum has no majority in sync.
@@ -69,6 +71,9 @@ pub struct Answer {
     /// Whether the stop waits only for followers that make no progress, or for topics or configs
     /// that the brokers have not reported. `--wait` gives up if this flag stays set.
     pub is_stuck: bool,
+    /// Whether the answer needs the static config of a broker that has not reported it yet, as just
+    /// after its restart.
+    pub awaits_broker_configs: bool,
     /// The text of the answer, with the reason first. Names from the cluster are not escaped.
     pub lines: Vec<String>,
     /// The offset in the metadata log on which the answer is based. `None` with broker access only.
@@ -146,9 +151,7 @@ impl Question<'_> {
     fn answer_for(&self, nodes: BTreeSet<i32>, evidence: Evidence<'_>) -> Answer {
         let image = evidence.image;
         let quorum = evidence.quorum();
-        let min_isr = self
-            .min_isr
-            .or_else(|| evidence.facts.highest_broker_min_isr(image));
+        let min_isr = evidence.facts.static_min_isr(image, self.min_isr);
         let min_isr_defaults = MinIsrDefaults::new(image, min_isr);
         let list_limit = if self.lists_all {
             usize::MAX
@@ -185,13 +188,20 @@ impl Question<'_> {
         // the reply is already no. `downgrade_to_unknown_if_unreliable` below can still turn a no
         // into "unknown".
         let mut lacks_metadata = false;
+        let mut awaits_broker_configs = false;
         if objections.is_empty() {
             let has_min_isr = self.min_isr.is_some();
             let metadata_objection =
                 limits::incomplete_metadata_objection(evidence, &nodes, has_min_isr);
             lacks_metadata = metadata_objection.is_some();
-            objections
-                .extend(metadata_objection.or_else(|| text::unknown_min_isr_objection(&forecast)));
+            objections.extend(metadata_objection);
+            if !lacks_metadata && forecast.unknown_min_isr_count > 0 {
+                awaits_broker_configs = evidence.facts.awaits_broker_settings(image);
+                objections.push(text::unknown_min_isr_objection(
+                    &forecast,
+                    awaits_broker_configs,
+                ));
+            }
 
             // A broker that may have failed matters only if the stop is harmful when that broker is
             // down.
@@ -207,7 +217,9 @@ impl Question<'_> {
         let mut answer = Answer {
             reply: objections.first().map_or(Reply::Yes, |first| first.reply),
             is_final: objections.iter().any(|objection| objection.is_final),
+            awaits_broker_configs,
             is_stuck: lacks_metadata
+                || awaits_broker_configs
                 || (!awaited_nodes.is_empty() && awaited_nodes.iter().all(is_stuck)),
             lines: Vec::from_iter(objections.into_iter().flat_map(|objection| objection.lines)),
             offset: has_metadata_log.then_some(evidence.offset),
@@ -240,11 +252,12 @@ impl Question<'_> {
             // A node may leave permanently only if it is no longer a voter, so its stop cannot cost
             // the quorum its majority.
             objections.extend(text::remaining_replicas_objection(forecast, nodes));
-            objections.extend(text::remaining_voters_objection(quorum, nodes));
+            objections.extend(text::remaining_voters_objection(evidence, nodes));
         } else {
             let (objection, unready_voters) =
                 text::quorum_objection(quorum, nodes, self.allows_unavoidable);
             objections.extend(objection);
+            objections.extend(text::voter_list_objection(evidence, nodes));
             awaited_nodes = unready_voters;
         }
 
@@ -356,9 +369,10 @@ pub fn silent_and_unseen_brokers(
     (silent_brokers, unseen_brokers)
 }
 
-/// Two groups of other brokers that may have failed: the `unseen_brokers`, which have no proof that
-/// they run, and the followers that are in the ISR but have stopped replicating. Each group comes
-/// with the wording for its objection. An empty group is left out.
+/// Three groups of other brokers that may have failed, or soon will: the `unseen_brokers`, which
+/// have no proof that they run, the followers that are in the ISR but have stopped replicating, and
+/// the brokers whose disks are about to be full. Each group comes with the wording for its
+/// objection. An empty group is left out.
 fn suspect_broker_groups(
     evidence: Evidence<'_>,
     unseen_brokers: BTreeSet<i32>,
@@ -371,6 +385,10 @@ fn suspect_broker_groups(
     let groups = [
         (unseen_brokers, text::UNSEEN_WORDING),
         (stalled_followers, text::STALLED_WORDING),
+        (
+            &text::filling_brokers(evidence) - nodes,
+            text::FILLING_WORDING,
+        ),
     ];
     groups.into_iter().filter(|(ids, _)| !ids.is_empty())
 }
@@ -419,6 +437,7 @@ impl Answer {
             reply: Reply::Unknown,
             is_final: false,
             is_stuck: false,
+            awaits_broker_configs: false,
             lines,
             offset: None,
             nodes: BTreeSet::new(),

@@ -1,10 +1,14 @@
 //! The input of `can-stop`, and its reply: yes, no or unknown.
 
 use kraftd_core::image::Image;
-use kraftd_core::types::Offset;
+use kraftd_core::types::{Offset, Timestamp};
 
 use crate::facts::cluster::ClusterFacts;
+use crate::facts::counts::Counts;
 use crate::facts::quorum::QuorumView;
+use crate::facts::subject::Subject;
+use crate::facts::survey::Scope;
+use crate::facts::timeline::Timeline;
 
 /// Whether the nodes can stop. `Unknown` means that the facts do not suffice to say.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,5 +61,18 @@ pub struct Evidence<'a> {
 impl<'a> Evidence<'a> {
     pub(super) const fn quorum(&self) -> &'a QuorumView {
         &self.facts.quorum
+    }
+
+    /// Runs checks of `status` that need neither the partitions nor the history.
+    pub(super) fn with_subject<T>(&self, check: impl FnOnce(&Subject<'_>) -> T) -> T {
+        check(&Subject {
+            counts: &Counts::without_partitions(self.image),
+            timeline: &Timeline::default(),
+            facts: self.facts,
+            now: Timestamp(0),
+            as_of: Timestamp(0),
+            scope: Scope::Cluster,
+            lists_all: false,
+        })
     }
 }

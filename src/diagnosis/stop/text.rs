@@ -7,23 +7,22 @@ use kraftd_common::reason::Reason;
 use kraftd_core::controller::partitions::stop::StopOutcome;
 use kraftd_core::image::BrokerPhase;
 use kraftd_core::types::format::{EXAMPLES_MAX, count, examples, form, list, number, push_list};
-use kraftd_core::types::{Diagnosis, Illness, NodeId, NoteKind, Timestamp, majority};
+use kraftd_core::types::{Diagnosis, Illness, NodeId, NoteKind, majority};
 
 use super::forecast::{Forecast, OUTCOMES};
 use super::question::{Evidence, Question, Reply};
 use crate::checks::outages::imminent_failures;
 use crate::checks::second_process;
+use crate::checks::table::Check;
 use crate::checks::topics::ASSUMED_MIN_ISR_ADVICE;
 use crate::checks::voter_lists;
 use crate::facts::condition::Condition;
-use crate::facts::counts::Counts;
 use crate::facts::layout::Weakness;
 use crate::facts::listed::PartitionList;
 use crate::facts::progress;
 use crate::facts::quorum::QuorumView;
 use crate::facts::subject::{Subject, brokers_have};
-use crate::facts::survey::Scope;
-use crate::facts::timeline::Timeline;
+use crate::finding::{Finding, Severity};
 
 const UNAVOIDABLE_HINT: &str = "To accept that, pass --allow-unavoidable.";
 
@@ -256,17 +255,48 @@ fn voters_among(quorum: &QuorumView, nodes: &BTreeSet<i32>) -> BTreeSet<i32> {
     nodes & &quorum.voter_ids().map(|id| id.0).collect()
 }
 
-/// Answers no if a node that is to leave permanently is still a voter.
-pub(super) fn remaining_voters_objection(
-    quorum: &QuorumView,
+/// Answers no if the quorum's leader stops, and a broker that stays does not list a voter that
+/// could take over. That broker would be fenced, because it could not send heartbeats.
+pub(super) fn voter_list_objection(
+    evidence: Evidence<'_>,
     nodes: &BTreeSet<i32>,
 ) -> Option<Objection> {
-    let leaving_voters = voters_among(quorum, nodes);
+    let quorum = evidence.quorum();
+    if !nodes.contains(&quorum.leader?.0) {
+        return None;
+    }
+
+    let mut brokers = evidence.facts.broker_settings(evidence.image);
+    let cuts_off_broker = brokers.any(|(id, settings)| {
+        let missing = voter_lists::missing_voters(quorum, settings);
+        !nodes.contains(&id) && missing.iter().any(|voter| !nodes.contains(&voter.0))
+    });
+    if !cuts_off_broker {
+        return None;
+    }
+
+    let finding = evidence.with_subject(voter_lists::finding)?;
+    Some(Objection {
+        reply: Reply::No,
+        is_final: true,
+        lines: vec![
+            format!("The next leader may cut a broker off. {}", finding.text),
+            finding.advice,
+        ],
+    })
+}
+
+/// Answers no if a node that is to leave permanently is still a voter.
+pub(super) fn remaining_voters_objection(
+    evidence: Evidence<'_>,
+    nodes: &BTreeSet<i32>,
+) -> Option<Objection> {
+    let leaving_voters = voters_among(evidence.quorum(), nodes);
     if leaving_voters.is_empty() {
         return None;
     }
 
-    let lines = vec![
+    let mut lines = vec![
         format!(
             "The quorum still has {}.",
             noun_with_ids("voter", &leaving_voters)
@@ -275,6 +305,18 @@ pub(super) fn remaining_voters_objection(
          dynamic before that."
             .to_owned(),
     ];
+
+    // A combined node that has become only a controller stays registered as a broker.
+    let image = evidence.image;
+    for id in leaving_voters.into_iter().map(NodeId) {
+        let is_fenced = image.broker(id).is_some_and(|broker| broker.fenced);
+        if is_fenced && image.partitions_with_replica(id).next().is_none() {
+            lines.push(format!(
+                "To keep voter {id}, and to remove only its broker role, which is fenced and has \
+                 no replicas, run `kafka-cluster.sh unregister --id {id}`."
+            ));
+        }
+    }
     Some(Objection::temporary_no(lines))
 }
 
@@ -331,10 +373,10 @@ pub(super) fn quorum_objection(
 
 /// Answers "unknown" if it depends on an unknown `min.insync.replicas` whether some partitions stay
 /// writable.
-pub(super) fn unknown_min_isr_objection(forecast: &Forecast) -> Option<Objection> {
-    (forecast.unknown_min_isr_count > 0).then(|| Objection {
+pub(super) fn unknown_min_isr_objection(forecast: &Forecast, may_be_reported: bool) -> Objection {
+    Objection {
         reply: Reply::Unknown,
-        is_final: true,
+        is_final: !may_be_reported,
         lines: vec![
             format!(
                 "For {}, min.insync.replicas is unknown: it is set only in the brokers' static \
@@ -343,7 +385,7 @@ pub(super) fn unknown_min_isr_objection(forecast: &Forecast) -> Option<Objection
             ),
             ASSUMED_MIN_ISR_ADVICE.to_owned(),
         ],
-    })
+    }
 }
 
 /// The text with which `can-stop` objects to a stop that relies on brokers that may have failed.
@@ -362,6 +404,22 @@ pub(super) const STALLED_WORDING: SuspicionWording = SuspicionWording {
     symptom: "stopped replicating while still in the ISR",
     advice: "Try again in a few seconds, and see `kraftd status`.",
 };
+
+pub(super) const FILLING_WORDING: SuspicionWording = SuspicionWording {
+    symptom: "a disk that is about to be full",
+    advice: "Free or add space first; see `kraftd status`.",
+};
+
+/// The brokers that a full disk is about to stop.
+pub(super) fn filling_brokers(evidence: Evidence<'_>) -> BTreeSet<i32> {
+    evidence.with_subject(|subject| {
+        let is_imminent = |finding: &Finding| {
+            finding.check == Check::DiskFilling && finding.severity == Severity::Critical
+        };
+        let findings = imminent_failures(subject).filter(is_imminent);
+        findings.flat_map(|finding| finding.brokers).collect()
+    })
+}
 
 /// Answers "unknown" if a partition survives the stop only with one of the `suspect_brokers`, which
 /// may have failed. `worst_case` is the forecast in which those brokers are down.
@@ -471,44 +529,20 @@ pub(super) fn election_advice(forecast: &Forecast) -> Option<String> {
     })
 }
 
-/// Warns of what else can fail while `nodes` are down. These warnings never change the reply.
+/// Warns of what else can fail while `nodes` are down. These risks are too distant to change the
+/// reply, and a restart is often their fix, as for a certificate that expires.
 pub(super) fn warnings(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<String> {
-    let subject = Subject {
-        counts: &Counts::without_partitions(evidence.image),
-        timeline: &Timeline::default(),
-        facts: evidence.facts,
-        now: Timestamp(0),
-        as_of: Timestamp(0),
-        scope: Scope::Cluster,
-        lists_all: false,
+    let is_risk_of_other_node = |finding: &Finding| {
+        let mut ids = finding.brokers.iter().chain(&finding.controller);
+        finding.is_problem() && ids.any(|id| !nodes.contains(id))
     };
-
-    let risks_of_other_nodes = imminent_failures(&subject).filter(|finding| {
-        finding.is_problem()
-            && finding
-                .brokers
-                .iter()
-                .chain(&finding.controller)
-                .any(|id| !nodes.contains(id))
+    let risks = evidence.with_subject(|subject| {
+        let risks = imminent_failures(subject).filter(is_risk_of_other_node);
+        Vec::from_iter(risks.take(EXAMPLES_MAX))
     });
-    let lines = risks_of_other_nodes
-        .take(EXAMPLES_MAX)
+    let lines = risks
+        .iter()
         .map(|finding| format!("Warning, another node may fail meanwhile: {}", finding.text));
-
-    // Stopping the quorum's leader causes an election. A broker is then fenced if its
-    // `controller.quorum.voters` does not list the new leader.
-    let leader = evidence.quorum().leader;
-    let voter_list_finding = if leader.is_some_and(|id| nodes.contains(&id.0)) {
-        voter_lists::finding(&subject)
-    } else {
-        None
-    };
-    let lines = lines.chain(voter_list_finding.map(|finding| {
-        format!(
-            "Warning, the next leader may cut a broker off: {} {}",
-            finding.text, finding.advice
-        )
-    }));
 
     let why_not_sampled = evidence
         .facts

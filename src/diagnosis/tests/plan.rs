@@ -201,7 +201,8 @@ fn each_obstacle_has_its_sentence() {
             "1 partition (moving-0) cannot be changed until the current reassignment ends.",
             "1 partition (beside-0) cannot be reassigned while another broker with a replica is \
              down or cordoned; start or uncordon that broker, or drain it too.",
-            "1 partition (full-0) cannot move all replicas: too few other brokers are usable.",
+            "1 partition (full-0) cannot move all replicas: too few other brokers are usable; add \
+             a broker, or first plan fewer replicas with --replication-factor.",
             "1 partition (spread-0) cannot move all replicas without using fewer racks; \
              --disable-rack-aware allows that for all partitions, so the failure of one rack can \
              take more replicas offline.",
@@ -490,10 +491,10 @@ fn plan_warns_of_racks_demotions_and_the_limit() {
         "{}",
         warnings(4)
     );
+    let failures = plan(&cluster.image, Goal::ReplicationFactor(4)).failure_messages;
     assert!(
-        warnings(4).contains("Brokers 3, 4 have too many replicas"),
-        "{}",
-        warnings(4)
+        failures[0].contains("Brokers 3, 4 have too many replicas"),
+        "{failures:?}"
     );
     assert!(cluster.checks().contains(&"protection-unused"));
 }
@@ -568,7 +569,10 @@ fn plan_avoids_a_full_broker_or_says_that_it_must_fill_it() {
         }
         let plan =
             Plan::with_disk_space(&cluster.image, request(Goal::Drain(&[1])), &space).unwrap();
-        let must_fill = plan.warnings.iter().any(|text| text.contains("must fill"));
+        let must_fill = plan
+            .failure_messages
+            .iter()
+            .any(|text| text.contains("must fill"));
         (
             Vec::from_iter(plan.load_changes.iter().map(|load| load.received_bytes)),
             must_fill,

@@ -208,7 +208,7 @@ fn table_after(cluster: &Cluster, trial: Trial) -> ProtectionTable {
 }
 
 #[test]
-fn permissions_of_checks_are_advice_that_locks_no_client_out() {
+fn missing_permissions_of_checks_get_advice_that_locks_no_client_out() {
     let groups = "--operation Describe --group kraftd-probe- --resource-pattern-type prefixed";
     for (acls, denies_unlisted, for_topic) in [
         ("x+t.a", Some(true), Some("DescribeConfigs --topic '*'")),
@@ -233,9 +233,9 @@ fn permissions_of_checks_are_advice_that_locks_no_client_out() {
         };
 
         let table = table_after(&with_topics(acls, "t.a"), trial);
-        assert_eq!(table.overall_state(), Force::On, "{acls}");
+        assert_eq!(table.overall_state(), Force::Off, "{acls}");
 
-        let remedy = &table.limited_protections()[0].shared_state.remedy;
+        let remedy = &table.missing_protections()[0].shared_state.remedy;
         let mut lines = remedy.lines();
         if let Some(expected) = for_topic {
             assert!(lines.next().unwrap().contains(expected), "{acls}: {remedy}");

@@ -44,7 +44,7 @@ impl Cluster {
         }
     }
 
-    fn json(&self, question: Question<'_>) -> Value {
+    pub(super) fn json(&self, question: Question<'_>) -> Value {
         serde_json::from_slice(&question.answer(self.evidence()).unwrap().json().into_line())
             .unwrap()
     }

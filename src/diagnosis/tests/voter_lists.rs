@@ -117,17 +117,15 @@ fn fenced_broker_that_fetches_is_told_to_restart_only_if_its_list_is_right() {
 }
 
 #[test]
-fn can_stop_warns_before_the_leader_stops() {
-    let cluster = cluster(11, &[(QUORUM_VOTERS_KEY, SHORT)]);
-    for (id, warns) in [(11, true), (12, false)] {
-        let evidence = crate::stop::Evidence {
-            image: &cluster.image,
-            offset: cluster.end,
-            facts: &cluster.facts,
-            unreliable_reason: None,
-        };
-        let answer = stop::question(&[id]).answer(evidence).unwrap();
-        let text = answer.lines.join(" ");
-        assert_eq!(text.contains("without voter 13"), warns, "{text}");
+fn leader_cannot_stop_while_a_broker_lacks_a_successor() {
+    // The leader, the nodes to stop, and the answer.
+    for (leader, ids, expected) in [
+        (11, &[11][..], "no final []"),
+        (11, &[12], "yes []"),
+        (11, &[1, 11], "yes []"),
+        (13, &[13], "yes []"),
+    ] {
+        let cluster = cluster(leader, &[(QUORUM_VOTERS_KEY, SHORT)]);
+        assert_eq!(cluster.brief(stop::question(ids)), expected, "{ids:?}");
     }
 }

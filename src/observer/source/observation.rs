@@ -137,8 +137,8 @@ impl Observation {
     }
 
     pub fn min_isr(&self) -> Option<usize> {
-        self.stated_min_isr
-            .or_else(|| self.cluster.highest_broker_min_isr(self.image()))
+        self.cluster
+            .static_min_isr(self.image(), self.stated_min_isr)
     }
 
     /// Reads all partitions, which only [`Self::subject`] needs.

@@ -178,8 +178,13 @@ fn answer_is_unknown_without_any_acl_or_with_an_unknown_address() {
             .starts_with("Unknown: the cluster has no ACLs")
     );
     add(&mut image, &["3", "g", "3", "User:a", "*", "3", "3"]);
-    let assumed = answer(&reading("User:a"), &image);
-    assert!(assumed.allowed == Some(false) && assumed.assumptions[0].contains("--allow-if-no-acl"));
+    let open = answer(&reading("User:a"), &image);
+    assert!(open.allowed.is_none() && open.reason.contains("--allow-if-no-acl"));
+    let stated = Question {
+        allows_without_acl: Some(false),
+        ..reading("User:a")
+    };
+    assert_eq!(answer(&stated, &image).allowed, Some(false));
     add(
         &mut image,
         &["2", "*", "3", "User:a\nb", "10.0.0.1", "2", "3"],
@@ -216,6 +221,7 @@ fn answer_without_the_group_is_partial() {
 fn write_on_any_topic_allows_an_idempotent_producer() {
     let (mut image, mut question) = (Image::empty(), reading("User:a"));
     (question.operation, question.resource) = (Operation::IdempotentWrite, Resource::Cluster);
+    question.allows_without_acl = Some(false);
     for (row, allowed) in [
         ("2 ab 3 User:b * 4 3", Some(false)),
         ("2 ab 3 User:a * 4 3", Some(true)),
@@ -258,14 +264,17 @@ fn answer_names_the_nodes_whose_static_config_decides() {
             ..reading("User:a")
         };
 
+        let reason = question.answer(evidence(&image)).reason;
+        assert!(
+            reason.contains(&format!("of {nodes} (--allow-if-no-acl)")),
+            "{reason}"
+        );
+
+        question.allows_without_acl = Some(false);
         let mut denied = question.answer(evidence(&image));
         let assumed = denied.assumptions.join("\n");
         assert!(
             assumed.contains(&format!("on {nodes} (--super-users)")),
-            "{assumed}"
-        );
-        assert!(
-            assumed.contains(&format!("on {nodes} (--allow-if-no-acl)")),
             "{assumed}"
         );
         assert_eq!(assumed.contains(" decide"), is_forwarded, "{assumed}");
@@ -287,4 +296,30 @@ fn answer_names_the_nodes_whose_static_config_decides() {
             assert_eq!(answer.reason.starts_with("Allowed if"), is_forwarded);
         }
     }
+}
+
+#[test]
+fn acl_without_a_principal_type_lets_only_super_users_pass() {
+    let mut image = Image::empty();
+    add(&mut image, &["2", "*", "3", "User:a", "*", "2", "3"]);
+    add(
+        &mut image,
+        &["2", "billing.", "4", "billing", "*", "3", "3"],
+    );
+
+    let mut question = reading("User:a");
+    let broken = answer(&question, &image);
+    assert!(
+        broken.allowed.is_none() && broken.reason.contains("billing ALLOW READ"),
+        "{broken:?}"
+    );
+
+    question.super_users = parse_super_users("User:a").ok();
+    assert_eq!(answer(&question, &image).allowed, Some(true));
+
+    let other_topic = Question {
+        resource: Resource::Topic("orders"),
+        ..reading("User:a")
+    };
+    assert_eq!(answer(&other_topic, &image).allowed, Some(true));
 }

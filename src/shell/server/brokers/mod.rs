@@ -3,6 +3,7 @@
 
 mod cluster;
 mod kept;
+mod listeners;
 pub mod listing;
 pub mod log_ends;
 mod pool;
@@ -18,6 +19,7 @@ use kraftd_core::node::Event;
 use kraftd_core::types::log_end::{LogAnswer, LogQuery};
 use tokio::runtime::Handle;
 
+pub use self::listeners::probe_listeners;
 pub use self::pool::{Pool, Target};
 pub use self::probe::{closed_brokers, port_states};
 pub use self::queries::BROKER_TIMEOUT;

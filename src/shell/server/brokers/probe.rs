@@ -20,13 +20,23 @@ static SLOTS: Semaphore = Semaphore::const_new(8);
 /// Limits the sockets of first connections, of which many may get no response.
 static FIRST_SLOTS: Semaphore = Semaphore::const_new(8);
 /// The time limit of a probe. A listener in the same network responds within it.
-const LIMIT: Duration = Duration::from_millis(400);
+pub(super) const LIMIT: Duration = Duration::from_millis(400);
 
 /// Opens a connection and closes it. `accepted` becomes the address that accepts, and stands in for
 /// a host that does not resolve.
 async fn connect(host: &str, port: u16, accepted: &mut Option<IpAddr>) -> Option<PortState> {
-    let deadline = Instant::now() + LIMIT;
-    let limit = accepted.map_or(LIMIT, |_| LIMIT / 4);
+    connect_within(host, port, accepted, LIMIT).await
+}
+
+/// [`connect`] with another time limit.
+pub(super) async fn connect_within(
+    host: &str,
+    port: u16,
+    accepted: &mut Option<IpAddr>,
+    limit: Duration,
+) -> Option<PortState> {
+    let deadline = Instant::now() + limit;
+    let limit = accepted.map_or(limit, |_| limit / 4);
     let addresses = match resolver::system().addresses((host, port), limit).await {
         Ok(addresses) => addresses,
         Err(_) => vec![((*accepted)?, port).into()],
