@@ -74,6 +74,7 @@ impl Pages {
         self.add("observer".to_owned(), port);
 
         let mut observe = cluster.command(&["observe", "--http", &format!("127.0.0.1:{port}")]);
+        observe.arg("--override=kraftd.http.anonymous=all");
         observe.arg("--dir").arg(cluster.path("observer"));
         self.observer = Some(Server::start("observer", &mut observe));
     }

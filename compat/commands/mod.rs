@@ -3,6 +3,7 @@
 mod client_view;
 mod first_run;
 mod history;
+mod leftovers;
 mod listeners;
 mod loggers;
 mod new_cluster;

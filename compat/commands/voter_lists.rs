@@ -71,6 +71,12 @@ fn advice_for_a_short_voter_list_works_before_and_after_a_failover() {
     follow_advice(&mut cluster, EARLY);
     until_status(&cluster, 0, |status| blames(status, CHECK, &[LATE]));
 
+    // Either other voter could take over from the leader, also the one that a broker lacks.
+    let leader = cluster.leader().to_string();
+    let broker = format!("--bootstrap-server={}", cluster.address(EARLY));
+    let stop = cluster.kraftd(&["can-stop", "--node", &leader, &broker]);
+    assert_eq!(stop.code, Some(2), "{stop:?}");
+
     hand_over(&mut cluster);
     let status = until_status(&cluster, 2, |status| {
         blames(status, "broker-cut-off", &[LATE])

@@ -51,12 +51,16 @@ pub(crate) fn output(words: &[&str]) -> Ended {
     run(&mut kraftd(words))
 }
 
-/// Runs kraftd in `dir`, checks its exit code, and returns stdout, or stderr after a failure.
+/// Runs kraftd in `dir`, checks its exit code, and returns stdout, and after a failure also stderr.
 #[track_caller]
 pub(crate) fn run_in(dir: impl AsRef<Path>, code: i32, words: &str) -> String {
     let ended = run(kraftd(&[]).current_dir(dir).args(words.split_whitespace()));
     assert_eq!(ended.code, Some(code), "{words}: {ended:?}");
-    if code == 0 { ended.out } else { ended.err }
+    if code == 0 {
+        ended.out
+    } else {
+        ended.out + &ended.err
+    }
 }
 
 /// Starts a server that runs for at most [`LIMIT`].

@@ -150,6 +150,7 @@ export async function startQuorum(test, voters, partitions) {
       super.users=User:ANONYMOUS
       kraftd.http.cluster.name=shop-production
       kraftd.audit.records=true
+      kraftd.http.anonymous=all
       kraftd.http.listener=${node.url}`);
     const cluster = ['-t', 'MkU3OEVBNTcwNTJENDM2Qg', '--initial-controllers', initial.join()];
     execFileSync(KRAFTD, ['format', '-c', node.file, ...cluster]);

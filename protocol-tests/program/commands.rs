@@ -8,7 +8,7 @@ use std::process::Stdio;
 use crate::harness::fixture::{LOG, copy, fixtures};
 use crate::harness::node::{CLUSTER, Node};
 use crate::harness::process::{run, run_as_is};
-use crate::harness::program::{kraftd, output};
+use crate::harness::program::{kraftd, output, run_in};
 
 /// A stdout whose reader has closed it.
 fn closed() -> Stdio {
@@ -399,4 +399,12 @@ fn diff_of_two_clusters_prints_a_warning() {
         !same.assert(0, "").err.contains("different clusters"),
         "{same:?}"
     );
+}
+
+#[test]
+fn hint_for_loose_node_ids_keeps_those_that_have_their_flag() {
+    for words in ["--node 11 12 13", "--node=11,12 13", "--node 11, 12, 13"] {
+        let said = run_in(".", 2, &format!("can-stop {words}"));
+        assert!(said.contains("`--node 11,12,13`"), "{words}: {said}");
+    }
 }

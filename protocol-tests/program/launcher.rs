@@ -286,7 +286,8 @@ fn full_or_hung_log_disk_does_not_stop_the_controller() {
 fn secrets_of_jaas_files_and_providers_are_in_no_output() {
     let machine = Machine::new();
     let http = format!("{HOST}:{}", free_port());
-    let words = format!("{LOGIN} -Dkey=hush-4 kafka.Kafka server --http {http} --log-level trace");
+    let options = format!("--http {http} --override kraftd.http.anonymous=all --log-level trace");
+    let words = format!("{LOGIN} -Dkey=hush-4 kafka.Kafka server {options}");
     let node = serve(&mut machine.java(&[], &words));
     until_ready(&http);
     let remote = format!(

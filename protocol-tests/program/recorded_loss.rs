@@ -31,9 +31,9 @@ fn recorded_loss_is_reported_also_for_a_copy() {
         );
         run_in(&dir, 2, &format!("fsck {source}"));
         let recover = format!("recover {source} --to new-{source} --voters 1");
-        let report = run_in(&dir, 0, &format!("{recover} --dry-run --json"));
+        let report = run_in(&dir, 2, &format!("{recover} --dry-run --json"));
         assert!(report.contains(&note), "{report}");
-        let report = run_in(&dir, 0, &recover);
+        let report = run_in(&dir, 2, &recover);
         for text in [&note, "WARNING: the source lacks", "running broker DELETES"] {
             assert!(report.contains(text), "{report}");
         }

@@ -122,7 +122,7 @@ fn damaged_source_has_no_backup_and_its_loss_is_listed() {
     assert!(run_in(&dir, 1, "backup damaged file").contains("lacks records"));
     let report = run_in(
         &dir,
-        0,
+        2,
         "recover damaged --to new --compare old --compare damaged",
     );
     assert!(report.contains("later records are missing"), "{report}");
@@ -130,7 +130,13 @@ fn damaged_source_has_no_backup_and_its_loss_is_listed() {
         report.contains("old is newer") && report.contains("\n62 changes"),
         "{report}"
     );
-    let report = json(&dir, "recover damaged --to other --compare old --dry-run");
+    let report = run_in(
+        &dir,
+        2,
+        "recover damaged --to other --compare old --dry-run --json",
+    );
+    let report: Value = report.lines().next().unwrap().parse().unwrap();
+    assert_eq!(report["complete"], false);
     assert_eq!(report["newerCopy"], "old");
     assert_eq!(report["lost"].as_array().unwrap().len(), 62);
 }

@@ -110,7 +110,11 @@ fn strangers_and_denied_clients_are_only_advice() {
         assert_eq!(stream.read(&mut [0]).unwrap(), 0);
     }
     let found = status(&kraftd);
-    assert_eq!(found["verdict"], "healthy", "{found}");
+    let reasons = found["reasons"].as_array().unwrap();
+    assert!(
+        matches!(&reasons[..], [only] if only.to_string().contains("No broker")),
+        "{found}"
+    );
     for part in [
         "3 requests from 127.0.0.1 as 'User:ANONYMOUS' on listener CONTROLLER",
         "lacks CREATE on topic 'orders'",

@@ -7,11 +7,13 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use kafka_protocol::messages::ApiVersionsRequest;
 use rustix::pipe::fcntl_setpipe_size;
 use rustix::process::Signal;
 
+use crate::harness::controller::Kraftd;
 use crate::harness::fixture::{self, edit};
-use crate::harness::node::Node;
+use crate::harness::node::{CLUSTER, Node, static_voters};
 use crate::harness::ports::free_port;
 use crate::harness::process::Server;
 use crate::harness::program::{LIMIT, is_ignored, kraftd_after, serve};
@@ -191,4 +193,30 @@ fn idle_clients_of_all_ports_leave_files_for_the_disk() {
     server.signal(Signal::USR1);
     server.until_says("wrote the snapshot");
     assert!(server.stop().0.success());
+}
+
+#[test]
+fn voter_without_a_leader_reports_no_features_of_its_snapshot() {
+    let request = ApiVersionsRequest::default()
+        .with_client_software_name("test".into())
+        .with_client_software_version("1".into());
+    let node = Node::new();
+    node.configure_as(1, &static_voters(1, &[node.port]));
+    node.format(CLUSTER, &[]).assert(0, "");
+    let alone = Kraftd::start_until(node, "active controller in epoch");
+    alone.server.signal(Signal::USR1);
+    alone.await_line("wrote the snapshot");
+    assert!(!alone.call(4, &request).finalized_features.is_empty());
+
+    // The second voter never starts.
+    let node = alone.stop();
+    node.configure_as(1, &static_voters(1, &[node.port, free_port()]));
+    let response = Kraftd::start_until(node, "kraftd started").call(4, &request);
+    assert_eq!(
+        (
+            response.finalized_features.len(),
+            response.finalized_features_epoch
+        ),
+        (0, -1)
+    );
 }

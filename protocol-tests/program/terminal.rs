@@ -23,8 +23,8 @@ use crate::harness::requests::{heartbeat, registration};
 
 const COLUMNS: u16 = 80;
 
-/// What `kraftd WORDS` writes to stdout and stderr in a pseudo-terminal, without colour.
-fn in_terminal(words: &[&str]) -> String {
+/// Opens a pseudo-terminal. Returns its screen, and the side to which a program writes.
+pub(super) fn open_terminal() -> (File, File) {
     let screen = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
     fcntl_setfd(&screen, FdFlags::CLOEXEC).unwrap();
     grantpt(&screen).unwrap();
@@ -40,7 +40,12 @@ fn in_terminal(words: &[&str]) -> String {
         ws_ypixel: 0,
     };
     tcsetwinsize(&terminal, size).unwrap();
+    (screen.into(), terminal.into())
+}
 
+/// What `kraftd WORDS` writes to stdout and stderr in a pseudo-terminal, without colour.
+fn in_terminal(words: &[&str]) -> String {
+    let (mut screen, terminal) = open_terminal();
     let mut child = kraftd(words)
         .current_dir(fixtures().join("4.4.0/full"))
         .env("NO_COLOR", "1")
@@ -51,7 +56,7 @@ fn in_terminal(words: &[&str]) -> String {
         .unwrap();
     let mut bytes = Vec::new();
     // Linux reports the end of a pseudo-terminal as EIO.
-    let _ = File::from(screen).read_to_end(&mut bytes);
+    let _ = screen.read_to_end(&mut bytes);
     child.wait().unwrap();
     String::from_utf8(bytes).unwrap().replace("\r\n", "\n")
 }

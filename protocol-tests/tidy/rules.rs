@@ -97,7 +97,7 @@ runtime/observer/mirror.rs | the age of a copied snapshot
 runtime/variables.rs | the time of a restore
 shell/server/brokers/log_ends/extents.rs | the age of messages
 core/raft/extensions/status.rs shell/wire/raft/local_status.rs | the clock in a node's status
-shell/net/oauth/ shell/net/tls/ runtime/security.rs | validity periods
+shell/net/oauth/ shell/net/tls/ runtime/security.rs runtime/client.rs | validity periods
 shell/server/login.rs shell/server/peer/login.rs | validity periods of logins
 core/controller/security/tokens/ | validity periods of delegation tokens
 observer/source/past.rs cli/history.rs cli/collect/mod.rs | ages of records

@@ -110,6 +110,8 @@ impl Cluster {
         }
         if node.http_port.is_some() {
             lines.push(format!("kraftd.http.listener={}", self.http_address(id)));
+            // The scenes read the API also in clusters with an authorizer.
+            lines.push("kraftd.http.anonymous=all".to_owned());
         }
         lines
     }

@@ -2,6 +2,7 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
@@ -22,6 +23,8 @@ pub(super) struct Client {
     /// A file in `fixtures/tls` with a key and its certificate.
     pub(super) identity: Option<&'static str>,
     headers: String,
+    /// The file with the token that each request presents, if that file exists.
+    token_file: Option<PathBuf>,
 }
 
 #[derive(Debug)]
@@ -68,6 +71,7 @@ impl Client {
                 is_https: scheme == "https://",
                 identity: None,
                 headers: String::new(),
+                token_file: None,
             },
             line,
         )
@@ -80,10 +84,22 @@ impl Client {
         }
     }
 
+    /// A client of the user who has started the process with the directory `dir`.
+    pub(super) fn with_token_in(self, dir: impl AsRef<Path>) -> Self {
+        Self {
+            token_file: Some(dir.as_ref().join("kraftd-http-token")),
+            ..self
+        }
+    }
+
     /// Sends a request; returns the head of the response and the stream at its body.
     pub(super) fn open(&self, method: &str, path: &str) -> (String, Body) {
         let tcp = TcpStream::connect(&self.address).unwrap();
-        let request = format!("{method} {path} HTTP/1.0\r\n{}\r\n", self.headers);
+        let mut headers = self.headers.clone();
+        if let Some(Ok(token)) = self.token_file.as_ref().map(std::fs::read_to_string) {
+            headers += &format!("Authorization: Bearer {}\r\n", token.trim());
+        }
+        let request = format!("{method} {path} HTTP/1.0\r\n{headers}\r\n");
         let mut stream = match self.is_https {
             true => send(encrypt(tcp, self.identity), &request),
             false => send(tcp, &request),

@@ -23,9 +23,21 @@ fn probe_of_koperator_finds_only_the_role() {
 }
 
 #[test]
-fn only_anonymous_metrics_admit_any_host() {
-    for (anonymous, status) in [("metrics", 200), ("all", 200), ("health", 421)] {
-        let (_kraftd, client) = start(&format!("kraftd.http.anonymous={anonymous}"));
+fn only_anonymous_metrics_outside_loopback_admit_any_host() {
+    for (host, anonymous, status) in [
+        ("", "metrics", 200),
+        ("", "all", 200),
+        ("", "health", 421),
+        (HOST, "metrics", 421),
+        (HOST, "all", 421),
+    ] {
+        let (client, _) = Client::new("");
+        let (_, port) = client.address.rsplit_once(':').unwrap();
+        let _kraftd = Kraftd::start(&[
+            &format!("kraftd.http.listener=http://{host}:{port}"),
+            &format!("kraftd.http.anonymous={anonymous}"),
+        ]);
+
         let client = client.with("Host: pod.service.example:9404");
         client.get("/metrics").assert(status, "");
         for path in ["/", "/api/v1/status", "/metrics/"] {

@@ -14,6 +14,7 @@ mod recent_changes;
 mod recurring;
 mod source;
 mod status;
+mod token;
 pub(super) mod views;
 
 use std::net::TcpStream;
@@ -38,6 +39,7 @@ const READY: &str = r#""ready":true"#;
 fn start(more: &str) -> (Kraftd, Client) {
     let (client, line) = Client::new("");
     let kraftd = Kraftd::start(&[&line, "broker.session.timeout.ms=600000", more]);
+    let client = client.with_token_in(kraftd.node.root());
     client.await_text("/readyz", READY);
     (kraftd, client)
 }
@@ -440,6 +442,7 @@ fn voter_in(node: Node, id: usize, ports: &[u16], more: &str) -> (Kraftd, Client
     let (client, http) = Client::new("");
     node.configure_as(id, &[&http, &static_voters(0, ports), more].join("\n"));
     node.format(CLUSTER, &["-g"]).assert(0, "");
+    let client = client.with_token_in(node.root());
     (Kraftd::start_until(node, "kraftd started"), client)
 }
 
@@ -519,7 +522,7 @@ fn topic_marks_values_that_the_metadata_does_not_determine() {
 #[test]
 fn broker_with_commits_that_the_leader_lacks_makes_the_verdict_critical() {
     let (kraftd, client) = start("");
-    client.await_text("/", "Healthy");
+    client.await_text("/", "No broker is registered");
     let mut fetch = fetch(7, 900_000);
     fetch.topics[0].partitions[0].high_watermark = 900_000;
     kraftd.call(18, &fetch);

@@ -71,6 +71,7 @@ fn value(observer: &Observer) -> Value {
 #[test]
 fn growth_truncation_and_restart_show_on_all_views() {
     let (node, dir, (client, http)) = (Node::new(), tempfile::tempdir().unwrap(), Client::new(""));
+    let client = client.with_token_in(dir.path().join("observer"));
     copy(
         &fixtures().join("4.4.0/full/dynamic-killed"),
         Path::new(node.root()),
@@ -147,6 +148,7 @@ fn voters_are_unknown_until_the_copy_moves_to_the_quorum() {
         tempfile::tempdir().unwrap(),
     );
     let (source, (client, http)) = (Path::new(controller.node.root()), Client::new(""));
+    let client = client.with_token_in(dir.path().join("observer"));
     let epoch = controller.call(4, &registration(2)).broker_epoch;
     controller.call(0, &heartbeat(2, epoch));
     let observer = Observer::start(&mut observe(source, dir.path(), &http));
@@ -208,6 +210,7 @@ fn snapshot_in_place_of_the_log_is_a_gap_with_net_changes() {
 fn reformatted_source_and_deleted_copy_are_read_again() {
     let (node, dir) = (Node::lived("dynamic-killed"), tempfile::tempdir().unwrap());
     let (client, http) = Client::new("");
+    let client = client.with_token_in(dir.path().join("observer"));
     let observer = Observer::start(&mut observe(Path::new(node.root()), dir.path(), &http));
     observer.await_line("Printing the changes");
     let other = fixtures().join("4.4.0/full/dynamic-killed");
@@ -262,6 +265,7 @@ fn sidecar_waits_for_the_log_on_a_new_volume() {
     ] {
         let (node, dir) = (Node::new(), tempfile::tempdir().unwrap());
         let (source, (client, http)) = (node.path(folder), Client::new(""));
+        let client = client.with_token_in(dir.path().join("observer"));
         let start = || {
             let observer = Observer::start(observe(&source, dir.path(), &http).envs(pod));
             observer.await_line(obstacle);

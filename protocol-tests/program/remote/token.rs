@@ -2,6 +2,9 @@
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{Shutdown, TcpListener};
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::SeqCst;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 
@@ -9,8 +12,8 @@ use super::*;
 use crate::harness::controller::Kraftd;
 use crate::harness::program::serve;
 
-/// Serves tokens at `/token` and an error elsewhere.
-fn provider() -> TcpListener {
+/// Serves tokens at `/token` and an error elsewhere, and counts the requests.
+fn provider(requests: Arc<AtomicUsize>) -> TcpListener {
     let listener = TcpListener::bind((HOST, 0)).unwrap();
     let parts = [
         r#"{"alg":"none"}"#,
@@ -21,6 +24,7 @@ fn provider() -> TcpListener {
     let own = listener.try_clone().unwrap();
     std::thread::spawn(move || {
         for mut tcp in own.incoming().flatten() {
+            requests.fetch_add(1, SeqCst);
             let mut lines = BufReader::new(tcp.try_clone().unwrap())
                 .lines()
                 .map_while(Result::ok);
@@ -41,7 +45,7 @@ fn provider() -> TcpListener {
 }
 
 #[test]
-fn every_command_waits_for_its_token_or_names_the_error_of_the_provider() {
+fn every_command_gets_one_token_or_names_the_error_of_the_provider() {
     let entry = format!("{SECURITY}.oauthbearer.OAuthBearerLoginModule required");
     let kraftd = Kraftd::start(&[&format!(
         "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT\n\
@@ -59,9 +63,14 @@ fn every_command_waits_for_its_token_or_names_the_error_of_the_provider() {
             provider.local_addr().unwrap()
         )
     };
-    let (provider, ports) = (provider(), [kraftd.node.port]);
-    for words in COMMANDS {
+    let requests = Arc::new(AtomicUsize::new(0));
+    let (provider, ports) = (provider(Arc::clone(&requests)), [kraftd.node.port]);
+    for words in COMMANDS
+        .into_iter()
+        .chain(["status --ignore no-broker-registered"])
+    {
         check(words, &ports, &settings(&provider, "token"), (0, ""));
+        assert_eq!(requests.swap(0, SeqCst), 1, "{words}");
     }
     let (mut observe, _dir) = command(OBSERVE, &ports, &settings(&provider, "token"));
     let mut observer = serve(&mut observe);

@@ -54,7 +54,10 @@ fn dead_address() {
         (1, "use --bootstrap-controller"),
     );
     for (words, expected) in [
-        ("status", (3, "controller 1 leads")),
+        (
+            "status --ignore no-broker-registered",
+            (3, "controller 1 leads"),
+        ),
         ("state", (0, "metadataVersion")),
         ("quorum", (0, "leader")),
     ] {

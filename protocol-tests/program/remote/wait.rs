@@ -8,7 +8,11 @@ use crate::harness::node::{CLUSTER, Node};
 use crate::harness::process::{Server, WAIT_MAX, poll};
 use crate::harness::requests::{fetch, heartbeat, registration};
 
-const WAITING: [&str; 3] = ["status", "quorum", "protections"];
+const WAITING: [&str; 3] = [
+    "status --ignore no-broker-registered",
+    "quorum",
+    "protections",
+];
 const NOTE: &str = "kraftd: waiting: ";
 
 #[test]

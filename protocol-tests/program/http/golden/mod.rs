@@ -147,6 +147,7 @@ impl Stage {
             "kraftd.election.compare.ms=0",
         ];
         let node = node_with(scene, &ports, &lines.join("\n"));
+        let client = client.with_token_in(node.root());
         let mut stage = Self {
             kraftd: Kraftd::start_until(node, "kraftd started"),
             client,

@@ -88,7 +88,10 @@ impl Scene {
             let findings = status["findings"].as_array_mut().unwrap();
             findings.retain(|found| found["check"] != "unreachable");
         }
-        let is_blind = self.is_of_clients && view != View::CommandWithBrokers && !lacks_log;
+        // Without --bootstrap-server, a command still probes the registered listeners.
+        let probes = view == View::Command && self.problems == ["listener-unreachable"];
+        let has_brokers = view == View::CommandWithBrokers || lacks_log;
+        let is_blind = self.is_of_clients && !has_brokers && !probes;
         let expected = self
             .without_log
             .filter(|_| lacks_log)
