@@ -116,7 +116,7 @@ final class Http {
     }
 
     String listener(boolean isOn) {
-        return isOn ? "kraftd.http.listener=" + newAddress() : "";
+        return isOn ? "kraftd.http.anonymous=all\nkraftd.http.listener=" + newAddress() : "";
     }
 
     private double idleMb(boolean isOn) throws Exception {

@@ -86,7 +86,8 @@ fn first_start(cluster: &mut Cluster) -> Pages {
     pages.add_observer(cluster);
     cluster.launch_nodes(&cluster.brokers());
 
-    let true_findings = [&OF_VOTER_RESTART[..], &["recovering", "broker-down"]].concat();
+    let of_first_start = ["recovering", "no-broker-registered", "broker-down"];
+    let true_findings = [&OF_VOTER_RESTART[..], &of_first_start].concat();
     pages.expect_only("the first start", &true_findings);
     pages
 }

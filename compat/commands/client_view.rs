@@ -257,8 +257,10 @@ impl Guarded {
         self.expect(&self.open, STATUS, 2, |status, _| {
             is_down(status) && items(&status["findings"]).any(is_isolated)
         });
+
+        // The broker's metadata may be outdated now.
         let words = "plan --topic orders --replication-factor 1";
-        self.as_reader(words, 0, |_, notes| {
+        self.as_reader(words, 2, |_, notes| {
             notes.contains(phrase("reassignments are unknown"))
         });
     }

@@ -157,9 +157,14 @@ fn printed_commands_repair_a_wiped_voter_and_a_ghost() {
     let listed = observers.find(|observer| observer["id"] == ghost);
     assert_eq!(listed.expect("it has fetched")["kind"], "observer");
     let outdated = format!("{},localhost:{}", address(&cluster, 1), free_port());
-    for name in ["quorum", "status"] {
+    for words in [
+        &["quorum"][..],
+        &["status", "--ignore=no-broker-registered"],
+    ] {
         let mut command = kraftd();
-        let ended = run(command.args([name, "--bootstrap-controller", &outdated]));
+        let ended = run(command
+            .args(words)
+            .args(["--bootstrap-controller", &outdated]));
         assert_eq!(ended.code, Some(0), "{ended:?}");
     }
 }

@@ -178,7 +178,8 @@ fn undo_ends_a_short_retention() {
     let rows = [
         ("removed", "2", &with_brokers[..], None),
         ("longest", "3,2", &with_brokers[..], Some("172800000")),
-        ("unlimited", "3", &[][..], Some("-1")),
+        // The registered listeners lead to the brokers too.
+        ("registered", "3,2", &[][..], Some("172800000")),
     ];
     for (topic, replicas, options, retention) in rows {
         cluster.create(topic, replicas, &[]);
@@ -201,7 +202,7 @@ fn undo_ends_a_short_retention() {
 
     // Once each broker has deleted newer messages of a topic that keeps the mistake, it would have
     // deleted those of the other topics too.
-    let repaired = ["inherits", "removed", "longest", "unlimited"];
+    let repaired = ["inherits", "removed", "longest", "registered"];
     for topic in repaired {
         cluster.job("produce", &[topic, "10", "idempotent"]);
     }

@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timezone
 from pathlib import Path
 from signal import SIGKILL, SIGTERM
-from urllib.request import urlopen
+from urllib.request import Request, urlopen
 
 from harness import CLUSTER_ID, KAFKA, ROOT, TARGET, Client, blocks, configure, free_address
 from harness import broker_defaults, run, sh, start, stop, until
@@ -64,6 +64,12 @@ class Node:
             **dict(more),
         })
         return self
+
+    def get(self, path):
+        """Reads a route with the node's token, if it has one."""
+        token = Path(self.dir, "kraftd-http-token")
+        headers = {"Authorization": f"Bearer {token.read_text().strip()}"} if token.exists() else {}
+        return urlopen(Request(f"http://{self.http}{path}", headers=headers)).read()
 
     def format(self, options=""):
         tool = "kafka-storage.sh" if self.roles == "broker,controller" else "kraftd"
@@ -313,7 +319,7 @@ def switch(nodes, given, at):
     answers = [sh("kraftd status --json"), sh(
         f"kraftd status --json --bootstrap-controller {addresses(nodes)} --command-config controllers.properties")]
     for node in nodes:
-        answers.append(urlopen(f"http://{node.http}/api/v1/status").read().decode())
+        answers.append(node.get("/api/v1/status").decode())
         assert b"\nkraftd_unmeasured_brokers" not in urlopen(f"http://{node.http}/metrics").read()
     for answer in answers:
         assert json.loads(answer)["verdict"] == "healthy" and json.loads(answer)["mode"], answer
@@ -347,10 +353,10 @@ def switch(nodes, given, at):
 
     def has_compared_configs():
         leader = json.loads(sh("kraftd quorum --json"))["leaderId"]
-        [http] = [node.http for node in nodes if node.id == leader]
-        skipped = json.load(urlopen(f"http://{http}/api/v1/status"))["unchecked"]
+        [active] = [node for node in nodes if node.id == leader]
+        skipped = json.loads(active.get("/api/v1/status"))["unchecked"]
         assert not any("lacks DESCRIBE" in text for text in skipped), skipped
-        return b'kraftd_unchecked{check="setting-diverged"} 1' not in urlopen(f"http://{http}/metrics").read()
+        return b'kraftd_unchecked{check="setting-diverged"} 1' not in urlopen(f"http://{active.http}/metrics").read()
 
     until("the comparison of the configs", has_compared_configs)
     return added
@@ -678,7 +684,7 @@ def lost_offsets():
     section = "emergencies.md#lost-offsets"
     until("a candidate", lambda: "elect broker 8" in sh(status.replace("status", "elect"), None))
     assert section in controller.step("Offline partitions", code=2, TOPIC=topic)
-    assert section.encode() in urlopen(f"http://{controller.http}/").read()
+    assert section.encode() in controller.get("/")
     assert section in controller.step("Offline partitions", 1, code=2)
     controller.step("Offline partitions", 2)
     findings = json.loads(sh(f"{status} --json", None))["findings"]

@@ -76,32 +76,13 @@ pub async fn probe_listeners(image: &Image) -> BTreeMap<NodeId, Result<(), Reaso
     });
     let probes = run(probes.collect(), LIMIT).await;
 
-    let mut answers_by_listener = BTreeMap::<String, bool>::new();
-    for probe in &probes {
-        *answers_by_listener
-            .entry(probe.listener.clone())
-            .or_default() |= probe.answers();
-    }
-
-    // A process that reaches the brokers by their own names is in their network, as in a container.
-    // Their loopback listeners are then meant for another machine, and a port of this one that
-    // answers proves nothing.
-    if probes
-        .iter()
-        .any(|probe| probe.answers() && !probe.is_loopback())
-    {
-        for (listener, answers) in &mut answers_by_listener {
-            let mut own = probes.iter().filter(|probe| probe.listener == *listener);
-            *answers &= !own.all(Probe::is_loopback);
-        }
-    }
-
+    let is_judged = judged_listeners(&probes);
     let (suspects, others): (Vec<_>, Vec<_>) = probes
         .into_iter()
-        .partition(|probe| !probe.answers() && answers_by_listener[&probe.listener]);
+        .partition(|probe| !probe.answers() && is_judged[&probe.listener]);
     let suspects = run(suspects, SECOND_LIMIT).await;
 
-    let is_complete = answers_by_listener.values().all(|answers| *answers);
+    let is_complete = is_judged.values().all(|is_judged| *is_judged);
     if !is_complete && suspects.iter().all(Probe::answers) {
         return BTreeMap::new();
     }
@@ -118,6 +99,28 @@ pub async fn probe_listeners(image: &Image) -> BTreeMap<NodeId, Result<(), Reaso
         results.insert(probe.broker, Err(probe.failure()));
     }
     results
+}
+
+/// For each listener, whether it should answer on all brokers, because it does on one.
+fn judged_listeners(probes: &[Probe]) -> BTreeMap<String, bool> {
+    let mut is_judged = BTreeMap::<String, bool>::new();
+    for probe in probes {
+        *is_judged.entry(probe.listener.clone()).or_default() |= probe.answers();
+    }
+
+    // A process that reaches the brokers by their own names is in their network, as in a container.
+    // Their loopback listeners are then meant for another machine, and a port of this one that
+    // answers proves nothing.
+    let is_in_their_network = probes
+        .iter()
+        .any(|probe| probe.answers() && !probe.is_loopback());
+    if is_in_their_network {
+        for (listener, is_judged) in &mut is_judged {
+            let mut own = probes.iter().filter(|probe| probe.listener == *listener);
+            *is_judged &= !own.all(Probe::is_loopback);
+        }
+    }
+    is_judged
 }
 
 async fn run(probes: Vec<Probe>, limit: Duration) -> Vec<Probe> {
@@ -138,4 +141,46 @@ async fn run(probes: Vec<Probe>, limit: Duration) -> Vec<Probe> {
     let mut probes = JoinSet::from_iter(attempts).join_all().await;
     probes.sort_by(|one, other| one.listener.cmp(&other.listener));
     probes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listener_is_judged_only_if_it_answers_where_it_is_meant_to() {
+        // Each word has a listener and the host of a broker; `+` answers, and `-` does not.
+        for (words, expected) in [
+            ("A@b1+ A@b2- FIREWALL@b1- FIREWALL@b2-", &["A"][..]),
+            // The observer of `packaging/compose.yaml`.
+            ("PLAINTEXT@broker+ HOST@localhost-", &["PLAINTEXT"]),
+            // Inside the container of one broker, and on the host of the containers.
+            ("A@b1+ A@b2+ HOST@localhost+ HOST@127.0.0.1-", &["A"]),
+            ("A@b1- A@b2- HOST@localhost+ HOST@127.0.0.1-", &["HOST"]),
+            // One broker advertises `localhost` by mistake.
+            ("A@b1+ A@localhost-", &["A"]),
+        ] {
+            let probes = words.split(' ').map(|word| {
+                let (listener, host) = word.trim_end_matches(['+', '-']).split_once('@').unwrap();
+                let answers = word.ends_with('+');
+                Probe {
+                    broker: NodeId(1),
+                    listener: listener.to_owned(),
+                    address: HostPort {
+                        host: host.to_owned(),
+                        port: 9092,
+                    },
+                    state: if answers {
+                        PortState::Accepts
+                    } else {
+                        PortState::Refuses
+                    },
+                }
+            });
+
+            let mut is_judged = judged_listeners(&Vec::from_iter(probes));
+            is_judged.retain(|_, is_judged| *is_judged);
+            assert_eq!(Vec::from_iter(is_judged.keys()), expected, "{words}");
+        }
+    }
 }

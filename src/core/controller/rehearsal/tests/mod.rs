@@ -112,7 +112,7 @@ fn unfencing_elects_more_leaders_than_one_step_checks() {
 #[test]
 fn request_between_two_steps_of_a_shutdown_is_no_difference() {
     let count = 3 * STEP_RECORDS_MIN;
-    let world = world(vec![partition(&[1, 2, 3], &[1, 2, 3], 1); count]);
+    let world = world(vec![partition(&[3, 1, 2], &[3, 1, 2], 3); count]);
     let shutdown = BrokerRegistrationChangeRecord {
         broker_id: 3,
         broker_epoch: world.epoch(3),
@@ -120,7 +120,8 @@ fn request_between_two_steps_of_a_shutdown_is_no_difference() {
         ..Default::default()
     };
     let mut log = vec![Record::from(shutdown).at(1)];
-    log.extend((0..count as i32).map(|index| isr(index, &[1, 2])));
+    let hand_over = |index| change(index, |it| (it.leader, it.isr) = (1, Some(vec![1, 2])));
+    log.extend((0..count as i32).map(hand_over));
     let request = [Record::from(ConfigRecord {
         resource_type: crate::keys::TOPIC,
         resource_name: "t".to_owned(),
