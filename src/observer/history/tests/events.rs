@@ -398,6 +398,14 @@ fn config_that_widens_access_or_delays_an_fsync_is_a_comment() {
         ),
         (
             configs::BROKER,
+            "",
+            "kraftd.protected.topics",
+            "a,b",
+            "a",
+            false,
+        ),
+        (
+            configs::BROKER,
             "1",
             "listener.name.x.ssl.client.auth",
             "none",

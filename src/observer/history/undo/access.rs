@@ -2,7 +2,8 @@
 //! so they are comments.
 
 use kraftd_core::controller::security::authorize::ALLOW;
-use kraftd_core::keys::{LISTENER_PREFIX, PROTECTED_TOPICS};
+use kraftd_core::image::{ConfigResource, Image};
+use kraftd_core::keys::{LISTENER_PREFIX, PROTECTED_TOPICS, split_list};
 use kraftd_diagnosis::remedies::Action;
 
 use super::step::Step;
@@ -18,29 +19,42 @@ const AUTHENTICATION_CONFIGS: [&str; 6] = [
 ];
 
 /// Turns the commands of `step` into comments if they can widen access, and says why.
-pub(super) fn mark(step: &mut Step<'_>) {
+pub(super) fn mark(now: &Image, step: &mut Step<'_>) {
     let mut actions = step.remedies.iter().map(|remedy| &remedy.action);
-    if let Some(effect) = actions.find_map(widening) {
+    if let Some(effect) = actions.find_map(|action| widening(now, action)) {
         step.require_consent(&format!("Undoing this change {effect}."));
     }
 }
 
-fn widening(action: &Action) -> Option<&'static str> {
+fn widening(now: &Image, action: &Action) -> Option<&'static str> {
     match action {
         Action::AddAcl(acl) if acl.permission_type == ALLOW => {
             Some("grants a permission that was revoked")
         }
         Action::RemoveAcl(acl) if acl.permission_type != ALLOW => Some("lifts a denial"),
-        Action::SetConfig(_, key, _) => widening_by_config(key),
-        Action::DeleteConfigs(_, keys) => keys.iter().find_map(|key| widening_by_config(key)),
+        Action::SetConfig(resource, key, value) => widening_by_config(now, resource, key, value),
+        Action::DeleteConfigs(resource, keys) => keys
+            .iter()
+            .find_map(|key| widening_by_config(now, resource, key, "")),
         _ => None,
     }
 }
 
-fn widening_by_config(key: &str) -> Option<&'static str> {
+fn widening_by_config(
+    now: &Image,
+    resource: &ConfigResource,
+    key: &str,
+    restored_value: &str,
+) -> Option<&'static str> {
     if key == PROTECTED_TOPICS {
-        return Some("can allow the deletion of topics that are protected now");
+        let present_value = now.config(resource)?.get(key)?;
+        let restored_patterns = split_list(restored_value);
+        let drops_pattern = split_list(present_value)
+            .iter()
+            .any(|pattern| !restored_patterns.contains(pattern));
+        return drops_pattern.then_some("can allow the deletion of topics that are protected now");
     }
+
     let mut prefixes = AUTHENTICATION_CONFIGS.iter();
     prefixes
         .any(|prefix| key.starts_with(prefix))

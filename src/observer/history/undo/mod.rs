@@ -113,7 +113,9 @@ pub fn steps<'e>(
         confine(&mut steps, topic);
     }
     last_acl::mark(now.acls(), &mut steps);
-    steps.iter_mut().for_each(access::mark);
+    for step in &mut steps {
+        access::mark(now, step);
+    }
     order::sort(now, &mut steps);
     steps
 }
