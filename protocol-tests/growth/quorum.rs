@@ -297,6 +297,7 @@ impl Quorum {
             Effect::Probe(probe) => {
                 Event::Broker(Box::new(CrashSignal::Probed(*probe, PortState::Accepts)))
             }
+            Effect::ProbeLiveness(probe) => Event::BrokerAnswered(probe),
             Effect::Query(query) => Event::LogEnds(Box::new(answer(*query))),
             Effect::Hangup(_) | Effect::KeepOpen(_) | Effect::Publish(_) => return,
             Effect::LoadSnapshot(_) | Effect::Halt { .. } | Effect::Stopped => panic!("{effect:?}"),

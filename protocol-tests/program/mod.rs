@@ -1,5 +1,6 @@
 //! The binary as a process.
 
+mod addresses;
 mod advisories;
 mod audit;
 mod authorizer;
@@ -28,6 +29,7 @@ mod remote;
 mod rescue;
 mod secrets;
 mod service;
+mod signals;
 mod startup;
 mod startup_errors;
 mod streams;

@@ -27,7 +27,7 @@ fn shutdown_sends_the_response_that_waits_for_a_broker() {
 
         // The audit line follows the commit.
         kraftd.await_line("topic orders");
-        kraftd.server.signal(Signal::TERM);
+        kraftd.server.signal(Signal::INT);
         client.join().unwrap()
     });
     assert_eq!(response.topics[0].error_code, 0);

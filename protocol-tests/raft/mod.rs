@@ -308,7 +308,12 @@ impl Stage {
             }
             "clean" => self.handle(Input::Clean(args.snapshot()), trace),
             "avoid" => self.handle(Input::AvoidLeading(true), trace),
-            "shutdown" => self.handle(Input::Shutdown, trace),
+            "shutdown" => self.handle(
+                Input::Shutdown {
+                    deadline: Instant::NEVER,
+                },
+                trace,
+            ),
             unknown => panic!("unknown command {unknown}"),
         }
     }

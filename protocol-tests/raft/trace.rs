@@ -359,7 +359,7 @@ pub(crate) fn input(input: &Input) -> String {
         Input::HasTopics => "has topics".to_owned(),
         Input::BrokersWithReplicas(holders) => format!("{} holders", holders.len()),
         Input::Resign => "resign".to_owned(),
-        Input::Shutdown => "shutdown".to_owned(),
+        Input::Shutdown { .. } => "shutdown".to_owned(),
     }
 }
 

@@ -229,7 +229,8 @@ impl Core {
         {
             let raft = self.node.raft();
             let cluster_id = &self.live.status().cluster_id;
-            redirect::run(raft, cluster_id, inbox, self.clock, led_until);
+            let deadline = self.node.handover_deadline();
+            redirect::run(raft, cluster_id, inbox, self.clock, led_until, deadline);
         }
     }
 
@@ -316,6 +317,7 @@ impl Core {
                 Effect::Send { call, to, request } => self.peers.send(call, &to, request),
                 Effect::Register { to, registration } => self.peers.register(to, *registration),
                 Effect::Probe(probe) => self.brokers.probe(*probe),
+                Effect::ProbeLiveness(probe) => self.brokers.probe_liveness(probe),
                 Effect::Query(query) => self.brokers.query(*query),
                 Effect::Hangup(name) => self.peers.hangup(name),
                 Effect::KeepOpen(peers) => self.peers.keep_open(&peers),

@@ -76,14 +76,16 @@ use self::parts::FirstImage;
 pub use self::parts::{check_authorizer, settings_in};
 pub use self::protections::try_file;
 use self::shell::Shell;
-use self::signals::Signals;
 pub use self::signals::exit_on_stop;
+use self::signals::{Signals, StopRequest};
 pub use self::snapshot::load_whole as load_snapshot;
 use self::thread::CoreThread;
 use crate::observer::source::live::Live;
 
 /// How long pending responses may take when the process stops.
 const RESPONSES_TIMEOUT: Duration = Duration::from_secs(5);
+/// After a signal they end by this time, so that the whole stop takes at most 9 s.
+const RESPONSES_END_AFTER_SIGNAL: Duration = Duration::from_millis(8_800);
 
 /// Runs the controller until a signal stops it. `logins` must have been loaded from `config`.
 ///
@@ -268,7 +270,7 @@ async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> anyhow:
     let monitor = Monitor::start(&start.logins.own, start.logins.readers(config))?;
     let loaded = tokio::select! {
         biased;
-        () = stop.received() => {
+        _ = stop.received() => {
             // Reading the directories may take minutes. Exiting during a start is as safe as a
             // crash.
             tracing::info!("Stopping during startup");
@@ -285,11 +287,19 @@ async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> anyhow:
     let mut server = loaded.listening.serve(client, loaded.settings, levels);
     tracing::info!("kraftd started");
 
+    let mut responses_timeout = RESPONSES_TIMEOUT;
     let end = tokio::select! {
         end = &mut ended => end,
-        () = stop.received() => {
+        request = stop.received() => {
             tracing::info!("Stopping");
-            shell::stop(&sender, ended).await
+            let signalled_at = tokio::time::Instant::now();
+            let end = match request {
+                StopRequest::Terminate => shell::terminate(&sender, ended, &mut stop).await,
+                StopRequest::AtOnce => shell::stop(&sender, ended).await,
+            };
+            let time_left = RESPONSES_END_AFTER_SIGNAL.saturating_sub(signalled_at.elapsed());
+            responses_timeout = responses_timeout.min(time_left);
+            end
         }
         () = server.listener_ended() => {
             let _ = shell::stop(&sender, ended).await;
@@ -297,7 +307,7 @@ async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> anyhow:
         }
     };
 
-    server.stop(RESPONSES_TIMEOUT).await;
+    server.stop(responses_timeout).await;
     match end {
         Ok(End::Stopped) => {
             tracing::info!("kraftd stopped");

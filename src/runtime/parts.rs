@@ -210,7 +210,6 @@ fn raft_config(
     endpoints: &[config::Endpoint],
     seed: u64,
 ) -> RaftConfig {
-    let own = named(endpoints);
     let quorum = &config.quorum;
     let listener = config
         .controller_listener_names
@@ -222,18 +221,14 @@ fn raft_config(
             id,
             directory: Uuid::nil(),
         },
-        endpoints: if id == config.node_id {
-            own.clone()
-        } else {
-            vec![(listener.clone(), address.host.clone(), address.port)]
-        },
+        endpoints: vec![(listener.clone(), address.host.clone(), address.port)],
         kraft_versions: (0, 0),
     };
     RaftConfig {
         node: own_key(config, opened),
         cluster_id: opened.cluster_id.clone(),
         static_voters: quorum.voters.iter().map(voter).collect(),
-        endpoints: own,
+        endpoints: named(endpoints),
         election_timeout_ms: u64::from(quorum.election_timeout_ms),
         fetch_timeout_ms: u64::from(quorum.fetch_timeout_ms),
         election_backoff_ms_max: u64::from(quorum.election_backoff_ms_max),

@@ -18,16 +18,17 @@ use super::message::Message;
 /// `broker.heartbeat.interval.ms`, so each broker sends a heartbeat in that time.
 const REDIRECT_MS: u64 = 3_000;
 
-/// Responds until [`REDIRECT_MS`] after `led_until`. The disk is closed, so the node neither votes
-/// nor changes.
+/// Responds until [`REDIRECT_MS`] after `led_until`, but not beyond `deadline`. The disk is
+/// closed, so the node neither votes nor changes.
 pub(super) fn run(
     raft: &Raft,
     cluster_id: &str,
     inbox: &mut Inbox<'_>,
     clock: Clock,
     led_until: Instant,
+    deadline: Instant,
 ) {
-    let end = led_until.plus_ms(REDIRECT_MS);
+    let end = led_until.plus_ms(REDIRECT_MS).min(deadline);
     let left_ms = || Some(end.since(clock.now().instant)).filter(|ms| *ms > 0);
     let successor = raft.leader().filter(|id| *id != raft.key().id);
     let Some((successor, ms)) = successor.zip(left_ms()) else {

@@ -16,12 +16,12 @@ use tokio::time::timeout;
 use super::clock::Clock;
 use super::core::End;
 use super::message::Message;
-use super::signals::Signals;
+use super::signals::{Signals, StopSignals};
 use super::stderr;
 use super::thread::{self, CoreThread};
 
-/// How long the node may take to stop: a leader waits up to 5 s for its successor, then the disk
-/// finishes its writes.
+/// How long the node may take to stop. Its waits for other nodes end within 9 s; the rest is for a
+/// slow disk to finish its writes.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The resources of the process.
@@ -106,6 +106,19 @@ pub(super) async fn stop(
     timeout(STOP_TIMEOUT, ended)
         .await
         .unwrap_or_else(|_| abandon())
+}
+
+/// Like [`stop`], but lets the node first serve brokers that stop too, until a further signal.
+pub(super) async fn terminate(
+    core: &Sender<Message>,
+    mut ended: oneshot::Receiver<End>,
+    signals: &mut StopSignals,
+) -> Result<End, RecvError> {
+    let _ = core.send(Message::Event(Event::Terminate));
+    tokio::select! {
+        end = timeout(STOP_TIMEOUT, &mut ended) => end.unwrap_or_else(|_| abandon()),
+        _ = signals.received() => stop(core, ended).await,
+    }
 }
 
 /// Ends the process while one of its threads hangs. This loses no committed data.

@@ -49,9 +49,17 @@ impl Signals {
     }
 }
 
+/// How urgent a signal to stop is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum StopRequest {
+    /// SIGTERM, which a supervisor may be sending to the brokers too.
+    Terminate,
+    AtOnce,
+}
+
 impl StopSignals {
     /// Returns after a signal to stop.
-    pub(super) async fn received(&mut self) {
+    pub(super) async fn received(&mut self) -> StopRequest {
         let hangup = async {
             match &mut self.hangup {
                 Some(hangup) => hangup.recv().await,
@@ -59,9 +67,9 @@ impl StopSignals {
             }
         };
         tokio::select! {
-            _ = self.interrupt.recv() => {}
-            _ = self.terminate.recv() => {}
-            _ = hangup => {}
+            _ = self.interrupt.recv() => StopRequest::AtOnce,
+            _ = self.terminate.recv() => StopRequest::Terminate,
+            _ = hangup => StopRequest::AtOnce,
         }
     }
 }

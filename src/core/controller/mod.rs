@@ -223,7 +223,11 @@ impl SoftState {
     pub fn new(settings: &Settings, image: &Image, now: Now, seed: u64) -> Self {
         Self {
             rng: SplitMix::new(seed),
-            brokers: brokers::sessions::Sessions::new(image, now.instant),
+            brokers: brokers::sessions::Sessions::new(
+                image,
+                now.instant,
+                settings.session_timeout_ms,
+            ),
             topic_configs: topics::topic_config_cache::TopicConfigCache::default(),
             handovers: brokers::handover::Handovers::new(image),
             safeguards: safeguards::Safeguards::new(settings, image, now.instant),

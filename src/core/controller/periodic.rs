@@ -23,6 +23,7 @@ pub fn next_due(soft: &SoftState) -> Instant {
         .min(soft.unclean_elections.due());
     let other_tasks_due = elections_due
         .min(soft.tokens.next_expiry_check_at)
+        .min(soft.brokers.late_brokers.probes_due())
         .min(soft.safeguards.due());
     soft.noop_due.min(soft.fencing_due).min(other_tasks_due)
 }
@@ -41,6 +42,7 @@ fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'
     let now = view.now.instant;
     soft.safeguards
         .run_timers(view, soft.noop_due.min(soft.fencing_due));
+    soft.brokers.late_brokers.queue_due_probes(view);
 
     if soft.fencing_due <= now {
         let tolerance_ms = (view.settings.session_timeout_ms / 8).max(1);

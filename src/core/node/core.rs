@@ -21,6 +21,7 @@ use super::snapshots::snapshot_state::Snapshots;
 use super::status::Status;
 use super::status::counters::Counters;
 use super::status::vitals::Vitals;
+use super::termination::Termination;
 use crate::controller::Settings;
 use crate::controller::audit::RequestOrigin;
 use crate::controller::safeguards::PortProber;
@@ -56,6 +57,8 @@ pub struct Node {
     pub(super) is_replay_paused: bool,
     pub(super) counters: Counters,
     vitals: Vitals,
+    /// Set once a voter has got [`Event::Terminate`].
+    termination: Option<Termination>,
     /// Whether a graceful shutdown has begun.
     pub(super) is_stopping: bool,
     /// Whether a fatal error has stopped this node, so that it ignores all events.
@@ -128,6 +131,7 @@ impl Node {
             is_replay_paused: false,
             counters: Counters::default(),
             vitals: Vitals::default(),
+            termination: None,
             is_stopping: false,
             is_halted: false,
         }
@@ -190,13 +194,32 @@ impl Node {
             }
             Event::SnapshotLoaded(loaded) => self.handle_loaded_snapshot(now, loaded, effects),
             Event::Broker(signal) => self.handle_crash_signal(now, *signal, effects),
+            Event::BrokerAnswered(probe) => self.handle_broker_answer(now, &probe),
             Event::LogEnds(answer) => self.handle_log_ends(now, &answer),
             Event::SnapshotRequested => self.handle_snapshot_request(now, effects),
-            Event::Shutdown => {
-                self.is_stopping = true;
-                self.drive_raft(now, Input::Shutdown, effects);
+            Event::Terminate if self.raft.is_voter() => {
+                let image = &self.metadata.published().image;
+                self.termination
+                    .get_or_insert_with(|| Termination::new(image, now.instant));
             }
+            Event::Terminate | Event::Shutdown => self.begin_shutdown(now, effects),
         }
+    }
+
+    /// Stops all work but the handover of the leadership.
+    fn begin_shutdown(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        if std::mem::replace(&mut self.is_stopping, true) {
+            return;
+        }
+
+        let deadline = self.handover_deadline();
+        self.drive_raft(now, Input::Shutdown { deadline }, effects);
+    }
+
+    /// When this node must have handed over all its work, after [`Event::Terminate`].
+    pub fn handover_deadline(&self) -> Instant {
+        let termination = self.termination.as_ref();
+        termination.map_or(Instant::NEVER, Termination::handover_deadline)
     }
 
     /// Does the work that follows a group of events; call it after the last available event.
@@ -223,6 +246,14 @@ impl Node {
             self.propose_after_linger(now, effects);
         }
         self.release_propagated_replies(now, effects);
+
+        let image = &self.metadata.published().image;
+        if let Some(termination) = &mut self.termination
+            && !(self.is_stopping || self.is_halted)
+            && termination.is_wait_over(image, &self.raft, now.instant)
+        {
+            self.begin_shutdown(now, effects);
+        }
     }
 
     /// Passes a request to the controller or to raft.
@@ -360,12 +391,14 @@ impl Node {
         };
 
         let writer = self.leader_stage.writer();
+        let termination = self.termination.as_ref();
         self.raft
             .next_wakeup()
             .min(self.snapshots.next_retention_check_at())
             .min(self.registrar.next_attempt_at())
             .min(writer.map_or(Instant::NEVER, Writer::deadline))
             .min(self.propagation.deadline())
+            .min(termination.map_or(Instant::NEVER, Termination::wait_deadline))
             .min(work_due_at)
     }
 
@@ -388,7 +421,7 @@ impl Node {
         let metadata = &self.metadata;
         let mut status = Status {
             is_observer: self.is_observer(),
-            is_stopping: self.is_stopping,
+            is_stopping: self.is_stopping || self.termination.is_some(),
             heartbeat_ages_ms: self
                 .leader_stage
                 .heartbeat_ages(metadata.working().image(), now),

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::{SnapshotRules, StoredFiles};
+use crate::controller::brokers::late_brokers::LivenessProbe;
 use crate::controller::brokers::register_controller::Registration;
 use crate::controller::safeguards::{CrashSignal, PortProbe};
 use crate::controller::{self, Settings};
@@ -58,10 +59,14 @@ pub enum Event {
     Broker(Box<CrashSignal>),
     /// The result of [`Effect::Query`].
     LogEnds(Box<LogAnswer>),
+    /// A broker has answered [`Effect::ProbeLiveness`].
+    BrokerAnswered(Box<LivenessProbe>),
     /// The operator requests a snapshot.
     SnapshotRequested,
     /// The process is about to stop.
     Shutdown,
+    /// Like [`Self::Shutdown`], but a voter first serves the brokers that stop at the same time.
+    Terminate,
 }
 
 /// A request for the core.
@@ -148,6 +153,8 @@ pub enum Effect {
     },
     /// Probe the listener of a broker; [`Event::Broker`] with the result follows.
     Probe(Box<PortProbe>),
+    /// Ask a broker for any answer; [`Event::BrokerAnswered`] follows only if it gives one.
+    ProbeLiveness(Box<LivenessProbe>),
     /// Query a broker for the log ends of its replicas; [`Event::LogEnds`] follows.
     Query(Box<LogQuery>),
     /// Close the connection to this peer, because a request to it has timed out.

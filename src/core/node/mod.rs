@@ -40,6 +40,7 @@ mod responses;
 mod snapshots;
 mod status;
 mod tail;
+mod termination;
 #[cfg(test)]
 mod tests;
 

@@ -87,7 +87,7 @@ impl Raft {
             Input::Answered { .. } => self
                 .leadership()
                 .is_some_and(|leader| leader.voter_changes.is_in_progress()),
-            Input::UpgradeKraftVersion(_) | Input::Resign | Input::Shutdown => true,
+            Input::UpgradeKraftVersion(_) | Input::Resign | Input::Shutdown { .. } => true,
             _ => false,
         }
     }
@@ -134,7 +134,7 @@ impl Raft {
             Input::Resign => {
                 self.with_leader(step, |leader, step| leader.resign_without_successor(step));
             }
-            Input::Shutdown => self.begin_shutdown(step),
+            Input::Shutdown { deadline } => self.begin_shutdown(deadline, step),
 
             Input::AvoidLeading(_)
             | Input::PreferLeading(_)

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::messages::{CallFault, ControlRecord, PeerResponse, Request};
 use crate::types::conflict::Registration;
-use crate::types::{CallId, Epoch, NodeId, Offset, OffsetAndEpoch, Ticket, Token};
+use crate::types::{CallId, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, Ticket, Token};
 
 /// An event for [`super::Raft::handle`].
 #[derive(Clone, Debug)]
@@ -79,8 +79,8 @@ pub enum Input {
     BrokersWithReplicas(Vec<Registration>),
     /// The state machine cannot continue as leader. Another node takes over after a backoff.
     Resign,
-    /// Transfer leadership: the process is about to stop.
-    Shutdown,
+    /// Transfer leadership: the process is about to stop, by `deadline` at the latest.
+    Shutdown { deadline: Instant },
 }
 
 /// A snapshot of the leader that the state machine has loaded.

@@ -18,6 +18,7 @@ use super::protocol_state::ProtocolState;
 use super::roles::{Role, Unattached};
 use super::step::Step;
 use super::voters::Voters;
+use super::voters::addresses::static_voter_set;
 use crate::types::{Epoch, Instant, Now, SplitMix};
 
 /// At most this many inputs wait for a write of the election state. Further requests are rejected.
@@ -81,7 +82,7 @@ impl Raft {
     /// which [`Self::next_wakeup`] requests at once.
     pub fn new(config: RaftConfig, boot: Boot, now: Instant) -> Self {
         let log = Log::open(&boot, config.seed.cast_signed());
-        let voters = Voters::new(config.static_voters.clone(), boot.control.clone());
+        let voters = Voters::new(static_voter_set(&config), boot.control.clone());
 
         // The first role depends on whether the extensions let this node lead. So they are created
         // with a placeholder, which `restore_role` replaces.
@@ -270,7 +271,7 @@ impl Raft {
             // `handle` checks the timers after the write in any case.
             Input::WakeUp => {}
             // Each deferred input may start a write; a shutdown waits for one write only.
-            Input::Shutdown => self.deferred.push_front(input),
+            Input::Shutdown { .. } => self.deferred.push_front(input),
             input => self.deferred.push_back(input),
         }
     }
@@ -425,6 +426,6 @@ fn must_wait_for_election_state(input: &Input) -> bool {
             | Input::UpgradeKraftVersion(_)
             | Input::Resign
             | Input::WakeUp
-            | Input::Shutdown
+            | Input::Shutdown { .. }
     )
 }

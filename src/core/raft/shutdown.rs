@@ -16,10 +16,11 @@ impl Raft {
     }
 
     /// Begins the shutdown. A leader resigns, so that the voters need not wait for a fetch timeout.
-    pub(super) fn begin_shutdown(&mut self, step: &mut Step) {
+    /// It waits for its successor until `deadline` at most.
+    pub(super) fn begin_shutdown(&mut self, deadline: Instant, step: &mut Step) {
         step.quorum_changed = true;
         self.shutdown = Some(Shutdown {
-            deadline: step.now.instant.plus_ms(SHUTDOWN_TIMEOUT_MS),
+            deadline: deadline.min(step.now.instant.plus_ms(SHUTDOWN_TIMEOUT_MS)),
             was_leader: self.is_leader(),
             may_stop: false,
         });

@@ -75,7 +75,7 @@ impl Raft {
     }
 
     /// Notifies the state machine, and rejects the requests that wait for the former leader.
-    fn end_leadership(&self, mut leader: Leader, step: &mut Step) {
+    fn end_leadership(&mut self, mut leader: Leader, step: &mut Step) {
         // The state machine learns of a leadership with its first commit.
         if leader.has_committed_in_epoch() {
             let successor = match &self.role {
@@ -86,6 +86,8 @@ impl Raft {
                 epoch: self.epoch,
                 leader: successor,
             });
+        } else {
+            self.voters.on_leadership_without_commit(&self.config);
         }
 
         let hint = |listener: &str| self.state().leader_hint(listener);

@@ -127,7 +127,7 @@ impl Observer {
         let live = Arc::new(Live::new(published, dir.join(PARTITION_DIR)));
         let standby = self.start_fallback(&live, &monitor, shell.clock).await?;
         tokio::select! {
-            () = shell.signals.stop.received() => return Ok(None),
+            _ = shell.signals.stop.received() => return Ok(None),
             result = self.await_broker(&monitor) => result?,
         }
         live.assume_min_isr(self.brokers.as_ref().and_then(|entrance| entrance.min_isr));
@@ -137,7 +137,7 @@ impl Observer {
             .and_then(|entrance| entrance.why_hidden.take());
         sickness::spawn(&self.client, self.brokers.take(), &live);
         let cluster_id = tokio::select! {
-            () = shell.signals.stop.received() => return Ok(None),
+            _ = shell.signals.stop.received() => return Ok(None),
             found = self.find_cluster(&home, &monitor, standby.as_ref(), why_hidden) => found?,
         };
         self.follow_log(home, shell, &live, &monitor, &cluster_id)
@@ -180,7 +180,7 @@ impl Observer {
                     "Looking for the quorum leader to copy its metadata log",
                 ));
                 let copied = tokio::select! {
-                    () = shell.signals.stop.received() => return Ok(None),
+                    _ = shell.signals.stop.received() => return Ok(None),
                     copied = self.download(&home, cluster_id, self.copies_once) => copied,
                 };
                 match copied {
@@ -411,7 +411,7 @@ impl Observer {
 
             let printed = async { Some(node.printed.as_mut()?.await) };
             tokio::select! {
-                () = shell.signals.stop.received() => break Ok(Cause::Stopped),
+                _ = shell.signals.stop.received() => break Ok(Cause::Stopped),
                 _ = shell.signals.snapshot.recv() => {
                     let _ = node.sender.send(Message::Event(Event::SnapshotRequested));
                 }

@@ -172,7 +172,7 @@ impl Observer {
         let monitor = Monitor::start(&self.client.secured, self.readers())?;
         monitor.hand_over_token();
         let source = tokio::select! {
-            () = shell.signals.stop.received() => return Ok(()),
+            _ = shell.signals.stop.received() => return Ok(()),
             found = self.await_source(path, &monitor) => found?,
         };
 
@@ -258,7 +258,7 @@ impl Observer {
             }
             let has_printed = async { Some(printed.as_mut()?.await) };
             tokio::select! {
-                () = shell.signals.stop.received() => break None,
+                _ = shell.signals.stop.received() => break None,
                 _ = commits.changed(), if !is_current => {}
                 end = &mut ended => break end.map_err(|_| anyhow!(PANIC))?,
                 Some(_) = has_printed => return self.printing_outcome().map(|()| None),
@@ -284,7 +284,7 @@ impl Observer {
         });
         tokio::select! {
             done = &mut done => done.map_err(|_| anyhow!(PANIC))?.map(|()| conflict),
-            () = shell.signals.stop.received() => match timeout(PRINT_TIMEOUT, done).await {
+            _ = shell.signals.stop.received() => match timeout(PRINT_TIMEOUT, done).await {
                 Ok(_) => Ok(None),
                 // The core thread waits for the reader of stdout.
                 Err(_) => crate::runtime::stderr::exit(1),

@@ -2,6 +2,7 @@
 
 pub(super) mod handover;
 pub(super) mod heartbeat;
+pub mod late_brokers;
 pub(super) mod producer_ids;
 pub(super) mod register_broker;
 pub mod register_controller;

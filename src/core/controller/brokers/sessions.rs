@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::late_brokers::LateBrokers;
 use crate::controller::View;
 use crate::image::{Broker, Image};
 use crate::types::{BrokerEpoch, Instant, NodeId, Offset};
@@ -37,13 +38,15 @@ pub struct Sessions {
     /// removed, and only registered brokers get one.
     last_heartbeats: BTreeMap<(NodeId, BrokerEpoch), Instant>,
     states: BTreeMap<NodeId, BrokerState>,
+    /// Their signs of life only postpone the expiry of a session. They count as no heartbeat.
+    pub late_brokers: LateBrokers,
 }
 
 impl Sessions {
     /// Starts a new session for every unfenced broker, because a new active controller has not
     /// received heartbeats yet.
     #[must_use]
-    pub fn new(image: &Image, now: Instant) -> Self {
+    pub fn new(image: &Image, now: Instant, session_ms: u64) -> Self {
         let mut sessions = Self::default();
         for (id, broker) in image.brokers() {
             sessions.register(*id);
@@ -51,12 +54,15 @@ impl Sessions {
                 sessions.renew(*id, broker.epoch, now);
             }
         }
+
+        sessions.late_brokers = LateBrokers::new(image, now, session_ms);
         sessions
     }
 
     /// Renews the session of this incarnation.
     pub fn renew(&mut self, id: NodeId, epoch: BrokerEpoch, now: Instant) {
         self.last_heartbeats.insert((id, epoch), now);
+        self.late_brokers.end_extension(id);
     }
 
     /// Ends the session of an incarnation that has crashed.
@@ -97,8 +103,9 @@ impl Sessions {
     }
 
     /// Records that another process wants this broker's id, so the registered process has probably
-    /// crashed.
+    /// crashed. Signs of life may then come from the other process.
     pub(super) fn mark_possibly_crashed(&mut self, id: NodeId) {
+        self.late_brokers.end_extension(id);
         if let Some(state) = self.states.get_mut(&id) {
             state.has_reported = false;
         }
@@ -121,23 +128,33 @@ impl Sessions {
 
     /// Removes one expired session, and returns the id and epoch of its broker.
     pub fn take_expired(&mut self, now: Instant, session_ms: u64) -> Option<(NodeId, BrokerEpoch)> {
-        let mut last_heartbeats = self.last_heartbeats.iter();
-        let expired_session =
-            last_heartbeats.find(|(_, last_heartbeat)| now.since(**last_heartbeat) > session_ms);
-        let key = expired_session.map(|(key, _)| *key)?;
+        let (key, _) = self.session_ends(session_ms).find(|(_, end)| now > *end)?;
         self.last_heartbeats.remove(&key);
         Some(key)
+    }
+
+    /// The last instant of each session, with the id and epoch of its broker.
+    fn session_ends(
+        &self,
+        session_ms: u64,
+    ) -> impl Iterator<Item = ((NodeId, BrokerEpoch), Instant)> {
+        let sessions = self.last_heartbeats.iter();
+        sessions.map(move |(&(id, epoch), last_heartbeat)| {
+            let normal_end = last_heartbeat.plus_ms(session_ms);
+            let extended_end = self.late_brokers.extended_until(id, epoch);
+            (
+                (id, epoch),
+                normal_end.max(extended_end.unwrap_or_default()),
+            )
+        })
     }
 
     /// The earliest time at which a session can expire. No session that starts after `now` expires
     /// before that time either.
     #[must_use]
     pub fn next_expiry(&self, now: Instant, session_ms: u64) -> Instant {
-        let oldest_heartbeat = self.last_heartbeats.values().copied().min();
-        oldest_heartbeat
-            .unwrap_or(now)
-            .min(now)
-            .plus_ms(session_ms + 1)
+        let ends = self.session_ends(session_ms).map(|(_, end)| end);
+        ends.fold(now.plus_ms(session_ms), Instant::min).plus_ms(1)
     }
 
     /// Resets the metadata offset and the shutdown offset of a broker that registers. It keeps

@@ -57,12 +57,13 @@ impl LeaderStage {
         }
     }
 
-    /// If `request` is a Fetch and this node is active, reports it to crash detection. A fetch
-    /// shows that a broker is running, even before its next heartbeat.
+    /// If `request` is a Fetch and this node is active, reports it to the controller. A fetch shows
+    /// that a broker is running, even before its next heartbeat.
     pub(in crate::node) fn note_fetch(&mut self, request: &Request, now: Now) {
         if let (Request::Fetch(fetch), Self::Active { soft, .. }) = (request, self) {
-            soft.safeguards
-                .on_metadata_fetch(fetch.replica.id, now.instant);
+            let id = fetch.replica.id;
+            soft.safeguards.on_metadata_fetch(id, now.instant);
+            soft.brokers.late_brokers.on_metadata_fetch(id, now.instant);
         }
     }
 

@@ -19,6 +19,7 @@ use super::interface::{Effect, RequestMeta};
 use super::ports::send_probes;
 use super::register::RegistrationRoute;
 use crate::controller::audit::{ChangeSummary, RequestOrigin, is_enabled};
+use crate::controller::brokers::late_brokers::LivenessProbe;
 use crate::controller::brokers::signs;
 use crate::controller::safeguards::{CrashSignal, PortProber};
 use crate::controller::{
@@ -450,11 +451,20 @@ impl Node {
         }
     }
 
-    /// Sends the probes of broker listeners that crash detection has queued on the active
-    /// controller.
+    /// Records that a broker that may be looking for this controller is alive.
+    pub(super) fn handle_broker_answer(&mut self, now: Now, probe: &LivenessProbe) {
+        if let LeaderStage::Active { soft, .. } = &mut self.leader_stage {
+            soft.brokers.late_brokers.on_answer(probe, now.instant);
+        }
+    }
+
+    /// Sends the probes of broker listeners that the active controller has queued.
     fn send_requested_probes(&mut self, now: Now, effects: &mut Vec<Effect>) {
         self.with_soft_state(now, |_, soft| {
-            send_probes(soft.safeguards.port_prober(), effects)
+            send_probes(soft.safeguards.port_prober(), effects);
+
+            let liveness_probes = soft.brokers.late_brokers.outgoing_probes.drain(..);
+            effects.extend(liveness_probes.map(|probe| Effect::ProbeLiveness(Box::new(probe))));
         });
     }
 

@@ -315,6 +315,7 @@ impl Bench {
                 Effect::Register { to, .. } => self.registrations.push(to),
                 Effect::Send { call, request, .. } => self.sends.push((call, request)),
                 Effect::Hangup(_) | Effect::KeepOpen(_) | Effect::Probe(_) | Effect::Query(_) => {}
+                Effect::ProbeLiveness(_) => {}
             }
         }
     }

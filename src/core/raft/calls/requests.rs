@@ -56,8 +56,10 @@ impl Raft {
     /// voters, because it may need their votes at any moment.
     pub(in crate::raft) fn wanted_connections(&self) -> Vec<Peer> {
         // A leader that has removed itself from the voters still has to send EndQuorumEpoch.
+        // If it stops, its connections show whether a successor is left to wait for.
         let has_led_epoch = matches!(self.role, Role::Leader(_) | Role::Resigned(_));
-        if self.is_stopping() || !(has_led_epoch || self.state().is_voter()) {
+        let is_running_voter = self.state().is_voter() && !self.is_stopping();
+        if !has_led_epoch && !is_running_voter {
             return Vec::new();
         }
 

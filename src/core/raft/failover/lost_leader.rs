@@ -34,6 +34,13 @@ impl Raft {
         let now = step.now.instant;
         self.calls.on_peer_unreachable(peer, &self.voters, now);
 
+        // A voter that stops together with its leader may have responded to EndQuorumEpoch before.
+        if let Role::Resigned(resigned) = &mut self.role
+            && resigned.notified.contains(&peer)
+        {
+            resigned.unreachable.push(peer);
+        }
+
         if self.can_fail_over_fast()
             && let Some(mut follower) = self.as_follower()
             && let Some(fast_election_at) = follower.schedule_fast_election(peer, now)

@@ -18,13 +18,14 @@ use bytes::Bytes;
 use self::progress::majority_end;
 use self::state::Leader;
 use super::calls::{CallKind, Calls};
-use super::config::RaftConfig;
+use super::config::{RaftConfig, is_same_entry};
 use super::extensions::Extensions;
 use super::held_replicas::HeldReplicas;
 use super::log::Log;
 use super::messages::{ControlRecord, Endpoint, LeaderHint, PeerRequest, VoterNode};
 use super::output::{Output, Peer};
 use super::step::Step;
+use super::voters::endpoints::format_urls;
 use super::voters::{VoterSetSource, Voters};
 use crate::types::{Epoch, NodeId, Offset};
 
@@ -68,15 +69,30 @@ impl LeaderContext<'_> {
         // Other nodes cannot fetch the bootstrap snapshot, so its voter set must enter the log.
         let mut is_needed = self.voters.source() == VoterSetSource::Bootstrap;
 
-        // The leader sends no UpdateRaftVoter to itself, so it corrects its own entry here.
+        // The leader sends no UpdateRaftVoter to itself, so it corrects its own entry here. Among
+        // several voters, a new address must first prove to work (`voters/addresses.rs`).
+        let mut new_entry = self.config.local_voter_entry();
+        if let Some(listed) = self.voters.outdated_local_endpoint(self.config)
+            && self.voters.nodes().len() > 1
+        {
+            let advertised = std::mem::replace(&mut new_entry.endpoints[0], listed.clone());
+            tracing::warn!(
+                "This leader keeps the endpoint {} in the voter set, because no other voter has \
+                 reached it at {}; correct advertised.listeners, or restart this node so that the \
+                 next leader checks the new endpoint",
+                format_urls(std::slice::from_ref(listed)),
+                format_urls(&[advertised]),
+            );
+        }
+
         let mut voters = self.voters.nodes().to_vec();
         let local_entry = voters
             .iter_mut()
             .find(|voter| voter.key == self.config.node);
         if let Some(entry) = local_entry
-            && !self.config.is_entry_current(entry)
+            && !is_same_entry(entry, &new_entry)
         {
-            *entry = self.config.local_voter_entry();
+            *entry = new_entry;
             is_needed = true;
         }
         is_needed.then_some(voters)
@@ -169,6 +185,7 @@ impl LeaderContext<'_> {
             self.expire_waiting_fetches(step);
             self.expire_pending_change(step);
             self.expire_waiting_updates(step);
+            self.record_proven_local_address(step);
         }
     }
 

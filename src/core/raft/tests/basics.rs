@@ -62,7 +62,13 @@ fn deferred_inputs_come_before_expired_timers() {
         panic!("the election state is written: {outputs:?}");
     };
     assert!(rig.handle(request(1, vote(2, 9))).is_empty());
-    assert!(rig.handle(Input::Shutdown).is_empty(), "deferred");
+    assert!(
+        rig.handle(Input::Shutdown {
+            deadline: Instant::NEVER
+        })
+        .is_empty(),
+        "deferred"
+    );
     // It may become the leader before the shutdown, with one more write.
     let mut outputs = rig.handle(Input::Written(token));
     if let [Output::Write { token, .. }] = outputs[..] {

@@ -1,5 +1,7 @@
 //! The addresses at which this node reaches the voters, and at which they reach this node.
 
+use std::collections::BTreeSet;
+
 use super::endpoints::is_local_host;
 use super::{VoterSetSource, Voters};
 use crate::raft::config::RaftConfig;
@@ -8,27 +10,87 @@ use crate::raft::output::{Peer, PeerName};
 use crate::raft::roles::Follower;
 use crate::types::{Epoch, NodeId};
 
+/// The voters of `controller.quorum.voters`. This node has its advertised endpoints instead, if its
+/// listed address means "this machine" and may not serve the other nodes.
+pub(in crate::raft) fn static_voter_set(config: &RaftConfig) -> Vec<VoterNode> {
+    let mut voters = config.static_voters.clone();
+    let endpoints = config
+        .static_voters
+        .iter()
+        .flat_map(|voter| &voter.endpoints);
+    let hosts = BTreeSet::from_iter(endpoints.map(|(_, host, _)| host));
+
+    // Several loopback addresses stand for several hosts on one machine.
+    let is_loopback_network = hosts.len() > 1 && hosts.iter().all(|host| is_local_host(host));
+    let local_voter = voters
+        .iter_mut()
+        .find(|voter| voter.key.id == config.node.id);
+    if let Some(voter) = local_voter
+        && voter
+            .endpoints
+            .iter()
+            .any(|(_, host, _)| is_local_host(host))
+        && !is_loopback_network
+    {
+        voter.endpoints.clone_from(&config.endpoints);
+    }
+    voters
+}
+
 impl Voters {
     /// The endpoints that this node names as its own while it leads, one for each listener.
     pub(in crate::raft) fn local_endpoints<'a>(
         &'a self,
         config: &'a RaftConfig,
     ) -> impl Iterator<Item = &'a Endpoint> {
-        // In a static quorum, the election has tested the address in `controller.quorum.voters`,
-        // and nothing has tested the advertised one.
-        let listed = match self.source() {
-            VoterSetSource::Static => self.endpoints(config.node.id),
-            _ => &[],
-        };
+        let listed = self
+            .outdated_local_endpoint(config)
+            .filter(|_| self.announces_listed_address());
 
-        // But a listed `localhost` would not serve the brokers of a single controller.
-        config.endpoints.iter().map(move |advertised| {
-            let (listener, ..) = advertised;
-            listed
-                .iter()
-                .find(|(name, host, _)| name == listener && !is_local_host(host))
-                .unwrap_or(advertised)
-        })
+        // Only the first listener connects the voters.
+        let mut advertised = config.endpoints.iter();
+        let first = advertised.next();
+        listed.or(first).into_iter().chain(advertised)
+    }
+
+    /// The entry that this node gives itself in the voter set while it leads.
+    pub(in crate::raft) fn local_entry_as_leader(&self, config: &RaftConfig) -> VoterNode {
+        VoterNode {
+            endpoints: self.local_endpoints(config).cloned().collect(),
+            ..config.local_voter_entry()
+        }
+    }
+
+    /// This node's endpoint in the voter set, if it is not the one that this node advertises on its
+    /// first listener.
+    pub(in crate::raft) fn outdated_local_endpoint(
+        &self,
+        config: &RaftConfig,
+    ) -> Option<&Endpoint> {
+        let advertised = config.endpoints.first()?;
+        let mut listed = self.endpoints(config.node.id).iter();
+        let on_first_listener = listed.find(|(name, ..)| name == config.peer_listener())?;
+        (on_first_listener != advertised).then_some(on_first_listener)
+    }
+
+    /// Whether a leader announces its address in the voter set instead of the one that it
+    /// advertises. Nothing has tested the latter, and if the others cannot reach it, nothing is
+    /// committed any more: this node has the longest log, and so wins each election.
+    fn announces_listed_address(&self) -> bool {
+        // An only voter has no leader that would check and record its new address.
+        let has_other_voters = self.nodes().len() > 1;
+        self.source() == VoterSetSource::Static
+            || (has_other_voters && !self.tries_advertised_address)
+    }
+
+    /// A leadership of this node has ended without a commit, so the others may not have reached the
+    /// address that it announced. A voter that has really moved can lead only at its new address,
+    /// so the next leadership tries the other one.
+    pub(in crate::raft) fn on_leadership_without_commit(&mut self, config: &RaftConfig) {
+        let is_dynamic = self.source() != VoterSetSource::Static;
+        if is_dynamic && self.outdated_local_endpoint(config).is_some() {
+            self.tries_advertised_address = !self.tries_advertised_address;
+        }
     }
 
     /// This node as the leader of `epoch` for a response, with its endpoint on `listener`.
@@ -98,5 +160,34 @@ impl Voters {
         let leader = follower.leader;
         self.peer_at(config, leader, &follower.leader_endpoints)
             .or_else(|| self.peer_at(config, leader, self.endpoints(leader)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::tests::config;
+
+    #[test]
+    fn static_leader_announces_its_listed_host_unless_that_means_this_machine() {
+        // The listed hosts of the leader and of another voter, and the announced one.
+        let table = [
+            (["c1", "c2"], "c1"),
+            (["localhost", "c2"], "advertised"),
+            (["0.0.0.0", "c2"], "advertised"),
+            (["localhost", "localhost"], "advertised"),
+            (["127.0.0.2", "127.0.0.3"], "127.0.0.2"),
+        ];
+        for (hosts, expected) in table {
+            let mut config = config(&[1, 2]);
+            config.endpoints[0].1 = "advertised".to_owned();
+            for (voter, host) in config.static_voters.iter_mut().zip(hosts) {
+                voter.endpoints[0].1 = host.to_owned();
+            }
+
+            let voters = Voters::new(static_voter_set(&config), Vec::new());
+            let (_, announced, _) = voters.local_endpoints(&config).next().unwrap();
+            assert_eq!(announced, expected, "{hosts:?}");
+        }
     }
 }

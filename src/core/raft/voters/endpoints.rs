@@ -69,7 +69,7 @@ pub(super) fn is_local_host(host: &str) -> bool {
 }
 
 /// Formats endpoints as `advertised.listeners` does.
-pub(super) fn format_urls(endpoints: &[Endpoint]) -> String {
+pub(in crate::raft) fn format_urls(endpoints: &[Endpoint]) -> String {
     let urls = endpoints
         .iter()
         .map(|(name, host, port)| format!("{name}://{host}:{port}"));

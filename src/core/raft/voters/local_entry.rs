@@ -2,6 +2,7 @@
 //! voter (KIP-853, KIP-1186).
 
 use crate::raft::calls::{Call, CallKind};
+use crate::raft::config::is_same_entry;
 use crate::raft::follower::FollowerContext;
 use crate::raft::messages::{
     AddVoterRequest, CallFault, ChangeVoterResponse, PeerResponse, RemoveVoterRequest, Request,
@@ -45,7 +46,7 @@ impl FollowerContext<'_> {
 
         // At kraft.version 0, no record shows what the leader knows, so each new leader is told.
         let is_current = if is_dynamic {
-            self.config.is_entry_current(entry)
+            is_same_entry(entry, &self.config.local_voter_entry())
         } else {
             self.state.voter_update.is_leader_updated
         };

@@ -3,7 +3,7 @@
 //! A voter set takes effect as soon as its record is in the local log, committed or not.
 
 pub(super) mod add_remove;
-mod addresses;
+pub(super) mod addresses;
 pub(super) mod change;
 mod endpoint_check;
 pub(super) mod endpoints;
@@ -40,6 +40,9 @@ pub(super) struct Voters {
     has_changed: bool,
     /// The static voters whose node id two processes have used, while this node led.
     shared_ids: BTreeSet<NodeId>,
+    /// Whether this node, as the leader of dynamic voters, announces its advertised address
+    /// although the voter set has another one (`addresses.rs`).
+    tries_advertised_address: bool,
 }
 
 impl Voters {
@@ -54,6 +57,7 @@ impl Voters {
             versions: Vec::new(),
             has_changed: false,
             shared_ids: BTreeSet::new(),
+            tries_advertised_address: false,
         };
         for (offset, record) in control {
             voters.apply(offset, record);

@@ -173,6 +173,17 @@ impl LeaderContext<'_> {
         Ok(())
     }
 
+    /// Records this leader's advertised address, if the voters have fetched from it there.
+    pub(in crate::raft) fn record_proven_local_address(&mut self, step: &mut Step) {
+        let is_trying_new_address = self.voters.tries_advertised_address
+            && self.voters.outdated_local_endpoint(self.config).is_some();
+        if is_trying_new_address {
+            // This fails until the first commit of the epoch, which is the proof, and while the
+            // voters change. A later step tries again.
+            let _ = self.apply_update(self.config.local_voter_entry(), step);
+        }
+    }
+
     /// Finalizes a higher kraft.version that has passed [`check_upgrade`].
     pub(in crate::raft) fn upgrade_kraft_version(&mut self, level: u16, step: &mut Step) {
         let changes = &self.state.voter_changes;
@@ -201,7 +212,7 @@ impl VoterChanges {
     ) -> Vec<VoterNode> {
         let updated_entry = |voter: &VoterNode| {
             if voter.key.id == config.node.id {
-                config.local_voter_entry()
+                voters.local_entry_as_leader(config)
             } else {
                 let update = self.static_updates.get(&voter.key.id);
                 update.unwrap_or(voter).clone()

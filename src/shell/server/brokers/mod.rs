@@ -5,6 +5,7 @@ mod cluster;
 mod kept;
 mod listeners;
 pub mod listing;
+mod liveness;
 pub mod log_ends;
 mod pool;
 mod probe;
@@ -14,6 +15,7 @@ mod trial;
 
 use std::sync::Arc;
 
+use kraftd_core::controller::brokers::late_brokers::LivenessProbe;
 use kraftd_core::controller::safeguards::{CrashSignal, PortProbe};
 use kraftd_core::node::Event;
 use kraftd_core::types::log_end::{LogAnswer, LogQuery};
@@ -70,6 +72,17 @@ impl BrokerClient {
             let state = probe::for_controller(&mut probe).await;
             notify(Event::Broker(Box::new(CrashSignal::Probed(probe, state))));
         });
+    }
+
+    /// Starts to probe whether a broker answers. If it does, [`Event::BrokerAnswered`] follows.
+    pub fn probe_liveness(&self, probe: Box<LivenessProbe>) {
+        let notify = Arc::clone(&self.notify);
+        self.runtime.spawn(aside::run(async move {
+            match liveness::probe(&probe.endpoint).await {
+                Ok(()) => notify(Event::BrokerAnswered(probe)),
+                Err(error) => tracing::debug!("No sign of life from {probe:?}: {error:#}"),
+            }
+        }));
     }
 }
 

@@ -5,6 +5,7 @@ mod guard;
 mod handover;
 mod incarnation;
 mod last_leaders;
+mod late_brokers;
 mod life;
 mod second_process;
 

@@ -238,7 +238,9 @@ fn stopping_leader_names_the_most_caught_up_successor_first() {
     let mut voter = Voter::elected(4, Past::Followed);
     voter.serve(fetch(3, 7, id(35, 5)));
     voter.replicate_to([4]);
-    voter.run(Input::Shutdown);
+    voter.run(Input::Shutdown {
+        deadline: Instant::NEVER,
+    });
 
     let (_, PeerRequest::Raft(Request::EndQuorumEpoch(end))) = voter.take_request(2) else {
         panic!("no EndQuorumEpoch");
