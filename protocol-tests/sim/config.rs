@@ -66,6 +66,8 @@ pub(crate) const fn has_audit_records(seed: u64) -> bool {
 pub(crate) const fn guard_ms(seed: u64, script: Option<Scenario>) -> u64 {
     match script {
         Some(Scenario::Edge(Edge::RepeatedRegistration)) => 3_000,
+        // The guard would keep the last brokers running.
+        Some(Scenario::Edge(Edge::StopOfEverything)) => 0,
         _ if seed < FIRST_AUDITED_SEED => 0,
         _ => [0, 1_000, 3_000, 6_000][(seed % 4) as usize],
     }
@@ -320,6 +322,13 @@ impl Config {
             self.snapshots.bytes_between_snapshots = 1_000;
             self.snapshots.retention.bytes_max = Some(0);
             self.snapshots.retention.replayable_period_ms = Some(REPLAYABLE_MS);
+        }
+        if edge == Edge::LateBrokers {
+            // Kafka's default, because a fetch waits for its usual half second.
+            self.cluster.session_ms = 9_000;
+        }
+        if edge == Edge::UntestedAddresses {
+            self.kraft_version = 1;
         }
         if edge == Edge::UnawareVoter {
             (self.voters, self.observers, self.listed) = (2, 1, 3);

@@ -1,6 +1,4 @@
-//! The scripts of `world/edges.rs`, `world/claims.rs`, `world/comparisons.rs`,
-//! `world/interruptions.rs`, `world/isr_slices.rs`, `world/power_cuts.rs`, `world/propagation.rs`,
-//! `world/retention.rs` and `world/ward.rs`.
+//! The scripts that `world/edges.rs` plays, most of them in files of their own.
 
 /// Earlier seeds have no sick brokers, and `kraftd.sick.broker.action=off`.
 pub(crate) const FIRST_AILING_SEED: u64 = 2_000;
@@ -10,7 +8,7 @@ pub(crate) const REPLAYABLE_MS: u64 = 8_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Edge {
-    // The first twelve are not in `ALL`, so that the other scripts keep their numbers.
+    // The first fifteen are not in `ALL`, so that the other scripts keep their numbers.
     SecondProcess,
     LargeDeletion,
     OptOut,
@@ -23,6 +21,9 @@ pub(crate) enum Edge {
     LastPeriod,
     LongUselessResponses,
     LongAdvice,
+    LateBrokers,
+    StopOfEverything,
+    UntestedAddresses,
     RepeatedRegistration,
     DoubtedSnapshot,
     FarHungLeader,
@@ -167,6 +168,9 @@ impl Edge {
             Self::LastPeriod => "the default retention keeps the log of the last period",
             Self::LongUselessResponses => "long corrupt or broken responses keep no leader",
             Self::LongAdvice => "an operator who waits for over a minute sees no false problem",
+            Self::LateBrokers => "a broker that finds the leader late is not fenced",
+            Self::StopOfEverything => "brokers that stop with the controllers end cleanly",
+            Self::UntestedAddresses => "a leader announces an address that works",
             Self::DoubtedSnapshot => "a voter that doubts its snapshot keeps its vote",
             Self::FarHungLeader => "a leader with a hung disk and a long link hands over",
             Self::AfterUncleanElection => "the ELR protects again after an unclean election",
@@ -210,6 +214,8 @@ impl Edge {
                 | Self::WholePowerCut
                 | Self::OwnWrites
                 | Self::LongAdvice
+                | Self::LateBrokers
+                | Self::StopOfEverything
                 | Self::AfterUncleanElection
                 | Self::Comparison(_)
                 | Self::Ward(_)

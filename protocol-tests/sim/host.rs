@@ -48,8 +48,7 @@ pub(crate) struct Host<Event> {
     pub keep: Vec<Peer>,
     /// Backoff of connections, in milliseconds.
     pub backoff: BTreeMap<PeerName, u64>,
-    /// The host name differs from the one in the first voter set.
-    pub renamed: bool,
+    pub address: Address,
     /// Otherwise it is its only bootstrap server.
     lists_others: bool,
 }
@@ -86,7 +85,7 @@ impl<Event> Host<Event> {
             paused: None,
             keep: Vec::new(),
             backoff: BTreeMap::new(),
-            renamed: false,
+            address: Address::Original,
             lists_others: true,
         }
     }
@@ -102,9 +101,12 @@ impl<Event> Host<Event> {
         RaftConfig {
             node: self.key,
             cluster_id: CLUSTER.to_owned(),
-            endpoints: match self.renamed {
-                false => endpoints(self.key.id),
-                true => vec![(LISTENER.to_owned(), format!("other{}", self.key.id), PORT)],
+            endpoints: match self.address {
+                Address::Original => endpoints(self.key.id),
+                Address::Renamed | Address::Moved => {
+                    vec![(LISTENER.to_owned(), format!("other{}", self.key.id), PORT)]
+                }
+                Address::Unreachable => vec![(LISTENER.to_owned(), "nowhere".to_owned(), PORT)],
             },
             election_timeout_ms: timers.election_ms,
             fetch_timeout_ms: timers.fetch_ms,
@@ -206,6 +208,18 @@ pub(crate) fn voters(config: &Config) -> Vec<VoterNode> {
         }
     };
     (0..config.voters).map(voter).collect()
+}
+
+/// What a node advertises, and where it can be reached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Address {
+    Original,
+    /// A second name. Both work.
+    Renamed,
+    /// The second name, and only that one works.
+    Moved,
+    /// A name that does not resolve. The original one works.
+    Unreachable,
 }
 
 pub(crate) fn endpoints(id: NodeId) -> Vec<(String, String, u16)> {

@@ -269,6 +269,8 @@ impl Scenario {
             .chain([Edge::LongUselessResponses, Edge::LongAdvice].map(Self::Edge))
             .chain([Self::HeldReplica])
             .chain([Self::Edge(Edge::Comparison(Comparison::Claims))])
+            .chain([Edge::LateBrokers, Edge::StopOfEverything].map(Self::Edge))
+            .chain([Self::Edge(Edge::UntestedAddresses)])
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.

@@ -62,6 +62,9 @@ impl World {
             if let (node::Event::Broker(sign), Some(_)) = (event, &watch.ledger) {
                 watch.cause = Some(Cause::Sign(sign.clone()));
             }
+            if let (node::Event::BrokerAnswered(probe), Some(_)) = (event, &watch.ledger) {
+                watch.cause = Some(Cause::Answer(probe.clone()));
+            }
             if let node::Event::Request { request, .. } = event
                 && let node::Request::Raft {
                     request: raft::Request::Fetch(fetch),
@@ -105,8 +108,10 @@ impl World {
         }
         if let Some(ledger) = &mut watch.ledger {
             // The same call can also finish other work.
-            if let Some(Cause::Fetch(id)) = cause.take_if(|own| matches!(own, Cause::Fetch(_))) {
-                ledger.fetched(id, now);
+            if let Some(sign) =
+                cause.take_if(|own| matches!(own, Cause::Fetch(_) | Cause::Answer(_)))
+            {
+                ledger.saw_sign_of_life(sign, now);
             }
             let cause = ledger.find_isr_slice(cause, &node.isr_progress(), end);
             let level = node.raft().kraft_version() as i16;

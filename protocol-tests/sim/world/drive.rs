@@ -190,6 +190,7 @@ impl World {
             }
             Effect::Query(query) => self.query(at, query),
             Effect::Probe(probe) => self.probe(at, *probe),
+            Effect::ProbeLiveness(probe) => self.probe_liveness(at, probe),
             Effect::Hangup(name) => self.hang_up(at, name, None),
             Effect::KeepOpen(peers) => self.keep_open(at, peers),
             Effect::Publish(published) => self.published(&published),

@@ -1,5 +1,6 @@
 //! The events that the world schedules.
 
+use kraftd_core::controller::brokers::late_brokers::LivenessProbe;
 use kraftd_core::disk::Completion;
 use kraftd_core::node::{Answer, PeerAnswer};
 use kraftd_core::raft::{CallFault, PeerName, Request};
@@ -61,6 +62,8 @@ pub(crate) enum Event {
         u64,
         Box<kraftd_core::controller::safeguards::CrashSignal>,
     ),
+    /// A broker's answer to a probe reaches a process.
+    BrokerAnswered(usize, u64, Box<LivenessProbe>),
     /// The query of a process reaches its broker.
     Query(usize, u64, Box<LogQuery>),
     LogEnds(usize, u64, Box<Answered>),

@@ -1,6 +1,7 @@
 //! Controllers with their disks, a network, brokers, clients, hostile peers and an operator, in
 //! virtual time.
 
+mod addresses;
 mod advice;
 mod advised;
 mod ailments;
@@ -28,6 +29,7 @@ mod illness;
 mod impostor;
 mod interruptions;
 mod isr_slices;
+mod late_brokers;
 mod link;
 mod long_work;
 mod losses;
@@ -53,6 +55,7 @@ mod sickness;
 mod storage;
 mod study_setup;
 mod takeovers;
+mod termination;
 mod traffic;
 mod waits;
 mod wall_clock;
@@ -359,6 +362,7 @@ impl World {
             Event::Loaded(at, life, id) => self.snapshot_loaded(at, life, id),
             Event::SpaceFreed(at) => self.hosts[at].disk.free_space(),
             Event::Sign(at, life, sign) => self.sign_arrived(at, life, sign),
+            Event::BrokerAnswered(at, life, probe) => self.answer_arrived(at, life, probe),
             Event::Query(at, life, query) => self.query_arrived(at, life, *query),
             Event::LogEnds(at, life, answered) => self.log_ends_arrived(at, life, answered),
             Event::Ailment => self.cause_ailment(),
@@ -396,6 +400,7 @@ impl World {
             | Event::Gathered(at, _)
             | Event::JobDone(at, ..)
             | Event::Sign(at, ..)
+            | Event::BrokerAnswered(at, ..)
             | Event::LogEnds(at, ..)
             | Event::Reply(Caller::Controller(at, _), _)
             | Event::Loaded(at, ..) => Some(*at),

@@ -10,7 +10,7 @@ use kraftd_core::types::CallId;
 use super::illness::ResponseFault;
 use super::link::{Caller, Link, SentRequest, State};
 use super::{Event, World};
-use crate::host::resolve;
+use crate::host::{Address, resolve};
 
 /// Limit of the requests on a connection. Further ones fail at once.
 const REQUESTS_MAX: usize = 8;
@@ -30,9 +30,15 @@ impl World {
         self.cuts[from][to] || self.config.network.lost.hits(&mut self.rng.network)
     }
 
+    fn node_at(&self, host: &str) -> Option<usize> {
+        let to = resolve(host)?;
+        let has_left = self.hosts.get(to)?.address == Address::Moved && host.starts_with("node");
+        (!has_left).then_some(to)
+    }
+
     fn connect(&mut self, from: usize, peer: &Peer, waits: Vec<(CallId, PeerRequest)>) {
         self.connections += 1;
-        let to = resolve(&peer.host).filter(|to| *to < self.hosts.len());
+        let to = self.node_at(&peer.host);
         let link = Link {
             number: self.connections,
             to,
@@ -52,7 +58,7 @@ impl World {
 
     /// A node sends a request.
     pub(super) fn send(&mut self, from: usize, call: CallId, peer: &Peer, request: PeerRequest) {
-        let to = resolve(&peer.host);
+        let to = self.node_at(&peer.host);
         let mut open = false;
         match self.links.get_mut(&(from, peer.name)) {
             Some(link) if link.calls.len() >= REQUESTS_MAX => {

@@ -1,9 +1,11 @@
 //! What the sockets show of the brokers: true signs of crashes, and during the faults false ones.
 
+use kraftd_core::controller::brokers::late_brokers::LivenessProbe;
 use kraftd_core::controller::safeguards::{CrashSignal, PortProbe};
 use kraftd_core::types::{NodeId, PortState};
 
 use super::{Event, Phase, World};
+use crate::brokers::ailment::Ailment;
 use crate::chance::{Chance, any, pick};
 
 impl World {
@@ -42,6 +44,27 @@ impl World {
             (self.laws.guard).doubts(raft.epoch(), probe.broker.0, None, self.now);
         }
         self.input(at, kraftd_core::node::Event::Broker(sign));
+    }
+
+    /// A broker that reaches no controller may only be looking for the leader, so it answers. One
+    /// that no broker reaches either does not.
+    pub(super) fn probe_liveness(&mut self, node: usize, probe: Box<LivenessProbe>) {
+        let answers = self.brokers.iter().any(|broker| {
+            broker.id == probe.broker.0
+                && broker.is_running()
+                && !broker.health.has(Ailment::Paused)
+                && broker.rejected_until.max(broker.apart_until) <= self.now
+        });
+        if answers {
+            let (delay, life) = (self.delay(), self.hosts[node].lives);
+            self.at(delay, Event::BrokerAnswered(node, life, probe));
+        }
+    }
+
+    pub(super) fn answer_arrived(&mut self, at: usize, life: u64, probe: Box<LivenessProbe>) {
+        if self.is_life(at, life) {
+            self.input(at, kraftd_core::node::Event::BrokerAnswered(probe));
+        }
     }
 
     pub(super) fn probe(&mut self, node: usize, mut probe: PortProbe) {

@@ -15,12 +15,15 @@ use super::{Event, World};
 use crate::chance::{Chance, pick};
 use crate::config::Kind;
 use crate::disk::{Change, Disk};
+use crate::host::Address;
 use crate::laws::{liveness, writes_survive};
 use crate::process::{Clock, Process, Start};
 use crate::shared::memory::Memory;
 
 /// A clean stop that takes longer becomes a crash.
 const STOP_MS: u64 = 5_000;
+/// The same after SIGTERM.
+const TERMINATION_MS: u64 = 10_000;
 
 /// A crash in the middle of a write is rare, so several of its outcomes are checked.
 const POWER_CUTS: usize = 4;
@@ -53,7 +56,12 @@ impl World {
         self.laws.votes.durable(at, host.disk.state.as_ref());
         host.lives += 1;
         let renames = self.config.faults.change > 0 && host.lives > 1;
-        host.renamed ^= renames && Chance(100).hits(&mut self.rng.faults);
+        if renames && Chance(100).hits(&mut self.rng.faults) {
+            host.address = match host.address {
+                Address::Original => Address::Renamed,
+                _ => Address::Original,
+            };
+        }
         let seed = self.rng.node.next_u64();
         let voters = (1..=self.config.voters as i32).map(NodeId);
         let mut start = Start {
@@ -186,6 +194,8 @@ impl World {
     /// Kills or stops the process.
     pub(super) fn crash(&mut self, at: usize) {
         match self.config.clean_stop.hits(&mut self.rng.faults) {
+            // One run in four sends SIGTERM instead of SIGINT.
+            true if self.config.cluster.tasks >> 30 & 3 == 0 => self.terminate(at),
             true => self.stop_process(at),
             false => self.kill(at),
         }
@@ -201,6 +211,15 @@ impl World {
         let life = process.life;
         self.at(STOP_MS, Event::StopLate(at, life));
         self.input(at, node::Event::Shutdown);
+    }
+
+    /// The node works on for a while, so the laws keep watching its decisions.
+    pub(super) fn terminate(&mut self, at: usize) {
+        let host = &self.hosts[at];
+        if host.is_up() && host.paused.is_none() {
+            self.at(TERMINATION_MS, Event::StopLate(at, host.lives));
+            self.input(at, node::Event::Terminate);
+        }
     }
 
     pub(super) fn stop_late(&mut self, at: usize, life: u64) {

@@ -23,7 +23,7 @@ use super::doubts::Doubts;
 use super::elections_requested::is_needed;
 use super::model::{self, Found, NO_LEADER};
 use super::partitions_changed::{Election, applied};
-use super::{Decision, Soft, logs_compared, sick_brokers_moved};
+use super::{Decision, Soft, late_brokers, logs_compared, sick_brokers_moved};
 use crate::laws::Counts;
 use crate::laws::only_sick_listed::Alibis;
 
@@ -33,7 +33,9 @@ const CHECK_MS: u64 = 100;
 fn is_expired(it: &Decision<'_>, soft: &Soft, id: i32) -> bool {
     let unfenced = model::broker(it.before, id).filter(|it| !it.fenced);
     let contact = unfenced.and_then(|it| soft.contacts.get(&(id, it.epoch.0)));
-    contact.is_some_and(|at| it.now.instant.0 - at > it.settings.session_timeout_ms)
+    let is_silent =
+        contact.is_some_and(|at| it.now.instant.0 - at > it.settings.session_timeout_ms);
+    (is_silent && !late_brokers::is_extended(it, soft, id))
         || unfenced
             .zip(soft.crashed.get(&id))
             .is_some_and(|(it, crash)| it.epoch.0 == crash.0)

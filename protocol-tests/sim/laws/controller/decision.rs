@@ -119,6 +119,7 @@ pub(super) struct Soft {
     pub sick_offsets: BTreeMap<i32, i64>,
     /// The time of the last heartbeat, by broker and epoch.
     pub contacts: BTreeMap<(i32, i64), u64>,
+    pub first_sessions: BTreeMap<i32, super::late_brokers::FirstSession>,
     /// By broker and epoch.
     pub requests: BTreeMap<(i32, i64), Requests>,
     /// The offset that each broker has reported since the last change of its registration.

@@ -19,6 +19,7 @@ use kraftd_core::records::Record;
 use kraftd_core::records::rpc::BrokerHeartbeatRequest;
 use kraftd_core::types::Uuid;
 
+use super::late_brokers::FirstSession;
 use super::model::{self, Found, NO_LEADER};
 use super::partitions_changed::{Plan, Wish};
 use super::{Decision, Soft};
@@ -42,6 +43,13 @@ pub(super) fn activated(it: &Decision<'_>, soft: &mut Soft) {
     let brokers = soft.contacts.keys();
     soft.evidence = brokers.map(|it| (it.0, Default::default())).collect();
     soft.changed_at = now;
+
+    let first_session = FirstSession {
+        began_at: now,
+        lasts_until: now + it.settings.session_timeout_ms,
+    };
+    let ids = soft.contacts.keys().map(|(id, _)| *id);
+    soft.first_sessions = ids.map(|id| (id, first_session)).collect();
 }
 
 /// An overloaded controller still notes the heartbeat.
@@ -51,6 +59,7 @@ pub(super) fn refused(it: &Decision<'_>, soft: &mut Soft, request: &BrokerHeartb
         soft.evidence.remove(&request.broker_id);
         soft.crashed.remove(&request.broker_id);
         soft.contacts.insert((id, epoch), it.now.instant.0);
+        soft.first_sessions.remove(&id);
         let requests = soft.requests.entry((id, epoch)).or_default();
         requests.heartbeat(&request.offline_log_dirs);
         soft.offsets.insert(id, request.current_metadata_offset);

@@ -22,6 +22,7 @@ mod endings_recorded;
 mod heartbeats_answered;
 mod isr_slices;
 mod isrs_altered;
+pub(crate) mod late_brokers;
 pub(crate) mod late_hosts;
 pub(crate) mod logs_compared;
 mod model;
@@ -38,6 +39,7 @@ use std::collections::VecDeque;
 use decision::{Decision, Outcome, Soft, Verdict, code_of, first};
 use isr_slices::SlicedRequests;
 use isrs_altered::Slice;
+use kraftd_core::controller::brokers::late_brokers::LivenessProbe;
 use kraftd_core::controller::safeguards::CrashSignal;
 use kraftd_core::controller::{Reply, Request, Settings};
 use kraftd_core::types::log_end::LogQuery;
@@ -55,6 +57,8 @@ pub(crate) enum Cause {
     Query(Box<LogQuery>),
     /// A node has fetched the metadata.
     Fetch(NodeId),
+    /// A broker has answered this probe.
+    Answer(Box<LivenessProbe>),
     LogEnds(Box<Answered>),
     /// A step of an AlterPartition request that needs several.
     IsrSlice(Ticket, Slice),
@@ -168,8 +172,9 @@ impl Ledger {
         self.called(Cause::Query(query), self.end, now, 0);
     }
 
-    pub(crate) fn fetched(&mut self, id: NodeId, now: Now) {
-        self.called(Cause::Fetch(id), self.end, now, 0);
+    /// A fetch or an answer, which writes no record.
+    pub(crate) fn saw_sign_of_life(&mut self, sign: Cause, now: Now) {
+        self.called(sign, self.end, now, 0);
     }
 
     fn position_of(&self, ticket: Ticket) -> Option<usize> {
@@ -298,8 +303,10 @@ impl Ledger {
             Cause::Query(query) => return logs_compared::queried(it, &query),
             Cause::Fetch(id) => {
                 crashes_fenced::note_fetch(soft, id);
+                late_brokers::note_sign_of_life(it, soft, id.0);
                 return logs_compared::fetched(it, id);
             }
+            Cause::Answer(probe) => return late_brokers::answered(it, soft, &probe),
             Cause::LogEnds(answered) => logs_compared::answered(it, *answered),
             Cause::IsrSlice(ticket, slice) => {
                 let expected = isrs_altered::holds(it, soft, &slice);
@@ -328,6 +335,7 @@ fn check_request(
                 .is_none_or(|it| it.incarnation != request.incarnation_id)
             {
                 soft.heard.remove(&id);
+                soft.first_sessions.remove(&id);
             }
             return brokers_registered::registration(it, soft, (version, request), outcome);
         }
