@@ -16,7 +16,8 @@ pub(super) const VICTIM: i32 = 101;
 pub(super) const WITNESS: i32 = 103;
 pub(super) const TOPIC: &str = "load";
 pub(super) const PARTITIONS: usize = 6;
-const REPLICAS: &str = "101,102,103;101,103,102;102,101,103;102,103,101;103,101,102;103,102,101";
+pub(super) const REPLICAS: &str =
+    "101,102,103;101,103,102;102,101,103;102,103,101;103,101,102;103,102,101";
 pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
 /// More than the longest pause before leadership returns.
 const RETURN_MAX: Duration = Duration::from_secs(400);
@@ -85,8 +86,13 @@ fn broker_lines(links: &Network, id: i32, port: u16) -> String {
 
 impl Faulty {
     pub(super) fn launch(voters: &[Kind], access: Access) -> Self {
+        Self::launch_from(Builder::quorum(Voters::Dynamic, voters), access)
+    }
+
+    /// Adds the brokers to `quorum`.
+    pub(super) fn launch_from(quorum: Builder, access: Access) -> Self {
         let links = Network::default();
-        let cluster = Builder::quorum(Voters::Dynamic, voters)
+        let cluster = quorum
             .controller_lines(&["leader.imbalance.check.interval.seconds=5"])
             .controllers_on_machines()
             .brokers(release(), &BROKERS)
@@ -167,10 +173,7 @@ impl Faulty {
     #[track_caller]
     pub(super) fn heal(&mut self) {
         self.links.heal();
-        for id in self.controllers() {
-            self.machine(id).heal();
-        }
-        for id in BROKERS {
+        for id in self.controllers().into_iter().chain(BROKERS) {
             self.machine(id).heal();
             match self.runs(id) {
                 true => self.go_on(id),

@@ -27,7 +27,7 @@ pub(super) struct Load {
     producers: Producers,
     /// Those with an outcome.
     messages: Vec<Message>,
-    /// The first number after the start of the producers.
+    /// The first number that counts for the longest wait.
     first: usize,
 }
 
@@ -60,8 +60,13 @@ impl Load {
         };
         load.until_writes(cluster);
         load.until_writes(cluster);
-        load.first = load.next_number(cluster);
+        load.forget_waits(cluster);
         load
+    }
+
+    /// Only later messages count for the longest wait.
+    pub(super) fn forget_waits(&mut self, cluster: &mut Faulty) {
+        self.first = self.next_number(cluster);
     }
 
     /// Also collects the new outcomes.

@@ -1,5 +1,5 @@
-//! Sick Java brokers under default Java producers, with Kafka's timeouts. `make bench WHAT=outages`
-//! measures the same faults.
+//! Sick Java brokers under default Java producers, silent controllers and stops of everything, with
+//! Kafka's timeouts. `make bench WHAT=outages` measures what clients wait during such faults.
 
 mod bench;
 mod cures;
@@ -7,6 +7,9 @@ mod false_alarms;
 mod faulty;
 mod load;
 mod scene;
+mod silent_controller;
 mod suite;
+mod waits;
+mod whole_stop;
 
 pub(crate) use self::scene::{burners, last};

@@ -1,5 +1,6 @@
 //! One scene of an outage, and the load on the machine beside it.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::process::Command;
 use std::time::Duration;
 
@@ -32,6 +33,13 @@ impl Scene {
 /// Lets a fault last for the seconds of the short or of the long form.
 pub(crate) fn last(short: u64, long: u64) {
     hold(Duration::from_secs(if is_full() { long } else { short }));
+}
+
+/// A pause after which the brokers are anywhere between two heartbeats, and the clients anywhere in
+/// their timers.
+pub(super) fn random_moment() -> Duration {
+    let random = RandomState::new().hash_one(());
+    Duration::from_millis(2_000 + random % 2_000)
 }
 
 /// `BURNERS` processes compete for the processors: by default, four for each.

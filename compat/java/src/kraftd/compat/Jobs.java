@@ -45,6 +45,7 @@ final class Jobs implements AutoCloseable {
     private Load load;
     private Numbered numbered;
     private Producers producers;
+    private Waits waits;
     private Copier copier;
     private Transactions transactions;
     private boolean hasStaticState;
@@ -100,6 +101,9 @@ final class Jobs implements AutoCloseable {
             case "producers" -> producers = new Producers(args);
             case "producers-report" -> producers.report(print);
             case "producers-stop" -> producers.stop();
+            case "waits" -> waits = new Waits(args);
+            case "waits-report" -> waits.report(print);
+            case "waits-stop" -> waits.close();
             case "copy" -> copier = new Copier(copy(common), args);
             case "copy-report" -> copier.report(print);
             case "transactions" -> transactions.run(args);
@@ -125,6 +129,7 @@ final class Jobs implements AutoCloseable {
         load = null;
         numbered = null;
         producers = null;
+        waits = null;
         copier = null;
         transactions = new Transactions(common, print);
         admins.clear();
@@ -326,6 +331,9 @@ final class Jobs implements AutoCloseable {
         }
         if (copier != null) {
             copier.close();
+        }
+        if (waits != null) {
+            waits.close();
         }
         if (producers != null) {
             producers.close();
