@@ -210,7 +210,7 @@ impl ChangeScanner {
     }
 }
 
-/// Whether the record may break clients, or may explain a change of `min.insync.replicas`.
+/// Whether the record may break clients.
 fn is_candidate(image: &Image, record: &Record) -> bool {
     match record {
         Record::AccessControlEntry(acl) => {
@@ -274,11 +274,12 @@ fn change_of(image: &Image, record: &Record) -> Option<Change> {
         Record::Config(config) => config_change(image, config),
         Record::ClientQuota(quota) => quota_change(image, quota),
         Record::FeatureLevel(feature) => {
-            let values = Pair {
-                before: None,
-                after: Some(feature.feature_level),
-            };
-            Some(Change::Feature(feature.name.clone(), values))
+            // The image has no entry for a feature at level 0.
+            let entry = |level: i16| (level != 0).then_some(level);
+            let before = entry(image.features().level(&feature.name));
+            let after = entry(feature.feature_level);
+            let values = Pair { before, after };
+            (before != after).then(|| Change::Feature(feature.name.clone(), values))
         }
         _ => None,
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use kraftd_core::image::{Acl, Acls, ConfigResource, Image, configs};
 use kraftd_core::keys::{MIN_ISR, TOPIC_KEYS};
-use kraftd_core::types::features::ELR_VERSION;
+use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
 use kraftd_core::types::format::{clock, count, number};
 use kraftd_core::types::{Offset, Timestamp, quote};
 use kraftd_diagnosis::Scope;
@@ -166,6 +166,15 @@ impl RecentChanges {
         let is_for_elr =
             |event: &Event| is_of_broker_min_isr(&event.change) && elr_times.contains(&event.time);
 
+        // A new cluster gets its first feature levels together with its first `metadata.version`.
+        let bootstrap = events
+            .iter()
+            .find(|event| is_first_metadata_version(&event.change));
+        let is_initial_level = |event: &Event| {
+            matches!(event.change, Change::Feature(..))
+                && bootstrap.is_some_and(|first| first.time == event.time)
+        };
+
         // An ACL that returns after its deletion restores the former access.
         let in_window = events.iter().filter(|event| event.time >= window_start);
         let deleted_acls: HashSet<&Acl> = in_window
@@ -187,6 +196,7 @@ impl RecentChanges {
             event.time >= window_start
                 && (can_break_clients(&event.change) || locks_others_out(event))
                 && !is_for_elr(event)
+                && !is_initial_level(event)
                 && !is_of_restored_acl(&event.change, image.acls())
                 && concerns(&event.change, scope)
         });
@@ -259,6 +269,8 @@ fn can_break_clients(change: &Change) -> bool {
         }
         // After the removal of a quota, a lower default can apply.
         Change::Quota(..) => true,
+        // A feature level selects the protocols for groups, transactions and replication.
+        Change::Feature(..) => true,
         Change::Scram(_, credential) => credential.before.is_some(),
         Change::Topic(_, topic) => {
             let is_large = |created: &Definition| created.partitions >= LARGE_TOPIC_PARTITIONS;
@@ -290,13 +302,18 @@ fn is_of_elr_feature(change: &Change) -> bool {
     matches!(change, Change::Feature(name, _) if name == ELR_VERSION)
 }
 
+fn is_first_metadata_version(change: &Change) -> bool {
+    matches!(change, Change::Feature(name, levels)
+        if name == METADATA_VERSION && levels.before.is_none())
+}
+
 fn is_of_broker_min_isr(change: &Change) -> bool {
     matches!(change, Change::Config(config)
         if config.resource.kind == configs::BROKER && config.key == MIN_ISR)
 }
 
-/// Whether the change concerns the scope: by the filters of `kraftd history`, or as a cluster-wide
-/// default that applies to it.
+/// Whether the change concerns the scope: by the filters of `kraftd history`, or as a feature level
+/// or a cluster-wide default that applies to it.
 fn concerns(change: &Change, scope: Scope<'_>) -> bool {
     let default_key = match change {
         Change::Config(config) if config.resource == ConfigResource::all_brokers() => {
@@ -307,6 +324,7 @@ fn concerns(change: &Change, scope: Scope<'_>) -> bool {
 
     match scope {
         Scope::Cluster => true,
+        _ if matches!(change, Change::Feature(..)) => true,
         Scope::Topic(name) => {
             change.is_about_topic(name) || default_key.is_some_and(is_topic_default)
         }
@@ -353,6 +371,7 @@ fn summary(change: &Change) -> String {
         Change::Config(config) => {
             format!("{}: {} {}", owner(config), quote(&config.key), values())
         }
+        Change::Feature(name, _) => format!("feature {} {}", quote(name), values()),
         _ => values(),
     }
 }

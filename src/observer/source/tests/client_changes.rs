@@ -246,18 +246,47 @@ fn harmless_changes_and_bookkeeping_are_left_out() {
             config(configs::TOPIC, "orders", throttle, "*"),
         ],
     );
-    log.append(
-        58,
-        [
-            config(configs::BROKER, "", MIN_ISR, "1"),
-            feature(ELR_VERSION, 1),
-        ],
-    );
     assert!(log.shown(Scope::Cluster).is_empty());
 
     let deletion = [delete_orders(), delete_config("orders", "retention.ms")];
     log.append(60, deletion);
     assert_eq!(log.shown(Scope::Cluster), ["topic orders deleted"]);
+}
+
+#[test]
+fn feature_level_is_listed_in_each_scope_unless_it_is_the_first() {
+    let enable_elr = vec![
+        config(configs::BROKER, "", MIN_ISR, "1"),
+        feature(ELR_VERSION, 1),
+    ];
+    let cases = [
+        (
+            vec![feature("metadata.version", 29)],
+            "feature metadata.version 4.4-IV2 -> 4.2-IV1",
+        ),
+        (
+            vec![feature("transaction.version", 0)],
+            "feature transaction.version removed, was 2",
+        ),
+        (
+            enable_elr,
+            "feature eligible.leader.replicas.version set to 1",
+        ),
+    ];
+    for (change, summary) in cases {
+        let log = Log::with(change);
+        for scope in [Scope::Cluster, Scope::Topic("orders"), Scope::Broker(1)] {
+            assert_eq!(log.shown(scope), [summary]);
+        }
+    }
+
+    let mut new_cluster = Log {
+        batches: Vec::new(),
+    };
+    let levels = [("metadata.version", 33), ("transaction.version", 2)];
+    new_cluster.append(59, levels.map(|(name, level)| feature(name, level)));
+    new_cluster.append(60, [feature("transaction.version", 2)]);
+    assert!(new_cluster.shown(Scope::Cluster).is_empty());
 }
 
 #[test]
