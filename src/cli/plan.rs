@@ -11,6 +11,7 @@ use kraftd_core::image::FoundPartition;
 use kraftd_core::types::format::{bytes, count, number};
 use kraftd_diagnosis::facts::needs::Need;
 use kraftd_diagnosis::plan::{DiskSpace, Goal, Plan, Reassignment, Request};
+use kraftd_diagnosis::remedies::{self, Bootstrap};
 use kraftd_diagnosis::stop::silent_and_unseen_brokers;
 use regex::Regex;
 
@@ -25,6 +26,11 @@ use crate::runtime::Client;
 /// The number of partitions in a file of `--batches`. One request may cause at most 10,000 records.
 const BATCH: usize = 1_000;
 
+const THROTTLE_ADVICE: &str = "Execute the plan without --throttle: kafka-reassign-partitions.sh \
+    would wait for a broker that is down. To limit the copying, first run these commands. Their \
+    rate, in bytes/s for each broker, must exceed the topics' normal replication. The tool's \
+    --verify removes the throttle once the plan is complete.";
+
 const GOALS: [&str; 3] = ["drain", "balance", "replication_factor"];
 
 /// Arguments of `plan`.
@@ -36,7 +42,7 @@ pub(super) struct PlanArgs {
     /// Move all replicas away from these brokers, separated by commas.
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     drain: Vec<i32>,
-    /// Even out the numbers of replicas and of preferred leaders.
+    /// Spread replicas over racks, and even out the numbers of replicas and preferred leaders.
     #[arg(long)]
     balance: bool,
     /// Change the replication factor of --topic to N.
@@ -163,12 +169,19 @@ pub(super) fn run(args: &PlanArgs) -> anyhow::Result<ExitCode> {
     }
     plan.warnings.extend(warnings);
     plan.failure_messages.extend(why_incomplete(args, &seen));
-    publish(args, &plan, space.is_known())
+
+    let connection = collector.remote.connection();
+    let bootstrap = Bootstrap::Address(Some(image), &connection);
+    publish(
+        args,
+        &plan,
+        &summary(args, &plan, space.is_known(), bootstrap),
+    )
 }
 
 /// Writes the files and prints the plan. The files come first: a plan without its rollback must not
 /// be executed.
-fn publish(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> anyhow::Result<ExitCode> {
+fn publish(args: &PlanArgs, plan: &Plan<'_>, summary: &str) -> anyhow::Result<ExitCode> {
     let failed = |path: &Path| format!("cannot create {}", path.display());
     let save = |path: &Path, moves: &[Reassignment<'_>], is_inverse| {
         new_file::create(path, |out| write(out, moves, is_inverse))
@@ -191,7 +204,7 @@ fn publish(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> anyhow::Result<
         new_file::create_dir(dir, save_batches).with_context(|| failed(dir))?;
     }
 
-    report::complain(&summary(args, plan, has_sizes));
+    report::complain(summary);
     let printed = report::print(|out| write(out, &plan.reassignments, false));
     if printed == ExitCode::SUCCESS && !plan.failure_messages.is_empty() {
         return Ok(ExitCode::from(2));
@@ -221,7 +234,7 @@ fn write(out: &mut dyn Write, moves: &[Reassignment<'_>], is_inverse: bool) -> i
     writeln!(out, "\n]}}")
 }
 
-fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
+fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool, bootstrap: Bootstrap<'_>) -> String {
     let copies: usize = plan
         .reassignments
         .iter()
@@ -271,6 +284,12 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
     }
     let mut out = Text::for_stderr();
     lines.iter().for_each(|line| out.prose(0, line));
+    if plan.throttle.is_some() {
+        out.prose(0, THROTTLE_ADVICE);
+    }
+    for command in remedies::commands(plan.throttle.as_slice(), bootstrap) {
+        out.command(2, &command);
+    }
 
     let change = |[old, new]: [usize; 2]| format!("{} -> {}", number(old), number(new));
     let row = |a: &str, b: &str, c: &str| format!("{a:>8}  {b:>18}  {c:>18}");

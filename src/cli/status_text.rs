@@ -31,7 +31,7 @@ fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
     let is_skewed = checks().any(|it| matches!(it, Check::LeaderSkew | Check::LeadersNotPreferred));
     let has_upgrade = checks().any(Check::is_about_upgrade);
     let answers = [
-        (is_skewed, balance),
+        (is_skewed || !subject.is_ready_for_balance(), balance),
         (has_upgrade, "The metadata.version is up to date."),
     ];
     let answers = answers.into_iter().filter(|(has_advice, _)| !has_advice);

@@ -73,8 +73,8 @@ pub struct Finding {
     /// asked for all.
     pub topics: Vec<Arc<str>>,
     /// The affected partitions that are in no unhealthy [`Condition`]: partitions with a past
-    /// election, and partitions that are in sync but fail clients. The other affected partitions
-    /// are in `effects`.
+    /// election or in too few racks, and partitions that are in sync but fail clients. The other
+    /// affected partitions are in `effects`.
     pub partitions: Vec<PartitionName>,
 }
 

@@ -37,16 +37,21 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) 
     let text = describe_state(subject, id, since);
 
     let may_be_retired = subject.may_be_retired(id) && !subject.refutes(Premise::IsDown(id));
-    let has_replicas = subject.counts.brokers.contains_key(&id);
-    let finding = if may_be_retired && !has_replicas {
+    let load = subject.counts.brokers.get(&id);
+    let finding = if may_be_retired && load.is_none() {
         Finding {
             remedies: vec![Action::UnregisterBroker(id).into()],
             ..Finding::advice(Check::GhostBroker, text, RETIRED_BROKER_ADVICE)
         }
     } else {
         let mut finding = outage_finding(subject, id, text);
-        if may_be_retired {
+        if load.is_some_and(|load| load.leaving_count == load.replica_count()) {
+            finding.advice += " All its replicas are leaving: if it was retired, wait for the \
+                running reassignments.";
+        } else if may_be_retired {
             add_retirement_advice(subject, id, lists, &mut finding);
+        } else if let Some(advice) = replacement_advice(subject, id, lists) {
+            finding.advice += &advice;
         }
         finding
     };
@@ -241,6 +246,35 @@ fn broker_with_same_address(subject: &Subject<'_>, node: NodeId) -> Option<NodeI
     successor.map(|broker| broker.id)
 }
 
+/// Whether `kraftd plan --drain` would move any replica off the broker.
+fn can_drain(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) -> bool {
+    // A reassignment can move only partitions with a leader.
+    let [_, lists_with_leader @ ..] = lists;
+    let movable_partitions = Vec::from_iter(
+        lists_with_leader
+            .iter()
+            .flat_map(|listed| subject.partitions(listed)),
+    );
+    !movable_partitions.is_empty() && check_drain(subject.image(), id, &movable_partitions).is_ok()
+}
+
+/// What to do if a broker without replicas is meant to replace this one. Only the operator knows
+/// that, so the advice has no command that executes the plan.
+fn replacement_advice(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) -> Option<String> {
+    let mut registered_ids = subject.image().brokers().keys().map(|other| other.0);
+    let empty_id = registered_ids.find(|other| {
+        subject.is_assignable(*other) && !subject.counts.brokers.contains_key(other)
+    })?;
+
+    let is_gone = !subject.is_starting(id) && !subject.refutes(Premise::IsDown(id));
+    (is_gone && can_drain(subject, id, lists)).then(|| {
+        format!(
+            " Broker {empty_id} has no replicas: if it replaces broker {id}, `kraftd plan --drain \
+             {id}` plans the reassignment."
+        )
+    })
+}
+
 /// Adds to the advice what to do if the broker was retired and does not return.
 fn add_retirement_advice(
     subject: &Subject<'_>,
@@ -248,15 +282,8 @@ fn add_retirement_advice(
     lists: &ListsByCondition,
     finding: &mut Finding,
 ) {
-    // A reassignment can move only partitions with a leader.
-    let [offline_partitions, lists_with_leader @ ..] = lists;
-    let movable_partitions = Vec::from_iter(
-        lists_with_leader
-            .iter()
-            .flat_map(|listed| subject.partitions(listed)),
-    );
-    let can_drain = !movable_partitions.is_empty()
-        && check_drain(subject.image(), id, &movable_partitions).is_ok();
+    let [offline_partitions, ..] = lists;
+    let can_drain = can_drain(subject, id, lists);
 
     if can_drain {
         finding.advice +=

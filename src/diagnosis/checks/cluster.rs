@@ -184,17 +184,20 @@ struct CountOnBroker {
 
 /// Reports the brokers with the highest and the lowest count in the most uneven rack.
 fn skew_finding(subject: &Subject<'_>, skew_check: &SkewCheck) -> Option<Finding> {
+    // Other findings name the reassignment or the broker, which also explains uneven counts.
+    if !subject.is_ready_for_balance() {
+        return None;
+    }
+
     // Racks of different sizes cannot have equal counts, so brokers are compared within a rack.
     let mut counts_by_rack: BTreeMap<Option<&str>, Vec<CountOnBroker>> = BTreeMap::new();
     let registered_brokers = subject.image().brokers().values();
-    for broker in registered_brokers.filter(|broker| broker.has_uncordoned_dir()) {
+    for broker in registered_brokers.filter(|broker| subject.is_assignable(broker.id.0)) {
         let id = broker.id.0;
         let load = subject.counts.brokers.get(&id);
-        if load.is_some() || broker.is_active() {
-            let count = load.map_or(0, skew_check.count_on_broker);
-            let rack = counts_by_rack.entry(broker.rack.as_deref()).or_default();
-            rack.push(CountOnBroker { count, id });
-        }
+        let count = load.map_or(0, skew_check.count_on_broker);
+        let rack = counts_by_rack.entry(broker.rack.as_deref()).or_default();
+        rack.push(CountOnBroker { count, id });
     }
 
     // If each rack has only one broker, compare all brokers with each other: preferred leaders can

@@ -10,7 +10,9 @@ use kraftd_core::types::format::{EXAMPLES_MAX, count, form, number};
 
 use super::table::Check;
 use crate::facts::condition::Condition;
-use crate::facts::layout::{THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS, throttle_rate};
+use crate::facts::layout::{
+    INTER_BROKER_THROTTLE_KEYS, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS, throttle_rate,
+};
 use crate::facts::listed::PartitionList;
 use crate::facts::progress;
 use crate::facts::since::Since;
@@ -19,10 +21,6 @@ use crate::facts::survey::{ListsByCondition, PartitionSurvey};
 use crate::finding::Finding;
 use crate::remedies::Action;
 use crate::remedies::explain::earliest_onset;
-
-/// The configs that throttle the replication between brokers: the leader's and the follower's rate.
-pub(super) const INTER_BROKER_THROTTLE_KEYS: [&str; 2] =
-    [THROTTLE_RATE_KEYS[0], THROTTLE_RATE_KEYS[1]];
 
 /// Reports stuck and running reassignments, and throttles that no reassignment needs.
 pub(crate) fn findings(subject: &Subject<'_>, survey: &PartitionSurvey) -> Vec<Finding> {
@@ -164,11 +162,18 @@ fn progress_advice(
         Some(slowest_target) if slowest_target.is_stuck => (Check::ReassignmentStuck, "Check"),
         Some(_) => (Check::Reassigning, "If it takes too long, check"),
     };
-    let throttle_clause = if is_throttled || measurements.is_empty() {
+    let mut brokers = subject
+        .partitions(reassigning)
+        .flat_map(|partition| partition.state.replicas());
+    let throttle_clause = if !is_throttled && !measurements.is_empty() {
+        ""
+    } else if brokers.all(|id| subject.image().is_active(*id)) {
         ", and raise the throttle with kafka-reassign-partitions.sh --execute --additional \
          --throttle"
     } else {
-        ""
+        // The reassignment tool would wait for the broker that is down.
+        ", and raise any leader.replication.throttled.rate and follower.replication.throttled.rate \
+         of the running brokers with kafka-configs.sh"
     };
     let advice =
         format!("{progress_text}{instruction} the leaders and the new replicas{throttle_clause}.");

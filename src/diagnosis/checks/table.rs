@@ -313,10 +313,10 @@ checks! {
         ListenerShared "listener-shared" Cluster [Log] +Restarts;
         /// `__consumer_offsets`, `__transaction_state` or `_schemas` is not compacted.
         NotCompacted "not-compacted" Topics [TopicSettings] +OfTopics;
-        /// A broker's number of replicas differs from the mean of its rack by more than 10 %.
+        /// A broker's number of replicas differs from the mean of its rack by more than 10 %. Not
+        /// reported during a reassignment, or while a broker with replicas is down or cordoned.
         ReplicaSkew "replica-skew" Cluster [Log];
-        /// A broker's number of preferred leaders differs from the mean of its rack by more than 10
-        /// %.
+        /// The same as `replica-skew`, for the number of preferred leaders.
         LeaderSkew "leader-skew" Cluster [Log];
         /// A preferred replica does not lead, although all replicas of its broker are in sync.
         LeadersNotPreferred "leaders-not-preferred" Cluster [Log Leader];

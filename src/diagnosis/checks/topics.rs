@@ -7,7 +7,7 @@ use std::sync::Arc;
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::image::ConfigResource;
 use kraftd_core::keys::{CRASH_DETECTION, MIN_ISR};
-use kraftd_core::types::format::{count, examples, form};
+use kraftd_core::types::format::{EXAMPLES_MAX, count, examples, form, list};
 
 use super::table::Check;
 use crate::acceptance::Acceptance;
@@ -70,7 +70,8 @@ const fn check_and_wording(weakness: Weakness) -> (Check, &'static str, &'static
         Weakness::TooFewRacks => (
             Check::RackSpread,
             "partitions in fewer racks than possible",
-            "Move replicas to the other racks with kafka-reassign-partitions.sh.",
+            "`kraftd plan --balance` plans the reassignments to the other racks; --topic limits it \
+             to some topics.",
         ),
         Weakness::RackLossBlocksWrites => (
             Check::RackLoss,
@@ -155,6 +156,16 @@ fn fences_crashes_despite_unclean_elections(subject: &Subject<'_>) -> bool {
         && subject.safeguard_policy().detects_all_crashes()
 }
 
+/// Whether a balance can move replicas to each rack that the checks count.
+fn can_plan_rack_spread(subject: &Subject<'_>) -> bool {
+    let mut brokers = subject.image().brokers().values();
+    let assignable_brokers = brokers
+        .clone()
+        .filter(|broker| subject.is_assignable(broker.id.0));
+    let usable_racks = BTreeSet::from_iter(assignable_brokers.map(|broker| &broker.rack));
+    subject.is_ready_for_balance() && brokers.all(|broker| usable_racks.contains(&broker.rack))
+}
+
 /// Returns one finding for each kind of topic weakness. The topics for which the user has accepted
 /// (silenced) the weakness get a separate finding.
 pub(crate) fn findings(
@@ -229,22 +240,42 @@ fn finding_for_weakness(
              early. Without {CRASH_DETECTION}=true, the brokers of such a topic are not fenced \
              early after a crash; writes then wait for the session timeout."
         ),
+        Weakness::TooFewRacks if !can_plan_rack_spread(subject) => "A plan can spread them once \
+            the brokers of all racks are running and uncordoned, and no reassignment is running."
+            .to_owned(),
         Weakness::RestartBlocksWrites => format!("{advice} {LOWER_MIN_ISR_WARNING}"),
         Weakness::UnevenReplicas => format!("{advice} {FEWER_REPLICAS_WARNING}"),
         _ => advice.to_owned(),
     };
-    let text = format!(
+    let mut text = format!(
         "{} {} {description}: {}.",
         count(topic_count, "topic"),
         form(topic_count, "has", "have"),
         examples(&topics, topic_count)
     );
 
+    // The other weaknesses have a fix for the whole topic.
+    let mut partitions = Vec::new();
+    if matches!(
+        weakness,
+        Weakness::TooFewRacks | Weakness::RackLossBlocksWrites
+    ) {
+        let weak_partitions = topics
+            .iter()
+            .flat_map(|name| subject.counts.weak_partitions(name, weakness));
+        partitions.extend(weak_partitions.take(subject.list_length_max()));
+        text += &format!(
+            " They include {}.",
+            list(partitions.iter().take(EXAMPLES_MAX))
+        );
+    }
+
     let example_topics = topics.iter().take(subject.examples_max());
     let actions = example_topics.filter_map(|name| config_fix(subject, weakness, name));
     Some(Finding {
         remedies: actions.map(Into::into).collect(),
         topics,
+        partitions,
         ..Finding::degraded_or_advice(check, text, &advice)
     })
 }

@@ -15,6 +15,7 @@ use super::sick;
 use super::table::Check;
 use super::{broker_down, comparisons, cut_off, moves};
 use crate::facts::condition::Condition;
+use crate::facts::layout::INTER_BROKER_THROTTLE_KEYS;
 use crate::facts::layout::THROTTLED_REPLICAS_KEYS;
 use crate::facts::listed::PartitionList;
 use crate::facts::needs::Need;
@@ -378,7 +379,7 @@ fn suggest_throttle_removal(
 
     if has_throttled_replicas
         && let Some(throttle_finding) =
-            moves::leftover_throttle_finding(subject, &moves::INTER_BROKER_THROTTLE_KEYS)
+            moves::leftover_throttle_finding(subject, &INTER_BROKER_THROTTLE_KEYS)
         && !throttle_finding.remedies.is_empty()
     {
         finding.advice += " First remove the replication throttle, which no reassignment needs:";

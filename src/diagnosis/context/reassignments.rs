@@ -312,15 +312,20 @@ fn add_load_as_cause(
         }
     }
 
+    let partitions = subject.partitions(&load.partitions);
+    let targets = partitions.map(|partition| (partition, partition.state.adding()));
+    let is_running = |id| subject.image().is_active(id);
+    let throttle =
+        Action::throttle_if_broker_is_down(targets, is_running, INITIAL_THROTTLE_RATE).unwrap_or(
+            Action::ThrottleReassignments(reassignments_to_throttle, INITIAL_THROTTLE_RATE),
+        );
+
     let mut advice = format!(
-        "The first two commands throttle the reassignment to {} bytes/s; then raise --throttle \
+        "The first two commands throttle the reassignment to {} bytes/s; then raise that rate \
          step by step.",
         number(INITIAL_THROTTLE_RATE)
     );
-    let mut remedies = vec![Remedy::from(Action::ThrottleReassignments(
-        reassignments_to_throttle,
-        INITIAL_THROTTLE_RATE,
-    ))];
+    let mut remedies = vec![Remedy::from(throttle)];
     if !reassignments_to_cancel.is_empty() {
         advice += " To cancel it instead, run the other commands.";
         remedies.push(Action::CancelReassignments(reassignments_to_cancel).into());

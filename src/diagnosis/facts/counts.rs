@@ -17,7 +17,7 @@ use kraftd_core::types::ids::DIR_MIGRATING;
 use super::by_shape::PARTITION_SHAPES_MAX;
 use super::condition::{Condition, ConditionCounts};
 use super::layout::{ClusterLayout, Weakness, Weaknesses};
-use super::listed::LISTED_MAX;
+use super::listed::{LISTED_MAX, PartitionName};
 use super::matches::TopicPatternCache;
 use super::survey::{PartitionSurvey, Scope};
 
@@ -57,6 +57,8 @@ pub struct BrokerLoad {
     pub displaced_leader_count: usize,
     /// The number of the broker's replicas that are not in the ISR.
     pub(crate) out_of_sync_count: usize,
+    /// The number of the broker's replicas that running reassignments remove.
+    pub(crate) leaving_count: usize,
     /// The number of the broker's replicas in each log directory, by directory id.
     replica_count_by_directory: BTreeMap<u128, usize>,
 }
@@ -93,6 +95,23 @@ impl Counts {
             image: image.clone(),
             ..Self::default()
         }
+    }
+
+    /// The partitions of a topic that have a weakness in their replica assignment.
+    pub(crate) fn weak_partitions(
+        &self,
+        name: &str,
+        weakness: Weakness,
+    ) -> impl Iterator<Item = PartitionName> {
+        let topics = self.image.topic_by_name(name).into_iter();
+        topics.flat_map(move |topic| {
+            let min_isr = self.default_min_isr.with_config(topic.config());
+            topic.partitions().filter_map(move |(index, state)| {
+                let weaknesses = self.layout.partition_weaknesses(state, min_isr);
+                let is_weak = weaknesses.kinds.contains(&weakness);
+                is_weak.then(|| PartitionName::of(topic, index))
+            })
+        })
     }
 
     /// The number of the topic's partitions in each condition. `None` if it needs no attention.
@@ -457,8 +476,8 @@ fn count_conditions(
     }
 }
 
-/// Adds `weight` to the brokers' counts that depend on the partition's leader and ISR. A negative
-/// `weight` subtracts the partition.
+/// Adds `weight` to the brokers' counts that depend on the partition's leader, ISR and
+/// reassignment. A negative `weight` subtracts the partition.
 fn count_leader_and_isr(partition: Partition<'_>, loads: &mut LoadsByBroker, weight: isize) {
     let leader = partition.leader();
     let replicas = partition.replicas();
@@ -468,6 +487,13 @@ fn count_leader_and_isr(partition: Partition<'_>, loads: &mut LoadsByBroker, wei
 
     for id in replicas.iter().filter(|id| !partition.isr().contains(id)) {
         add_signed(&mut loads.entry(*id).or_default().out_of_sync_count, weight);
+    }
+    for id in partition
+        .removing()
+        .iter()
+        .filter(|id| replicas.contains(id))
+    {
+        add_signed(&mut loads.entry(*id).or_default().leaving_count, weight);
     }
 
     if let Some(preferred_leader) = replicas.first()

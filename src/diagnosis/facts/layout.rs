@@ -33,6 +33,10 @@ pub const THROTTLE_RATE_KEYS: [&str; 3] = [
     "replica.alter.log.dirs.io.max.bytes.per.second",
 ];
 
+/// The configs that throttle the replication between brokers: the leader's and the follower's rate.
+pub(crate) const INTER_BROKER_THROTTLE_KEYS: [&str; 2] =
+    [THROTTLE_RATE_KEYS[0], THROTTLE_RATE_KEYS[1]];
+
 /// The rate in bytes/s that the throttle config `key` sets for broker `id`. The broker's own value
 /// overrides the cluster default.
 pub(crate) fn throttle_rate(image: &Image, id: i32, key: &str) -> Option<u64> {

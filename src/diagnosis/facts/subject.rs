@@ -7,6 +7,7 @@ use kraftd_core::types::format::{EXAMPLES_MAX, age_ms, examples};
 use kraftd_core::types::{NodeId, NoteKind, Timestamp};
 
 use super::cluster::ClusterFacts;
+use super::condition::Condition;
 use super::counts::Counts;
 use super::listed::{LISTED_MAX, PartitionList};
 use super::quorum::QuorumView;
@@ -165,6 +166,20 @@ impl<'a> Subject<'a> {
         self.image()
             .broker(NodeId(id))
             .is_none_or(|broker| broker.fenced && is_long_unchanged)
+    }
+
+    /// Whether this broker may get new replicas: it is active, and not cordoned.
+    pub(crate) fn is_assignable(&self, id: i32) -> bool {
+        let registration = self.image().broker(NodeId(id));
+        registration.is_some_and(|broker| broker.is_active() && broker.has_uncordoned_dir())
+    }
+
+    /// Whether `kraftd plan --balance` is a sound next step. It could work against a running
+    /// reassignment, and it skips the partitions of a broker that is down or cordoned.
+    pub fn is_ready_for_balance(&self) -> bool {
+        let mut brokers_with_replicas = self.counts.brokers.keys();
+        self.counts.partition_count_in(Condition::Reassigning) == 0
+            && brokers_with_replicas.all(|id| self.is_assignable(*id))
     }
 
     /// If the broker is in a restart loop, returns the number of its recent starts and the time of

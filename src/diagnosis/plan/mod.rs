@@ -17,7 +17,7 @@ use foldhash::fast::FixedState;
 use indexmap::IndexSet;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::safeguards::SafeguardPolicy;
-use kraftd_core::image::{Broker, FoundPartition, Image};
+use kraftd_core::image::{Broker, FoundPartition, Image, Partition};
 use kraftd_core::types::NodeId;
 use smallvec::SmallVec;
 
@@ -27,6 +27,10 @@ use self::placement::{Assignment, Placement, PlannedBroker};
 pub use self::space::DiskSpace;
 use super::facts::listed::{LISTED_MAX, PartitionList, PartitionName};
 use crate::facts::quorum::QuorumView;
+use crate::remedies::{Action, Remedy};
+
+/// The throttle that a plan suggests, in bytes/s. The guide's examples have the same rate.
+const THROTTLE_RATE: u64 = 50_000_000;
 
 /// The reassignments for a [`Goal`], and what the operator must know about them.
 pub struct Plan<'a> {
@@ -36,6 +40,8 @@ pub struct Plan<'a> {
     /// Messages for the user that say which partitions do not reach the goal, and why.
     pub failure_messages: Vec<String>,
     pub warnings: Vec<String>,
+    /// How to throttle the plan, if Kafka's tool cannot because a broker is down.
+    pub throttle: Option<Remedy>,
 }
 
 impl<'a> Plan<'a> {
@@ -90,10 +96,23 @@ impl<'a> Plan<'a> {
         let mut placement = Placement::new(assignments.collect(), brokers);
         let brokers_before = placement.brokers.clone();
 
+        let original_replicas = |index: usize| {
+            current_assignment(partitions[index], &ids, &brokers_before, request.goal).replicas
+        };
+
         // Move, add or drop replicas as the goal requires.
         match request.goal {
-            Goal::Drain(_) => placement.drain(),
-            Goal::Balance => placement.balance(),
+            Goal::Drain(_) => {
+                placement.drain();
+                // A replica that is copied anyway can go to a better rack at no cost.
+                placement
+                    .spread_over_racks(|index, broker| !original_replicas(index).contains(&broker));
+            }
+            Goal::Balance => {
+                // The racks come first, because a balance never worsens their spread.
+                placement.spread_over_racks(|_, _| true);
+                placement.balance();
+            }
             Goal::ReplicationFactor(factor) => {
                 placement.set_replication_factor(factor, |index, id| {
                     // Rank the replicas to keep when lowering the replication factor: the leader
@@ -111,9 +130,6 @@ impl<'a> Plan<'a> {
 
         // Spread each topic's replicas evenly over the brokers, and then the preferred leaders.
         let is_balance = matches!(request.goal, Goal::Balance);
-        let original_replicas = |index: usize| {
-            current_assignment(partitions[index], &ids, &brokers_before, request.goal).replicas
-        };
         spread::spread_topics_evenly(&mut placement, &original_replicas, is_balance);
         placement.balance_preferred_leaders(is_balance);
 
@@ -125,6 +141,7 @@ impl<'a> Plan<'a> {
         Ok(Self {
             failure_messages: failures,
             warnings: warnings::all_warnings(image, request, space, &placement, &moves, &loads),
+            throttle: throttle(image, request, &moves),
             load_changes: loads,
             reassignments: moves,
         })
@@ -159,6 +176,19 @@ fn reassignments<'a>(
         })
         .filter(|reassignment| *reassignment.replicas != *reassignment.partition.state.replicas())
         .collect()
+}
+
+/// The value of [`Plan::throttle`].
+fn throttle(image: &Image, request: Request<'_>, moves: &[Reassignment<'_>]) -> Option<Remedy> {
+    if moves.iter().all(|planned| planned.new_replica_count() == 0) {
+        return None;
+    }
+
+    let targets = moves
+        .iter()
+        .map(|planned| (planned.partition, &planned.replicas[..]));
+    let is_running = |id| image.is_active(id) && !request.silent_brokers.contains(&id);
+    Action::throttle_if_broker_is_down(targets, is_running, THROTTLE_RATE).map(Remedy::from)
 }
 
 fn load_changes(
@@ -398,6 +428,7 @@ fn failure_messages(
     let brokers = &placement.brokers;
     let usable_broker_count = count_usable_brokers(placement);
     let mut partitions_by_reason = <[PartitionList; 5]>::default();
+    let mut unfinished_partitions = PartitionList::default();
     for (partition, assignment) in partitions.iter().zip(&placement.assignments) {
         let replicas = &assignment.replicas;
         let wanted_count = match goal {
@@ -413,6 +444,8 @@ fn failure_messages(
                 wanted_count > usable_broker_count,
             );
             partitions_by_reason[reason_index].add(LISTED_MAX, *partition);
+        } else if is_reassigning_to_goal(partition.state, goal) {
+            unfinished_partitions.add(LISTED_MAX, *partition);
         }
     }
 
@@ -420,5 +453,19 @@ fn failure_messages(
         .iter()
         .zip(FAILURE_REASONS)
         .filter_map(|(partition_list, reason)| partitions_message(partition_list, reason))
+        .chain(partitions_message(
+            &unfinished_partitions,
+            "must still finish a running reassignment to reach the goal; the table shows the \
+             replicas after that reassignment",
+        ))
         .collect()
+}
+
+/// Whether a partition whose target replicas meet the goal does not meet it yet.
+fn is_reassigning_to_goal(partition: Partition<'_>, goal: Goal<'_>) -> bool {
+    match goal {
+        Goal::Drain(ids) => partition.removing().iter().any(|id| ids.contains(id)),
+        Goal::ReplicationFactor(_) => partition.adding().len() != partition.removing().len(),
+        Goal::Balance => false,
+    }
 }

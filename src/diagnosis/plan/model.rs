@@ -14,7 +14,8 @@ use crate::facts::quorum::QuorumView;
 pub enum Goal<'a> {
     /// Move all replicas off these brokers.
     Drain(&'a [i32]),
-    /// Give all usable brokers about the same number of replicas and of preferred leaders.
+    /// Spread each partition over the racks, and give all usable brokers about the same number of
+    /// replicas and of preferred leaders.
     Balance,
     /// Give each partition this number of replicas.
     ReplicationFactor(usize),

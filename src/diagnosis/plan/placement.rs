@@ -1,5 +1,5 @@
 //! The algorithms that change replica assignments: drain brokers, balance them, change the
-//! replication factor, and even out the preferred leaders.
+//! replication factor, spread replicas over racks, and even out the preferred leaders.
 //!
 //! In this module, a broker is an index into [`Placement::brokers`], and a partition is an index
 //! into [`Placement::assignments`].
@@ -313,12 +313,6 @@ impl Placement {
         }
 
         let rack_of = |broker: &usize| self.brokers[*broker].rack;
-        let count_in_rack_of = |replicas: &[usize], broker: &usize| {
-            replicas
-                .iter()
-                .filter(|other| rack_of(other) == rack_of(broker))
-                .count()
-        };
 
         // Each replica goes to the rack with the fewest replicas, if possible to a broker with
         // space.
@@ -331,7 +325,10 @@ impl Placement {
             let targets = usable_brokers.filter(|broker| !new_replicas.contains(broker));
             let to = targets.min_by_key(|broker| {
                 let lacks_space = !self.brokers[*broker].has_space_for(assignment);
-                (count_in_rack_of(&new_replicas, broker), lacks_space)
+                (
+                    count_in_rack_of(&self.brokers, &new_replicas, *broker),
+                    lacks_space,
+                )
             })?;
             new_replicas.push(to);
             moves.push(ReplicaMove {
@@ -346,7 +343,7 @@ impl Placement {
         let max_replicas_per_rack = |replicas: &[usize]| {
             replicas
                 .iter()
-                .map(|broker| count_in_rack_of(replicas, broker))
+                .map(|broker| count_in_rack_of(&self.brokers, replicas, *broker))
                 .max()
         };
         let is_no_worse = rack_count(&new_replicas) >= rack_count(original_replicas)
@@ -390,6 +387,55 @@ impl Placement {
                 from,
                 to,
             })
+        })
+    }
+
+    /// Moves replicas that share a rack to other racks, as long as that improves the spread of
+    /// their partition. `may_move` selects the replicas, by partition and broker.
+    pub(super) fn spread_over_racks(&mut self, may_move: impl Fn(usize, usize) -> bool) {
+        let mut usable_brokers = self.brokers.iter().filter(|broker| broker.is_usable);
+        let first_rack = usable_brokers.next().map(|broker| broker.rack);
+        if usable_brokers.all(|broker| Some(broker.rack) == first_rack) {
+            return;
+        }
+
+        for partition in 0..self.assignments.len() {
+            while let Some(replica_move) = self.next_rack_move(partition, &may_move) {
+                self.move_replica(replica_move);
+            }
+        }
+    }
+
+    /// Finds a move from the rack with the most of the partition's replicas to the rack with the
+    /// fewest. Within these racks, it goes from the fullest to the emptiest broker.
+    fn next_rack_move(
+        &self,
+        partition: usize,
+        may_move: impl Fn(usize, usize) -> bool,
+    ) -> Option<ReplicaMove> {
+        let assignment = &self.assignments[partition];
+        if assignment.is_unchangeable {
+            return None;
+        }
+
+        let replicas = &assignment.replicas;
+        let in_rack_of = |broker: usize| count_in_rack_of(&self.brokers, replicas, broker);
+        let from = replicas
+            .iter()
+            .copied()
+            .filter(|&broker| in_rack_of(broker) > 1 && may_move(partition, broker))
+            .max_by_key(|&broker| (in_rack_of(broker), self.brokers[broker].replica_count))?;
+
+        // With a difference of one, a move would only swap the two racks' counts.
+        let usable_brokers = self.brokers_by_load.iter().map(|(_, broker)| *broker);
+        let to = usable_brokers
+            .filter(|&to| in_rack_of(to) + 2 <= in_rack_of(from) && !replicas.contains(&to))
+            .filter(|&to| self.brokers[to].has_space_for(assignment))
+            .min_by_key(|&to| in_rack_of(to))?;
+        Some(ReplicaMove {
+            partition,
+            from,
+            to,
         })
     }
 
@@ -616,6 +662,12 @@ impl Placement {
     }
 }
 
+/// The number of `replicas` that are in the rack of `broker`.
+fn count_in_rack_of(brokers: &[PlannedBroker], replicas: &[usize], broker: usize) -> usize {
+    let shares_rack = |other: &&usize| brokers[**other].rack == brokers[broker].rack;
+    replicas.iter().filter(shares_rack).count()
+}
+
 /// Builds the value of [`Placement::brokers_by_load`].
 fn usable_brokers_by_load(brokers: &[PlannedBroker]) -> BTreeSet<(usize, usize)> {
     let usable = brokers
@@ -637,13 +689,6 @@ fn resized_replicas(
     topic_counts: &[usize],
     keep_priority: impl Fn(i32) -> u8,
 ) -> SmallVec<[usize; 4]> {
-    let count_in_rack_of = |replicas: &[usize], broker: usize| {
-        let rack = brokers[broker].rack;
-        replicas
-            .iter()
-            .filter(|other| brokers[**other].rack == rack)
-            .count()
-    };
     let load_of = |broker: usize| (topic_counts[broker], brokers[broker].replica_count);
     let mut replicas = assignment.replicas.clone();
 
@@ -651,7 +696,10 @@ fn resized_replicas(
     // partition's replicas, and then by the most loaded broker.
     while replicas.len() > factor {
         let dropped_broker = replicas.iter().copied().min_by_key(|&broker| {
-            let rack_and_broker_load = (count_in_rack_of(&replicas, broker), load_of(broker));
+            let rack_and_broker_load = (
+                count_in_rack_of(brokers, &replicas, broker),
+                load_of(broker),
+            );
             (
                 keep_priority(brokers[broker].id),
                 Reverse(rack_and_broker_load),
@@ -668,7 +716,7 @@ fn resized_replicas(
         let best_target = targets.min_by_key(|&broker| {
             let lacks_space = !brokers[broker].has_space_for(assignment);
             (
-                count_in_rack_of(&replicas, broker),
+                count_in_rack_of(brokers, &replicas, broker),
                 lacks_space,
                 load_of(broker),
             )

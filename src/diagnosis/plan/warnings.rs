@@ -7,7 +7,6 @@ use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 use kraftd_core::controller::safeguards::SafeguardPolicy;
 use kraftd_core::image::Image;
 use kraftd_core::keys::{BROKER_PARTITIONS_MAX, DISK_WARN};
-use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{bytes, count};
 
 use super::model::{LoadChange, Reassignment, Request, partitions_message};
@@ -28,7 +27,7 @@ pub(super) fn all_warnings(
     loads: &[LoadChange],
 ) -> Vec<String> {
     [
-        drained_broker_warnings(image, request, placement),
+        Vec::from_iter(rollback_warning(placement)),
         min_isr_warnings(image, request, reassignments),
         exclusion_warnings(placement),
         rack_warnings(image, request, reassignments, &placement.brokers),
@@ -56,36 +55,16 @@ pub(super) fn obstacles(
         .collect()
 }
 
-/// Warns if a broker to be drained is down or cordoned. The plan then cannot be rolled back, and if
-/// the broker is down, it cannot be executed with a throttle.
-fn drained_broker_warnings(
-    image: &Image,
-    request: Request<'_>,
-    placement: &Placement,
-) -> Vec<String> {
+/// Warns if a broker to be drained is down or cordoned. The plan then cannot be rolled back.
+fn rollback_warning(placement: &Placement) -> Option<String> {
     let brokers = placement.brokers.iter();
     let unassignable_brokers = brokers.filter(|broker| broker.is_leaving && !broker.is_assignable);
     let unassignable_ids = Vec::from_iter(unassignable_brokers.map(|broker| broker.id));
-    let is_unfenced = |id: &i32| {
-        image
-            .broker(NodeId(*id))
-            .is_some_and(|broker| !broker.fenced)
-    };
-    let is_down = |id: &&i32| !is_unfenced(id) || request.silent_brokers.contains(id);
 
-    let warnings = [
-        unassignable_ids.iter().find(is_down).map(|id| {
-            format!(
-                "Execute the plan without --throttle: kafka-reassign-partitions.sh would wait \
-                     for broker {id}, which is down."
-            )
-        }),
-        (!unassignable_ids.is_empty()).then(|| {
-            let who = brokers_have(&unassignable_ids);
-            format!("{who} to be running and uncordoned before you can roll the plan back.")
-        }),
-    ];
-    warnings.into_iter().flatten().collect()
+    (!unassignable_ids.is_empty()).then(|| {
+        let who = brokers_have(&unassignable_ids);
+        format!("{who} to be running and uncordoned before you can roll the plan back.")
+    })
 }
 
 /// Warns of partitions that can fall below `min.insync.replicas`, during the plan or after it.

@@ -1,5 +1,6 @@
 //! Turns remedies into command lines for Kafka's tools and for kraftd.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use kraftd_core::controller::configs::own::PLACEHOLDER_BROKER;
@@ -13,6 +14,7 @@ use kraftd_core::types::{NodeId, OneLine, PartitionId};
 use serde_json::{Value, json};
 
 use super::{Action, Bootstrap, Remedy};
+use crate::facts::layout::{INTER_BROKER_THROTTLE_KEYS, THROTTLED_REPLICAS_KEYS};
 use crate::facts::listed::PartitionName;
 
 /// The result of building a command. The error says why Kafka's tools cannot express a name or a
@@ -100,6 +102,19 @@ impl Remedy {
                 return Ok(vec![
                     write_file,
                     bootstrap.execute_plan()?.option("--throttle", rate),
+                ]);
+            }
+            Action::ThrottleBrokers {
+                brokers,
+                topics,
+                rate,
+            } => {
+                // These are the configs that `kafka-reassign-partitions.sh --verify` removes.
+                let rates = INTER_BROKER_THROTTLE_KEYS.map(|key| format!("{key}={rate}"));
+                let lists = THROTTLED_REPLICAS_KEYS.map(|key| format!("{key}=*"));
+                return Ok(vec![
+                    bootstrap.add_configs_to_each("brokers", brokers, &rates),
+                    bootstrap.add_configs_to_each("topics", topics, &lists),
                 ]);
             }
             Action::CreateTopic {
@@ -375,6 +390,21 @@ impl Bootstrap<'_> {
             }
         });
         Ok(tool.option("--add-config", Vec::from_iter(entries).join(",")))
+    }
+
+    /// One command line that sets the same configs on many entities, although the tool alters only
+    /// one in each call. `xargs` must not split or unquote a name, as is true for brokers and
+    /// topics.
+    fn add_configs_to_each(
+        self,
+        entity_type: &str,
+        names: &BTreeSet<impl ToString>,
+        entries: &[String],
+    ) -> CommandLine {
+        self.command_for_brokers("xargs -n 1 kafka-configs.sh")
+            .args(["--alter", "--add-config", &entries.join(",")])
+            .args(["--entity-type", entity_type, "--entity-name"])
+            .reading(&Vec::from_iter(names.iter().map(ToString::to_string)))
     }
 
     fn delete_configs(self, entities: &[Entity<'_>], keys: &[String]) -> Result<CommandLine> {

@@ -10,7 +10,10 @@ pub(crate) mod premise;
 pub mod retention;
 mod shared;
 
-use kraftd_core::image::{Acl, ConfigResource, QuotaEntity};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use kraftd_core::image::{Acl, ConfigResource, FoundPartition, QuotaEntity};
 use kraftd_core::types::conflict::Choice;
 use kraftd_core::types::{NodeId, ReplicaKey};
 
@@ -83,6 +86,13 @@ pub enum Action {
     /// Throttle the reassignments of these partitions, each given with its target replicas, to this
     /// rate in bytes per second.
     ThrottleReassignments(Vec<(PartitionName, Vec<i32>)>, u64),
+    /// Throttle the replication of these topics on these brokers with `kafka-configs.sh`.
+    ThrottleBrokers {
+        brokers: BTreeSet<i32>,
+        topics: BTreeSet<Arc<str>>,
+        /// In bytes per second.
+        rate: u64,
+    },
     CreateTopic {
         name: String,
         partitions: usize,
@@ -133,13 +143,39 @@ action_names! {
     WaitFor "wait" Inspect "inspect-broker" Drain "drain-broker" Abandon "abandon-partition"
     ElectUnclean "elect-unclean" ElectPreferred "elect-preferred"
     CompareReplicas "compare-replicas" AwaitComparison "await-comparison"
-    CancelReassignments "cancel-reassignments" ThrottleReassignments "throttle-reassignments"
+    CancelReassignments "cancel-reassignments"
+    ThrottleReassignments | ThrottleBrokers "throttle-reassignments"
     CreateTopic "create-topic"
     SetConfig | SetConfigs "set-config"
     DeleteConfigs "delete-configs" SetQuota "set-quota" AddAcl "add-acl" RemoveAcl "remove-acl"
     UnregisterBroker "unregister-broker" UpgradeFeature "upgrade-feature"
     CompareControllers "compare-controllers" UnregisterController "unregister-controller"
     ReplaceVoter "replace-voter" KeepHistory "keep-history"
+}
+
+impl Action {
+    /// The throttle for reassignments of these partitions to these target replicas, if one of their
+    /// brokers is down. `kafka-reassign-partitions.sh --throttle` would wait for that broker.
+    pub(crate) fn throttle_if_broker_is_down<'a>(
+        reassignments: impl Iterator<Item = (FoundPartition<'a>, &'a [i32])>,
+        is_running: impl Fn(i32) -> bool,
+        rate: u64,
+    ) -> Option<Self> {
+        let mut brokers = BTreeSet::new();
+        let mut topics = BTreeSet::new();
+        for (partition, targets) in reassignments {
+            brokers.extend(partition.state.replicas().iter().chain(targets));
+            topics.insert(partition.topic.shared_name());
+        }
+
+        let involved_count = brokers.len();
+        brokers.retain(|id| is_running(*id));
+        (brokers.len() < involved_count).then_some(Self::ThrottleBrokers {
+            brokers,
+            topics,
+            rate,
+        })
+    }
 }
 
 impl From<Action> for Remedy {

@@ -59,6 +59,8 @@ pub(super) struct Forecast {
     pub(super) states_after: IndexSet<ForecastState, FixedState>,
     /// The number of replicas on the stopping nodes, whether they run or not.
     pub(super) replica_count: usize,
+    /// The number of those replicas that running reassignments remove.
+    pub(super) leaving_replica_count: usize,
     /// The number of partitions whose leader would stop and get a successor.
     pub(super) leader_change_count: usize,
     /// The number of partitions that would accept writes only if their `min.insync.replicas`, which
@@ -120,6 +122,7 @@ impl Forecast {
     /// or harmed unavoidably.
     fn add(&mut self, impact: &PartitionImpact, partition: FoundPartition<'_>, list_limit: usize) {
         self.replica_count += impact.stopping_replica_count;
+        self.leaving_replica_count += impact.leaving_replica_count;
         let Some(effect) = &impact.effect else {
             return;
         };
@@ -164,6 +167,8 @@ struct PartitionImpact {
     effect: Option<StopEffect>,
     /// The number of the partition's replicas that are on the stopping nodes.
     stopping_replica_count: usize,
+    /// The number of those replicas that a running reassignment removes.
+    leaving_replica_count: usize,
     /// Whether the leader stops, and another replica takes over.
     gets_new_leader: bool,
     /// Whether a replica runs on a broker that does not stop.
@@ -202,12 +207,10 @@ impl PartitionImpact {
         let is_stopping = topic_forecast.is_stopping;
         let keeps_running =
             |id: &i32| !is_stopping(*id) && topic_forecast.rules.image.may_lead(state_before, *id);
+        let count_stopping = |ids: &[i32]| ids.iter().filter(|id| is_stopping(**id)).count();
         Self {
-            stopping_replica_count: state_before
-                .replicas()
-                .iter()
-                .filter(|id| is_stopping(**id))
-                .count(),
+            stopping_replica_count: count_stopping(state_before.replicas()),
+            leaving_replica_count: count_stopping(state_before.removing()),
             gets_new_leader: is_stopping(state_before.leader()) && leader >= 0,
             has_remaining_replica: state_before.replicas().iter().any(keeps_running),
             is_min_isr_unknown: topic_forecast

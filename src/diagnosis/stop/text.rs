@@ -237,17 +237,28 @@ pub(super) fn remaining_replicas_objection(
     }
 
     let ids = Vec::from_iter(nodes.iter().copied());
-    let lines = vec![
-        format!(
-            "{} {}.",
-            brokers_have(&ids),
-            count(forecast.replica_count, "replica")
-        ),
-        format!(
-            "`kraftd plan --drain {}` plans their reassignment.",
+    let replicas = count(forecast.replica_count, "replica");
+    let mut lines = vec![format!("{} {replicas}.", brokers_have(&ids))];
+
+    let leaving_count = forecast.leaving_replica_count;
+    if leaving_count > 0 {
+        lines.push(format!(
+            "{} {} leaving: wait for the running reassignments.",
+            count(leaving_count, "replica"),
+            form(leaving_count, "is", "are")
+        ));
+    }
+    if leaving_count < forecast.replica_count {
+        let whose = if leaving_count > 0 {
+            "the others'"
+        } else {
+            "their"
+        };
+        lines.push(format!(
+            "`kraftd plan --drain {}` plans {whose} reassignment.",
             list(ids).replace(' ', "")
-        ),
-    ];
+        ));
+    }
     Some(Objection::temporary_no(lines))
 }
 

@@ -195,6 +195,11 @@ fn leader_that_a_reassignment_copies_from_is_not_called_unreachable() {
     );
     assert!(cluster.commands("broker-sick")[1].ends_with("--throttle 100000"));
 
+    // With that option, the tool would wait for a broker that is down.
+    cluster.reassign("archive", &[1, 2, 9], 2);
+    assert!(cluster.commands("broker-sick")[0].starts_with("printf '%s\\n' 1 2 | xargs"));
+    cluster.reassign("archive", &[1, 2], 2);
+
     // A copy that has stood still for a minute loads nothing.
     let progress = Progress {
         broker: 2,

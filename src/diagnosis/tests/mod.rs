@@ -27,6 +27,7 @@ mod stop_cache;
 mod strays;
 mod trouble;
 mod voter_lists;
+mod zone;
 
 use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;

@@ -8,11 +8,12 @@ use kraftd_core::image::FoundPartition;
 use kraftd_core::types::SplitMix;
 
 use super::*;
+use crate::facts::layout::Weakness;
 use crate::plan::{DiskSpace, Goal, Plan, Reassignment, Request};
 
 static NO_QUORUM: LazyLock<QuorumView> = LazyLock::new(QuorumView::default);
 
-fn plan<'a>(image: &'a Image, goal: Goal<'_>) -> Plan<'a> {
+pub(super) fn plan<'a>(image: &'a Image, goal: Goal<'_>) -> Plan<'a> {
     Plan::new(image, request(goal)).unwrap()
 }
 
@@ -175,6 +176,13 @@ fn second_plan_is_empty_for_any_layout() {
             assert_eq!(loads(&after, 3), counted.collect(), "{seed} {goal:?}");
             let is_left = loads(&after, 3)[&1] + loads(&after, 3)[&2] > 0;
             let is_drain = matches!(goal, Goal::Drain(_));
+            let mut counts = Counts::default();
+            counts.update(&after, MinIsrDefaults::new(&after, None));
+            let shares_racks = counts.topics_by_weakness.get(&Weakness::TooFewRacks);
+            assert!(
+                is_drain || shares_racks.is_none_or(BTreeSet::is_empty),
+                "{seed}"
+            );
             assert_eq!(first.failure_messages.is_empty(), !(is_drain && is_left));
         }
     }
@@ -255,8 +263,7 @@ fn plan_counts_running_moves_as_done_and_names_no_fenced_broker() {
     cluster.change_broker(2, 1, 0);
     let drain = plan(&cluster.image, Goal::Drain(&[1, 2]));
     assert!(drain.reassignments.is_empty() && drain.failure_messages[0].contains("too few"));
-    assert!(drain.warnings[0].starts_with("Execute the plan without --throttle"));
-    assert!(drain.warnings[1].ends_with("before you can roll the plan back."));
+    assert!(drain.warnings[0].ends_with("before you can roll the plan back."));
 }
 
 #[test]
