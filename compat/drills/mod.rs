@@ -13,6 +13,7 @@ mod settings;
 mod status;
 mod undo;
 mod unseen;
+mod zone;
 
 use std::collections::BTreeSet;
 use std::fs;
