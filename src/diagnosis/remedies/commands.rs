@@ -13,7 +13,7 @@ use kraftd_core::types::shell::{CommandLine, replace_voter_commands};
 use kraftd_core::types::{NodeId, OneLine, PartitionId};
 use serde_json::{Value, json};
 
-use super::{Action, Bootstrap, Remedy};
+use super::{Action, Bootstrap, BrokerThrottle, Remedy};
 use crate::facts::layout::{INTER_BROKER_THROTTLE_KEYS, THROTTLED_REPLICAS_KEYS};
 use crate::facts::listed::PartitionName;
 
@@ -104,19 +104,7 @@ impl Remedy {
                     bootstrap.execute_plan()?.option("--throttle", rate),
                 ]);
             }
-            Action::ThrottleBrokers {
-                brokers,
-                topics,
-                rate,
-            } => {
-                // These are the configs that `kafka-reassign-partitions.sh --verify` removes.
-                let rates = INTER_BROKER_THROTTLE_KEYS.map(|key| format!("{key}={rate}"));
-                let lists = THROTTLED_REPLICAS_KEYS.map(|key| format!("{key}=*"));
-                return Ok(vec![
-                    bootstrap.add_configs_to_each("brokers", brokers, &rates),
-                    bootstrap.add_configs_to_each("topics", topics, &lists),
-                ]);
-            }
+            Action::ThrottleBrokers(throttle) => return Ok(bootstrap.set_throttle(throttle)),
             Action::CreateTopic {
                 name,
                 partitions,
@@ -390,6 +378,16 @@ impl Bootstrap<'_> {
             }
         });
         Ok(tool.option("--add-config", Vec::from_iter(entries).join(",")))
+    }
+
+    /// Sets the configs that `kafka-reassign-partitions.sh --verify` removes again.
+    fn set_throttle(self, throttle: &BrokerThrottle) -> Vec<CommandLine> {
+        let rates = INTER_BROKER_THROTTLE_KEYS.map(|key| format!("{key}={}", throttle.rate));
+        let lists = THROTTLED_REPLICAS_KEYS.map(|key| format!("{key}=*"));
+        vec![
+            self.add_configs_to_each("brokers", &throttle.brokers, &rates),
+            self.add_configs_to_each("topics", &throttle.topics, &lists),
+        ]
     }
 
     /// One command line that sets the same configs on many entities, although the tool alters only

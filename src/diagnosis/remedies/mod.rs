@@ -57,6 +57,15 @@ impl MayLose {
     }
 }
 
+/// A limit for the replication of some topics on some brokers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BrokerThrottle {
+    brokers: BTreeSet<i32>,
+    topics: BTreeSet<Arc<str>>,
+    /// In bytes per second.
+    rate: u64,
+}
+
 /// Something that an operator can do. A plain `i32` in a variant is a broker id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
@@ -86,13 +95,8 @@ pub enum Action {
     /// Throttle the reassignments of these partitions, each given with its target replicas, to this
     /// rate in bytes per second.
     ThrottleReassignments(Vec<(PartitionName, Vec<i32>)>, u64),
-    /// Throttle the replication of these topics on these brokers with `kafka-configs.sh`.
-    ThrottleBrokers {
-        brokers: BTreeSet<i32>,
-        topics: BTreeSet<Arc<str>>,
-        /// In bytes per second.
-        rate: u64,
-    },
+    /// Set a throttle with `kafka-configs.sh`.
+    ThrottleBrokers(BrokerThrottle),
     CreateTopic {
         name: String,
         partitions: usize,
@@ -170,11 +174,11 @@ impl Action {
 
         let involved_count = brokers.len();
         brokers.retain(|id| is_running(*id));
-        (brokers.len() < involved_count).then_some(Self::ThrottleBrokers {
+        (brokers.len() < involved_count).then_some(Self::ThrottleBrokers(BrokerThrottle {
             brokers,
             topics,
             rate,
-        })
+        }))
     }
 }
 
