@@ -11,26 +11,24 @@ use crate::raft::roles::Follower;
 use crate::types::{Epoch, NodeId};
 
 /// The voters of `controller.quorum.voters`. This node has its advertised endpoints instead, if its
-/// listed address means "this machine" and may not serve the other nodes.
+/// listed address may not serve the brokers.
 pub(in crate::raft) fn static_voter_set(config: &RaftConfig) -> Vec<VoterNode> {
+    let is_local =
+        |endpoints: &[Endpoint]| endpoints.iter().any(|(_, host, _)| is_local_host(host));
     let mut voters = config.static_voters.clone();
-    let endpoints = config
-        .static_voters
-        .iter()
-        .flat_map(|voter| &voter.endpoints);
-    let hosts = BTreeSet::from_iter(endpoints.map(|(_, host, _)| host));
 
     // Several loopback addresses stand for several hosts on one machine.
+    let endpoints = voters.iter().flat_map(|voter| &voter.endpoints);
+    let hosts = BTreeSet::from_iter(endpoints.map(|(_, host, _)| host));
     let is_loopback_network = hosts.len() > 1 && hosts.iter().all(|host| is_local_host(host));
-    let local_voter = voters
+
+    // No election tests the listed address of an only voter.
+    let is_untested = voters.len() == 1 && !is_local(&config.endpoints);
+
+    if let Some(voter) = voters
         .iter_mut()
-        .find(|voter| voter.key.id == config.node.id);
-    if let Some(voter) = local_voter
-        && voter
-            .endpoints
-            .iter()
-            .any(|(_, host, _)| is_local_host(host))
-        && !is_loopback_network
+        .find(|voter| voter.key.id == config.node.id)
+        && (is_untested || (is_local(&voter.endpoints) && !is_loopback_network))
     {
         voter.endpoints.clone_from(&config.endpoints);
     }
@@ -169,20 +167,21 @@ mod tests {
     use crate::raft::tests::config;
 
     #[test]
-    fn static_leader_announces_its_listed_host_unless_that_means_this_machine() {
-        // The listed hosts of the leader and of another voter, and the announced one.
-        let table = [
-            (["c1", "c2"], "c1"),
-            (["localhost", "c2"], "advertised"),
-            (["0.0.0.0", "c2"], "advertised"),
-            (["localhost", "localhost"], "advertised"),
-            (["127.0.0.2", "127.0.0.3"], "127.0.0.2"),
+    fn static_leader_announces_its_listed_host_if_the_others_can_use_it() {
+        // The listed hosts of the voters, the leader first, and the announced one.
+        let table: [(&[&str], &str); 6] = [
+            (&["c1", "c2"], "c1"),
+            (&["c1"], "advertised"),
+            (&["localhost", "c2"], "advertised"),
+            (&["0.0.0.0", "c2"], "advertised"),
+            (&["localhost", "localhost"], "advertised"),
+            (&["127.0.0.2", "127.0.0.3"], "127.0.0.2"),
         ];
         for (hosts, expected) in table {
-            let mut config = config(&[1, 2]);
+            let mut config = config(&[1, 2][..hosts.len()]);
             config.endpoints[0].1 = "advertised".to_owned();
             for (voter, host) in config.static_voters.iter_mut().zip(hosts) {
-                voter.endpoints[0].1 = host.to_owned();
+                voter.endpoints[0].1 = host.to_string();
             }
 
             let voters = Voters::new(static_voter_set(&config), Vec::new());
