@@ -14,6 +14,8 @@ const FENCING_MS: u64 = 700;
 impl World {
     pub(super) fn find_the_leader_late(&mut self) {
         let session_ms = self.settings.session_timeout_ms;
+        // A stuck request would crash the broker between two scenes.
+        self.ailments.has_stuck_requests = false;
 
         // It reaches no controller for more than a session, but answers probes.
         let late_ms = session_ms + 1_000 + self.rng.brokers.below(15_000);

@@ -88,6 +88,7 @@ impl Raft {
                 .leadership()
                 .is_some_and(|leader| leader.voter_changes.is_in_progress()),
             Input::UpgradeKraftVersion(_) | Input::Resign | Input::Shutdown { .. } => true,
+            Input::WakeUp => self.voters.is_trying_new_address(&self.config),
             _ => false,
         }
     }

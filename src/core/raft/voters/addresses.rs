@@ -81,6 +81,11 @@ impl Voters {
             || (has_other_voters && !self.tries_advertised_address)
     }
 
+    /// Whether this node, as the leader, announces an address that it has yet to record.
+    pub(in crate::raft) fn is_trying_new_address(&self, config: &RaftConfig) -> bool {
+        self.tries_advertised_address && self.outdated_local_endpoint(config).is_some()
+    }
+
     /// A leadership of this node has ended without a commit, so the others may not have reached the
     /// address that it announced. A voter that has really moved can lead only at its new address,
     /// so the next leadership tries the other one.

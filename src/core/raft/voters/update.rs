@@ -175,9 +175,7 @@ impl LeaderContext<'_> {
 
     /// Records this leader's advertised address, if the voters have fetched from it there.
     pub(in crate::raft) fn record_proven_local_address(&mut self, step: &mut Step) {
-        let is_trying_new_address = self.voters.tries_advertised_address
-            && self.voters.outdated_local_endpoint(self.config).is_some();
-        if is_trying_new_address {
+        if self.voters.is_trying_new_address(self.config) {
             // This fails until the first commit of the epoch, which is the proof, and while the
             // voters change. A later step tries again.
             let _ = self.apply_update(self.config.local_voter_entry(), step);
