@@ -61,6 +61,15 @@ impl Case {
         }
     }
 
+    /// After a crash, busy followers fetch from the new leader before it knows that it leads. Idle
+    /// ones are waiting for a response at that moment, which would show the best case.
+    const fn pause_ms(self) -> &'static str {
+        match self {
+            Self::Broker(Fault::Crash) | Self::CrashWithShortBackoff => "4",
+            _ => "50",
+        }
+    }
+
     fn launch(self, kind: Kind) -> Faulty {
         let builder = match self {
             Self::Broker(_) => Builder::quorum(Voters::Dynamic, &[kind]),
@@ -110,7 +119,7 @@ fn waits_and_losses_of_clients() {
 }
 
 fn measure(cluster: &mut Faulty, case: Case) -> Sample {
-    let mut load = Load::start(cluster, BOTH_ACKS);
+    let mut load = Load::with_pause(cluster, BOTH_ACKS, case.pause_ms());
     let mut waits = Waits::start(cluster);
     hold(random_moment());
     load.forget_waits(cluster);

@@ -49,6 +49,11 @@ pub(super) struct Outcome {
 impl Load {
     pub(super) fn start(cluster: &mut Faulty, producers: Producers) -> Self {
         let pause_ms = if producers == CROWD { "250" } else { "50" };
+        Self::with_pause(cluster, producers, pause_ms)
+    }
+
+    /// Each producer pauses for `pause_ms` after each message.
+    pub(super) fn with_pause(cluster: &mut Faulty, producers: Producers, pause_ms: &str) -> Self {
         cluster.job(
             "producers",
             &[&[TOPIC, &PARTITIONS.to_string(), pause_ms], producers].concat(),

@@ -8,7 +8,7 @@ use crate::harness::controller::Kraftd;
 use crate::harness::requests::{heartbeat, registration};
 
 const BROKERS: [i32; 2] = [2, 3];
-const WAITS: &str = "Serving the unfenced brokers";
+const WAITS: &str = "Staying in the quorum";
 const GIVES_UP: &str = "Stopping although";
 
 /// Also returns the epochs of its unfenced [`BROKERS`].

@@ -4,6 +4,8 @@ use super::World;
 
 /// The handover and the closing of the disk.
 const STOP_MS: u64 = 300;
+/// From the last broker's signal until all controllers have ended: some heartbeats, but no timeout.
+const LAST_BROKER_MS: u64 = 3_000;
 
 impl World {
     pub(super) fn stop_everything(&mut self) {
@@ -49,8 +51,9 @@ impl World {
         }
 
         let have_all_ended = |world: &Self| world.hosts.iter().all(|host| !host.is_up());
-        let is_in_time = self.run_until(signalled_at + 9_000, have_all_ended);
-        law!(is_in_time, "a controller needs over 9 s to stop");
+        let limit_ms = 9_000.min(last_delay_ms + LAST_BROKER_MS);
+        let is_in_time = self.run_until(signalled_at + limit_ms, have_all_ended);
+        law!(is_in_time, "a controller needs over {limit_ms} ms to stop");
 
         // The last response may still be on its way.
         self.wait(STOP_MS);

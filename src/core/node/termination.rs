@@ -14,6 +14,9 @@ use crate::types::{Instant, NodeId};
 const FIRST_BROKER_WAIT_MS: u64 = 1_000;
 /// How long a voter waits for all brokers to stop.
 const ALL_BROKERS_WAIT_MS: u64 = 7_500;
+/// How long the leader stays after the last fencing. A follower that has not learned of that commit
+/// would wait for its broker, and elect itself meanwhile.
+const FOLLOWERS_WAIT_MS: u64 = 500;
 /// When a former leader stops waiting for its successor. The process then still ends within 9 s,
 /// before the SIGKILL that Docker sends after 10 s.
 const HANDOVER_ENDS_AFTER_MS: u64 = 8_500;
@@ -24,6 +27,7 @@ pub(super) struct Termination {
     /// The brokers that were unfenced at the signal.
     running_brokers: Vec<NodeId>,
     has_seen_broker_stop: bool,
+    all_fenced_at: Option<Instant>,
 }
 
 impl Termination {
@@ -31,14 +35,15 @@ impl Termination {
         let running_brokers = unfenced_brokers(image);
         if !running_brokers.is_empty() {
             tracing::info!(
-                "Serving the unfenced brokers for another second, or longer if they stop too; a \
-                 second signal ends this wait"
+                "Staying in the quorum for 1 s. If a broker stops meanwhile, staying until all \
+                 brokers have stopped, for 7.5 s at most. A second signal ends this wait"
             );
         }
         Self {
             signalled_at: now,
             running_brokers,
             has_seen_broker_stop: false,
+            all_fenced_at: None,
         }
     }
 
@@ -49,11 +54,14 @@ impl Termination {
         let has_stopped = |id: &NodeId| !image.broker(*id).is_some_and(Broker::is_active);
         self.has_seen_broker_stop |= self.running_brokers.iter().any(has_stopped);
 
-        // A voter that was behind when the others ended never learns of the last fencing.
         let unfenced = unfenced_brokers(image);
-        if unfenced.is_empty() || raft.has_lost_majority(now) {
-            return true;
+        if unfenced.is_empty() {
+            let has_followers = raft.is_leader() && raft.voters().len() > 1;
+            let has_news_for_followers = has_followers && self.has_seen_broker_stop;
+            self.all_fenced_at.get_or_insert(now);
+            return !has_news_for_followers || now >= self.wait_deadline();
         }
+        self.all_fenced_at = None;
 
         let has_timed_out = now >= self.wait_deadline();
         if has_timed_out && self.has_seen_broker_stop {
@@ -72,7 +80,9 @@ impl Termination {
         } else {
             FIRST_BROKER_WAIT_MS
         };
-        self.signalled_at.plus_ms(wait_ms)
+        let limit = self.signalled_at.plus_ms(wait_ms);
+        self.all_fenced_at
+            .map_or(limit, |at| at.plus_ms(FOLLOWERS_WAIT_MS).min(limit))
     }
 
     pub(super) fn handover_deadline(&self) -> Instant {

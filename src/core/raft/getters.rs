@@ -44,16 +44,6 @@ impl Raft {
         self.state().leader()
     }
 
-    /// Whether the voters that have been silent for a fetch timeout are needed for a majority.
-    pub fn has_lost_majority(&self, now: Instant) -> bool {
-        let is_gone = |id: &NodeId| {
-            let silent_since = self.calls.silent_since(*id);
-            silent_since.is_some_and(|since| now.since(since) >= self.config.fetch_timeout_ms)
-        };
-        let gone_voters = Vec::from_iter(self.voters.ids().into_iter().filter(is_gone));
-        self.voters.lacks_majority_without(&gone_voters)
-    }
-
     pub fn is_voter(&self) -> bool {
         self.state().is_voter()
     }

@@ -50,6 +50,9 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) 
                 running reassignments.";
         } else if may_be_retired {
             add_retirement_advice(subject, id, lists, &mut finding);
+        } else if load.is_none() && !subject.is_starting(id) {
+            finding.advice += " It has no replicas: if it was retired, unregister it; see \
+                docs/guide/brokers.md#remove-a-broker.";
         } else if let Some(advice) = replacement_advice(subject, id, lists) {
             finding.advice += &advice;
         }

@@ -159,7 +159,7 @@ fn exclusion_warnings(placement: &Placement) -> Vec<String> {
             let partitions = count(unchangeable_count, "partition");
             format!(
                 "{partitions} cannot change: offline, being reassigned, or with a broker that is \
-                 down or cordoned."
+                 down or cordoned. Only --drain moves replicas off such a broker."
             )
         }),
     ];

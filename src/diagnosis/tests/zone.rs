@@ -73,6 +73,19 @@ fn drain_of_a_fenced_broker_is_named_if_an_empty_broker_can_replace_it() {
 }
 
 #[test]
+fn drained_broker_that_is_down_can_be_unregistered() {
+    let mut cluster = Cluster::new("----");
+    cluster.topic("t", &[&[1, 2, 4]]);
+    cluster.lose_broker_3();
+
+    let advice = cluster.finding("broker-down").advice;
+    assert!(
+        advice.contains("if it was retired, unregister it"),
+        "{advice}"
+    );
+}
+
+#[test]
 fn running_drain_is_neither_finished_nor_missing() {
     let mut cluster = Cluster::new("----");
     cluster.topic("t", &[&[1, 2, 3]]);
