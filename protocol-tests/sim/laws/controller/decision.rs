@@ -110,6 +110,13 @@ impl Requests {
     }
 }
 
+/// A broker whose first heartbeat the controller still awaits.
+#[derive(Clone, Copy)]
+pub(super) struct FirstSession {
+    pub began_at: u64,
+    pub lasts_until: u64,
+}
+
 /// What a controller knows beside the image, as the laws derive it from its decisions.
 #[derive(Default)]
 pub(super) struct Soft {
@@ -119,7 +126,7 @@ pub(super) struct Soft {
     pub sick_offsets: BTreeMap<i32, i64>,
     /// The time of the last heartbeat, by broker and epoch.
     pub contacts: BTreeMap<(i32, i64), u64>,
-    pub first_sessions: BTreeMap<i32, super::late_brokers::FirstSession>,
+    pub first_sessions: BTreeMap<i32, FirstSession>,
     /// By broker and epoch.
     pub requests: BTreeMap<(i32, i64), Requests>,
     /// The offset that each broker has reported since the last change of its registration.

@@ -19,7 +19,7 @@ use kraftd_core::records::Record;
 use kraftd_core::records::rpc::BrokerHeartbeatRequest;
 use kraftd_core::types::Uuid;
 
-use super::late_brokers::FirstSession;
+use super::decision::FirstSession;
 use super::model::{self, Found, NO_LEADER};
 use super::partitions_changed::{Plan, Wish};
 use super::{Decision, Soft};

@@ -9,13 +9,6 @@ use super::{Decision, Soft, model};
 pub(crate) const FIRST_SESSION_MS_MAX: u64 = 30_000;
 pub(crate) const EXTENDED: &str = "first session of a late broker extended";
 
-/// A broker whose first heartbeat the controller still awaits.
-#[derive(Clone, Copy)]
-pub(super) struct FirstSession {
-    pub began_at: u64,
-    pub lasts_until: u64,
-}
-
 pub(super) fn answered(it: &mut Decision<'_>, soft: &mut Soft, probe: &LivenessProbe) {
     let broker = model::broker(it.before, probe.broker.0);
     if broker.is_some_and(|broker| broker.epoch == probe.epoch) {
