@@ -96,15 +96,15 @@ impl RaftConfig {
             kraft_versions: self.kraft_versions,
         }
     }
-}
 
-/// Whether two entries of a voter set have the same key, endpoints and versions. The order of the
-/// endpoints does not matter.
-pub(super) fn is_same_entry(one: &VoterNode, other: &VoterNode) -> bool {
-    one.key == other.key
-        && one.kraft_versions == other.kraft_versions
-        && (one.endpoints == other.endpoints
-            || in_canonical_order(&one.endpoints) == in_canonical_order(&other.endpoints))
+    /// Whether `entry` has this node's current key and versions, and these `endpoints`. Their order
+    /// does not matter.
+    pub(super) fn is_entry_current(&self, entry: &VoterNode, endpoints: &[Endpoint]) -> bool {
+        entry.key == self.node
+            && entry.kraft_versions == self.kraft_versions
+            && (entry.endpoints == endpoints
+                || in_canonical_order(&entry.endpoints) == in_canonical_order(endpoints))
+    }
 }
 
 /// The endpoints with their listener names in upper case, sorted.

@@ -44,13 +44,17 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) 
             ..Finding::advice(Check::GhostBroker, text, RETIRED_BROKER_ADVICE)
         }
     } else {
+        // The broker of a combined node has its own advice, after some minutes.
+        let mut voters = subject.quorum().voters.iter();
+        let is_voter = voters.any(|voter| voter.key.id.0 == id);
+
         let mut finding = outage_finding(subject, id, text);
         if load.is_some_and(|load| load.leaving_count == load.replica_count()) {
             finding.advice += " All its replicas are leaving: if it was retired, wait for the \
                 running reassignments.";
         } else if may_be_retired {
             add_retirement_advice(subject, id, lists, &mut finding);
-        } else if load.is_none() && !subject.is_starting(id) {
+        } else if load.is_none() && !subject.is_starting(id) && !is_voter {
             finding.advice += " It has no replicas: if it was retired, unregister it; see \
                 docs/guide/brokers.md#remove-a-broker.";
         } else if let Some(advice) = replacement_advice(subject, id, lists) {

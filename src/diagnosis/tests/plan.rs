@@ -217,7 +217,7 @@ fn each_obstacle_has_its_sentence() {
             "1 partition (single-0) will reject acks=all until a new replica is in sync.",
             "Broker 5 has no part in the plan: down, cordoned or not registered.",
             "3 partitions cannot change: offline, being reassigned, or with a broker that is down \
-             or cordoned.",
+             or cordoned. Only --drain moves replicas off such a broker.",
         ]
     );
     let request = |goal| Request {

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use self::progress::majority_end;
 use self::state::Leader;
 use super::calls::{CallKind, Calls};
-use super::config::{RaftConfig, is_same_entry};
+use super::config::RaftConfig;
 use super::extensions::Extensions;
 use super::held_replicas::HeldReplicas;
 use super::log::Log;
@@ -90,7 +90,7 @@ impl LeaderContext<'_> {
             .iter_mut()
             .find(|voter| voter.key == self.config.node);
         if let Some(entry) = local_entry
-            && !is_same_entry(entry, &new_entry)
+            && !self.config.is_entry_current(entry, &new_entry.endpoints)
         {
             *entry = new_entry;
             is_needed = true;

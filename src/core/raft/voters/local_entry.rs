@@ -2,7 +2,6 @@
 //! voter (KIP-853, KIP-1186).
 
 use crate::raft::calls::{Call, CallKind};
-use crate::raft::config::is_same_entry;
 use crate::raft::follower::FollowerContext;
 use crate::raft::messages::{
     AddVoterRequest, CallFault, ChangeVoterResponse, PeerResponse, RemoveVoterRequest, Request,
@@ -46,7 +45,7 @@ impl FollowerContext<'_> {
 
         // At kraft.version 0, no record shows what the leader knows, so each new leader is told.
         let is_current = if is_dynamic {
-            is_same_entry(entry, &self.config.local_voter_entry())
+            self.config.is_entry_current(entry, &self.config.endpoints)
         } else {
             self.state.voter_update.is_leader_updated
         };
