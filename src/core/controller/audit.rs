@@ -411,7 +411,7 @@ fn describe_quota_change(
         .map(|part| (part.entity_type.clone(), part.entity_name.clone()))
         .collect();
     f.write_str("quota of")?;
-    for (kind, name) in &entity {
+    for (kind, name) in entity.iter() {
         match name {
             Some(name) => write!(f, " {} {}", EscapedText(kind), EscapedText(name))?,
             None => write!(f, " {} (default)", EscapedText(kind))?,

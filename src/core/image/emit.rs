@@ -16,8 +16,7 @@ use super::quotas::quota_record;
 use super::{Broker, Controller, FeatureRange, FoundPartition, Image, Partition, ScanPosition};
 use crate::records::{
     ConfigRecord, FeatureLevelRecord, PartitionRecord, ProducerIdsRecord, Record,
-    RegisterBrokerRecord, RegisterControllerRecord, SupportedFeature, TopicRecord,
-    UserScramCredentialRecord, VersionedRecord,
+    RegisterBrokerRecord, RegisterControllerRecord, SupportedFeature, TopicRecord, VersionedRecord,
 };
 use crate::types::features::{ELR_VERSION, MetadataVersion};
 use crate::types::{PartitionId, ids};
@@ -246,7 +245,7 @@ impl<'a> Emitter<'a> {
 
     fn emit_quotas(&mut self, image: &Image) {
         for (entity, values) in image.quotas.iter() {
-            for (key, value) in values {
+            for (key, value) in values.iter() {
                 self.emit_record(quota_record(entity, key, Some(*value)), 0);
             }
         }
@@ -279,17 +278,8 @@ impl<'a> Emitter<'a> {
             return;
         }
 
-        for ((name, mechanism), credential) in image.scram.iter() {
-            let record = UserScramCredentialRecord {
-                name: name.clone(),
-                mechanism: *mechanism,
-                salt: credential.salt.clone(),
-                stored_key: credential.stored_key.clone(),
-                server_key: credential.server_key.clone(),
-                iterations: credential.iterations,
-                ..UserScramCredentialRecord::default()
-            };
-            self.emit_record(record, 0);
+        for (key, credential) in image.scram.iter() {
+            self.emit_record(credential.record(key), 0);
         }
     }
 

@@ -1,19 +1,18 @@
 //! Client quotas (KIP-546).
 
-use std::collections::BTreeMap;
-
 use super::store::ordered::OrderedMap;
+use super::store::small::SmallMap;
 use crate::records::{ClientQuotaRecord, EntityData};
 
 /// The entity of a quota: a name for each entity type (`user`, `client-id`, `ip`). `None` stands
 /// for the default entity of the type.
-pub type QuotaEntity = BTreeMap<String, Option<String>>;
+pub type QuotaEntity = SmallMap<String, Option<String>>;
 
 /// The quotas of one entity, by key such as `producer_byte_rate`.
-pub type QuotaValues = BTreeMap<String, f64>;
+pub type QuotaValues = SmallMap<String, f64>;
 
 /// The values of an entity without quotas.
-pub(super) const NO_VALUES: &QuotaValues = &BTreeMap::new();
+pub(super) const NO_VALUES: &QuotaValues = &SmallMap::new();
 
 /// The record that sets a quota, or removes it if `value` is `None`.
 #[must_use]
@@ -41,7 +40,7 @@ pub(super) fn same_value(a: &f64, b: &f64) -> bool {
 pub(super) fn same_values(a: &QuotaValues, b: &QuotaValues) -> bool {
     a.len() == b.len()
         && a.iter()
-            .zip(b)
+            .zip(b.iter())
             .all(|((key, value), (other_key, other_value))| {
                 key == other_key && same_value(value, other_value)
             })

@@ -13,7 +13,8 @@ use uuid::Uuid;
 use super::brokers::{Broker, FeatureRange, sort_directories, unique_endpoints};
 use super::controllers::Controller;
 use super::{
-    Acl, DelegationToken, Image, QuotaEntity, ScramCredential, Transaction, ZkMigration, configs,
+    Acl, DelegationToken, Image, QuotaEntity, QuotaValues, ScramCredential, Transaction,
+    ZkMigration, configs,
 };
 use crate::records::{
     AccessControlEntryRecord, BeginTransactionRecord, BrokerRegistrationChangeRecord,
@@ -408,7 +409,7 @@ impl Image {
             }
             None if record.remove => {}
             None => {
-                let values = [(record.key.clone(), record.value)].into();
+                let values = QuotaValues::from_iter([(record.key.clone(), record.value)]);
                 self.quotas.insert(entity, values);
             }
         }

@@ -1,6 +1,8 @@
 //! Replays records of topics and partitions.
 
 use std::borrow::Cow;
+use std::hint::black_box;
+use std::sync::Arc;
 
 use uuid::Uuid;
 
@@ -26,6 +28,29 @@ impl Image {
             if let Record::PartitionChange(change) = &versioned.record {
                 self.topics.preload_id(change.topic_id);
             }
+        }
+    }
+
+    /// [`Self::preload`] with the partitions, and the names and configs of their topics. Each loop
+    /// needs what the one before has loaded.
+    pub fn preload_partitions<'a>(
+        &self,
+        records: impl Iterator<Item = &'a VersionedRecord> + Clone,
+    ) {
+        let changes = records.filter_map(|versioned| match &versioned.record {
+            Record::PartitionChange(change) => Some((change.topic_id, change.partition_id)),
+            _ => None,
+        });
+        for (id, _) in changes.clone() {
+            self.topics.preload_id(id);
+        }
+
+        let topic_of = |id| self.topics.topic_in_slot(self.topics.slot_by_id(id)?);
+        let found = changes.filter_map(|(id, index)| Some((topic_of(id)?, index)));
+        for (topic, index) in Vec::from_iter(found) {
+            black_box(topic.row(index).map(|row| row.leader));
+            black_box(Arc::strong_count(&topic.name));
+            black_box(topic.config.as_ref().and_then(|all| all.iter().next()));
         }
     }
 

@@ -4,6 +4,8 @@ use std::fmt;
 
 use bytes::Bytes;
 
+use crate::records::UserScramCredentialRecord;
+
 /// The key of a credential: user name and mechanism (1 SCRAM-SHA-256, 2 SCRAM-SHA-512).
 pub type ScramKey = (String, i8);
 
@@ -18,6 +20,22 @@ pub struct ScramCredential {
     pub server_key: Bytes,
     /// The number of iterations with which the password was hashed.
     pub iterations: i32,
+}
+
+impl ScramCredential {
+    /// The record that sets this credential.
+    #[must_use]
+    pub fn record(&self, (name, mechanism): &ScramKey) -> UserScramCredentialRecord {
+        UserScramCredentialRecord {
+            name: name.clone(),
+            mechanism: *mechanism,
+            salt: self.salt.clone(),
+            stored_key: self.stored_key.clone(),
+            server_key: self.server_key.clone(),
+            iterations: self.iterations,
+            ..UserScramCredentialRecord::default()
+        }
+    }
 }
 
 impl fmt::Debug for ScramCredential {

@@ -21,7 +21,7 @@ use uuid::Uuid;
 pub use fields::{BrokerField, PartitionField};
 pub use topics::{TopicChange, TopicChangeKind};
 
-use super::merge::{diff_maps, diff_unshared_chunks};
+use super::merge::{diff_maps, diff_sorted_entries, diff_unshared_chunks};
 use super::{
     Acl, Broker, Controller, DelegationToken, Image, QuotaEntity, ScramCredential, ScramKey,
     ZkMigration,
@@ -162,7 +162,8 @@ impl Image {
             .flat_map(|Change { key, before, after }| {
                 let before = before.unwrap_or(no_values);
                 let after = after.unwrap_or(no_values);
-                diff_maps(before, after, super::quotas::same_value).map(move |change| {
+                let is_same = |a: &&f64, b: &&f64| super::quotas::same_value(a, b);
+                diff_sorted_entries(before.iter(), after.iter(), is_same).map(move |change| {
                     let quota_key = |name: &'a String| QuotaKey {
                         entity: key,
                         key: name,

@@ -249,7 +249,11 @@ fn quota_entity_is_removed_with_its_last_quota() {
         Record::from(record)
     };
     let image = replayed(&Image::empty(), [quota("a", false), quota("b", false)]);
-    let values: Vec<_> = image.quotas().values().flat_map(BTreeMap::keys).collect();
+    let values: Vec<_> = image
+        .quotas()
+        .values()
+        .flat_map(|values| values.keys())
+        .collect();
     assert_eq!(values, ["a", "b"]);
     let removed = replayed(
         &image,

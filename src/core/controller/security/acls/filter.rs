@@ -57,6 +57,28 @@ impl<'a> Filter<'a> {
         self.resource_name.map(|name| (self.resource_type, name))
     }
 
+    pub(super) const fn principal(&self) -> Option<&'a str> {
+        self.principal
+    }
+
+    /// The type and the name of each resource whose ACLs can match; `None` if that is any name.
+    pub(super) fn resources(&self) -> Option<impl Iterator<Item = (i8, &'a str)> + use<'a>> {
+        let name = self.resource_name?;
+        let types = match self.resource_type {
+            ANY => UNKNOWN..=RESOURCE_TYPE_MAX,
+            own => own..=own,
+        };
+
+        // MATCH also finds the prefixed and wildcard ACLs that apply to the name.
+        let is_match = self.pattern_type == MATCH;
+        let shorter = if is_match { name } else { "" };
+        let prefixes = shorter.char_indices().map(move |(end, _)| &name[..end]);
+        let wildcard = (is_match && !name.starts_with('*')).then_some("*");
+        let names = prefixes.chain([name]).chain(wildcard);
+
+        Some(types.flat_map(move |kind| names.clone().map(move |name| (kind, name))))
+    }
+
     pub(super) fn matches(&self, acl: &Acl) -> bool {
         let code_matches =
             |filter_value: i8, acl_value: i8| filter_value == ANY || filter_value == acl_value;

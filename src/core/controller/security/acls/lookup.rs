@@ -1,7 +1,8 @@
 //! Finds the ACLs that a filter matches. A request may have thousands of filters, and the cluster
-//! thousands of ACLs. So a filter with a resource name searches only the ACLs of that resource. The
+//! thousands of ACLs. So a filter searches only the ACLs of its resource or of its principal. The
 //! total cost of a request is also limited, because the search blocks all other requests.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::RECORDS_PER_OPERATION_MAX;
@@ -13,30 +14,93 @@ use crate::types::{ApiError, Uuid};
 /// The maximum number of comparisons between a filter and an ACL in one request. That many take
 /// about a tenth of a second.
 const ACL_COMPARISONS_MAX: usize = 10_000_000;
+/// The lookup of a resource is a binary search, with about this many comparisons.
+const COMPARISONS_PER_LOOKUP: usize = 20;
+/// If a resource has more ACLs, those of the filter's principal are probably fewer.
+const RESOURCE_ACLS_MAX: usize = 100;
 
 /// An ACL with its id.
 type AclWithId<'a> = (&'a Uuid, &'a Arc<Acl>);
 
-/// The ACLs that match the filter, sorted by id. The search stops after one ACL more than a request
-/// may delete, which is enough to reject the request.
-pub(super) fn matching_acls_by_id<'a>(acls: &'a Acls, filter: &Filter<'a>) -> Vec<AclWithId<'a>> {
-    let is_match = |(_, acl): &AclWithId<'_>| filter.matches(acl);
-    let count_max = RECORDS_PER_OPERATION_MAX + 1;
-    match filter.single_resource() {
-        Some((resource_type, name)) => {
-            let resource_matches = acls
-                .with_resource_name(resource_type, name)
-                .filter(is_match);
-            let mut matches: Vec<_> = resource_matches.take(count_max).collect();
-            matches.sort_unstable_by_key(|(id, _)| **id);
-            matches
+/// The search for the ACLs of all filters of one request.
+pub(super) struct Search<'a> {
+    acls: &'a Acls,
+    filters: &'a [Filter<'a>],
+    /// The ACLs of each principal that a filter names. One pass finds them all, when the first
+    /// filter needs them.
+    by_principal: Option<BTreeMap<&'a str, Vec<AclWithId<'a>>>>,
+    comparisons_left: usize,
+}
+
+impl<'a> Search<'a> {
+    pub(super) const fn new(acls: &'a Acls, filters: &'a [Filter<'a>]) -> Self {
+        Self {
+            acls,
+            filters,
+            by_principal: None,
+            comparisons_left: ACL_COMPARISONS_MAX,
         }
-        None => acls
-            .by_id()
-            .iter()
-            .filter(is_match)
-            .take(count_max)
-            .collect(),
+    }
+
+    /// The ACLs that match one of the request's filters, sorted by id. The result ends after one
+    /// ACL more than a request may delete, which is enough to reject the request.
+    ///
+    /// # Errors
+    /// `POLICY_VIOLATION` if the request takes more than [`ACL_COMPARISONS_MAX`] comparisons.
+    pub(super) fn matching(&mut self, filter: &Filter<'a>) -> Result<Vec<AclWithId<'a>>, ApiError> {
+        let mut matches = self.candidates(filter)?;
+        self.charge(matches.len())?;
+
+        matches.retain(|(_, acl)| filter.matches(acl));
+        matches.sort_unstable_by_key(|(id, _)| **id);
+        matches.truncate(RECORDS_PER_OPERATION_MAX + 1);
+        Ok(matches)
+    }
+
+    /// Some ACLs, among which are all that the filter matches.
+    fn candidates(&mut self, filter: &Filter<'a>) -> Result<Vec<AclWithId<'a>>, ApiError> {
+        // For a single filter, the pass over all ACLs costs more than any resource.
+        let count_max = match filter.principal() {
+            Some(_) if self.filters.len() > 1 => RESOURCE_ACLS_MAX,
+            _ => usize::MAX,
+        };
+
+        if let Some(resources) = filter.resources() {
+            let mut of_resources = Vec::new();
+            for (resource_type, name) in resources {
+                self.charge(COMPARISONS_PER_LOOKUP)?;
+                let own = self.acls.with_resource_name(resource_type, name);
+                of_resources.extend(own.take(count_max));
+            }
+            if of_resources.len() < count_max {
+                return Ok(of_resources);
+            }
+        }
+
+        Ok(match filter.principal() {
+            Some(principal) => self.of_principal(principal).to_vec(),
+            None => self.acls.by_id().iter().collect(),
+        })
+    }
+
+    fn of_principal(&mut self, principal: &str) -> &[AclWithId<'a>] {
+        let by_principal = self.by_principal.get_or_insert_with(|| {
+            let principals = self.filters.iter().filter_map(Filter::principal);
+            let mut groups = BTreeMap::from_iter(principals.map(|name| (name, Vec::new())));
+            for (id, acl) in self.acls.by_id().iter() {
+                if let Some(group) = groups.get_mut(acl.principal.as_str()) {
+                    group.push((id, acl));
+                }
+            }
+            groups
+        });
+        &by_principal[principal]
+    }
+
+    fn charge(&mut self, comparisons: usize) -> Result<(), ApiError> {
+        let left = self.comparisons_left.checked_sub(comparisons);
+        self.comparisons_left = left.ok_or_else(too_large_error)?;
+        Ok(())
     }
 }
 
@@ -54,33 +118,6 @@ pub(super) fn matching_acls_by_resource<'a>(
     candidates.filter(|acl| filter.matches(acl))
 }
 
-/// Rejects a request whose filters would have to be compared with too many ACLs.
-///
-/// # Errors
-/// `POLICY_VIOLATION` if that takes more than [`ACL_COMPARISONS_MAX`] comparisons.
-pub(super) fn check_cost<'f>(
-    acls: &'f Acls,
-    filters: impl Iterator<Item = Filter<'f>>,
-) -> Result<(), ApiError> {
-    let mut checks_left = ACL_COMPARISONS_MAX;
-    for filter in filters {
-        let check_count = match filter.single_resource() {
-            // The lookup of the resource counts as one check, even if it finds no ACL.
-            Some((resource_type, name)) => {
-                1 + acls
-                    .with_resource_name(resource_type, name)
-                    .take(checks_left)
-                    .count()
-            }
-            None => acls.by_id().len(),
-        };
-        checks_left = checks_left
-            .checked_sub(check_count)
-            .ok_or_else(too_large_error)?;
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
@@ -94,9 +131,12 @@ mod tests {
     fn entries(count: usize) -> Acls {
         let entry = |at: usize| Acl {
             resource_type: 2,
-            resource_name: format!("t{}", at / 2),
+            resource_name: match at % 5 {
+                0 => "*".to_owned(),
+                _ => format!("t{}", at / 2),
+            },
             pattern_type: 3 + i8::from(at % 2 == 1),
-            principal: "User:a".into(),
+            principal: format!("User:{}", at / 5),
             host: "*".into(),
             operation: 3,
             permission_type: 3,
@@ -122,30 +162,62 @@ mod tests {
             .with_permission_type(1)
     }
 
+    /// The number of matches of a request with these filters.
+    fn count_matches(acls: &Acls, filters: &[DeleteAclsFilter]) -> Result<usize, ApiError> {
+        let filters = Vec::from_iter(filters.iter().map(Filter::from));
+        let mut search = Search::new(acls, &filters);
+        let counts = filters
+            .iter()
+            .map(|filter| Ok(search.matching(filter)?.len()));
+        counts.sum()
+    }
+
+    fn of_user(filter: DeleteAclsFilter, user: usize) -> DeleteAclsFilter {
+        filter.with_principal_filter(Some(format!("User:{user}").into()))
+    }
+
     #[test]
-    fn lookup_by_resource_finds_all_matching_entries() {
-        let all = entries(40);
+    fn search_finds_all_matching_entries() {
+        let all = entries(1_000);
+        let mut requested = Vec::new();
         for kind in [1, 2, 3] {
-            for name in [None, Some("t1"), Some("t10"), Some("nosuch")] {
+            let names = ["t1", "t10", "t107", "*", "*t", "nosuch", "", "té"];
+            for name in names.map(Some).into_iter().chain([None]) {
                 for pattern in 1..=4 {
-                    let filter = filter(kind, name, pattern);
-                    let filter = Filter::from(&filter);
-                    let found = matching_acls_by_id(&all, &filter);
-                    let wanted = all.by_id().iter().filter(|(_, acl)| filter.matches(acl));
-                    assert_eq!(found, wanted.collect::<Vec<_>>(), "{filter:?}");
+                    let of_anyone = filter(kind, name, pattern);
+                    requested.extend([0, 4].map(|user| of_user(of_anyone.clone(), user)));
+                    requested.push(of_anyone);
                 }
             }
+        }
+
+        let filters = Vec::from_iter(requested.iter().map(Filter::from));
+        let mut search = Search::new(&all, &filters);
+        for filter in &filters {
+            let wanted = all.by_id().iter().filter(|(_, acl)| filter.matches(acl));
+            assert_eq!(search.matching(filter), Ok(wanted.collect()), "{filter:?}");
         }
     }
 
     #[test]
-    fn cost_is_limited_for_filters_without_a_name() {
+    fn cost_is_limited_only_for_filters_without_a_name_and_a_principal() {
         let all = entries(20_000);
-        let named = filter(2, Some("t7"), 3);
-        let any = filter(2, None, 3);
-        let many = |filter| (0..10_000).map(move |_| Filter::from(filter));
-        assert_eq!(check_cost(&all, many(&named)), Ok(()));
-        assert!(check_cost(&all, many(&any)).is_err());
-        assert_eq!(check_cost(&all, many(&any).take(100)), Ok(()));
+        let each_user = |filter: DeleteAclsFilter| {
+            Vec::from_iter((0..4_000).map(|user| of_user(filter.clone(), user)))
+        };
+        let named = vec![filter(1, Some("t8"), 3); 10_000];
+        let unnamed = vec![filter(3, None, 3); 501];
+
+        assert_eq!(
+            count_matches(&all, &each_user(filter(1, None, 1))),
+            Ok(20_000)
+        );
+        assert_eq!(
+            count_matches(&all, &each_user(filter(2, Some("*"), 1))),
+            Ok(4_000)
+        );
+        assert_eq!(count_matches(&all, &named), Ok(10_000));
+        assert_eq!(count_matches(&all, &unnamed[..500]), Ok(0));
+        assert!(count_matches(&all, &unnamed).is_err());
     }
 }

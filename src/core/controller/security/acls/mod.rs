@@ -229,15 +229,14 @@ pub(in crate::controller) fn delete(
         return Err(no_authorizer_error());
     }
     check_item_limit(request.filters.len())?;
-    let acls = view.image.acls();
-    lookup::check_cost(acls, request.filters.iter().map(Filter::from))?;
+    let filters = Vec::from_iter(request.filters.iter().map(Filter::from));
+    let mut search = lookup::Search::new(view.image.acls(), &filters);
 
     let mut deleted_ids = BTreeSet::new();
     let mut match_count = 0;
     let mut size = ResponseSize::default();
     let mut results = Vec::new();
-    for filter in &request.filters {
-        let filter = Filter::from(filter);
+    for filter in &filters {
         let result = DeleteAclsFilterResult::default().with_error_message(None);
         if let Some(message) = filter.why_invalid() {
             let result = result.with_error_code(ErrorCode::InvalidRequest.code());
@@ -246,7 +245,7 @@ pub(in crate::controller) fn delete(
         }
 
         let mut matching_acls = Vec::new();
-        for (id, acl) in lookup::matching_acls_by_id(acls, &filter) {
+        for (id, acl) in search.matching(filter)? {
             if deleted_ids.len() >= RECORDS_PER_OPERATION_MAX {
                 return Err(invalid_request(
                     "Cannot remove more than 10000 acls in a single delete operation.",

@@ -71,7 +71,7 @@ fn flat_image(image: &Image) -> Flat {
         }
     }
     for (entity, values) in image.quotas().iter() {
-        for (key, value) in values {
+        for (key, value) in values.iter() {
             put(&mut flat, ("quota", entity, key), value);
         }
     }
