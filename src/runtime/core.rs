@@ -1,7 +1,8 @@
 //! The core thread, which runs [`Node`]. Other threads reach it through a channel.
 //!
-//! Waking a thread costs more CPU than a heartbeat does. So while the core thread sleeps, it leaves
-//! the core in [`Idle`], where a network thread can run it for one routine request.
+//! Waking a thread takes longer than a heartbeat or a small write does. So while the core thread
+//! sleeps, it leaves the core in [`Idle`], where a network thread can run it for one routine
+//! request, and the disk's thread for the completion of a small append.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
@@ -32,26 +33,35 @@ use crate::observer::source::live::Live;
 #[derive(Default)]
 pub(super) struct Idle {
     core: Mutex<Option<Box<Core>>>,
-    /// The number of messages from listeners in the inbox. No routine request may overtake them.
-    pub(super) queued: AtomicUsize,
+    /// The number of messages in the inbox that have come through [`Self::deliver`]. No routine
+    /// message may overtake them.
+    queued: AtomicUsize,
 }
 
 impl Idle {
-    /// Handles a routine request on this thread, if the core is free. Otherwise returns the
-    /// message.
-    pub(super) fn handle(&self, message: Message) -> Option<Message> {
-        let Ok(mut slot) = self.core.try_lock() else {
-            return Some(message);
+    /// Handles a routine message on this thread if the core is free, and else sends it to the core
+    /// thread. If that has ended, the message is dropped, and the receiver of its reply fails.
+    pub(super) fn deliver(&self, message: Message, core_thread: &Sender<Message>) {
+        if let Ok(mut slot) = self.core.try_lock()
+            && let Some(core) = slot.as_mut()
+            && self.queued.load(Ordering::SeqCst) == 0
+            && core.is_routine(&message)
+        {
+            return core.handle_while_idle(message);
+        }
+
+        self.queued.fetch_add(1, Ordering::SeqCst);
+        let _ = core_thread.send(message);
+    }
+
+    /// Notes that the core thread has taken a message from the inbox.
+    fn note_taken(&self, message: &Message) {
+        let was_delivered = match message {
+            Message::Event(event) => matches!(event, Event::Disk(_)),
+            Message::Request { .. } | Message::Disconnected(_) => true,
         };
-        let is_next = self.queued.load(Ordering::SeqCst) == 0;
-        match (&mut *slot, &message) {
-            (Some(core), Message::Request { request, .. })
-                if is_next && core.end.is_none() && core.node.is_routine(request) =>
-            {
-                core.handle_while_idle(message);
-                None
-            }
-            _ => Some(message),
+        if was_delivered {
+            self.queued.fetch_sub(1, Ordering::SeqCst);
         }
     }
 
@@ -67,7 +77,7 @@ impl Idle {
             .take();
         assert!(
             !self.core.is_poisoned(),
-            "the core has panicked on a network thread"
+            "the core has panicked on another thread"
         );
         core.expect("only the core thread takes the core")
     }
@@ -125,7 +135,7 @@ impl Core {
         core: Sender<Message>,
         live: Arc<Live>,
         clock: Clock,
-        disk: Disk,
+        (disk, idle): (Disk, Arc<Idle>),
         (peers, brokers): (Arc<Peers>, BrokerClient),
     ) -> Self {
         live.publish(Arc::new(node.published().clone()));
@@ -141,7 +151,7 @@ impl Core {
             reporter: Reporter::new(clock.now()),
             pending: HashMap::default(),
             node,
-            idle: Arc::default(),
+            idle,
             sleeps_until: Instant(0),
             effects: Vec::new(),
             end: None,
@@ -258,9 +268,7 @@ impl Core {
         let deadline = self.clock.microseconds() + GROUP_MICROSECONDS;
         let others = std::iter::from_fn(|| inbox.take(lane));
         for message in std::iter::once(first).chain(others).take(MESSAGES_MAX) {
-            if !matches!(message, Message::Event(_)) {
-                self.idle.queued.fetch_sub(1, Ordering::SeqCst);
-            }
+            self.idle.note_taken(&message);
             let event = event_of(message, &mut self.pending);
             self.node
                 .process_event(self.clock.now(), event, &mut self.effects);
@@ -272,6 +280,15 @@ impl Core {
         self.node.finish_events(self.clock.now(), &mut self.effects);
         self.execute();
         true
+    }
+
+    fn is_routine(&self, message: &Message) -> bool {
+        self.end.is_none()
+            && match message {
+                Message::Request { request, .. } => self.node.is_routine(request),
+                Message::Event(Event::Disk(done)) => self.node.is_routine_completion(done),
+                Message::Event(_) | Message::Disconnected(_) => false,
+            }
     }
 
     fn handle_while_idle(&mut self, message: Message) {

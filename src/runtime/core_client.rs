@@ -50,12 +50,6 @@ impl CoreClient {
             clock: core.clock,
         }
     }
-
-    /// If the core has ended, the message is dropped, and the receiver of its reply fails.
-    fn enqueue(&self, message: Message) {
-        self.idle.queued.fetch_add(1, Ordering::SeqCst);
-        let _ = self.sender.send(message);
-    }
 }
 
 impl server::core::Core for CoreClient {
@@ -72,9 +66,7 @@ impl server::core::Core for CoreClient {
             reply,
             permit,
         };
-        if let Some(message) = self.idle.handle(message) {
-            self.enqueue(message);
-        }
+        self.idle.deliver(message, &self.sender);
         Ok(receiver)
     }
 
@@ -88,6 +80,7 @@ impl server::core::Core for CoreClient {
     }
 
     fn disconnected(&self, broker: NodeId) {
-        self.enqueue(Message::Disconnected(broker));
+        let message = Message::Disconnected(broker);
+        self.idle.deliver(message, &self.sender);
     }
 }

@@ -1,6 +1,7 @@
 //! What a controller and an observer share: threads and signals, opening the disk, and the stop.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use tokio::sync::oneshot::{self, error::RecvError};
 use tokio::time::timeout;
 
 use super::clock::Clock;
-use super::core::End;
+use super::core::{End, Idle};
 use super::message::Message;
 use super::signals::{Signals, StopSignals};
 use super::stderr;
@@ -84,14 +85,11 @@ pub(super) fn directories(
 /// Opens the directories on the core thread.
 pub(super) async fn open(
     options: DirectoryOptions,
-    sender: &Sender<Message>,
+    (sender, idle): (&Sender<Message>, &Arc<Idle>),
     thread: &CoreThread,
 ) -> anyhow::Result<Result<OpenedDirectories, StorageFault>> {
-    let completions = sender.clone();
-    let notify = move |completion| {
-        // The core may have ended.
-        let _ = completions.send(Message::Event(Event::Disk(completion)));
-    };
+    let (sender, idle) = (sender.clone(), Arc::clone(idle));
+    let notify = move |completion| idle.deliver(Message::Event(Event::Disk(completion)), &sender);
     let opened = thread.run(move || directory::open(&options, notify)).await;
     opened.map_err(|_| anyhow!("Opening the log directories panicked, which is a bug"))
 }

@@ -27,7 +27,7 @@ const ATOMIC_BYTES_MAX: usize = 4_096;
 
 /// The number of writes that take at least [`BURST`]. Otherwise each line of a flood would wake the
 /// writer.
-const BURST_WRITES: usize = 16;
+const BURST_WRITES: usize = 4;
 const BURST: Duration = Duration::from_millis(20);
 
 /// How long to wait for the writer at the end of the process and after a panic.

@@ -56,8 +56,8 @@ impl CommandLine {
     }
 
     /// The command that writes `text` to a file.
-    pub fn write_file(file: &'static str, text: &str) -> Self {
-        Self(format!("printf %s {}", word(text))).into_file(file)
+    pub fn write_file(file: &str, text: &str) -> Self {
+        Self(format!("printf %s {} > {}", word(text), word(file)))
     }
 }
 

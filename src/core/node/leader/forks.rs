@@ -70,6 +70,10 @@ impl Forks {
         newest
     }
 
+    pub(super) const fn uncommitted_bytes(&self) -> usize {
+        self.uncommitted_bytes
+    }
+
     /// The image after the newest uncommitted batch.
     pub(super) fn newest(&self) -> Option<&NodeImage> {
         self.queue.back().map(|fork| &fork.image)

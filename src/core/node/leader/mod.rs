@@ -26,14 +26,21 @@ use crate::controller::{
     self, BrokerRollback, Context, Decision, KraftUpgrade, Reply, Request, Settings, SoftState,
     View, works,
 };
+use crate::disk::Completion;
 use crate::raft::{self, Input};
 use crate::records::VersionedRecord;
 use crate::types::log_end::LogAnswer;
 use crate::types::{ApiError, BrokerNote, ErrorCode, Instant, NodeId, Now, PortState, Ticket};
 
+/// A new topic with at most this many partitions and configs is routine.
+const ROUTINE_PARTITIONS_MAX: i32 = 32;
+const ROUTINE_CONFIGS_MAX: usize = 32;
+/// The commit of at most this many bytes of records is routine.
+const ROUTINE_COMMIT_BYTES_MAX: usize = 4 << 10;
+
 impl Node {
-    /// Whether the request is an ordinary heartbeat or metadata fetch of a broker, which this node
-    /// handles within microseconds.
+    /// Whether this node handles the request within microseconds: an ordinary heartbeat or metadata
+    /// fetch of a broker, or a small new topic.
     pub fn is_routine(&self, request: &super::Request) -> bool {
         // Each request can add a disk write, and submitting a write blocks once the disk's queue is
         // full. So no request counts as fast while the disk has a backlog.
@@ -53,6 +60,23 @@ impl Node {
                     && heartbeat.offline_log_dirs.is_empty()
                     && is_active_broker(heartbeat.broker_id)
             }
+            // Requests that come together share a batch, which only the core's own thread forms.
+            super::Request::Controller {
+                request: Request::CreateTopics(creation),
+                ..
+            } => {
+                let [topic] = &creation.topics[..] else {
+                    return false;
+                };
+                let partitions = match topic.num_partitions {
+                    -1 => self.settings.num_partitions,
+                    own => own,
+                };
+                let is_small = partitions <= ROUTINE_PARTITIONS_MAX
+                    && topic.assignments.is_empty()
+                    && topic.configs.len() <= ROUTINE_CONFIGS_MAX;
+                is_small && self.uncommitted_bytes() == Some(0)
+            }
             // The fetch of a voter is not routine, because it can commit many records.
             super::Request::Raft {
                 request: raft::Request::Fetch(fetch),
@@ -63,6 +87,23 @@ impl Node {
                     && voters.all(|voter| voter.key.id != fetch.replica.id)
             }
             _ => false,
+        }
+    }
+
+    /// Whether this node handles the completion within microseconds: it can only commit a few
+    /// records of the active controller.
+    pub fn is_routine_completion(&self, completion: &Completion) -> bool {
+        let uncommitted_bytes = self.uncommitted_bytes();
+        matches!(completion, Completion::Appended(_))
+            && !self.disk.has_backlog()
+            && uncommitted_bytes.is_some_and(|bytes| bytes <= ROUTINE_COMMIT_BYTES_MAX)
+    }
+
+    /// `None` unless this node is the active controller.
+    fn uncommitted_bytes(&self) -> Option<usize> {
+        match &self.leader_stage {
+            LeaderStage::Active { writer, .. } => Some(writer.uncommitted_bytes()),
+            _ => None,
         }
     }
 

@@ -83,6 +83,12 @@ impl Writer {
         (self.linger_ms > 0 || awaits_commit) && now < self.deadline()
     }
 
+    /// The size of the open batch, and of those that wait for their commit.
+    pub(super) fn uncommitted_bytes(&self) -> usize {
+        let open_batch = self.open_batch.as_ref();
+        self.forks.uncommitted_bytes() + open_batch.map_or(0, |batch| batch.builder.size())
+    }
+
     /// Whether periodic work has to wait for a commit.
     pub(in crate::node) fn is_busy(&self) -> bool {
         self.forks.is_busy()

@@ -1,8 +1,12 @@
-//! Which requests a network thread may handle itself.
+//! Which requests a network thread may handle itself, and which completions the disk's thread.
+
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 
 use super::*;
 use crate::node::disk::BACKLOG_WRITE_COUNT;
 use crate::node::leader::writer::BATCH_WAIT_MS_MAX;
+use crate::types::Token;
 
 impl Bench {
     fn is_routine(&self, request: ControllerRequest) -> bool {
@@ -37,4 +41,42 @@ fn no_request_is_routine_while_the_disk_falls_behind() {
     assert!(!bench.is_routine(heartbeat(2, epoch, epoch, false)));
     bench.settle();
     assert!(bench.is_routine(heartbeat(2, epoch, epoch, false)));
+}
+
+fn creation(names: &[&str], partitions: i32) -> ControllerRequest {
+    let topics = names.iter().map(|name| {
+        CreatableTopic::default()
+            .with_name(TopicName((*name).to_owned().into()))
+            .with_num_partitions(partitions)
+            .with_replication_factor(1)
+    });
+    let request = CreateTopicsRequest::default().with_topics(topics.collect());
+    ControllerRequest::CreateTopics(request.with_timeout_ms(9_000))
+}
+
+#[test]
+fn only_one_small_topic_is_routine_and_only_while_nothing_is_uncommitted() {
+    let (mut bench, _) = Bench::with_broker();
+    assert!(bench.is_routine(creation(&["a"], 32)));
+    assert!(!bench.is_routine(creation(&["a"], 33)));
+    assert!(!bench.is_routine(creation(&["a", "b"], 1)));
+
+    bench.submit(7, creation(&["a"], 1));
+    assert!(!bench.is_routine(creation(&["b"], 1)));
+    bench.settle();
+    assert!(bench.is_routine(creation(&["b"], 1)));
+}
+
+#[test]
+fn only_the_completion_of_a_small_append_is_routine() {
+    let (mut bench, _) = Bench::with_broker();
+    let is_routine = |bench: &Bench, completion| bench.node.is_routine_completion(&completion);
+
+    bench.submit(7, creation(&["small"], 1));
+    assert!(is_routine(&bench, Completion::Appended(Token(1))));
+    assert!(!is_routine(&bench, Completion::QuorumStateSaved(Token(1))));
+    bench.settle();
+
+    bench.submit(7, creation(&["large"], 1_000));
+    assert!(!is_routine(&bench, Completion::Appended(Token(1))));
 }
