@@ -1,6 +1,9 @@
 //! A verdict for a terminal: the answer, the other problems, losses, explanations, then advice.
 
-use kraftd_core::types::format::{EXAMPLES_MAX, age_ms, count, duration, list};
+use std::fmt::Display;
+
+use kraftd_core::types::format::{EXAMPLES_MAX, age_ms, count, duration};
+use kraftd_diagnosis::facts::listed::topic_lines;
 use kraftd_diagnosis::facts::needs::Need;
 use kraftd_diagnosis::remedies::explain::Explanation;
 use kraftd_diagnosis::remedies::{Bootstrap, Connection, SharedRemedy};
@@ -83,6 +86,12 @@ impl Report<'_> {
     fn answer(&mut self, changes: Option<&RecentChanges>) {
         let verdict = self.verdict;
         let subject = self.subject;
+        if let Some(totals) = verdict.totals() {
+            let severity = verdict.severity();
+            let title = format!("{}:", severity.title());
+            self.out
+                .titled(severity, &title, &format!("in total, {totals}."));
+        }
         for entry in verdict.entries() {
             self.entry(&entry);
         }
@@ -290,19 +299,30 @@ impl Report<'_> {
     fn effect(&mut self, effect: &Effect, indent: usize) {
         self.out.prose(indent, &effect.text);
         if self.completes(effect.partitions.count) {
-            let names = list(effect.partitions.names());
-            self.out.prose(indent + 2, &format!("All: {names}"));
+            let rows = topic_lines(effect.partitions.names());
+            self.whole_list(rows, effect.condition.label(), indent + 2);
+        }
+    }
+
+    /// Writes a row for each topic. Each has the `label`, because `grep` shows no heading.
+    fn whole_list(
+        &mut self,
+        rows: impl IntoIterator<Item = impl Display>,
+        label: &str,
+        indent: usize,
+    ) {
+        for row in rows {
+            self.out.row(&format!("{:indent$}{row} ({label})", ""));
         }
     }
 
     /// Writes the advice and its commands, after the whole list of what they concern.
     fn fix(&mut self, finding: &Finding, indent: usize) {
         if self.completes(finding.partitions.len()) {
-            self.out
-                .prose(indent, &format!("All: {}", list(&finding.partitions)));
+            let rows = topic_lines(finding.partitions.iter().cloned());
+            self.whole_list(rows, finding.check.name(), indent + 2);
         } else if !finding.is_problem() && self.completes(finding.topics.len()) {
-            self.out
-                .prose(indent, &format!("Topics: {}", list(&finding.topics)));
+            self.whole_list(&finding.topics, finding.check.name(), indent + 2);
         }
 
         self.out.prose(indent, &finding.advice);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kraftd_core::types::Timestamp;
+use kraftd_core::types::format::{count, number};
 
 use super::checks::table::Check;
 use super::facts::condition::Condition;
@@ -73,8 +74,8 @@ pub struct Finding {
     /// asked for all.
     pub topics: Vec<Arc<str>>,
     /// The affected partitions that are in no unhealthy [`Condition`]: partitions with a past
-    /// election or in too few racks, and partitions that are in sync but fail clients. The other
-    /// affected partitions are in `effects`.
+    /// election, a reassignment or too few racks, and partitions that are in sync but fail clients.
+    /// The other affected partitions are in `effects`.
     pub partitions: Vec<PartitionName>,
 }
 
@@ -128,6 +129,19 @@ impl Finding {
             controller: None,
             topics: Vec::new(),
             partitions: Vec::new(),
+        }
+    }
+
+    /// Says in the advice that the commands are only the first `covered` of `total` things.
+    pub(super) fn admit_partial_commands(&mut self, covered: usize, total: usize, noun: &str) {
+        if covered < total && !self.remedies.is_empty() {
+            self.advice = format!(
+                "{}. These commands cover only {} of the {}; `kraftd status --all` prints the \
+                 others too.",
+                self.advice.trim_end_matches(['.', ':']),
+                number(covered),
+                count(total, noun)
+            );
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kraftd_core::types::format::{count, form, list};
+use kraftd_core::types::format::{count, form, list, number};
 
 use super::checks::table::Check;
 use super::context::OperationContext;
@@ -142,6 +142,25 @@ impl Verdict {
                 list(names)
             )
         })
+    }
+
+    /// The numbers of all affected partitions, as in `10 partitions offline, 70 under-replicated`.
+    /// `None` unless several problems each report a share of them.
+    pub fn totals(&self) -> Option<String> {
+        let entries = self.entries();
+        let with_effects = entries.iter().filter(|entry| !entry.effects().is_empty());
+        if with_effects.count() < 2 {
+            return None;
+        }
+
+        let lists = self.affected_partitions.as_ref()?;
+        let totals = lists.iter().map(|listed| listed.count).zip(Condition::ALL);
+        let totals = totals.filter(|(total, _)| *total > 0).enumerate();
+        let parts = totals.map(|(position, (total, condition))| match position {
+            0 => format!("{} {}", count(total, "partition"), condition.label()),
+            _ => format!("{} {}", number(total), condition.label()),
+        });
+        Some(list(parts)).filter(|text| !text.is_empty())
     }
 
     /// The remedies that several partitions in [`Self::explanations`] have in common.

@@ -91,16 +91,11 @@ pub fn clock(time: Timestamp, now: Timestamp) -> String {
 /// Values separated by commas.
 pub fn list(values: impl IntoIterator<Item = impl ToString>) -> String {
     let mut text = String::new();
-    push_list(&mut text, values);
-    text
-}
-
-/// Appends a [`list`].
-pub fn push_list(text: &mut String, values: impl IntoIterator<Item = impl ToString>) {
     for (at, value) in values.into_iter().enumerate() {
-        *text += if at > 0 { ", " } else { "" };
-        *text += &value.to_string();
+        text += if at > 0 { ", " } else { "" };
+        text += &value.to_string();
     }
+    text
 }
 
 /// The first of `total` names: `a, b, c, d, e and 7 more`.

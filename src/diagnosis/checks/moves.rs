@@ -76,6 +76,7 @@ fn reassignment_finding(
     Some(Finding {
         since,
         topics: partition_list.topics().cloned().collect(),
+        partitions: partition_list.names().collect(),
         brokers: Vec::from_iter(brokers),
         ..Finding::advice(check, text, advice)
     })
@@ -192,10 +193,14 @@ fn stuck_reassignments_finding(subject: &Subject<'_>, stuck: &PartitionList) -> 
     let cancellable_reassignments = partitions
         .filter(|(_, partition)| has_original_replica_in_sync(partition.state))
         .map(|(name, partition)| (name, partition.state.replicas().to_vec()));
-    let cancellable_reassignments =
-        Vec::from_iter(cancellable_reassignments.take(subject.examples_max()));
+    let mut cancellable_reassignments = Vec::from_iter(cancellable_reassignments);
+    let is_partial = stuck.is_cut() || cancellable_reassignments.len() > subject.examples_max();
+    cancellable_reassignments.truncate(subject.examples_max());
 
-    let advice = if cancellable_reassignments.is_empty() {
+    let advice = if cancellable_reassignments.is_empty() && stuck.is_cut() {
+        "Start the missing broker. `kraftd status --all` says whether some of the reassignments \
+         can be cancelled without a loss of messages."
+    } else if cancellable_reassignments.is_empty() {
         "Start the missing broker. No original replica is in sync, so cancelling the reassignment \
          can lose messages."
     } else if has_kafka_3(subject.image()) {
@@ -208,8 +213,20 @@ fn stuck_reassignments_finding(subject: &Subject<'_>, stuck: &PartitionList) -> 
     let detail = ", but the leader or a target broker is down";
     let mut finding =
         reassignment_finding(subject, stuck, Check::ReassignmentStuck, detail, advice)?;
-    if !cancellable_reassignments.is_empty() {
+    let covered = cancellable_reassignments.len();
+    if covered > 0 {
         finding.remedies = vec![Action::CancelReassignments(cancellable_reassignments).into()];
+    }
+
+    if is_partial {
+        finding.admit_partial_commands(covered, stuck.count, "partition");
+    } else if (1..stuck.count).contains(&covered) {
+        finding.advice = format!(
+            "The commands leave out {} without an original replica in sync, where cancelling can \
+             lose messages. {}",
+            count(stuck.count - covered, "partition"),
+            finding.advice
+        );
     }
     Some(finding)
 }
@@ -271,6 +288,7 @@ pub(super) fn leftover_throttle_finding(
         brokers_have(&brokers)
     };
     brokers.sort_unstable();
+    let throttled_count = remedies.len();
     remedies.truncate(subject.examples_max());
 
     let (throttle_text, advice) = if has_disk_rate {
@@ -288,9 +306,11 @@ pub(super) fn leftover_throttle_finding(
         )
     };
     let text = format!("{text_start} {throttle_text}.");
-    Some(Finding {
+    let mut finding = Finding {
         brokers,
         remedies,
         ..Finding::advice(Check::BrokerThrottle, text, advice)
-    })
+    };
+    finding.admit_partial_commands(subject.examples_max(), throttled_count, "running broker");
+    Some(finding)
 }

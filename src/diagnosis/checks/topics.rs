@@ -272,12 +272,16 @@ fn finding_for_weakness(
 
     let example_topics = topics.iter().take(subject.examples_max());
     let actions = example_topics.filter_map(|name| config_fix(subject, weakness, name));
-    Some(Finding {
+    let mut finding = Finding {
         remedies: actions.map(Into::into).collect(),
         topics,
         partitions,
         ..Finding::degraded_or_advice(check, text, &advice)
-    })
+    };
+    if topic_count > subject.examples_max() {
+        finding.admit_partial_commands(finding.remedies.len(), topic_count, "topic");
+    }
+    Some(finding)
 }
 
 /// Reports that kraftd guesses `min.insync.replicas`. The guess matters only while a partition that

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd_core::image::{ConfigMap, FoundPartition, Image, TopicRef, configs};
+use kraftd_core::image::{ConfigMap, FoundPartition, Image, Partition, configs};
 use kraftd_core::types::format::{count, examples, form, number};
-use kraftd_core::types::{Diagnosis, Illness};
+use kraftd_core::types::{Diagnosis, Illness, PartitionId};
 
 use crate::checks::table::{Check, CheckTrait};
 use crate::facts::cluster::ClusterFacts;
@@ -186,22 +186,26 @@ fn likeliest_load<'a>(
 fn throttle_on_in_sync_follower(image: &Image, id: i32) -> Option<u64> {
     let rate = throttle_rate(image, id, FOLLOWER_THROTTLE_RATE_KEY)?;
 
-    let throttles_in_sync_replica = |(topic, config): (&str, &ConfigMap)| {
-        let throttled_replicas = config
-            .get(FOLLOWER_THROTTLED_REPLICAS_KEY)
-            .unwrap_or_default();
-        if throttled_replicas.is_empty() {
+    let is_in_sync_follower =
+        |partition: Partition<'_>| partition.leader() != id && partition.isr().contains(&id);
+    let throttles_in_sync_replica = |(name, config): (&str, &ConfigMap)| {
+        let throttled_replicas = config.get(FOLLOWER_THROTTLED_REPLICAS_KEY);
+        let Some((replicas, topic)) = throttled_replicas.zip(image.topic_by_name(name)) else {
             return false;
-        }
+        };
 
-        let topic = image.topic_by_name(topic);
-        let mut partitions = topic.into_iter().flat_map(TopicRef::partitions);
-        partitions.any(|(index, partition)| {
-            let replica = format!("{index}:{id}");
-            let mut entries = throttled_replicas.split(',').map(str::trim);
-            partition.leader() != id
-                && partition.isr().contains(&id)
-                && entries.any(|entry| entry == "*" || entry == replica)
+        // The entries are `partition:broker`, or a single `*`.
+        let mut entries = replicas.split(',').map(str::trim);
+        entries.any(|entry| match entry.split_once(':') {
+            Some((index, broker)) if broker.parse() == Ok(id) => {
+                let index = index.parse().ok().map(PartitionId);
+                let partition = index.and_then(|index| topic.partition(index));
+                partition.is_some_and(is_in_sync_follower)
+            }
+            None if entry == "*" => topic
+                .partitions()
+                .any(|(_, partition)| is_in_sync_follower(partition)),
+            _ => false,
         })
     };
     image

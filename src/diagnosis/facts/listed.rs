@@ -35,6 +35,28 @@ impl fmt::Display for PartitionName {
     }
 }
 
+/// The partitions as short lines such as `orders: 0-3, 7`, for a list that has them all. Those of
+/// one topic must follow each other. A long list of one topic takes several lines.
+pub fn topic_lines(partitions: impl IntoIterator<Item = PartitionName>) -> Vec<String> {
+    /// With their topic's name, that many ranges usually fit into a line of a terminal.
+    const RANGES_PER_LINE: usize = 10;
+
+    let partitions = Vec::from_iter(partitions);
+    let mut lines = Vec::new();
+    for of_topic in partitions.chunk_by(|a, b| a.topic == b.topic) {
+        let runs = of_topic.chunk_by(|a, b| a.index.checked_add(1) == Some(b.index));
+        let ranges = Vec::from_iter(runs.map(|run| match run {
+            [first, .., last] => format!("{}-{}", first.index, last.index),
+            _ => run[0].index.to_string(),
+        }));
+
+        let topic = &of_topic[0].topic;
+        let parts = ranges.chunks(RANGES_PER_LINE);
+        lines.extend(parts.map(|part| format!("{topic}: {}", part.join(", "))));
+    }
+    lines
+}
+
 /// Whether a topic is internal to Kafka or to a tool. Internal topics are listed after user topics.
 pub fn is_internal(topic: &str) -> bool {
     topic.starts_with("__")

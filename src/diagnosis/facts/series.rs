@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
-use kraftd_core::image::replayer::{Admission, OnFault, Replayer, Visitor};
+use kraftd_core::image::replayer::{Admission, Visitor};
 use kraftd_core::image::{FoundPartition, Image, Partition, TopicRef, configs};
 use kraftd_core::keys::MIN_ISR;
 use kraftd_core::records::Record;
@@ -12,7 +12,6 @@ use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Epoch, NodeId, Offset, PartitionId, Timestamp};
 
 use super::condition::Condition;
-use super::counts::Counts;
 
 const POINTS_MAX: usize = 4_096;
 /// The most finished broker outages that are kept. The same limit applies to
@@ -330,20 +329,95 @@ impl Series {
     }
 }
 
-/// Keeps the numbers of offline, below-min-ISR and under-replicated partitions up to date while
-/// records are replayed. For most records, it only looks up one partition before and after the
-/// change.
+/// Builds a [`Series`] as the visitor of a replay. For most records, it only looks up one partition
+/// before and after the change.
 #[derive(Debug)]
-struct LevelCounter {
+pub struct SeriesRecorder {
+    pub series: Series,
+    /// The `min.insync.replicas` in the brokers' static configs, if it is known.
+    static_min_isr: Option<usize>,
     min_isr_defaults: MinIsrDefaults,
     levels: TroubleLevels,
     /// The counts for only those partitions that the current record changes, taken before the
     /// record is applied.
     levels_before_record: TroubleLevels,
     has_changed_brokers: bool,
+    /// Whether each broker was fenced when the series was last updated. An outage begins only when
+    /// a known broker becomes fenced, because a new broker always registers as fenced.
+    is_fenced_by_broker: BTreeMap<NodeId, bool>,
 }
 
-impl LevelCounter {
+impl SeriesRecorder {
+    /// Creates a recorder that starts from `image`. `end` is the image's end offset, and `time` is
+    /// the timestamp of its last record.
+    pub fn new(image: &Image, end: Offset, time: Timestamp, static_min_isr: Option<usize>) -> Self {
+        let mut recorder = Self {
+            series: Series::default(),
+            static_min_isr,
+            min_isr_defaults: MinIsrDefaults::new(image, static_min_isr),
+            levels: TroubleLevels::default(),
+            levels_before_record: TroubleLevels::default(),
+            has_changed_brokers: true,
+            is_fenced_by_broker: image.brokers().keys().map(|id| (*id, false)).collect(),
+        };
+        recorder.levels = recorder.count_all(image);
+
+        if end > Offset::ZERO && time.0 > 0 {
+            recorder.record_state(image, end, time);
+        }
+        recorder
+    }
+
+    /// Sets the brokers' static `min.insync.replicas` for the next batches.
+    pub fn assume_min_isr(&mut self, static_min_isr: Option<usize>) {
+        self.has_changed_brokers |= self.static_min_isr != static_min_isr;
+        self.static_min_isr = static_min_isr;
+    }
+
+    /// Adds the state after `batch`, whose records this visitor has seen.
+    pub fn end_batch(&mut self, image: &Image, batch: &Batch) {
+        self.series.set_epoch(batch.epoch(), batch.max_timestamp());
+        self.record_state(image, batch.end_offset(), batch.max_timestamp());
+    }
+
+    fn record_state(&mut self, image: &Image, end: Offset, time: Timestamp) {
+        let time = self.series.advance(time, end);
+
+        // The records of an open transaction have not taken effect yet.
+        if image.open_transaction().is_some() {
+            return;
+        }
+
+        if std::mem::take(&mut self.has_changed_brokers) {
+            // A change of the default min ISR can affect every partition.
+            let defaults = MinIsrDefaults::new(image, self.static_min_isr);
+            if defaults != self.min_isr_defaults {
+                self.min_isr_defaults = defaults;
+                self.levels = self.count_all(image);
+            }
+
+            let fenced_states = image
+                .brokers()
+                .iter()
+                .map(|(id, broker)| (*id, broker.fenced));
+            let previous_fenced_states =
+                std::mem::replace(&mut self.is_fenced_by_broker, fenced_states.collect());
+            for (id, was_fenced) in previous_fenced_states {
+                let is_fenced = self.is_fenced_by_broker.get(&id) == Some(&true);
+                if is_fenced != was_fenced {
+                    self.series.set_down(id, is_fenced, time);
+                }
+            }
+        }
+
+        self.series.set_levels(self.levels, time);
+    }
+
+    fn count_all(&self, image: &Image) -> TroubleLevels {
+        let partitions = image.partitions_not_fully_in_sync();
+        self.count(partitions.map(|found| (found.topic, found.state)))
+    }
+
     fn count<'a>(
         &self,
         partitions: impl Iterator<Item = (TopicRef<'a>, Partition<'a>)>,
@@ -393,7 +467,7 @@ impl LevelCounter {
     }
 }
 
-impl Visitor for LevelCounter {
+impl Visitor for SeriesRecorder {
     fn before(&mut self, image: &Image, record: &Record, _: Offset) -> Admission {
         self.levels_before_record = self.count_affected(image, record);
         Admission::Replay
@@ -407,9 +481,7 @@ impl Visitor for LevelCounter {
 
         match record {
             // An abort reverts all records of the transaction, so everything is counted again.
-            Record::AbortTransaction(_) => {
-                self.levels = self.count_topics(image.topics_unordered())
-            }
+            Record::AbortTransaction(_) => self.levels = self.count_all(image),
             Record::Config(config) => {
                 self.has_changed_brokers |= config.resource_type == configs::BROKER
             }
@@ -420,117 +492,5 @@ impl Visitor for LevelCounter {
             | Record::BrokerRegistrationChange(_) => self.has_changed_brokers = true,
             _ => {}
         }
-    }
-}
-
-/// Replays the log into a [`Series`].
-#[derive(Debug)]
-pub struct SeriesRecorder {
-    pub series: Series,
-    replayer: Replayer,
-    counter: LevelCounter,
-    /// Whether each broker was fenced when the series was last updated. An outage begins only when
-    /// a known broker becomes fenced, because a new broker always registers as fenced.
-    is_fenced_by_broker: BTreeMap<NodeId, bool>,
-}
-
-impl SeriesRecorder {
-    /// Creates a recorder that starts from `image`. `end` is the image's end offset, and `time` is
-    /// the timestamp of its last record. `min_isr` is the `min.insync.replicas` in the brokers'
-    /// static configs, if it is known.
-    pub fn new(image: Image, end: Offset, time: Timestamp, min_isr: Option<usize>) -> Self {
-        let mut counter = LevelCounter {
-            min_isr_defaults: MinIsrDefaults::new(&image, min_isr),
-            levels: TroubleLevels::default(),
-            levels_before_record: TroubleLevels::default(),
-            has_changed_brokers: true,
-        };
-        counter.levels = counter.count_topics(image.topics_unordered());
-
-        let mut recorder = Self {
-            series: Series::default(),
-            is_fenced_by_broker: image.brokers().keys().map(|id| (*id, false)).collect(),
-            replayer: Replayer::new(image, end, OnFault::Skip),
-            counter,
-        };
-        if end > Offset::ZERO && time.0 > 0 {
-            recorder.record_current_state(time);
-        }
-        recorder
-    }
-
-    pub fn add_batch(&mut self, batch: &Batch) {
-        // Errors are ignored here, because the health checks already report records that could not
-        // be replayed.
-        let _ = self.replayer.replay_batch(batch, &mut self.counter);
-        self.series.set_epoch(batch.epoch(), batch.max_timestamp());
-        self.record_current_state(batch.max_timestamp());
-    }
-
-    /// Drops the image to free its memory. The next call must be [`Self::skip_to`].
-    pub fn release_image(&mut self) {
-        self.replayer = Replayer::empty(OnFault::Skip);
-    }
-
-    /// Jumps ahead to the image in `counts`, and takes the partition counts from there instead of
-    /// replaying the records in between. `end` is the image's end offset, and `epoch` and `time`
-    /// belong to its last record.
-    pub fn skip_to(&mut self, counts: &Counts, end: Offset, epoch: Epoch, time: Timestamp) {
-        self.replayer = Replayer::new(counts.image().clone(), end, OnFault::Skip);
-        self.counter.min_isr_defaults = counts.default_min_isr.clone();
-        self.counter.has_changed_brokers = true;
-        for (level, condition) in self.counter.levels[..BROKERS_DOWN_INDEX]
-            .iter_mut()
-            .zip(Condition::ALL)
-        {
-            *level = counts.partition_count_in(condition);
-        }
-
-        self.series.set_epoch(epoch, time);
-        self.record_current_state(time);
-    }
-
-    /// Replaces the replayed image with a clone of the node's `image` if both end at the same
-    /// offset, so that the two share their memory.
-    pub fn share_image(&mut self, image: &Image, end: Offset) {
-        if end == self.replayer.end() && self.replayer.image().open_transaction().is_none() {
-            self.replayer = Replayer::new(image.clone(), end, OnFault::Skip);
-        }
-    }
-
-    /// Adds the state of the replayed image to the series.
-    fn record_current_state(&mut self, time: Timestamp) {
-        let image = self.replayer.image();
-        let counter = &mut self.counter;
-        let time = self.series.advance(time, self.replayer.end());
-
-        // The records of an open transaction have not taken effect yet.
-        if image.open_transaction().is_some() {
-            return;
-        }
-
-        if std::mem::take(&mut counter.has_changed_brokers) {
-            // A change of the default min ISR can affect every partition.
-            let defaults = MinIsrDefaults::new(image, counter.min_isr_defaults.static_value());
-            if defaults != counter.min_isr_defaults {
-                counter.min_isr_defaults = defaults;
-                counter.levels = counter.count_topics(image.topics_unordered());
-            }
-
-            let fenced_states = image
-                .brokers()
-                .iter()
-                .map(|(id, broker)| (*id, broker.fenced));
-            let previous_fenced_states =
-                std::mem::replace(&mut self.is_fenced_by_broker, fenced_states.collect());
-            for (id, was_fenced) in previous_fenced_states {
-                let is_fenced = self.is_fenced_by_broker.get(&id) == Some(&true);
-                if is_fenced != was_fenced {
-                    self.series.set_down(id, is_fenced, time);
-                }
-            }
-        }
-
-        self.series.set_levels(counter.levels, time);
     }
 }

@@ -22,7 +22,10 @@ use crate::facts::listed::PartitionName;
 type Result<T> = std::result::Result<T, &'static str>;
 
 const UNSUPPORTED_NAME_ERROR: &str = "Kafka's tools cannot express this name";
-const CANCEL_FILE: &str = "kraftd-cancel.json";
+const CANCEL_FILE_STEM: &str = "kraftd-cancel";
+/// Kafka rejects a request that changes more than 10,000 partitions, and a shell limits the length
+/// of an argument.
+const CANCELLATIONS_PER_FILE: usize = 1_000;
 const PLAN_FILE: &str = "kraftd-plan.json";
 const REASSIGN_TOOL: &str = "kafka-reassign-partitions.sh";
 const CONFIGS_TOOL: &str = "kafka-configs.sh";
@@ -240,21 +243,21 @@ impl Bootstrap<'_> {
         self,
         reassignments: &[(PartitionName, Vec<i32>)],
     ) -> Result<Vec<CommandLine>> {
-        let json = reassignment_json(
-            reassignments
-                .iter()
-                .map(|(name, replicas)| (name, replicas)),
-        );
-        let write_file = CommandLine::write_file(CANCEL_FILE, &json);
-
-        // Without `--preserve-throttles`, the tool waits for a broker that is down.
-        let arguments = ["--cancel", "--reassignment-json-file", CANCEL_FILE];
-        let cancel_command = self
-            .broker_command(REASSIGN_TOOL, &arguments)?
-            .args(["--preserve-throttles"]);
-
         let mut commands = self.revert_for_kafka_3(reassignments)?;
-        commands.extend([write_file, cancel_command]);
+        for (number, part) in (1..).zip(reassignments.chunks(CANCELLATIONS_PER_FILE)) {
+            // A user may write all files before running the tool.
+            let file = match number {
+                1 => format!("{CANCEL_FILE_STEM}.json"),
+                _ => format!("{CANCEL_FILE_STEM}-{number}.json"),
+            };
+            let json = reassignment_json(part.iter().map(|(name, replicas)| (name, replicas)));
+            commands.push(CommandLine::write_file(&file, &json));
+
+            // Without `--preserve-throttles`, the tool waits for a broker that is down.
+            let arguments = ["--cancel", "--reassignment-json-file", &file];
+            let cancel_command = self.broker_command(REASSIGN_TOOL, &arguments)?;
+            commands.push(cancel_command.args(["--preserve-throttles"]));
+        }
         Ok(commands)
     }
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd_common::reason::Reason;
 use kraftd_core::controller::partitions::stop::StopOutcome;
 use kraftd_core::image::BrokerPhase;
-use kraftd_core::types::format::{EXAMPLES_MAX, count, examples, form, list, number, push_list};
+use kraftd_core::types::format::{EXAMPLES_MAX, count, examples, form, list, number};
 use kraftd_core::types::{Diagnosis, Illness, NodeId, NoteKind, majority};
 
 use super::forecast::{Forecast, OUTCOMES};
@@ -18,7 +18,7 @@ use crate::checks::topics::ASSUMED_MIN_ISR_ADVICE;
 use crate::checks::voter_lists;
 use crate::facts::condition::Condition;
 use crate::facts::layout::Weakness;
-use crate::facts::listed::PartitionList;
+use crate::facts::listed::topic_lines;
 use crate::facts::progress;
 use crate::facts::quorum::QuorumView;
 use crate::facts::subject::{Subject, brokers_have};
@@ -52,26 +52,25 @@ fn noun_with_ids(noun: &str, ids: &BTreeSet<i32>) -> String {
     format!("{noun}{} {names}", form(ids.len(), "", "s"))
 }
 
-/// A sentence such as "2 partitions would go offline: a-0, a-1.", or `None` for an empty list.
-fn outcome_line(partitions: &PartitionList, outcome_text: &str, lists_all: bool) -> Option<String> {
-    let mut line = format!("{} {outcome_text}: ", count(partitions.count, "partition"));
-    if lists_all {
-        // Reserve the whole length at once. The line can be very long, and repeated reallocation
-        // would take twice the memory.
-        line.reserve(partitions.names().map(|name| name.topic.len() + 14).sum());
-        push_list(&mut line, partitions.names());
-    } else {
-        line += &partitions.examples();
-    }
-    (partitions.count > 0).then(|| line + ".")
-}
-
-/// For each of the [`OUTCOMES`], the line that lists the partitions with that outcome, or `None` if
-/// there are no such partitions.
-fn outcome_lines(forecast: &Forecast, lists_all: bool) -> impl Iterator<Item = Option<String>> {
+/// For each of the [`OUTCOMES`], a sentence such as "2 partitions would go offline: a-0, a-1.",
+/// and with `lists_all` the whole list. An outcome that no partition has gets no line.
+fn outcome_lines(forecast: &Forecast, lists_all: bool) -> impl Iterator<Item = Vec<String>> {
     let outcomes = forecast.partitions_by_outcome.iter().zip(OUTCOMES);
     outcomes.map(move |(partitions, (outcome, _))| {
-        outcome_line(partitions, outcome.description(), lists_all)
+        if partitions.count == 0 {
+            return Vec::new();
+        }
+
+        let mut lines = vec![format!(
+            "{} {}: {}.",
+            count(partitions.count, "partition"),
+            outcome.description(),
+            partitions.examples()
+        )];
+        if lists_all && partitions.count > EXAMPLES_MAX {
+            lines.extend(topic_lines(partitions.names()));
+        }
+        lines
     })
 }
 

@@ -10,6 +10,7 @@ mod contradictions;
 mod elect;
 mod entries;
 mod in_force;
+mod large_outage;
 mod limits;
 mod logins;
 mod losses;
