@@ -231,7 +231,7 @@ impl Report<'_> {
         };
 
         let history = self.read(|events| causes.push(&events).iter().try_for_each(&mut print))?;
-        causes.finish().iter().try_for_each(print)?;
+        causes.open_line().iter().try_for_each(print)?;
 
         if let Ok(history) = &history {
             if let Some(name) = &self.args.topic

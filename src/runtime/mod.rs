@@ -65,7 +65,7 @@ pub use kraftd_shell::config::client::{ClientConfig, ClientOptions};
 
 pub use self::client::{Client, ClientWarning};
 use self::clock::Clock;
-use self::core::{Core, End};
+use self::core::{Core, End, Idle};
 use self::core_client::CoreClient;
 pub use self::logins::{Logins, secure};
 use self::message::Message;
@@ -118,6 +118,7 @@ pub fn run(
                 directories: shell::directories(config, Some(file), repair),
                 recovery,
                 channel: channel(),
+                idle: Arc::default(),
                 thread,
                 clock,
             };
@@ -134,6 +135,7 @@ struct Start<'a> {
     directories: DirectoryOptions,
     recovery: RecoveryOptions,
     channel: (Sender<Message>, Receiver<Message>),
+    idle: Arc<Idle>,
     thread: CoreThread,
     clock: Clock,
 }
@@ -163,7 +165,7 @@ impl Start<'_> {
             checked.await.map_err(|_| anyhow!(snapshot::PANIC))??;
         }
 
-        let open = |options| shell::open(options, &self.channel.0, &self.thread);
+        let open = |options| shell::open(options, (&self.channel.0, &self.idle), &self.thread);
         let opened = match open(self.directories.clone()).await? {
             Ok(opened) => opened,
             Err(fault) => {
@@ -239,7 +241,8 @@ impl Start<'_> {
             sender.clone(),
         );
 
-        let mut core = Core::new(node, sender.clone(), live, clock, opened.disk, peers);
+        let disk = (opened.disk, self.idle);
+        let mut core = Core::new(node, sender.clone(), live, clock, disk, peers);
         core.reporter.tls = secured.tls();
         let client = CoreClient::new(sender.clone(), requests_max, published, &core);
 

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use super::core::Core;
 use super::prober::Prober;
 use super::security::Secured;
-use super::{feed, progress, stderr, systemd, voters};
+use super::{progress, stderr, systemd, voters};
 use crate::observer::http::{self, TOKEN_FILE, Token};
 use crate::observer::source::live::Live;
 
@@ -154,11 +154,10 @@ impl Monitor {
         tokio::spawn(systemd::notify(Arc::clone(live), stop.clone()));
         tokio::spawn(progress::report_catch_up(
             Arc::clone(live),
-            stop.clone(),
+            stop,
             report_progress,
         ));
         if let Some(server) = &self.server {
-            feed::fill_recent(live, stop)?;
             let live = Arc::clone(live);
             server.attach(http::Sources { live, settings });
         }

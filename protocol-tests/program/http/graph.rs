@@ -10,7 +10,7 @@ use kraftd_core::records::{
     RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
 };
 use kraftd_core::types::{Epoch, NodeId, Offset, Timestamp, Uuid};
-use kraftd_diagnosis::facts::series::{BROKERS_DOWN_INDEX, Period, SeriesRecorder};
+use kraftd_diagnosis::facts::series::{BROKERS_DOWN_INDEX, Period, Series, SeriesRecorder};
 use kraftd_diagnosis::{Condition, Counts, MinIsrDefaults};
 
 use super::page::shows;
@@ -18,6 +18,31 @@ use super::*;
 use crate::harness::fixture::copy;
 
 const TOPIC_ID: Uuid = Uuid::from_u128(777);
+
+/// A replay from the start of the log that records its series.
+struct Replay {
+    replayer: Replayer,
+    recorder: SeriesRecorder,
+}
+
+impl Replay {
+    fn new() -> Self {
+        Self {
+            replayer: Replayer::empty(OnFault::Stop),
+            recorder: SeriesRecorder::new(&Image::empty(), Offset::ZERO, Timestamp(0), None),
+        }
+    }
+
+    fn add_batch(&mut self, batch: &Batch) {
+        let recorder = &mut self.recorder;
+        self.replayer.replay_batch(batch, recorder).unwrap();
+        recorder.end_batch(self.replayer.image(), batch);
+    }
+
+    const fn series(&self) -> &Series {
+        &self.recorder.series
+    }
+}
 
 fn batch(offset: i64, ms: i64, record: Record) -> Batch {
     let mut batch = BatchBuilder::data(Offset(offset), Epoch(1), Timestamp(ms));
@@ -87,23 +112,22 @@ fn series_has_the_counts_of_each_state() {
             ..Default::default()
         }),
     ];
-    let mut recorder = SeriesRecorder::new(Image::empty(), Offset::ZERO, Timestamp(0), None);
-    let (mut replayer, mut counts) = (Replayer::empty(OnFault::Stop), Counts::default());
+    let mut recorder = Replay::new();
+    let mut counts = Counts::default();
     for (at, record) in (0..).step_by(2).zip(records) {
         for batch in [
             batch(at, at, record),
             batch(at + 1, at + 1, Record::NoOp(Default::default())),
         ] {
             recorder.add_batch(&batch);
-            replayer.replay_batch(&batch, &mut ()).unwrap();
         }
-        let image = replayer.image().without_open_transaction();
+        let image = recorder.replayer.image().without_open_transaction();
         counts.update(image, MinIsrDefaults::new(image, None));
         let mut expected = Condition::ALL.map(|it| counts.partition_count_in(it));
         // A broker that has never served is not down.
         expected[BROKERS_DOWN_INDEX] = 0;
         assert_eq!(
-            recorder.series.peaks_by_column(period(at + 1, at + 1), 1)[0].levels(),
+            recorder.series().peaks_by_column(period(at + 1, at + 1), 1)[0].levels(),
             expected,
             "{at}"
         );
@@ -112,13 +136,13 @@ fn series_has_the_counts_of_each_state() {
 
 #[test]
 fn full_series_keeps_its_peaks_and_a_clock_that_steps_back_restarts_it() {
-    let mut recorder = SeriesRecorder::new(Image::empty(), Offset::ZERO, Timestamp(0), None);
+    let mut recorder = Replay::new();
     let spike = [topic(), partition(0, -1, &[1]), partition(0, 1, &[1, 2, 3])];
     let flaps = (0..10_000).map(|it| broker(it % 2 == 1));
     for (at, record) in (0..).zip(spike.into_iter().chain(flaps)) {
         recorder.add_batch(&batch(at, at * 1_000, record));
     }
-    let (series, whole) = (&recorder.series, recorder.series.period.unwrap());
+    let (series, whole) = (recorder.series(), recorder.series().period.unwrap());
     assert!(series.merged_until_and_span_ms.is_some() && series.forgotten_until.is_some());
     assert_eq!(series.outages(whole)[&NodeId(1)].len(), 4_097);
     let columns = series.peaks_by_column(whole, 100);
@@ -127,18 +151,18 @@ fn full_series_keeps_its_peaks_and_a_clock_that_steps_back_restarts_it() {
         ((1, Offset(1)), [0, 0, 0, 1])
     );
     recorder.add_batch(&batch(10_003, 5, broker(true)));
-    assert_eq!(recorder.series.outages(whole)[&NodeId(1)], [period(5, 5)]);
+    assert_eq!(recorder.series().outages(whole)[&NodeId(1)], [period(5, 5)]);
 }
 
 #[test]
 fn only_a_long_pause_before_an_election_is_a_silence() {
-    let mut recorder = SeriesRecorder::new(Image::empty(), Offset::ZERO, Timestamp(0), None);
+    let mut recorder = Replay::new();
     for (at, (epoch, ms)) in (0..).zip([(1, 1), (1, 20_000), (2, 23_000), (3, 60_000)]) {
         let mut batch = BatchBuilder::data(Offset(at), Epoch(epoch), Timestamp(ms));
         batch.push(None, Some(&broker(false).at(0).encode().unwrap()));
         recorder.add_batch(&batch.build());
     }
-    assert_eq!(recorder.series.silent_periods, [period(23_000, 60_000)]);
+    assert_eq!(recorder.series().silent_periods, [period(23_000, 60_000)]);
 }
 
 #[test]
@@ -191,6 +215,18 @@ fn copied_directory_shows_an_incident_that_has_ended() {
     client.get("/?period=2-1").assert(400, "Invalid 'period'");
 }
 
+/// The sum of the partitions that the lines of a view have taken offline.
+fn offline_in_lines(client: &Client, query: &str) -> usize {
+    let page = client.get(&format!("/?{query}")).body;
+    let (_, table) = page.split_once("<table").unwrap();
+
+    let before_effects = table.split(" partitions offline");
+    let numbers = before_effects.filter_map(|text| text.rsplit([' ', '>']).next());
+    numbers
+        .filter_map(|number| number.replace(',', "").parse::<usize>().ok())
+        .sum()
+}
+
 #[test]
 fn graph_has_the_peak_of_a_burst_and_the_feed_a_topic_that_lived_within_it() {
     let (kraftd, client) = start("");
@@ -205,6 +241,13 @@ fn graph_has_the_peak_of_a_burst_and_the_feed_a_topic_that_lived_within_it() {
 
     kraftd.call(1, &heartbeat.clone().with_want_fence(true));
     client.await_text("/", "8,000 offline, 1 broker down");
+    // The node keeps only 2,000 single changes, but its lines count them all.
+    for query in ["view=changes", "view=changes&broker=7"] {
+        assert_eq!(offline_in_lines(&client, query), 8_000, "{query}");
+    }
+    let status = program::output(&["status", kraftd.node.root(), "--all"]).out;
+    assert!(status.contains("\n    t3-999: 0-1 (offline)\n"));
+    assert!(status.lines().all(|line| line.len() < 500));
 
     kraftd.call(1, &heartbeat);
     create(&kraftd, ["brief"]);

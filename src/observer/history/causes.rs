@@ -1,48 +1,36 @@
 //! Events for people: one line for each cause, with its effects on partitions summed up.
 //!
 //! The log records no causes. The controller writes the change of a broker and the changes of its
-//! partitions into one batch, so neighbours that involve the broker count as its effects.
+//! partitions into one batch, or into consecutive large ones, so neighbours that involve the broker
+//! count as its effects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use kraftd_core::image::ConfigResource;
 use kraftd_core::image::diff::{BrokerField, PartitionField};
-use kraftd_core::image::{ConfigResource, PartitionValue};
 use kraftd_core::records::audit::Audit;
 use kraftd_core::records::comparison::Doubt;
 use kraftd_core::types::features::METADATA_VERSION;
 use kraftd_core::types::format::{count, examples, list};
 use kraftd_core::types::{Offset, OneLine, Timestamp, quote};
+use kraftd_diagnosis::Severity;
 
 use super::change::{Change, ConfigKind, PartitionChange, Style, broker_fields};
+use super::effects::{
+    BEGAN, BrokerIds, COMPLETED, CountedChange, EFFECTS, Effect, ISR_SHRINK, LEADER_MOVED, OFFLINE,
+};
 use super::feed::Event;
 use super::filter::Filter;
 use super::throttles::{Throttles, named};
 
 /// Changes of partitions without a cause are one line if they happen within this time.
 const GROUP_MS: u64 = 2_000;
-
-/// The effects that are counted, each a noun and what follows it. They count changes, not
-/// partitions: one ISR can expand twice.
-const EFFECTS: [(&str, &str); 11] = [
-    ("leader", " moved"),
-    ("partition", " offline"),
-    ("leader", " elected"),
-    ("partition", " added"),
-    ("replica list", " changed"),
-    ("ISR shrink", ""),
-    ("ISR expansion", ""),
-    ("other partition change", ""),
-    ("reassignment", " began"),
-    ("reassignment", " completed"),
-    ("reassignment", " cancelled"),
-];
-const LEADER_MOVED: usize = 0;
-const ISR_SHRINK: usize = 5;
-const BEGAN: usize = 8;
-const COMPLETED: usize = 9;
-const CANCELLED: usize = 10;
+/// The controller writes a large change of a broker in slices of more changes than this. Only the
+/// first or the last slice has the broker's record.
+const SLICED_CHANGES_MIN: usize = 1_000;
+const PARTITION_KIND: &str = "partition";
 
 /// What a sentence starts with.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -131,38 +119,6 @@ pub fn is_noise(change: &Change) -> bool {
     }
 }
 
-/// The position in [`EFFECTS`] of a change that begins or ends a reassignment.
-fn reassignment(change: &PartitionChange) -> Option<usize> {
-    let (old, new) = change.values.both()?;
-    let moves = |it: &PartitionValue| !it.adding.is_empty() || !it.removing.is_empty();
-    if moves(new) {
-        return (old.adding != new.adding || old.removing != new.removing).then_some(BEGAN);
-    }
-    let is_as_planned = |id: &i32| new.replicas.contains(id) != old.removing.contains(id);
-    moves(old).then(|| {
-        if old.replicas.iter().all(is_as_planned) {
-            COMPLETED
-        } else {
-            CANCELLED
-        }
-    })
-}
-
-/// The position of a partition's change in [`EFFECTS`].
-fn effect(change: &PartitionChange) -> usize {
-    let other = match (change.values.map(|it| it.leader), change.isr_change()) {
-        ([None, _], _) => 3,
-        ([Some(0..), Some(-1)], _) => return 1,
-        ([Some(-1), Some(0..)], _) => return 2,
-        _ if change.fields.contains(&PartitionField::Leader) => LEADER_MOVED,
-        _ if change.fields.contains(&PartitionField::Replicas) => 4,
-        (_, (true, false)) => ISR_SHRINK,
-        (_, (false, true)) => 6,
-        _ => 7,
-    };
-    reassignment(change).unwrap_or(other)
-}
-
 /// Whether the controller writes this change of a broker before those of its partitions.
 fn precedes_effects(change: &Change) -> bool {
     matches!(change, Change::Broker(_, it) if it.both().is_some_and(|(a, b)| {
@@ -176,7 +132,8 @@ fn precedes_effects(change: &Change) -> bool {
 /// One cause with its effects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
-    /// The offset of the line's last event.
+    /// The offsets of the line's first and last change.
+    pub first_offset: Offset,
     pub offset: Offset,
     pub time: Timestamp,
     /// The kind of the causing change, or `partition` if the line has no cause.
@@ -187,6 +144,58 @@ pub struct Line {
     pub unclean: usize,
     /// A client has requested the change, but the log does not say which.
     pub lacks_requester: bool,
+    /// How bad the line is, if it begins an outage.
+    pub harm: Option<Severity>,
+    /// How many changes of partitions the line has. One change can have two effects.
+    change_count: usize,
+    /// The brokers that all its changes are about.
+    brokers: BrokerIds,
+    /// The line stands for records that may have changed anything.
+    is_unknown: bool,
+}
+
+impl Line {
+    /// Whether the line begins with a cause. If not, it has only changes of partitions.
+    pub fn has_cause(&self) -> bool {
+        self.kind != PARTITION_KIND
+    }
+
+    /// Whether `filter` selects all that this line counts. The line does not know that of a topic.
+    pub fn is_within(&self, filter: &Filter) -> bool {
+        let has_kind =
+            |kind: &String| kind == self.kind || (kind == PARTITION_KIND && self.change_count > 0);
+        let is_selected = filter.topic.is_none()
+            && filter.broker.is_none_or(|id| self.brokers.contains(&id))
+            && (filter.kinds.is_empty() || filter.kinds.iter().any(has_kind));
+        is_selected || self.is_unknown
+    }
+}
+
+/// A change that a line can have.
+#[derive(Clone, Copy)]
+enum Item<'a> {
+    Event(&'a Event),
+    Counted(&'a CountedChange),
+}
+
+impl<'a> Item<'a> {
+    const fn origin(self) -> (Offset, Timestamp, &'a Option<Arc<Audit>>) {
+        match self {
+            Self::Event(event) => (event.offset, event.time, &event.by),
+            Self::Counted(change) => (change.offset, change.time, &change.by),
+        }
+    }
+
+    fn is_of_partition(self) -> bool {
+        !matches!(self, Self::Event(event) if event.change.partition().is_none())
+    }
+
+    fn is_about_broker(self, id: i32) -> bool {
+        match self {
+            Self::Event(event) => event.change.is_about_broker(id),
+            Self::Counted(change) => change.replicas.contains(&id),
+        }
+    }
 }
 
 /// A line that may get more effects.
@@ -194,11 +203,9 @@ pub struct Line {
 struct Draft {
     line: Line,
     began: Timestamp,
-    /// Whether the line begins with a cause. If not, it has only changes of partitions.
-    has_cause: bool,
+    /// The line has no cause, or one that comes before its effects.
+    may_continue: bool,
     effects: [usize; EFFECTS.len()],
-    /// How many changes of partitions the line has. One change can have two effects.
-    change_count: usize,
     /// The topics whose replicas have changed.
     moved: BTreeSet<String>,
     throttles: Option<Throttles>,
@@ -211,39 +218,112 @@ struct Draft {
 }
 
 impl Draft {
-    fn new(event: &Event) -> Self {
-        use Change::{Acl, Config, Quota, Scram, Topic};
-        let is_requested = matches!(
-            event.change,
-            Topic(..) | Config(_) | Acl(..) | Quota(..) | Scram(..)
-        );
-        Self {
+    fn new(head: Item<'_>) -> Self {
+        let (offset, time, by) = head.origin();
+        let mut draft = Self {
             line: Line {
-                offset: event.offset,
-                time: event.time,
-                kind: event.change.kind(),
-                sentence: Sentence::of(&event.change),
-                by: event.by.clone(),
+                first_offset: offset,
+                offset,
+                time,
+                kind: PARTITION_KIND,
+                sentence: Sentence {
+                    subject: Subject::None,
+                    rest: String::new(),
+                },
+                by: by.clone(),
                 unclean: 0,
-                lacks_requester: is_requested && event.by.is_none(),
+                lacks_requester: false,
+                harm: None,
+                change_count: 0,
+                brokers: BrokerIds::new(),
+                is_unknown: false,
             },
-            began: event.time,
-            has_cause: event.change.partition().is_none(),
+            began: time,
+            may_continue: true,
             effects: [0; EFFECTS.len()],
-            change_count: 0,
             moved: BTreeSet::new(),
-            throttles: Throttles::of(&event.change),
+            throttles: None,
             rescues: None,
             doubts: BTreeMap::new(),
             emptied: Vec::new(),
+        };
+
+        match head {
+            Item::Event(event) => draft.describe(&event.change),
+            Item::Counted(change) => {
+                draft.line.sentence.subject = Subject::Topic(change.topic.to_string());
+                draft.line.brokers = change.replicas.clone();
+            }
         }
+        draft
+    }
+
+    /// Fills the line from the change that it begins with.
+    fn describe(&mut self, change: &Change) {
+        use Change::{Acl, Broker, Config, Partition, Quota, Scram, Topic};
+
+        let line = &mut self.line;
+        line.kind = change.kind();
+        line.sentence = Sentence::of(change);
+        line.is_unknown = change.is_unknown();
+        line.lacks_requester = line.by.is_none()
+            && matches!(
+                change,
+                Topic(..) | Config(_) | Acl(..) | Quota(..) | Scram(..)
+            );
+
+        let is_fencing = matches!(change, Broker(_, states)
+            if states.both().is_some_and(|(old, new)| new.fenced && !old.fenced));
+        line.harm = line
+            .harm
+            .or_else(|| is_fencing.then_some(Severity::Degraded));
+        self.may_continue = !line.has_cause() || precedes_effects(change);
+
+        self.throttles = Throttles::of(change);
+        line.brokers = match change {
+            Partition(partition) => {
+                let states = partition.values.iter();
+                let replicas = states.flat_map(|state| &state.replicas);
+                BTreeSet::from_iter(replicas.copied()).into_iter().collect()
+            }
+            // The line of a throttle can get those of other brokers.
+            _ if self.throttles.is_some() => BrokerIds::new(),
+            _ => change.broker().into_iter().collect(),
+        };
     }
 
     /// Whether a change of a partition without a cause belongs here.
-    fn accepts(&self, event: &Event) -> bool {
-        !self.has_cause
-            && self.line.by == event.by
-            && self.began.0.abs_diff(event.time.0) <= GROUP_MS
+    fn accepts(&self, item: Item<'_>) -> bool {
+        let (_, time, by) = item.origin();
+        let is_near = self.line.by == *by && self.began.0.abs_diff(time.0) <= GROUP_MS;
+        (is_near && !self.line.has_cause()) || self.is_slice_before(item)
+    }
+
+    /// Whether the line has the earlier slices of the large change that `item` belongs to.
+    fn is_slice_before(&self, item: Item<'_>) -> bool {
+        let (_, time, by) = item.origin();
+        let line = &self.line;
+        self.may_continue
+            && line.change_count >= SLICED_CHANGES_MIN
+            && line.by == *by
+            && line.time.0.abs_diff(time.0) <= GROUP_MS
+            && line.brokers.iter().any(|id| item.is_about_broker(*id))
+    }
+
+    /// Takes `head` as the cause of the line, if that ends the large change which the line has.
+    fn adopt_cause(&mut self, head: Item<'_>) -> bool {
+        let Item::Event(event) = head else {
+            return false;
+        };
+        let follows_effects =
+            matches!(event.change, Change::Broker(..)) && !precedes_effects(&event.change);
+        if !follows_effects || self.line.has_cause() || !self.is_slice_before(head) {
+            return false;
+        }
+
+        self.describe(&event.change);
+        self.line.offset = event.offset;
+        true
     }
 
     /// Adds the event if it continues a series of throttles.
@@ -262,10 +342,44 @@ impl Draft {
         false
     }
 
-    fn add(&mut self, event: &Event, change: &PartitionChange) {
+    /// Adds an item to the counts, if it changes a partition.
+    fn add(&mut self, item: Item<'_>) {
+        let (topic, effect) = match item {
+            Item::Counted(change) => (&*change.topic, change.effect),
+            Item::Event(event) => {
+                let Some(change) = event.change.partition() else {
+                    return;
+                };
+                let effect = Effect::of(change);
+                self.add_details(change, effect);
+                (change.topic.as_str(), effect)
+            }
+        };
+
+        self.effects[effect.kind] += 1;
+        // A leader that fails also leaves the ISR.
+        if effect.kind == LEADER_MOVED && effect.shrinks_isr {
+            self.effects[ISR_SHRINK] += 1;
+        }
+
+        let (offset, time, _) = item.origin();
         let line = &mut self.line;
-        (line.offset, line.time) = (line.offset.max(event.offset), event.time);
-        line.unclean += usize::from(change.is_plainly_unclean());
+        line.first_offset = line.first_offset.min(offset);
+        line.offset = line.offset.max(offset);
+        line.time = time;
+        line.change_count += 1;
+        line.brokers.retain(|id| item.is_about_broker(*id));
+        if effect.kind == OFFLINE || line.unclean > 0 {
+            line.harm = Some(Severity::Critical);
+        }
+        if matches!(&line.sentence.subject, Subject::Topic(name) if name != topic) {
+            line.sentence.subject = Subject::None;
+        }
+    }
+
+    /// Notes what the sentence names of a change, beyond its count.
+    fn add_details(&mut self, change: &PartitionChange, effect: Effect) {
+        self.line.unclean += usize::from(change.is_plainly_unclean());
         if let Some(rescue) = &change.rescue {
             let first = || {
                 (
@@ -285,30 +399,19 @@ impl Draft {
                 .is_emptied()
                 .then(|| format!("{}-{}", change.topic, change.index)),
         );
-        let effect = effect(change);
-        self.effects[effect] += 1;
-        self.change_count += 1;
-        // A leader that fails also leaves the ISR.
-        if effect == LEADER_MOVED && change.isr_change() == (true, false) {
-            self.effects[ISR_SHRINK] += 1;
-        }
-
-        if effect >= BEGAN || change.fields.contains(&PartitionField::Replicas) {
+        if effect.kind >= BEGAN || change.fields.contains(&PartitionField::Replicas) {
             self.moved.insert(change.topic.clone());
-        }
-        if matches!(&line.sentence.subject, Subject::Topic(it) if *it != change.topic) {
-            line.sentence.subject = Subject::None;
         }
     }
 
-    fn finish(self) -> Line {
-        let total = self.change_count;
-        let mut line = self.line;
+    /// The line with the effects so far.
+    fn line(&self) -> Line {
+        let mut line = self.line.clone();
 
         let counted = self.effects.iter().zip(EFFECTS).filter(|it| *it.0 > 0);
         let counted = counted.map(|(total, (noun, verb))| count(total, noun) + verb);
         let unclean = (line.unclean > 0).then(|| count(line.unclean, "unclean election"));
-        let rescues = self.rescues.map(|(total, first)| match total {
+        let rescues = self.rescues.as_ref().map(|(total, first)| match total {
             1 => format!("1 election of a more complete replica ({first})"),
             _ => format!(
                 "{} of a more complete replica (such as {first})",
@@ -334,16 +437,21 @@ impl Draft {
         );
 
         let sentence = &mut line.sentence;
-        if let Some(throttles) = self.throttles.filter(|it| it.changes > 1) {
+        if let Some(throttles) = self.throttles.as_ref().filter(|it| it.changes > 1) {
             (sentence.subject, sentence.rest) = (Subject::None, throttles.words());
         }
         let moved = named("topic", &self.moved).map(|it| format!(" (replicas of {it})"));
-        match (self.has_cause, total, &sentence.subject) {
-            (false, 1, _) if self.effects[BEGAN] == 1 => sentence.rest += " (reassignment began)",
-            (false, 1, _) if self.effects[COMPLETED] == 1 => {
+        // A change without an event has no words of its own.
+        let is_single = line.change_count == 1 && !sentence.rest.is_empty();
+        match (self.line.has_cause(), is_single, &sentence.subject) {
+            _ if line.change_count == 0 => {}
+            (false, true, _) if self.effects[BEGAN] == 1 => {
+                sentence.rest += " (reassignment began)"
+            }
+            (false, true, _) if self.effects[COMPLETED] == 1 => {
                 sentence.rest += " (reassignment completed)"
             }
-            (_, 0, _) | (false, 1, _) => {}
+            (false, true, _) => {}
             (false, _, Subject::None) => sentence.rest = effects + &moved.unwrap_or_default(),
             (false, ..) => sentence.rest = format!(": {effects}"),
             _ => sentence.rest += &format!(": {effects}"),
@@ -373,61 +481,99 @@ impl<'a> Causes<'a> {
 
         let batches = events.chunk_by(|a, b| a.time == b.time);
         let mut lines = Vec::from_iter(batches.flat_map(|it| causes.push(it.iter().copied())));
-        lines.extend(causes.finish());
+        lines.extend(causes.open_line());
         lines
     }
 
     /// Adds the events of the next batch, and returns the lines that are complete.
     pub fn push<'e>(&mut self, batch: impl IntoIterator<Item = &'e Event>) -> Vec<Line> {
-        let events = Vec::from_iter(batch.into_iter().filter(|it| !is_noise(&it.change)));
-        let mut lines = Vec::new();
+        self.push_with(batch, &[])
+    }
+
+    /// [`Self::push`] with the batch's changes that have no event. No filter applies to those.
+    pub fn push_with<'e>(
+        &mut self,
+        batch: impl IntoIterator<Item = &'e Event>,
+        counted: &'e [CountedChange],
+    ) -> Vec<Line> {
+        let events = Vec::from_iter(batch.into_iter().filter(|event| !is_noise(&event.change)));
+        let mut items = Vec::from_iter(events.into_iter().map(Item::Event));
+        items.extend(counted.iter().map(Item::Counted));
+        items.sort_by_key(|item| item.origin().0);
+
+        let broker_changes = items
+            .iter()
+            .enumerate()
+            .filter_map(|(at, item)| match item {
+                Item::Event(event) if matches!(event.change, Change::Broker(..)) => {
+                    Some((at, *event))
+                }
+                _ => None,
+            });
+        let mut broker_changes = broker_changes.peekable();
         let mut previous = None;
         let mut open_cause = None;
-        let positions =
-            (0..events.len()).filter(|at| matches!(events[*at].change, Change::Broker(..)));
-        let mut brokers = positions.peekable();
+        let mut lines = Vec::new();
 
-        for (at, event) in events.iter().enumerate() {
-            previous = brokers.next_if_eq(&at).or(previous);
-            let partition = event.change.partition();
-            let is_cause = |at: &usize, precedes: bool| {
-                let broker = events[*at];
-                precedes_effects(&broker.change) == precedes
-                    && broker.by == event.by
-                    && (broker.change.broker()).is_some_and(|id| event.change.is_about_broker(id))
-            };
-            let next = brokers.peek().copied().filter(|it| is_cause(it, false));
-            let cause = if partition.is_some() {
-                next.or_else(|| previous.filter(|it| is_cause(it, true)))
+        for (at, &item) in items.iter().enumerate() {
+            previous = broker_changes.next_if(|(own, _)| *own == at).or(previous);
+            let cause = if item.is_of_partition() {
+                cause_of(item, previous, broker_changes.peek().copied())
             } else {
                 Some(at)
             };
 
-            let head = cause.map_or(*event, |at| events[at]);
-            if !self.filter.accepts(&event.change) && !self.filter.accepts(&head.change) {
+            let head = cause.map_or(item, |at| items[at]);
+            if !self.selects(item) && !self.selects(head) {
                 continue;
             }
-            if self.open.as_mut().is_some_and(|it| it.absorb(event)) {
+            if let (Some(open), Item::Event(event)) = (&mut self.open, item)
+                && open.absorb(event)
+            {
                 continue;
             }
 
             let continues = match cause {
                 Some(_) => open_cause == cause,
-                None => self.open.as_ref().is_some_and(|it| it.accepts(event)),
+                None => self.open.as_ref().is_some_and(|open| open.accepts(item)),
             };
             if !continues {
-                lines.extend(self.open.replace(Draft::new(head)).map(Draft::finish));
+                let is_adopted = (self.open.as_mut()).is_some_and(|open| open.adopt_cause(head));
+                if !is_adopted {
+                    lines.extend(self.open.take().map(|open| open.line()));
+                }
                 open_cause = cause;
             }
-            if let Some((open, change)) = self.open.as_mut().zip(partition) {
-                open.add(event, change);
-            }
+            self.open.get_or_insert_with(|| Draft::new(head)).add(item);
         }
         lines
     }
 
-    /// Completes the line that is still open, if there is one.
-    pub fn finish(self) -> Option<Line> {
-        self.open.map(Draft::finish)
+    fn selects(&self, item: Item<'_>) -> bool {
+        !matches!(item, Item::Event(event) if !self.filter.accepts(&event.change))
     }
+
+    /// The line that may still get more effects, as it is now.
+    pub fn open_line(&self) -> Option<Line> {
+        self.open.as_ref().map(Draft::line)
+    }
+}
+
+/// The position of the change of a broker that has caused a change of a partition. The candidates
+/// are its two neighbours in the batch, each with its position.
+fn cause_of(
+    item: Item<'_>,
+    previous: Option<(usize, &Event)>,
+    next: Option<(usize, &Event)>,
+) -> Option<usize> {
+    let (_, _, by) = item.origin();
+    let is_cause = |broker: &Event, is_before: bool| {
+        precedes_effects(&broker.change) == is_before
+            && broker.by == *by
+            && (broker.change.broker()).is_some_and(|id| item.is_about_broker(id))
+    };
+
+    let next = next.filter(|(_, broker)| is_cause(broker, false));
+    let (at, _) = next.or_else(|| previous.filter(|(_, broker)| is_cause(broker, true)))?;
+    Some(at)
 }

@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use kraftd_core::controller::configs::own::KRAFTD_CONFIG_PREFIX;
 use kraftd_core::types::Timestamp;
-use kraftd_diagnosis::{THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
 
 use super::feed::Event;
 
@@ -25,12 +23,4 @@ pub struct ChangeLog {
     pub(in crate::observer) events: Vec<Arc<Event>>,
     /// Events up to this time may be missing. `None` if none is.
     pub(in crate::observer) missing_until: Option<Timestamp>,
-}
-
-/// Whether changes of this config are left out. Brokers ignore kraftd's configs. Each reassignment
-/// sets and removes many replication throttles, which would displace the other changes.
-pub(in crate::observer) fn is_bookkeeping(key: &str) -> bool {
-    key.starts_with(KRAFTD_CONFIG_PREFIX)
-        || THROTTLED_REPLICAS_KEYS.contains(&key)
-        || THROTTLE_RATE_KEYS.contains(&key)
 }

@@ -8,20 +8,26 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use kraftd_core::image::replayer::{Admission, BadRecord, OnFault, Replayer, Visitor};
-use kraftd_core::image::{Acl, Acls, Image, QuotaEntity, configs, quota_record};
+use kraftd_core::image::{Acl, Acls, Image, configs};
 use kraftd_core::raft::ControlRecord;
 use kraftd_core::records::audit::Audit;
-use kraftd_core::records::batch::{Batch, RawRecord};
+use kraftd_core::records::batch::Batch;
 use kraftd_core::records::comparison::Comparison;
 use kraftd_core::records::rescue::Rescue;
-use kraftd_core::records::{ConfigRecord, Record};
-use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
+use kraftd_core::records::{PartitionChangeRecord, Record};
+use kraftd_core::types::{Epoch, Offset, PartitionId, Timestamp, Uuid};
 use serde_json::{Value, json};
 
-use super::burst::Burst;
 use super::change::Change;
 use super::diff::Changes;
+use super::effects::{CountedChange, EarlierState};
+use super::excerpt::excerpt;
+use super::filter::is_bookkeeping;
+use super::surplus::Surplus;
 use crate::observer::tree::{Provenance, iso_time};
+
+/// The partitions of so many records fit into the processor's cache.
+const PRELOADED_RECORDS: usize = 128;
 
 /// One committed change.
 #[derive(Clone, Debug)]
@@ -94,22 +100,28 @@ struct Group {
 
 impl Group {
     fn accepts(&self, record: &Record, partition: Option<&(Uuid, i32)>) -> bool {
-        match (&self.topic, record) {
-            (Some((id, _)), Record::Partition(it)) => it.topic_id == *id,
+        match &self.topic {
             // The configuration comes before the partitions.
-            (Some((_, name)), Record::Config(it)) => {
-                it.resource_type == configs::TOPIC
-                    && it.resource_name == *name
-                    && self.partitions.is_empty()
-            }
-            // It follows a `min.insync.replicas` of the new topic.
-            (Some((_, name)), Record::ClearElr(it)) => it.topic_name == *name,
-            (Some(_), _) => false,
-            (None, _) => {
+            Some(_) if matches!(record, Record::Config(_)) && !self.partitions.is_empty() => false,
+            Some(topic) => is_of_creation(topic, record),
+            None => {
                 !self.partitions.is_empty()
                     && partition.is_some_and(|it| !self.partitions.contains_key(it))
             }
         }
+    }
+}
+
+/// Whether `record` continues the creation of the topic with this id and name.
+fn is_of_creation((id, name): &(Uuid, String), record: &Record) -> bool {
+    match record {
+        Record::Partition(partition) => partition.topic_id == *id,
+        Record::Config(config) => {
+            config.resource_type == configs::TOPIC && config.resource_name == *name
+        }
+        // It follows a `min.insync.replicas` of the new topic.
+        Record::ClearElr(clear) => clear.topic_name == *name,
+        _ => false,
     }
 }
 
@@ -148,23 +160,6 @@ impl Feed {
         self.apply_of(None, batch, events);
     }
 
-    /// Applies the batches of a burst. `result` is the image after them, if the caller has that.
-    pub fn apply_burst(
-        &mut self,
-        batches: &[Batch],
-        mut burst: Burst,
-        result: Option<&Image>,
-        events: &mut Vec<Event>,
-    ) {
-        burst.shown.take_if(|_| result.is_none());
-        for batch in batches.iter().filter(|batch| burst.needs_batch(batch)) {
-            self.apply_with(None, Some(&burst), batch, events);
-        }
-        if let (Some(image), Some(last)) = (result, batches.last()) {
-            self.adopt(image.clone(), last.end_offset());
-        }
-    }
-
     /// [`Self::apply`] with only the records that [`is_needed`] for `topic`.
     pub(in crate::observer) fn apply_of(
         &mut self,
@@ -172,31 +167,64 @@ impl Feed {
         batch: &Batch,
         events: &mut Vec<Event>,
     ) {
-        self.apply_with(topic, None, batch, events);
+        let (all, _) = self.apply_with(topic, batch, &mut Surplus::default(), &mut ());
+        events.extend(all);
+    }
+
+    /// Applies the next batch, and shows its records to `visitor` too. Returns the events of all
+    /// but the `surplus`, and the changes of partitions among that.
+    pub fn apply_beside(
+        &mut self,
+        batch: &Batch,
+        surplus: &mut Surplus,
+        visitor: &mut impl Visitor,
+    ) -> (Vec<Event>, Vec<CountedChange>) {
+        self.apply_with(None, batch, surplus, visitor)
     }
 
     fn apply_with(
         &mut self,
         topic: Option<&str>,
-        burst: Option<&Burst>,
         batch: &Batch,
-        events: &mut Vec<Event>,
-    ) {
+        surplus: &mut Surplus,
+        visitor: &mut impl Visitor,
+    ) -> (Vec<Event>, Vec<CountedChange>) {
         let mut collector = Collector {
             batch,
             topic,
-            burst,
+            surplus,
+            visitor,
             from: self.from,
             show_secrets: self.show_secrets,
             group: None,
+            surplus_topic: None,
+            earlier_state: None,
             audits: BTreeMap::new(),
             rescues: BTreeMap::new(),
             comparisons: BTreeMap::new(),
             events: Vec::new(),
+            counted: Vec::new(),
         };
-        // A bad record becomes an event.
-        let _ = self.replayer.replay_batch(batch, &mut collector);
-        events.extend(collector.finish(self.image()));
+
+        let mut records = batch.metadata_records();
+        let mut chunk = Vec::new();
+        while !batch.is_control() {
+            chunk.extend(records.by_ref().take(PRELOADED_RECORDS));
+            if chunk.is_empty() {
+                break;
+            }
+
+            let decoded = chunk.iter().filter_map(|(_, read)| read.as_ref().ok());
+            self.image().preload_partitions(decoded);
+            for (offset, read) in chunk.drain(..) {
+                let record = read.as_ref().map(|versioned| &versioned.record);
+                // A bad record becomes an event.
+                let _ = self.replayer.visit(record, offset, &mut collector);
+            }
+        }
+        self.replayer
+            .advance(batch.end_offset(), batch.max_timestamp());
+        collector.finish(self.image())
     }
 
     /// Continues with the image of a snapshot, because the log before it is missing. Reports the
@@ -222,26 +250,32 @@ impl Feed {
 }
 
 /// Collects the events of one batch during its replay.
-struct Collector<'a> {
+struct Collector<'a, V> {
     batch: &'a Batch,
     topic: Option<&'a str>,
-    burst: Option<&'a Burst>,
+    surplus: &'a mut Surplus,
+    visitor: &'a mut V,
     from: Offset,
     show_secrets: bool,
     group: Option<Group>,
+    /// The last topic whose creation gets no event.
+    surplus_topic: Option<(Uuid, String)>,
+    /// The partition before the current record, if its change is only counted.
+    earlier_state: Option<EarlierState>,
     audits: BTreeMap<Offset, Arc<Audit>>,
     /// The rescues in the batch, by the offset of their elections.
     rescues: BTreeMap<Offset, Rescue>,
     comparisons: BTreeMap<Offset, Comparison>,
     events: Vec<Event>,
+    counted: Vec<CountedChange>,
 }
 
-impl Visitor for Collector<'_> {
-    fn wants(&self, raw: &RawRecord) -> bool {
-        self.burst.is_none_or(|it| it.needs_replay(raw))
-    }
-
+impl<V: Visitor> Visitor for Collector<'_, V> {
     fn before(&mut self, image: &Image, record: &Record, offset: Offset) -> Admission {
+        self.visitor.before(image, record, offset);
+        let is_surplus = self.surplus.take(record);
+        self.earlier_state = None;
+
         if let Some(audit) = Audit::of(record) {
             self.close_group(image);
             self.audits.insert(offset, Arc::new(audit));
@@ -253,15 +287,28 @@ impl Visitor for Collector<'_> {
         if !is_needed(self.topic, image, record) {
             return Admission::Ignore;
         }
-        if self.burst.is_some_and(|it| it.hides(record, offset)) {
+
+        let is_in_transaction = image.open_transaction().is_some() && !record.is_transaction_mark();
+        if is_in_transaction || self.batch.end_offset() <= self.from {
+            return Admission::Replay;
+        }
+        if self.leave_out(image, record, offset, is_surplus) {
             self.close_group(image);
-        } else if self.batch.end_offset() > self.from {
+        } else {
             self.add_to_group(image, record, self.at(offset));
         }
         Admission::Replay
     }
 
-    fn after(&mut self, _: &Image, record: &Record, offset: Offset) {
+    fn after(&mut self, image: &Image, record: &Record, offset: Offset) {
+        self.visitor.after(image, record, offset);
+
+        if let (Some(earlier), Record::PartitionChange(change)) = (&self.earlier_state, record)
+            && let Some(now) = image.partition(change.topic_id, PartitionId(change.partition_id))
+        {
+            let time = self.batch.max_timestamp();
+            self.counted.extend(earlier.change_to(now, offset, time));
+        }
         if let Some(excerpt) = self.group.as_mut().and_then(|it| it.after.as_mut())
             && let Err(fault) = excerpt.replay(record, offset)
         {
@@ -276,7 +323,7 @@ impl Visitor for Collector<'_> {
     }
 }
 
-impl Collector<'_> {
+impl<V> Collector<'_, V> {
     fn at(&self, offset: Offset) -> Provenance {
         Provenance {
             offset,
@@ -291,8 +338,75 @@ impl Collector<'_> {
         self.events.push(event);
     }
 
-    /// The events in order, each with its request. `image` has the whole batch.
-    fn finish(mut self, image: &Image) -> Vec<Event> {
+    /// Decides whether a record gets no event, and notes that.
+    fn leave_out(
+        &mut self,
+        image: &Image,
+        record: &Record,
+        offset: Offset,
+        is_surplus: bool,
+    ) -> bool {
+        // A new topic gets its event with all its records, or not at all.
+        let continues = |topic: &Option<_>| topic.iter().any(|new| is_of_creation(new, record));
+        let is_of_surplus_topic = continues(&self.surplus_topic);
+        let is_of_shown_topic = self.group.iter().any(|group| continues(&group.topic));
+        if !is_of_surplus_topic && (!is_surplus || is_of_shown_topic) {
+            return false;
+        }
+
+        match record {
+            Record::PartitionChange(change) => {
+                self.earlier_state = self.state_before_plain(image, change, offset);
+                if self.earlier_state.is_none() {
+                    return false;
+                }
+                self.surplus.last_partition_change = Some(offset);
+                return true;
+            }
+            // The epoch bump after a loss writes each partition again. No line counts that.
+            Record::Partition(partition) if partition.partition_epoch > 0 => {
+                self.surplus.last_partition_change = Some(offset);
+                return true;
+            }
+            // A line counts the added partitions, and the throttles of a reassignment.
+            Record::Partition(_) if !is_of_surplus_topic => return false,
+            Record::Config(config) if !is_of_surplus_topic && is_bookkeeping(&config.name) => {
+                return false;
+            }
+            Record::Topic(topic) => self.surplus_topic = Some((topic.topic_id, topic.name.clone())),
+            _ => {}
+        }
+        self.surplus.last_other_change = Some((offset, self.batch.max_timestamp()));
+        true
+    }
+
+    /// The partition before `change`, if a count says all about that change. A line also names the
+    /// topics of reassignments, and the elections that may lose messages.
+    fn state_before_plain(
+        &self,
+        image: &Image,
+        change: &PartitionChangeRecord,
+        offset: Offset,
+    ) -> Option<EarlierState> {
+        const RECOVERY_UNCHANGED: i8 = -1;
+
+        let found = image.partition(change.topic_id, PartitionId(change.partition_id))?;
+        let is_announced =
+            self.rescues.contains_key(&offset) || self.comparisons.contains_key(&offset);
+        let moves_replicas = change.replicas.is_some()
+            || change.adding_replicas.is_some()
+            || change.removing_replicas.is_some()
+            || change.directories.is_some();
+        let may_be_unclean =
+            change.leader_recovery_state != RECOVERY_UNCHANGED || found.state.recovering();
+
+        let is_plain = !is_announced && !moves_replicas && !may_be_unclean;
+        is_plain.then(|| EarlierState::of(found.state))
+    }
+
+    /// The events and the counted changes in order, each with its request. `image` has the whole
+    /// batch.
+    fn finish(mut self, image: &Image) -> (Vec<Event>, Vec<CountedChange>) {
         if self.batch.is_control() {
             for (offset, record) in
                 kraftd_core::disk::control::fetched(self.batch).unwrap_or_default()
@@ -303,12 +417,16 @@ impl Collector<'_> {
         self.close_group(image);
         self.events.retain(|event| event.offset >= self.from);
         self.events.sort_by_key(|event| event.offset);
+
+        let request_of = |offset: Offset| {
+            let (audit_offset, audit) = self.audits.range(..offset).next_back()?;
+            (offset.0 - audit_offset.0 <= i64::from(audit.records)).then(|| Arc::clone(audit))
+        };
+        for change in &mut self.counted {
+            change.by = request_of(change.offset);
+        }
         for event in &mut self.events {
-            if let Some((offset, audit)) = self.audits.range(..event.offset).next_back()
-                && event.offset.0 - offset.0 <= i64::from(audit.records)
-            {
-                event.by = Some(Arc::clone(audit));
-            }
+            event.by = request_of(event.offset);
             if let Change::Partition(change) = &mut event.change
                 && let Some(rescue) = self.rescues.remove(&event.offset)
                 && let Some(after) = &change.values.after
@@ -325,14 +443,11 @@ impl Collector<'_> {
                 change.comparison = Some(Box::new(ended));
             }
         }
-        self.events
+        (self.events, self.counted)
     }
 
     /// Adds a record to the open group, or closes that and opens another.
     fn add_to_group(&mut self, image: &Image, record: &Record, at: Provenance) {
-        if image.open_transaction().is_some() && !record.is_transaction_mark() {
-            return;
-        }
         let partition = partition_of(image, record);
         if let Some(group) = &self.group
             && !group.accepts(record, partition.as_ref())
@@ -440,46 +555,6 @@ pub(in crate::observer) fn is_needed(topic: Option<&str>, image: &Image, record:
     }
 }
 
-/// An image with only the entry that `record` changes. A comparison of whole images takes longer
-/// the more topics, configurations, ACLs or quotas they have.
-fn excerpt(image: &Image, record: &Record) -> Option<Image> {
-    let acl = |id| Some(image.acls().by_id().get(&id)?.record(id).into());
-    let known: Option<Record> = match record {
-        Record::Topic(it) if image.topic_by_name(&it.name).is_none() => {
-            return image.topic_config(&it.name).is_none().then(Image::empty);
-        }
-        Record::Config(it) => {
-            let kind = it.resource_type;
-            let name = it.resource_name.clone();
-            let map = image.config(&configs::ConfigResource { kind, name });
-            let value = map.and_then(|map| map.get(&it.name)).map(str::to_owned);
-            Some(
-                ConfigRecord {
-                    value,
-                    ..it.clone()
-                }
-                .into(),
-            )
-        }
-        Record::AccessControlEntry(it) => acl(it.id),
-        Record::RemoveAccessControlEntry(it) => acl(it.id),
-        Record::ClientQuota(it) => {
-            let parts = it.entity.iter();
-            let parts = parts.map(|it| (it.entity_type.clone(), it.entity_name.clone()));
-            let entity: QuotaEntity = parts.collect();
-            let value = image.quotas().get(&entity).and_then(|all| all.get(&it.key));
-            value.map(|value| quota_record(&entity, &it.key, Some(*value)).into())
-        }
-        _ => return None,
-    };
-
-    let mut excerpt = Image::empty();
-    if let Some(record) = known {
-        excerpt.replay(&record, Offset::ZERO).ok()?;
-    }
-    Some(excerpt)
-}
-
 fn control(at: Provenance, record: ControlRecord) -> Event {
     let change = match record {
         ControlRecord::LeaderChange { leader, .. } => Change::Leader(leader, at.epoch),
@@ -574,49 +649,6 @@ mod tests {
         assert_eq!(events(0, &records), all);
         assert_eq!(events(1, &records), all);
         assert_eq!(events(4, &records), all[2..]);
-    }
-
-    #[test]
-    fn burst_has_the_same_events_except_its_older_changes_of_partitions() {
-        let mut gap = partition(2);
-        if let Record::Partition(it) = &mut gap {
-            (it.leader_epoch, it.partition_epoch) = (50_000, 50_000);
-        }
-        let (topic_id, replicas) = (ID, Some(vec![2, 1]));
-        let moved = PartitionChangeRecord {
-            topic_id,
-            partition_id: 3,
-            replicas,
-            ..Default::default()
-        };
-        let remove = RemoveTopicRecord {
-            topic_id,
-            ..Default::default()
-        };
-        let mut start = Vec::from_iter([topic()].into_iter().chain((0..4).map(partition)));
-        start.extend((0..21).map(|it| elect(it % 3, 1 + it % 2)));
-        start.extend([moved.into(), elect(0, -1), gap]);
-        for end in [None, Some(remove.into())] {
-            let batches = [batch(&Vec::from_iter(start.iter().cloned().chain(end)))];
-            let (mut whole, mut all) = (feed(0), Vec::new());
-            whole.apply(&batches[0], &mut all);
-            all.retain(|it| it.change.partition().is_none() || it.offset.0 > 26);
-            for result in [None, Some(whole.image())] {
-                let (mut fast, mut events) = (feed(0), Vec::new());
-                let burst = Burst::find(&batches, 20, 2).unwrap();
-                assert_eq!(burst.last, Offset(26));
-                fast.apply_burst(&batches, burst, result, &mut events);
-                let changes = |all: &[Event]| {
-                    Vec::from_iter(
-                        all.iter()
-                            .map(|it| format!("{:?}", (it.offset, &it.change))),
-                    )
-                };
-                assert_eq!(changes(&events), changes(&all));
-                assert_eq!(fast.image(), whole.image());
-            }
-        }
-        assert!(Burst::find(&[batch(&start[..25])], 20, 2).is_none());
     }
 
     #[test]

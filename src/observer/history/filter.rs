@@ -1,5 +1,8 @@
 //! Selects events by topic, broker and kind.
 
+use kraftd_core::controller::configs::own::KRAFTD_CONFIG_PREFIX;
+use kraftd_diagnosis::{THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
+
 use super::change::Change;
 
 /// The kinds of events that can be selected.
@@ -29,6 +32,12 @@ pub struct Filter {
 }
 
 impl Filter {
+    pub const ALL: Self = Self {
+        topic: None,
+        broker: None,
+        kinds: Vec::new(),
+    };
+
     /// Whether the filter selects this change. It selects missing and unreadable records, which may
     /// have been about anything.
     pub fn accepts(&self, change: &Change) -> bool {
@@ -37,4 +46,12 @@ impl Filter {
                 && self.broker.is_none_or(|it| change.is_about_broker(it))
                 && (self.kinds.is_empty() || self.kinds.iter().any(|it| it == change.kind())))
     }
+}
+
+/// Whether changes of this config cannot affect clients. Brokers ignore kraftd's configs, and each
+/// reassignment sets and removes many replication throttles.
+pub(in crate::observer) fn is_bookkeeping(key: &str) -> bool {
+    key.starts_with(KRAFTD_CONFIG_PREFIX)
+        || THROTTLED_REPLICAS_KEYS.contains(&key)
+        || THROTTLE_RATE_KEYS.contains(&key)
 }

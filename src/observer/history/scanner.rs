@@ -15,10 +15,9 @@ use kraftd_shell::storage::reader::{Replay, ReplayedRecord};
 use serde_json::Value;
 
 use super::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
-use super::client_events::{
-    ACL_DENY, ChangeLog, LARGE_TOPIC_PARTITIONS, WINDOW_MS, is_bookkeeping,
-};
+use super::client_events::{ACL_DENY, ChangeLog, LARGE_TOPIC_PARTITIONS, WINDOW_MS};
 use super::feed::{Event, is_first_acl};
+use super::filter::is_bookkeeping;
 use crate::observer::tree::Provenance;
 use crate::observer::tree::secrets::{REDACTED, is_secret_config};
 

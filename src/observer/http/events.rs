@@ -136,7 +136,7 @@ mod tests {
         };
         let events = [0, 1].map(|level| Event::new(at, Change::KraftVersion(level)));
         live.recent().begin_at(Offset(5));
-        live.recent().push(events.to_vec());
+        live.recent().push(events.to_vec(), Vec::new());
         let live = Arc::new(live);
         let _page = refreshes(Arc::clone(&live));
         assert!(!live.recent().has_subscribers());

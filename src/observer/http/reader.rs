@@ -4,7 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
+use anyhow::ensure;
 use kraftd_core::controller;
 use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 use kraftd_core::image::{Image, gap};
@@ -14,46 +14,45 @@ use kraftd_diagnosis::acceptance::Acceptance;
 use kraftd_diagnosis::facts::series::Series;
 use kraftd_diagnosis::{Counts, Recurrences, diagnose};
 use tokio::runtime::Builder;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::response::Error;
+use crate::observer::history::causes::Line;
 use crate::observer::history::diff::Changes;
+use crate::observer::source::follower::Pace;
+use crate::observer::source::history_follower::HistoryFollower;
 use crate::observer::source::live::Live;
 pub(super) use crate::observer::source::observation::Metadata;
 use crate::observer::source::observation::Observation;
 use crate::observer::source::on_demand::OnDemand;
 use crate::observer::source::origin::Origin;
-use crate::observer::source::past::{At, Target};
-use crate::observer::source::series::{Reach, SeriesFollower};
-use crate::observer::source::timeline::Follower;
+use crate::observer::source::past::{At, Start, Target};
+use crate::observer::source::recent::Recent;
 use crate::observer::tree::{Provenance, View};
 
-/// How often the counts are updated without a request.
-const PERIOD: Duration = Duration::from_secs(10);
-/// The interval between two parts of a long log, which lets requests in.
-const PAUSE: Duration = Duration::from_millis(10);
-/// A burst has at least one record per this many partitions of the cluster. With fewer, an old
-/// image costs little.
-const PARTITIONS_PER_CHANGE: usize = 100;
-/// The minimum number of records in a burst. Fewer are cheap in any cluster, so its graphs get each
-/// of them.
-const BURST_RECORDS_MIN: usize = 5_000;
-/// A burst continues while each step of this time has at least [`BUSY_RECORDS`].
-const BURST_STEP: Duration = Duration::from_millis(100);
-const BUSY_RECORDS: i64 = 100;
-/// The quiet time that ends a burst. Shorter gaps, such as those between the phases of a broker's
-/// restart, do not end it.
-const CALM_TIME: Duration = Duration::from_secs(1);
+/// The pause between two steps of the follower. It joins many small commits into one step, and
+/// leaves the processors to the node. Requests do not wait for it.
+const STEP_PAUSE: Duration = Duration::from_millis(50);
+/// The same pause while a client waits for events. It only lets requests in.
+const SUBSCRIBED_PAUSE: Duration = Duration::from_millis(1);
+/// From this size on, a cluster gets less work in the background while no client reads it.
+const LARGE_CLUSTER_PARTITIONS: usize = 100_000;
+/// How long after a request a cluster counts as being read. Scrapers return much sooner.
+const READ_TIME: Duration = Duration::from_secs(600);
+/// How far the follower may fall behind while no client reads. It is about the log between two
+/// snapshots, and the first request must replay it.
+const UNREAD_RECORDS_MAX: i64 = 500_000;
+/// How often the follower then looks whether it must go on.
+const UNREAD_PAUSE: Duration = Duration::from_millis(500);
+/// The steps of the follower that a request takes at most. They are enough for those records.
+const REQUEST_STEPS_MAX: usize = 4;
 /// How long an earlier state stays in memory after its last use.
 const PAST_TIME: Duration = Duration::from_secs(60);
-/// How long a step in the background reads the log for the series.
-const SERIES_TIME: Duration = Duration::from_millis(20);
-/// How long a request reads the log for the series.
-const REQUEST_SERIES_TIME: Duration = Duration::from_millis(5);
-/// The shortest interval between two diagnoses in the background.
-const DIAGNOSIS_INTERVAL: Duration = Duration::from_secs(2);
+/// The shortest and the longest interval between two diagnoses in the background.
+const DIAGNOSIS_INTERVAL_MIN: Duration = Duration::from_secs(2);
+const DIAGNOSIS_INTERVAL_MAX: Duration = Duration::from_secs(20);
 /// In a large cluster, the interval between two diagnoses is this multiple of the time that one
 /// takes.
 const DIAGNOSIS_BACKOFF: u32 = 50;
@@ -87,19 +86,14 @@ impl Metadata {
 pub(super) struct Reader {
     pub(super) live: Arc<Live>,
     pub(super) settings: Arc<controller::Settings>,
-    current: Mutex<(Arc<Counts>, Follower)>,
+    follower: Mutex<HistoryFollower>,
+    /// Extends the history to the log from before the node's start.
+    pub(super) older_history: OnDemand,
+    counts: Mutex<Arc<Counts>>,
+    last_request: Mutex<Option<Instant>>,
     /// The earlier state that was used last, and when.
     past: Mutex<Option<(At, Metadata, Instant)>>,
-    series_follower: Mutex<SeriesFollower>,
-    /// The series as the log follower last computed it, so that no request waits for it.
-    series: ArcSwap<Series>,
-    /// Notified when a request has found the series behind the log.
-    series_wanted: Notify,
-    /// Extends the series to the log from before the node's start.
-    pub(super) older_series: OnDemand,
     recurrences: Mutex<Recurrences>,
-    /// Held during a burst. The periodic diagnosis waits for it, because it would keep an image.
-    burst: tokio::sync::Mutex<()>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -118,34 +112,79 @@ fn is_settled(published: &PublishedState) -> bool {
 }
 
 impl Reader {
-    pub(super) fn new(sources: Sources) -> Self {
-        let min_isr = sources.live.min_isr(sources.settings.min_isr());
-        let follower = SeriesFollower::new(sources.live.published(), min_isr);
-        let older_series = OnDemand::default();
-        older_series.defer();
+    /// Must be called before the node runs, so that the history has all its changes.
+    pub(super) fn new(Sources { live, settings }: Sources) -> Self {
+        let first = live.published();
+        let start = Start {
+            offset: first.end,
+            time: first.last_timestamp,
+        };
+        let min_isr = live.min_isr(settings.min_isr());
+        let follower = HistoryFollower::new(first.image.clone(), start, min_isr);
+        live.recent().begin_at(start.offset);
+
+        let older_history = OnDemand::default();
+        if start.offset > Offset::ZERO {
+            older_history.defer();
+        }
 
         Self {
-            older_series,
-            series_follower: Mutex::new(follower),
-            series: ArcSwap::default(),
-            series_wanted: Notify::new(),
-            recurrences: Mutex::default(),
-            burst: tokio::sync::Mutex::default(),
-            live: sources.live,
-            settings: sources.settings,
-            current: Mutex::default(),
+            live,
+            settings,
+            follower: Mutex::new(follower),
+            older_history,
+            counts: Mutex::default(),
+            last_request: Mutex::default(),
             past: Mutex::default(),
+            recurrences: Mutex::default(),
         }
     }
 
-    /// The current metadata. Blocks while changed partitions are counted.
-    pub(super) fn now(&self) -> Metadata {
-        let (counts, follower) = &mut *lock(&self.current);
+    fn min_isr(&self) -> Option<usize> {
+        self.live.min_isr(self.settings.min_isr())
+    }
+
+    /// Lets `follower` read on. Returns the state that it was heading for, and why it has failed.
+    fn step(
+        &self,
+        follower: &mut HistoryFollower,
+        recent: &Recent,
+    ) -> (Arc<PublishedState>, Option<anyhow::Error>) {
         let published = self.live.published();
-        follower.catch_up(self.live.dir(), &published);
+        let result = follower.step(&self.live, &published, recent, self.min_isr());
+        (published, result.err())
+    }
+
+    /// Whether the work in the background can wait for a request. In a small cluster it is cheap.
+    fn is_unread(&self) -> bool {
+        let is_large = self.live.published().image.partition_count() >= LARGE_CLUSTER_PARTITIONS;
+        let is_read = lock(&self.last_request).is_some_and(|time| time.elapsed() < READ_TIME);
+        is_large && !is_read && !self.live.recent().has_subscribers()
+    }
+
+    /// The current metadata, for a request.
+    pub(super) fn now(&self) -> Metadata {
+        *lock(&self.last_request) = Some(Instant::now());
+        self.current()
+    }
+
+    /// The current metadata. Blocks while changes are replayed, and their partitions are counted.
+    fn current(&self) -> Metadata {
+        let mut follower = lock(&self.follower);
+        // The step in the background reports a log that cannot be read.
+        let (mut published, _) = self.step(&mut follower, self.live.recent());
+        for _ in 1..REQUEST_STEPS_MAX {
+            if follower.position() < published.end {
+                (published, _) = self.step(&mut follower, self.live.recent());
+            }
+        }
+        let timeline = follower.timeline(published.end);
+        drop(follower);
+
+        let image = published.image.clone();
         Metadata {
-            timeline: follower.up_to(published.end),
-            ..self.counted(published.image.clone(), Provenance::of(&published), counts)
+            timeline,
+            ..self.counted(image, Provenance::of(&published), &mut lock(&self.counts))
         }
     }
 
@@ -173,59 +212,16 @@ impl Reader {
         }
     }
 
-    /// The series, as far as the log is read after a short time.
-    pub(super) fn series(&self) -> Arc<Series> {
-        if let Ok(mut follower) = self.series_follower.try_lock() {
-            let has_more = follower.catch_up(&self.live.published(), REQUEST_SERIES_TIME);
-            self.series.store(Arc::new(follower.series()));
-            if has_more || self.series.load().period.is_none() {
-                self.series_wanted.notify_one();
-            }
-        }
-        self.series.load_full()
+    /// The series, as far as the log is read.
+    pub(super) fn series(&self) -> Series {
+        lock(&self.follower).series().clone()
     }
 
-    /// Works ahead for the next request. Returns whether more of the log can be read.
-    fn prepare(&self) -> bool {
-        let mut current = lock(&self.current);
-        let (counts, timeline) = &mut *current;
-        let published = self.live.published();
-        let metadata = is_settled(&published)
-            .then(|| self.counted(published.image.clone(), Provenance::of(&published), counts));
-        let has_more_timeline = timeline.catch_up(self.live.dir(), &published);
-        // The series can load a snapshot, for which no request may wait.
-        drop(current);
-
-        let reach = if self.older_series.is_deferred() {
-            Reach::NodeStart
-        } else {
-            Reach::Oldest
-        };
-        let mut series = lock(&self.series_follower);
-        if let Some(metadata) = metadata {
-            series.resume(&published, &metadata.counts);
-        }
-        series.begin(self.live.dir(), &published, reach);
-        let has_more_series = series.catch_up(&published, SERIES_TIME);
-        self.series.store(Arc::new(series.series()));
-
-        if reach == Reach::Oldest && !has_more_series {
-            self.older_series.finish();
-        }
-        has_more_timeline || has_more_series
-    }
-
-    /// Releases the images that the reader keeps. During a burst, an old image soon shares no
-    /// memory with the node's, and a comparison of the two takes longer than a new count. Only the
-    /// timeline follows the records then.
-    fn release_images(&self) {
-        let published = self.live.published();
-        let (_, now) = self.live.status_now();
-        lock(&self.series_follower).pause_for_burst(&published, now, SERIES_TIME);
-
-        let (counts, timeline) = &mut *lock(&self.current);
-        *counts = Arc::default();
-        timeline.catch_up(self.live.dir(), &published);
+    /// The lines of the recent changes, the oldest first.
+    pub(super) fn lines(&self) -> Vec<Arc<Line>> {
+        // Within a step of the follower, the last line is missing.
+        let _between_steps = lock(&self.follower);
+        self.live.recent().lines()
     }
 
     /// The metadata at an offset or time; the current one for `None`. Blocks during the replay.
@@ -256,7 +252,7 @@ impl Reader {
     }
 
     fn counted(&self, image: Image, provenance: Provenance, counts: &mut Arc<Counts>) -> Metadata {
-        let min_isr = MinIsrDefaults::new(&image, self.live.min_isr(self.settings.min_isr()));
+        let min_isr = MinIsrDefaults::new(&image, self.min_isr());
         Arc::make_mut(counts).update(&image, min_isr);
         Metadata {
             image,
@@ -275,8 +271,13 @@ impl Reader {
         let steps = async move {
             tokio::select! {
                 _ = aborted => {}
-                () = self.follow_images() => {}
-                () = self.maintain_recurrences(&acceptance) => {}
+                _ = async {
+                    tokio::join!(
+                        self.follow_log(),
+                        self.add_older_history(),
+                        self.maintain_recurrences(&acceptance),
+                    )
+                } => {}
             }
         };
 
@@ -292,25 +293,27 @@ impl Reader {
     /// Diagnoses the cluster periodically. Requests are too rare to show that a problem comes and
     /// goes.
     async fn maintain_recurrences(&self, acceptance: &Acceptance) {
-        let mut interval = DIAGNOSIS_INTERVAL;
+        let mut interval = DIAGNOSIS_INTERVAL_MIN;
         loop {
             sleep(interval).await;
-            drop(self.burst.lock().await);
+            self.live.activity().search_allowed().await;
+            lock(&self.past).take_if(|(.., used)| used.elapsed() > PAST_TIME);
 
             let took = survive(|| self.note_problems(acceptance));
-            interval =
-                (took.unwrap_or(PERIOD) * DIAGNOSIS_BACKOFF).clamp(DIAGNOSIS_INTERVAL, 2 * PERIOD);
+            interval = took.map_or(DIAGNOSIS_INTERVAL_MAX, |took| {
+                (took * DIAGNOSIS_BACKOFF).clamp(DIAGNOSIS_INTERVAL_MIN, DIAGNOSIS_INTERVAL_MAX)
+            });
         }
     }
 
     /// Diagnoses the cluster and records its problems. Returns how long the diagnosis has taken.
     fn note_problems(&self, acceptance: &Acceptance) -> Duration {
-        if !is_settled(&self.live.published()) {
+        if !is_settled(&self.live.published()) || self.is_unread() {
             return Duration::ZERO;
         }
 
         let start = Instant::now();
-        let metadata = self.now();
+        let metadata = self.current();
         let (status, now) = self.live.status_now();
         let seen = self.observe(metadata, &status, now);
         let subject = seen.subject();
@@ -328,64 +331,101 @@ impl Reader {
         start.elapsed()
     }
 
-    /// Keeps counts, timeline and series fresh, so that the first request is fast, and releases old
-    /// images.
-    async fn follow_images(&self) {
+    /// Keeps the history current, so that requests find little to read.
+    async fn follow_log(&self) {
+        let mut pace = Pace::new(self.live.commits());
+        let mut has_caught_up = false;
         loop {
-            let end = self.live.published().end;
-            let is_series_deferred = self.older_series.is_deferred();
-            let has_more = survive(|| self.prepare());
-            lock(&self.past).take_if(|(.., used)| used.elapsed() > PAST_TIME);
-
-            let pause = match has_more {
-                Some(true) => PAUSE,
-                // An observer has no log at first.
-                _ if end == Offset::ZERO => PERIOD / 50,
-                _ => PERIOD,
-            };
-            tokio::select! {
-                () = sleep(pause) => {}
-                () = self.burst_after(end) => self.sit_out_burst().await,
-                () = self.series_wanted.notified() => {}
-                () = self.older_series.wanted(), if is_series_deferred => {}
+            while has_caught_up && self.can_fall_behind() {
+                *lock(&self.counts) = Arc::default();
+                sleep(UNREAD_PAUSE).await;
             }
+
+            // During a burst, an old image soon shares no memory with the node's, and a comparison
+            // of the two takes longer than a new count.
+            if self.live.activity().is_burst(Instant::now()) {
+                *lock(&self.counts) = Arc::default();
+            }
+
+            let step = survive(|| {
+                let mut follower = lock(&self.follower);
+                let before = follower.position();
+                let (goal, fault) = self.step(&mut follower, self.live.recent());
+                has_caught_up = goal.is_current && follower.position() >= goal.end;
+                ([before, follower.position(), goal.end], fault)
+            });
+            if let Some((offsets, fault)) = step {
+                pace.wait(offsets, fault).await;
+            }
+
+            let is_awaited = self.live.recent().has_subscribers();
+            sleep(if is_awaited {
+                SUBSCRIBED_PAUSE
+            } else {
+                STEP_PAUSE
+            })
+            .await;
         }
     }
 
-    /// Waits until so many records follow the offset `end` that they count as a burst.
-    async fn burst_after(&self, end: Offset) {
-        let partitions = self.live.published().image.partition_count();
-        let records = (partitions / PARTITIONS_PER_CHANGE).max(BURST_RECORDS_MIN) as i64;
-
-        let mut commits = self.live.commits();
-        loop {
-            // A stream of writes must not wake this thread for each commit.
-            sleep(PAUSE).await;
-            if commits.borrow_and_update().0 - end.0 > records {
-                return;
-            }
-            // `live` holds the sender.
-            let _ = commits.changed().await;
-        }
+    /// Whether the follower may leave the new records to the next request. Each step frees an old
+    /// image and builds events, so a few large steps cost less than many small ones.
+    fn can_fall_behind(&self) -> bool {
+        let published = self.live.published();
+        let position = lock(&self.follower).position();
+        let is_log_kept = published.log_start <= position;
+        self.is_unread() && is_log_kept && published.end.0 - position.0 < UNREAD_RECORDS_MAX
     }
 
-    /// Returns after [`CALM_TIME`] with few records, but at the latest after [`PERIOD`].
-    async fn sit_out_burst(&self) {
-        let _burst = self.burst.lock().await;
-        let start = Instant::now();
-        let mut busy_at = start;
-        let mut is_busy = true;
-
-        while busy_at.elapsed() < CALM_TIME && start.elapsed() < PERIOD {
-            let end = self.live.published().end;
-            // Otherwise the counts of a request can stay for the next one.
-            if is_busy {
-                busy_at = Instant::now();
-                survive(|| self.release_images());
-            }
-
-            sleep(BURST_STEP).await;
-            is_busy = self.live.published().end.0 - end.0 >= BUSY_RECORDS;
+    /// Adds the changes before the snapshot that the node has started with, once a request needs
+    /// them. That loads an older snapshot, and replays the log after it.
+    async fn add_older_history(self: &Arc<Self>) {
+        if !self.older_history.is_deferred() {
+            return;
         }
+        self.older_history.wanted().await;
+
+        let (done, ended) = oneshot::channel();
+        let reader = Arc::clone(self);
+        spawn_blocking(move || {
+            let result = reader.follow_from_oldest(|| done.is_closed());
+            let _ = done.send(result);
+        });
+        if let Ok(Err(why)) = ended.await {
+            tracing::warn!("The metadata changes before this node's start cannot be read: {why:#}");
+        }
+        self.older_history.finish();
+    }
+
+    /// Replaces the follower with one that begins at the oldest state of the files.
+    fn follow_from_oldest(&self, is_aborted: impl Fn() -> bool) -> anyhow::Result<()> {
+        let own_start = lock(&self.follower).start();
+        let oldest = Start::read(self.live.dir());
+        let Some(oldest) = oldest.filter(|oldest| oldest.offset < own_start.offset) else {
+            self.live.recent().confirm_start(own_start);
+            return Ok(());
+        };
+
+        let mut older = HistoryFollower::from_files(&self.live, oldest, self.min_isr())?;
+        let recent = Recent::default();
+        recent.begin_at(oldest.offset);
+        recent.confirm_start(oldest);
+
+        while !is_aborted() {
+            let before = older.position();
+            let (_, fault) = self.step(&mut older, &recent);
+
+            let mut follower = lock(&self.follower);
+            if older.position() >= follower.position().max(own_start.offset) {
+                self.live.recent().replace(&recent);
+                *follower = older;
+                break;
+            }
+            if let Some(fault) = fault {
+                return Err(fault);
+            }
+            ensure!(older.position() > before, "offset {before} is missing");
+        }
+        Ok(())
     }
 }

@@ -220,10 +220,7 @@ impl Service {
                 let query = query(&page::PARAMETERS)?;
                 let workers = query.get("at").map_or(&self.pages, |_| &self.replays);
                 let name = self.access.settings.cluster_name.clone();
-                tokio::join!(
-                    live.older_changes().request(),
-                    reader.older_series.request()
-                );
+                reader.older_history.request().await;
                 workers
                     .run(move || page::respond(&reader, name.as_deref(), &query, facts))
                     .await
@@ -241,7 +238,7 @@ impl Service {
                 let first = query.pairs().next();
                 let workers = first.map_or(&self.monitoring, |_| &self.images);
                 let downloads = self.downloads.clone();
-                live.older_changes().request().await;
+                reader.older_history.request().await;
                 let work = move || api::status(&facts(reader.now()), &live, &query, &downloads);
                 workers.run(work).await?
             }
@@ -268,7 +265,7 @@ impl Service {
                     return Err(Error::unavailable(message));
                 }
                 if after.is_some() {
-                    live.older_changes().request().await;
+                    reader.older_history.request().await;
                 }
                 Ok(events::changes(live, after))
             }

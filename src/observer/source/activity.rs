@@ -42,6 +42,11 @@ impl Activity {
         (now - commits.last < CALM_TIME).then_some(commits.first)
     }
 
+    /// Whether the node is in a burst. No other rule outside the core decides that.
+    pub fn is_burst(&self, now: Instant) -> bool {
+        self.burst_start(now).is_some()
+    }
+
     /// Whether a search in the background may run. It may not in the first seconds of a burst.
     pub fn allows_search(&self, now: Instant) -> bool {
         self.burst_start(now)

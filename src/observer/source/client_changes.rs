@@ -18,9 +18,10 @@ use super::observation::Observation;
 use super::recent::Recent;
 use crate::observer::history::change::{Change, ConfigChange, ConfigKind, Definition, Pair, Style};
 use crate::observer::history::client_events::{
-    ACL_DENY, ChangeLog, LARGE_TOPIC_PARTITIONS, WINDOW_MS, is_bookkeeping,
+    ACL_DENY, ChangeLog, LARGE_TOPIC_PARTITIONS, WINDOW_MS,
 };
 use crate::observer::history::feed::Event;
+use crate::observer::history::filter::is_bookkeeping;
 use crate::observer::tree::{iso_time, names};
 
 /// The maximum number of changes that are shown. More lines would bury the verdict, and `kraftd

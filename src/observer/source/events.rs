@@ -1,7 +1,6 @@
 //! The events of all the log that a source has, across its snapshots.
 
 use std::ops::ControlFlow;
-use std::path::Path;
 
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::Image;
@@ -13,7 +12,6 @@ use kraftd_shell::storage::named::NamedPath;
 use kraftd_shell::storage::reader::{Replay, Target, read_ahead};
 
 use super::past::{self, At, Past, Start};
-use crate::observer::history::burst::{Burst, is_old_bulk};
 use crate::observer::history::feed::{Event, Feed, is_needed};
 
 /// The part of a log to read. The default is everything.
@@ -74,36 +72,6 @@ pub fn read<'a>(
         follow(replay, span, sink, progress)
     })?;
     Ok(History { start, end })
-}
-
-/// The events of the files at `path` below `end`, for the recent changes of a node. Large changes
-/// of partitions that are old get no events; the result is the last offset of those.
-///
-/// # Errors
-/// As [`past::load`].
-pub fn read_recent(path: &Path, end: Offset, sink: Sink<'_>) -> Result<Option<Offset>, Failure> {
-    let mut skipped = None;
-    let since = Target::Offset(Offset::ZERO);
-    let target = Target::Offset(end.prev());
-
-    past::load_with(path.into(), since, target, |replay| {
-        let mut feed = feed_after_checkpoint(replay, None, &mut |_, _| ())?;
-        while let Some(batch) = replay.batch()? {
-            let mut events = Vec::new();
-            if is_old_bulk(&batch, end) {
-                skipped = Some(batch.last_offset());
-                let burst = Burst::of_whole(&batch);
-                feed.apply_burst(&[batch], burst, None, &mut events);
-            } else {
-                feed.apply(&batch, &mut events);
-            }
-            if sink(events).is_break() {
-                break;
-            }
-        }
-        Ok(feed.image().clone())
-    })?;
-    Ok(skipped)
 }
 
 fn feed_after_checkpoint(

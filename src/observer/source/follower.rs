@@ -1,12 +1,19 @@
 //! Reads the published log of a running node, which may delete that log or replace it.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use anyhow::anyhow;
 use kraftd_core::node::PublishedState;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::Offset;
 use kraftd_shell::storage::StorageFault;
 use kraftd_shell::storage::reader::Cursor;
+use tokio::sync::watch;
+
+/// The first and the longest pause while committed records are not on this node's disk.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
+const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// The result of [`LogFollower::read`].
 #[derive(Debug)]
@@ -38,6 +45,11 @@ impl LogFollower {
             next,
             replaced_end: log.replaced_log_end,
         }
+    }
+
+    /// The offset of the next record.
+    pub const fn next(&self) -> Offset {
+        self.next
     }
 
     /// Moves the position forward to `offset`, but never back.
@@ -77,6 +89,46 @@ impl LogFollower {
         };
         self.next = last.end_offset();
         Ok(Read::Batches(batches))
+    }
+}
+
+/// Decides when a reader of the log reads again.
+#[derive(Debug)]
+pub struct Pace {
+    commits: watch::Receiver<Offset>,
+    pause: Duration,
+}
+
+impl Pace {
+    pub const fn new(commits: watch::Receiver<Offset>) -> Self {
+        Self {
+            commits,
+            pause: PAUSE_MIN,
+        }
+    }
+
+    /// Waits after a read that has moved the reader from `before` to `after`, on its way to `goal`.
+    /// `fault` is the error of that read.
+    pub async fn wait(&mut self, [before, after, goal]: [Offset; 3], fault: Option<anyhow::Error>) {
+        if after >= goal || after > before {
+            self.pause = PAUSE_MIN;
+            if after >= goal {
+                // The node holds the sender as long as it has readers.
+                let _ = self.commits.changed().await;
+            }
+            return;
+        }
+
+        if self.pause < PAUSE_MAX {
+            self.pause *= 2;
+            if self.pause >= PAUSE_MAX {
+                let why = fault.unwrap_or_else(|| anyhow!("check the disk"));
+                tracing::warn!(
+                    "The metadata changes from offset {before} on cannot be read yet: {why:#}"
+                );
+            }
+        }
+        tokio::time::sleep(self.pause).await;
     }
 }
 

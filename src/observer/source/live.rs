@@ -25,7 +25,6 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::activity::Activity;
-use super::on_demand::OnDemand;
 use super::recent::Recent;
 use super::refreshed::Refreshed;
 
@@ -58,7 +57,6 @@ pub struct Live {
     commits: watch::Sender<Offset>,
     activity: Activity,
     recent: Recent,
-    older_changes: OnDemand,
     dir: PathBuf,
     rehearsed: ArcSwapOption<RehearsalCounts>,
     sampled: ArcSwap<Fact<Sampled>>,
@@ -87,7 +85,6 @@ impl Live {
             commits,
             activity: Activity::default(),
             recent: Recent::default(),
-            older_changes: OnDemand::default(),
             dir,
             rehearsed: ArcSwapOption::empty(),
             sampled: ArcSwap::default(),
@@ -131,11 +128,6 @@ impl Live {
     /// The newest events, which are collected only while HTTP is on.
     pub const fn recent(&self) -> &Recent {
         &self.recent
-    }
-
-    /// Adds the changes from before the node's start to [`Self::recent`].
-    pub const fn older_changes(&self) -> &OnDemand {
-        &self.older_changes
     }
 
     /// The partition's directory.

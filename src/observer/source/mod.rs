@@ -18,11 +18,11 @@
 //! |---|---|---|
 //! | share the newest image with other threads | `live.rs` | `publish` |
 //! | read the log while the node deletes or replaces it | `follower.rs` | `read` |
-//! | keep the newest events in memory | `recent.rs` | `push` |
-//! | count for the charts | `series.rs` | `catch_up` |
+//! | replay it once for the events, the timeline and the graphs | `history_follower.rs` | `step` |
+//! | keep the newest events and their lines in memory | `recent.rs` | `push` |
 //! | get a value that another task renews | `refreshed.rs` | `get` |
 //! | put off work on the old log until a request needs it | `on_demand.rs` | `defer` |
-//! | put off a search during a large change | `activity.rs` | `allows_search` |
+//! | tell whether a large change is under way | `activity.rs` | `is_burst` |
 //!
 //! **From both**
 //!
@@ -35,6 +35,7 @@ pub mod activity;
 pub mod client_changes;
 pub mod events;
 pub mod follower;
+pub mod history_follower;
 pub mod live;
 pub mod observation;
 pub mod on_demand;
@@ -43,7 +44,6 @@ pub mod past;
 pub mod recent;
 pub mod refreshed;
 pub mod rehearsal;
-pub mod series;
 #[cfg(test)]
 mod tests;
 pub mod timeline;

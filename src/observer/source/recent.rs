@@ -1,21 +1,23 @@
-//! The newest events of the feed, in memory.
+//! The newest events of the feed and their lines, in memory.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use kraftd_core::types::Offset;
+use kraftd_core::types::{Offset, Timestamp};
 use tokio::sync::watch;
 
 use super::past::Start;
+use crate::observer::history::causes::Line;
 use crate::observer::history::change::Change;
 use crate::observer::history::feed::Event;
+use crate::observer::history::surplus::Surplus;
 
-/// The maximum number of events in each ring.
+/// The maximum number of entries in each ring.
 pub const EVENTS_MAX: usize = 2_000;
 const BYTES_MAX: usize = 2 << 20;
 
-/// The newest events. Changes of partitions have their own limit, so that they do not displace
-/// their cause.
+/// The newest events, and the newest lines. A line also counts the events that are gone. Changes of
+/// partitions have their own limit, so that they do not displace their cause.
 #[derive(Debug, Default)]
 pub struct Recent {
     kept: std::sync::Mutex<Kept>,
@@ -24,12 +26,55 @@ pub struct Recent {
 
 #[derive(Debug, Default)]
 struct Kept {
-    /// Other events and those of partitions, each with their size.
-    rings: [(VecDeque<Arc<Event>>, usize); 2],
+    /// Other events, and those of partitions.
+    events: [Ring<Event>; 2],
+    /// Other lines, and those of partitions without a cause.
+    lines: [Ring<Line>; 2],
+    /// The last line, which may still grow.
+    open_line: Option<Arc<Line>>,
     /// Events below this offset may be missing.
     complete_from: Offset,
+    /// Lines below this offset were displaced.
+    lines_from: Offset,
     start: Option<Start>,
     is_closed: bool,
+}
+
+/// The newest entries within the limits, each with its approximate memory.
+#[derive(Debug)]
+struct Ring<T> {
+    entries: VecDeque<(Arc<T>, usize)>,
+    bytes: usize,
+}
+
+impl<T> Default for Ring<T> {
+    fn default() -> Self {
+        Self {
+            entries: VecDeque::new(),
+            bytes: 0,
+        }
+    }
+}
+
+impl<T> Ring<T> {
+    /// Adds an entry, and returns the newest of those that it has displaced.
+    fn push(&mut self, entry: T, bytes: usize) -> Option<Arc<T>> {
+        self.entries.push_back((Arc::new(entry), bytes));
+        self.bytes += bytes;
+
+        let mut displaced = None;
+        while (self.entries.len() > EVENTS_MAX || self.bytes > BYTES_MAX)
+            && let Some((oldest, bytes)) = self.entries.pop_front()
+        {
+            self.bytes -= bytes;
+            displaced = Some(oldest);
+        }
+        displaced
+    }
+
+    fn iter(&self) -> impl Iterator<Item = &Arc<T>> {
+        self.entries.iter().map(|(entry, _)| entry)
+    }
 }
 
 /// The approximate memory of an event. Changes of partitions come in bursts, so they are not
@@ -47,79 +92,118 @@ fn size(event: &Event) -> usize {
 }
 
 impl Kept {
-    fn add(&mut self, events: impl Iterator<Item = Arc<Event>>) {
-        for event in events {
-            let offset = event.offset;
-            let time = event.time;
-            if offset == Offset::ZERO {
-                self.start = Some(Start { offset, time });
-            }
+    fn add_event(&mut self, event: Event) {
+        let Event { offset, time, .. } = event;
+        if offset == Offset::ZERO {
+            self.start = Some(Start { offset, time });
+        }
 
-            // An event of this size would displace the others.
-            if size(&event) > BYTES_MAX / 8 {
-                self.complete_from = self.complete_from.max(offset.next());
-                continue;
-            }
+        // An event of this size would displace the others.
+        let bytes = size(&event);
+        if bytes > BYTES_MAX / 8 {
+            return self.miss(offset);
+        }
 
-            let is_partition = event.change.partition().is_some();
-            let (ring, bytes) = &mut self.rings[usize::from(is_partition)];
-            *bytes += size(&event);
-            ring.push_back(event);
-            while (ring.len() > EVENTS_MAX || *bytes > BYTES_MAX)
-                && let Some(oldest) = ring.pop_front()
-            {
-                *bytes -= size(&oldest);
-                let offset = oldest.offset.next();
-                let time = oldest.time;
-                self.complete_from = self.complete_from.max(offset);
-                if !is_partition {
-                    self.start = Some(Start { offset, time });
-                }
-            }
+        let is_partition = event.change.partition().is_some();
+        match self.events[usize::from(is_partition)].push(event, bytes) {
+            Some(oldest) if is_partition => self.miss(oldest.offset),
+            Some(oldest) => self.start_after(oldest.offset, oldest.time),
+            None => {}
+        }
+    }
+
+    fn add_line(&mut self, line: Line) {
+        let bytes = line.sentence.rest.len();
+        if let Some(oldest) = self.lines[usize::from(!line.has_cause())].push(line, bytes) {
+            self.lines_from = self.lines_from.max(oldest.offset.next());
+        }
+    }
+
+    fn miss(&mut self, offset: Offset) {
+        self.complete_from = self.complete_from.max(offset.next());
+    }
+
+    /// Notes that an event is missing which is not about a partition.
+    fn start_after(&mut self, offset: Offset, time: Timestamp) {
+        self.miss(offset);
+        let offset = offset.next();
+        if self.start.is_none_or(|start| start.offset < offset) {
+            self.start = Some(Start { offset, time });
         }
     }
 }
 
 impl Recent {
-    /// Adds events, with all others of their offsets.
-    pub fn push(&self, events: Vec<Event>) {
-        let Some(last) = events.last().map(|event| event.offset) else {
-            return;
-        };
-        self.lock().add(events.into_iter().map(Arc::new));
-        self.last.send_replace(last);
-    }
+    /// Adds events, with all others of their offsets, and the lines that they have completed.
+    pub fn push(&self, events: Vec<Event>, lines: Vec<Line>) {
+        let last = events.last().map(|event| event.offset);
 
-    /// Notes that the feed has left out changes of partitions up to this offset.
-    pub fn skip(&self, last: Offset) {
         let mut kept = self.lock();
-        kept.complete_from = kept.complete_from.max(last.next());
+        events.into_iter().for_each(|event| kept.add_event(event));
+        for line in lines {
+            kept.open_line = None;
+            kept.add_line(line);
+        }
+        drop(kept);
+
+        if let Some(last) = last {
+            self.last.send_replace(last);
+        }
     }
 
-    /// Notes that the feed has no events below `offset`.
+    pub fn set_open_line(&self, line: Option<Line>) {
+        self.lock().open_line = line.map(Arc::new);
+    }
+
+    /// Notes the changes that the feed has left out.
+    pub fn skip(&self, surplus: &Surplus) {
+        let mut kept = self.lock();
+        if let Some(offset) = surplus.last_partition_change {
+            kept.miss(offset);
+        }
+        if let Some((offset, time)) = surplus.last_other_change {
+            kept.start_after(offset, time);
+        }
+    }
+
+    /// Begins anew, with the events from `offset` on.
     pub fn begin_at(&self, offset: Offset) {
-        self.lock().complete_from = offset;
+        let empty = Self::default();
+        empty.lock().complete_from = offset;
+        self.replace(&empty);
     }
 
-    /// Notes that the feed begins at `start`, and that there is no older log.
-    pub fn start_at(&self, start: Start) {
-        let mut kept = self.lock();
-        (kept.complete_from, kept.start) = (start.offset, Some(start));
+    /// Notes that there is no log before `start`.
+    pub fn confirm_start(&self, start: Start) {
+        self.lock().start.get_or_insert(start);
     }
 
-    /// Adds the events of `older`, which end where these begin, at the offset `begin`.
-    pub fn prepend(&self, older: &Self, begin: Offset) {
-        let mut merged = std::mem::take(&mut *older.lock());
+    /// Takes all that `other` has, in place of its own.
+    pub fn replace(&self, other: &Self) {
+        let taken = std::mem::take(&mut *other.lock());
         let mut kept = self.lock();
+        *kept = Kept {
+            is_closed: kept.is_closed,
+            ..taken
+        };
+        drop(kept);
 
-        if kept.complete_from > begin {
-            merged.complete_from = kept.complete_from;
-        }
-        merged.start = kept.start.or(merged.start);
-        for (ring, _) in &mut kept.rings {
-            merged.add(ring.drain(..));
-        }
-        *kept = merged;
+        self.last
+            .send_modify(|last| *last = other.last().max(*last));
+    }
+
+    /// The lines, the oldest first.
+    pub fn lines(&self) -> Vec<Arc<Line>> {
+        let kept = self.lock();
+        let complete = kept.lines.iter().flat_map(Ring::iter);
+        let mut lines = Vec::from_iter(complete.chain(&kept.open_line).cloned());
+        lines.sort_by_key(|line| line.first_offset);
+        lines
+    }
+
+    /// The offset below which lines were displaced.
+    pub fn lines_from(&self) -> Offset {
+        self.lock().lines_from
     }
 
     /// Where the events begin; those of partitions may begin later, see [`Self::after`]. `None`
@@ -138,17 +222,18 @@ impl Recent {
     /// The events that are not changes of partitions, the oldest first.
     pub fn without_partitions(&self) -> Vec<Arc<Event>> {
         let kept = self.lock();
-        let [(others, _), _] = &kept.rings;
+        let [others, _] = &kept.events;
         others.iter().cloned().collect()
     }
 
     /// The events after `offset`, the oldest first, and whether none is missing.
     pub fn after(&self, offset: Offset) -> (Vec<Arc<Event>>, bool) {
         let kept = self.lock();
-        let rings = kept.rings.iter();
-        let newer = rings
-            .flat_map(|(ring, _)| ring.range(ring.partition_point(|it| it.offset <= offset)..));
-        let mut events: Vec<_> = newer.cloned().collect();
+        let newer = kept.events.iter().flat_map(|ring| {
+            let first = (ring.entries).partition_point(|(event, _)| event.offset <= offset);
+            ring.entries.range(first..)
+        });
+        let mut events = Vec::from_iter(newer.map(|(event, _)| Arc::clone(event)));
         events.sort_by_key(|event| event.offset);
         (events, offset.next() >= kept.complete_from)
     }
@@ -224,18 +309,18 @@ mod tests {
             _ => event_at(offset, Change::Partition(partition.clone().into())),
         };
         let recent = Recent::default();
-        recent.push((0..=2_500).map(event).collect());
+        recent.push((0..=2_500).map(event).collect(), Vec::new());
         assert_eq!(recent.newest().pop().unwrap().offset, Offset::ZERO);
         assert!(!recent.after(Offset(499)).1);
         let (events, is_complete) = recent.after(Offset(500));
         assert_eq!((events.len(), is_complete), (2_000, true));
 
         let (older, newer) = (Recent::default(), Recent::default());
-        older.push((0..5).map(event).collect());
+        older.push((0..8).map(event).collect(), Vec::new());
         newer.begin_at(Offset(5));
-        newer.push((5..8).map(event).collect());
+        newer.push((5..8).map(event).collect(), Vec::new());
         assert_eq!((newer.start(), newer.after(Offset(-1)).1), (None, false));
-        newer.prepend(&older, Offset(5));
+        newer.replace(&older);
         let (events, is_complete) = newer.after(Offset(-1));
         assert!(events.iter().map(|it| it.offset.0).eq(0..8) && is_complete);
         assert_eq!(newer.start().unwrap().offset, Offset::ZERO);
@@ -244,8 +329,9 @@ mod tests {
     #[test]
     fn oversized_event_does_not_hide_a_later_loss() {
         let recent = Recent::default();
-        recent.skip(Offset(50));
-        recent.push(vec![event_at(3, Change::Unknown(" ".repeat(BYTES_MAX)))]);
+        recent.begin_at(Offset(51));
+        let oversized = event_at(3, Change::Unknown(" ".repeat(BYTES_MAX)));
+        recent.push(vec![oversized], Vec::new());
         let is_complete = [2, 3, 49, 50].map(|it| recent.after(Offset(it)).1);
         assert_eq!(is_complete, [false, false, false, true]);
     }

@@ -1,22 +1,18 @@
 //! Feeds a [`Timeline`] from the segments of a log, also from those before the newest snapshot.
 
-use std::path::Path;
-use std::sync::Arc;
-
 use kraftd_common::Failure;
-use kraftd_core::node::PublishedState;
+use kraftd_core::records::batch::Batch;
 use kraftd_core::types::Offset;
 use kraftd_diagnosis::Timeline;
 use kraftd_diagnosis::facts::baseline::Baseline;
-use kraftd_shell::storage::listing;
 use kraftd_shell::storage::named::NamedPath;
 use kraftd_shell::storage::reader::{Item, MetadataFile, Role, Source};
 
-use super::follower::{LogFollower, Read};
-use crate::observer::history::burst::is_old_bulk;
-
-/// The maximum number of reads, each of about 1 MiB, in one call of [`Follower::catch_up`].
-const READS_MAX: usize = 8;
+/// A small cluster has few batches with so many records, so its timeline stays exact.
+const LARGE_BATCH_RECORDS: u32 = 100;
+/// The number of records that count as new. It is more than the timeline keeps partitions, and
+/// equals two restarts of a broker with 100,000 replicas.
+const NEWEST_RECORDS: i64 = 500_000;
 
 /// The timeline of the files at `path` below `until`. Damage counts as a gap.
 ///
@@ -32,8 +28,8 @@ pub fn read<'a>(path: impl Into<NamedPath<'a>>, until: Offset) -> Result<Timelin
     for item in source.walk_log() {
         match item? {
             (_, Item::Batch { batch, .. }) if batch.base_offset() >= until => break,
-            (_, Item::Batch { batch, .. }) if is_old_bulk(&batch, end) => {
-                timeline.skim_batch(&batch);
+            (_, Item::Batch { batch, .. }) if batch.end_offset() <= until => {
+                add(&mut timeline, &batch, end);
             }
             (_, Item::Batch { batch, .. }) => timeline.add_batch(&batch, until),
             (_, Item::Damage(_)) => {}
@@ -41,10 +37,26 @@ pub fn read<'a>(path: impl Into<NamedPath<'a>>, until: Offset) -> Result<Timelin
     }
 
     if let Some(history_start) = timeline.wanted_baseline_offset() {
-        let baseline = read_baseline(&source, history_start);
-        timeline.set_baseline(baseline.unwrap_or_else(Baseline::unavailable));
+        timeline.set_baseline(baseline(Some(&source), history_start));
     }
     Ok(timeline)
+}
+
+/// Adds a batch of a log that goes on at least until `end`. The timeline keeps only the newest
+/// changes of partitions, so it skims a large batch that lies far back.
+pub(super) fn add(timeline: &mut Timeline, batch: &Batch, end: Offset) {
+    let is_large = batch.count() >= LARGE_BATCH_RECORDS && !batch.is_control();
+    if is_large && end.0 - batch.end_offset().0 > NEWEST_RECORDS {
+        timeline.skim_batch(batch);
+    } else {
+        timeline.add_batch(batch, batch.end_offset());
+    }
+}
+
+/// The answer to [`Timeline::wanted_baseline_offset`].
+pub(super) fn baseline(source: Option<&Source>, history_start: Offset) -> Baseline {
+    let found = source.and_then(|source| read_baseline(source, history_start));
+    found.unwrap_or_else(Baseline::unavailable)
 }
 
 /// Reads the oldest snapshot that the history continues; `None` if it is missing or corrupt.
@@ -69,75 +81,12 @@ fn read_baseline(source: &Source, history_start: Offset) -> Option<Baseline> {
     Some(baseline)
 }
 
-/// The timeline of a running node. It reads the log on demand, so commits cost nothing.
-#[derive(Debug, Default)]
-pub struct Follower {
-    timeline: Arc<Timeline>,
-    /// The offset at which reading began.
-    first: Offset,
-    log: Option<LogFollower>,
-}
-
-impl Follower {
-    /// Reads a limited part of the log in `dir`. Returns whether more can be read.
-    pub fn catch_up(&mut self, dir: &Path, published: &PublishedState) -> bool {
-        let has_more = self.read_log(dir, published);
-
-        if let Some(history_start) = self.timeline.wanted_baseline_offset() {
-            let source = Source::open_partition(dir).ok();
-            let baseline = source.and_then(|source| read_baseline(&source, history_start));
-            let baseline = baseline.unwrap_or_else(Baseline::unavailable);
-            Arc::make_mut(&mut self.timeline).set_baseline(baseline);
-        }
-        has_more
-    }
-
-    fn read_log(&mut self, dir: &Path, published: &PublishedState) -> bool {
-        let may_lack_older = self.log.is_none() || self.first > Offset::ZERO;
-        let oldest =
-            may_lack_older.then(|| listing::list(dir).ok()?.segment_bases.into_iter().min());
-        let oldest = oldest.flatten();
-        // An observer that copies the log again can get older segments.
-        if oldest.is_some_and(|it| it < self.first) {
-            *self = Self::default();
-        }
-        let log = self.log.get_or_insert_with(|| {
-            self.first = oldest.unwrap_or(published.log_start);
-            LogFollower::new(dir, self.first, published)
-        });
-        for _ in 0..READS_MAX {
-            match (log.read(published), log.passed_by(published)) {
-                (Ok(Read::Batches(batches)), _) => {
-                    let timeline = Arc::make_mut(&mut self.timeline);
-                    for batch in &batches {
-                        if is_old_bulk(batch, published.end) {
-                            timeline.skim_batch(batch);
-                        } else {
-                            timeline.add_batch(batch, published.end);
-                        }
-                    }
-                }
-                (Ok(Read::Missing { until }), _) | (Err(_), Some(until)) => log.skip_to(until),
-                // The feed of the changes reports a log that cannot be read.
-                (Ok(Read::Nothing) | Err(_), _) => return false,
-            }
-        }
-        true
-    }
-
-    /// The timeline of an image that ends at `end`; an empty one if the log is not read that far.
-    pub fn up_to(&self, end: Offset) -> Arc<Timeline> {
-        if self.timeline.end() == end {
-            Arc::clone(&self.timeline)
-        } else {
-            Arc::default()
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use kraftd_core::image::Image;
+    use kraftd_core::node::PublishedState;
     use kraftd_core::records::batch::BatchBuilder;
     use kraftd_core::records::{Record, RemoveTopicRecord, TopicRecord};
     use kraftd_core::types::{Epoch, OffsetAndEpoch, Timestamp, Uuid};
@@ -146,6 +95,7 @@ mod tests {
     use kraftd_shell::storage::snapshot::SnapshotWriter;
 
     use super::*;
+    use crate::observer::source::tests::history_follower::follow;
 
     const OFFSETS: &str = "__consumer_offsets";
     const TIME: Timestamp = Timestamp(1_000);
@@ -216,29 +166,11 @@ mod tests {
             let timeline = read(dir.path(), published.end).unwrap();
             assert_eq!(reports_deletion(&timeline), is_deleted);
 
-            let mut follower = Follower::default();
-            while follower.catch_up(dir.path(), &published) {}
-            assert_eq!(reports_deletion(&follower.up_to(published.end)), is_deleted);
-        }
-    }
-
-    #[test]
-    fn follower_reads_older_segments_that_appear_later() {
-        let all = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("fixtures/4.4.0/full/cleaned/__cluster_metadata-0");
-        let whole = read(&all, Offset(i64::MAX)).unwrap();
-        let bases = Vec::from_iter(listing::list(&all).unwrap().segment_bases);
-        let (dir, mut follower) = (tempfile::tempdir().unwrap(), Follower::default());
-        let published = PublishedState {
-            end: whole.end(),
-            ..PublishedState::empty()
-        };
-        for base in bases.iter().rev() {
-            let name = format!("{:020}.log", base.0);
-            std::fs::copy(all.join(&name), dir.path().join(name)).unwrap();
-            while follower.catch_up(dir.path(), &published) {}
-            let is_whole = format!("{:?}", follower.up_to(whole.end())) == format!("{whole:?}");
-            assert_eq!(is_whole, *base == bases[0], "{base}");
+            let (follower, _) = follow(dir.path(), &published);
+            assert_eq!(
+                reports_deletion(&follower.timeline(published.end)),
+                is_deleted
+            );
         }
     }
 }

@@ -29,7 +29,7 @@ use crate::runtime::clock::Clock;
 use crate::runtime::meter::Duty;
 use crate::runtime::monitor::Monitor;
 use crate::runtime::parts;
-use crate::runtime::{feed, systemd};
+use crate::runtime::systemd;
 
 const PERIOD: Duration = Duration::from_secs(1);
 /// The request timeout, after which the next broker gets the queries.
@@ -245,7 +245,6 @@ impl Fallback {
         let live = Arc::new(Live::new(published, journal.dir().to_path_buf()));
         self.publish(&live, &view, &journal, None);
         let (_running, stop) = watch::channel(());
-        feed::fill_recent(&live, stop.clone())?;
         tokio::spawn(systemd::notify(Arc::clone(&live), stop));
         *shown = Some(self.http.show(Sources {
             live: Arc::clone(&live),

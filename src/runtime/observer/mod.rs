@@ -40,7 +40,7 @@ use self::home::Home;
 pub use self::sickness::Entrance;
 use self::stall::Stall;
 use super::client::Client;
-use super::core::{Core, End};
+use super::core::{Core, End, Idle};
 use super::message::Message;
 use super::monitor::{Monitor, Readers};
 use super::parts::{self, FirstImage};
@@ -249,13 +249,13 @@ impl Observer {
         &self,
         home: &Home<'_>,
         shell: &Shell,
-        sender: &Sender<Message>,
+        core: (&Sender<Message>, &Arc<Idle>),
     ) -> anyhow::Result<OpenedDirectories> {
         tracing::info!("opening {}", self.dir.display());
 
         // An observer has no vote to lose.
         let options = shell::directories(&self.client.config, None, Default::default());
-        let opened = match shell::open(options.clone(), sender, &shell.thread).await? {
+        let opened = match shell::open(options.clone(), core, &shell.thread).await? {
             Err(fault) if matches!(fault.kind, FaultKind::Damaged | FaultKind::Missing) => {
                 tracing::warn!(
                     "{} is damaged or missing; fetching the metadata again",
@@ -269,7 +269,7 @@ impl Observer {
                 {
                     tracing::info!("{NO_HISTORY}: {why:#}");
                 }
-                shell::open(options, sender, &shell.thread).await?
+                shell::open(options, core, &shell.thread).await?
             }
             opened => opened,
         };
@@ -285,7 +285,8 @@ impl Observer {
     ) -> anyhow::Result<Running> {
         let config = &self.client.config;
         let (sender, messages) = channel();
-        let opened = self.open(home, shell, &sender).await?;
+        let idle = Arc::default();
+        let opened = self.open(home, shell, (&sender, &idle)).await?;
 
         let newest = opened.recovered.snapshots.last().copied();
         let dir = live.dir().to_path_buf();
@@ -328,7 +329,7 @@ impl Observer {
             sender.clone(),
             Arc::clone(live),
             shell.clock,
-            opened.disk,
+            (opened.disk, idle),
             (Arc::clone(&peers), brokers),
         );
 

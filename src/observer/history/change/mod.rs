@@ -119,12 +119,15 @@ impl PartitionChange {
 
     /// Whether the ISR has lost members, and whether it has won some.
     pub fn isr_change(&self) -> (bool, bool) {
-        let lacks = |one: &[i32], other: &[i32]| one.iter().any(|id| !other.contains(id));
         let both = self.values.both();
-        both.map_or((false, false), |(a, b)| {
-            (lacks(&a.isr, &b.isr), lacks(&b.isr, &a.isr))
-        })
+        both.map_or((false, false), |(old, new)| isr_change(&old.isr, &new.isr))
     }
+}
+
+/// Whether an ISR has lost members, and whether it has won some.
+pub(super) fn isr_change(old: &[i32], new: &[i32]) -> (bool, bool) {
+    let lacks = |one: &[i32], other: &[i32]| one.iter().any(|id| !other.contains(id));
+    (lacks(old, new), lacks(new, old))
 }
 
 #[derive(Clone, Debug)]

@@ -1,7 +1,7 @@
 //! The commands that remove the last ACL of a resource, or add its first one. With
 //! `allow.everyone.if.no.acl.found=true`, which Kafka hides, they change the rights of all users.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use kraftd_core::image::{Acl, Acls};
 use kraftd_diagnosis::remedies::Action;
@@ -17,10 +17,20 @@ pub(super) fn mark(now: &Acls, steps: &mut [Step<'_>]) {
         _ => None,
     }));
     // Only an ACL that outlasts the whole script counts, whichever of its lines the user runs.
-    let stays_listed = |acl: &Acl| {
-        let mut others = now.matching(acl.resource_type, &acl.resource_name);
-        others.any(|other| other.covers(acl) && !removed.contains(other))
+    // Many ACLs can have one resource, so each resource is searched once.
+    let mut is_listed_by_resource = HashMap::new();
+    let mut stays_listed = |acl: &Acl| {
+        let resource = (
+            acl.resource_type,
+            acl.pattern_type,
+            acl.resource_name.clone(),
+        );
+        *is_listed_by_resource.entry(resource).or_insert_with(|| {
+            let mut others = now.matching(acl.resource_type, &acl.resource_name);
+            others.any(|other| other.covers(acl) && !removed.contains(other))
+        })
     };
+
     for step in steps {
         let harm = step
             .remedies

@@ -9,12 +9,13 @@ mod order;
 mod risk;
 mod step;
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, HashMap};
 
 use kraftd_core::controller::RECORDS_PER_OPERATION_MAX;
 use kraftd_core::controller::configs::own;
 use kraftd_core::controller::configs::releases::is_settable;
-use kraftd_core::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
+use kraftd_core::image::{Acl, ConfigResource, Image, QuotaEntity, TopicRef, configs};
 use kraftd_core::keys::MIN_ISR;
 use kraftd_core::types::features::ELR_VERSION;
 use kraftd_core::types::{NodeId, Uuid, quote};
@@ -59,6 +60,7 @@ pub fn steps<'e>(
         configs: BTreeMap::new(),
         quotas: BTreeMap::new(),
         acls: HashMap::new(),
+        has_any_elr: OnceCell::new(),
     };
 
     let mut events = Vec::from_iter(events.into_iter().filter(|it| is_relevant(&it.change)));
@@ -164,6 +166,8 @@ struct State<'a, 'e> {
     configs: BTreeMap<(ConfigResource, &'e str), Option<String>>,
     quotas: BTreeMap<(&'e QuotaEntity, &'e str), Option<String>>,
     acls: HashMap<&'e Acl, bool>,
+    /// Whether any partition has eligible leader replicas now.
+    has_any_elr: OnceCell<bool>,
 }
 
 impl<'e> State<'_, 'e> {
@@ -345,11 +349,18 @@ impl<'e> State<'_, 'e> {
             return Err(NotUndone::RequiredByElr);
         }
 
-        let has_elr = (self.now.topics_unordered())
-            .filter(|topic| resource.kind != configs::TOPIC || topic.name() == resource.name)
-            .flat_map(|topic| topic.partitions())
-            .any(|(_, partition)| !partition.elr().is_empty());
-        if has_elr {
+        let has_elr = |topic: TopicRef<'_>| {
+            let mut partitions = topic.partitions();
+            partitions.any(|(_, partition)| !partition.elr().is_empty())
+        };
+        let would_clear = if resource.kind == configs::TOPIC {
+            self.now.topic_by_name(&resource.name).is_some_and(has_elr)
+        } else {
+            *self
+                .has_any_elr
+                .get_or_init(|| self.now.topics_unordered().any(has_elr))
+        };
+        if would_clear {
             return Err(NotUndone::WouldClearElr);
         }
         Ok(())

@@ -1,16 +1,16 @@
 //! The lines of `kraftd history`, and the difference between an earlier state and now.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use kraftd_core::types::format::{clock, count, number};
-use kraftd_diagnosis::Severity;
 use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, ago, optional, prose, state, text};
 use crate::observer::history::causes::{
     Causes, Line, NO_REQUESTER, Sentence, Subject, is_noise, requester,
 };
-use crate::observer::history::change::Change;
+use crate::observer::history::feed::Event;
 use crate::observer::history::filter::Filter;
 use crate::observer::http::response::Error;
 
@@ -27,54 +27,53 @@ fn sentence(page: &Page<'_>, sentence: &Sentence) -> Markup {
     }
 }
 
-fn change(page: &Page<'_>, line: &Line, harm: Option<Severity>) -> Markup {
+fn change(page: &Page<'_>, line: &Line) -> Markup {
     let words = sentence(page, &line.sentence);
-    html! { @if let Some(severity) = harm { (state(severity, words)) } @else { (words) } }
+    html! { @if let Some(severity) = line.harm { (state(severity, words)) } @else { (words) } }
 }
 
-/// How bad a change is, if that change begins an outage.
-fn harm(change: &Change) -> Option<Severity> {
-    match change {
-        Change::Partition(it) => {
-            let is_lost = matches!(it.values.map(|it| it.leader), [Some(0..), Some(-1)]);
-            (is_lost || it.is_plainly_unclean()).then_some(Severity::Critical)
-        }
-        Change::Broker(_, it) => it
-            .both()
-            .filter(|(a, b)| b.fenced && !a.fenced)
-            .map(|_| Severity::Degraded),
-        _ => None,
-    }
-}
+/// The lines of the history up to the shown offset, the newest first.
+fn lines(page: &Page<'_>, filter: &Filter) -> Vec<Arc<Line>> {
+    let end = page.facts.seen.metadata.provenance.offset;
+    // The last line of a live page may have grown since its image.
+    let is_shown =
+        |line: &Line| line.offset <= end || (!page.is_past() && line.first_offset <= end);
+    let mut lines = page.reader.lines();
+    lines.retain(|line| is_shown(line) && line.is_within(filter));
 
-/// The lines of the history up to the shown offset, the newest first, each with the worst harm of
-/// its events.
-fn lines(page: &Page<'_>, filter: &Filter) -> Vec<(Line, Option<Severity>)> {
-    let mut events = page.earlier_events().rev().peekable();
-    let lines = Causes::lines(filter, page.earlier_events().rev());
-    let mut lines = Vec::from_iter(lines.into_iter().map(|line| {
-        let own = std::iter::from_fn(|| events.next_if(|it| it.offset <= line.offset));
-        let worst = own
-            .filter(|it| filter.accepts(&it.change))
-            .filter_map(|it| harm(&it.change))
-            .min();
-        let unclean = (line.unclean > 0).then_some(Severity::Critical);
-        (line, unclean.or(worst))
-    }));
+    // The node's lines count each change. Where the filter or the shown offset cuts through one,
+    // the single events must do.
+    let is_in_line = |event: &&Event| {
+        let later = lines.partition_point(|line| line.first_offset <= event.offset);
+        lines[..later]
+            .last()
+            .is_some_and(|line| event.offset <= line.offset)
+    };
+    let events = Vec::from_iter(page.earlier_events().rev());
+    let parts = events.split(is_in_line);
+    let parts = Vec::from_iter(parts.flat_map(|part| Causes::lines(filter, part.iter().copied())));
+
+    lines.extend(parts.into_iter().map(Arc::new));
+    lines.sort_by_key(|line| line.offset);
     lines.reverse();
     lines
 }
 
 /// Where the history starts, and what it lacks.
-pub(super) fn start(page: &Page<'_>) -> Markup {
+pub(super) fn start(page: &Page<'_>, filter: &Filter) -> Markup {
     let recent = page.reader.live.recent();
+    let needs_events = filter.topic.is_some() || filter.broker.is_some() || page.is_past();
+
     let gap = match recent.start() {
         None => "Older changes may be missing",
-        Some(it) if recent.after(it.offset.prev()).1 => "",
-        Some(_) => {
-            "This node no longer keeps all partition changes, so counts here may be too \
-                    low"
+        Some(start) if needs_events && !recent.after(start.offset.prev()).1 => {
+            "This node no longer keeps all partition changes, so this view may lack lines, and \
+             count too few"
         }
+        Some(start) if recent.lines_from() > start.offset => {
+            "Older changes of partitions are missing"
+        }
+        Some(_) => "",
     };
     html! {
         @if let Some(start) = recent.start() { (start.sentence(page.facts.seen.now)) }
@@ -103,9 +102,7 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Markup {
 
     let lines = lines(page, filter);
     // The many lines of a recovery would push its cause out of the overview.
-    let is_minor = |it: &(Line, Option<Severity>)| {
-        it.0.kind == "partition" && it.1.is_none() && it.0.by.is_none()
-    };
+    let is_minor = |line: &Line| !line.has_cause() && line.harm.is_none() && line.by.is_none();
     let runs = lines.chunk_by(|a, b| page.view().is_empty() && is_minor(a) && is_minor(b));
     let runs = Vec::from_iter(runs.take(FEED_ENTRIES));
     let older = lines.len() - runs.iter().map(|it| it.len()).sum::<usize>();
@@ -118,13 +115,13 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Markup {
                 a href=(all.link()) { "Show all" span.hidden { " changes" } }
             }
             ul.feed {
-                @for ((line, harm), rest) in runs.iter().filter_map(|it| it.split_first()) {
+                @for (line, rest) in runs.iter().filter_map(|it| it.split_first()) {
                     li data-key={ (line.offset.0) (line.kind) } {
                         small {
                             (ago(line.time, page.facts.seen.now))
                             " · offset " (offset_link(page, line))
                         }
-                        (change(page, line, *harm))
+                        (change(page, line))
                         @if let Some(by) = &line.by { small { "by " (text(requester(by))) } }
                         @if !rest.is_empty() {
                             small { a href=(all.link()) {
@@ -140,7 +137,7 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Markup {
                     a href=(all.link()) { (count(older, "older change")) }
                     " not shown. "
                 }
-                (start(page))
+                (start(page, filter))
             }
         }
     }
@@ -166,11 +163,11 @@ pub(super) fn list(page: &Page<'_>) -> Result<Markup, Error> {
 
     let who = |line: &Line| line.by.as_deref().map(requester);
     let found = lines(page, &filter);
-    let lacks_requester = found.iter().any(|it| it.0.lacks_requester);
-    let foot = html! { (start(page)) @if lacks_requester { " " (NO_REQUESTER) } };
-    let found = found.into_iter().filter(|(it, _)| {
-        matches(&it.sentence.to_string()) || who(it).is_some_and(|by| matches(&by))
-    });
+    let lacks_requester = found.iter().any(|line| line.lacks_requester);
+    let foot = html! { (start(page, &filter)) @if lacks_requester { " " (NO_REQUESTER) } };
+    let found = found
+        .into_iter()
+        .filter(|it| matches(&it.sentence.to_string()) || who(it).is_some_and(|by| matches(&by)));
 
     let columns = [
         "Time|dim",
@@ -179,11 +176,11 @@ pub(super) fn list(page: &Page<'_>) -> Result<Markup, Error> {
         "By|name by",
     ];
     let table = Table::new("Changes", Size::Full, columns).note(note);
-    Ok(table.foot(foot).render(page, found, |(it, harm)| {
+    Ok(table.foot(foot).render(page, found, |it| {
         [
             text(clock(it.time, page.facts.seen.now)),
             offset_link(page, &it),
-            change(page, &it, harm),
+            change(page, &it),
             optional(who(&it).map(text)),
         ]
     }))

@@ -11,6 +11,7 @@ use super::changes;
 use super::parts::{Page, Size, Table, command, config_value, optional, state, text};
 use crate::observer::history::causes::requester;
 use crate::observer::history::change::Change;
+use crate::observer::history::filter::Filter;
 use crate::observer::history::undo;
 
 /// The table of the deleted topics that the search finds; nothing without a match.
@@ -32,7 +33,7 @@ pub(super) fn list(page: &Page<'_>) -> Markup {
 
     let columns = ["Name|name", "Deleted", "By|name"];
     Table::new("Deleted topics", Size::Fixed, columns)
-        .foot(changes::start(page))
+        .foot(changes::start(page, &Filter::ALL))
         .render(page, found, |(name, event)| {
             [
                 page.topic_link(name),
@@ -47,7 +48,10 @@ pub(super) fn one(page: &Page<'_>, name: &str) -> Markup {
     let Some((event, definition)) = undo::deletion(name, page.earlier_events()) else {
         return html! {
             section {
-                p.empty { "There is no such topic, and no known deletion. " (changes::start(page)) }
+                p.empty {
+                    "There is no such topic, and no known deletion. "
+                    (changes::start(page, &Filter::ALL))
+                }
             }
         };
     };

@@ -186,7 +186,7 @@ fn search(page: &Page<'_>) -> Markup {
         @if found.0.is_empty() {
             p.empty {
                 "Nothing matches “" (page.search()) "”. Deleted topics are known only from the "
-                "history. " (changes::start(page))
+                "history. " (changes::start(page, &Filter::ALL))
             }
         }
     }

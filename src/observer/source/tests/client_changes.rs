@@ -77,7 +77,7 @@ impl Log {
         for batch in &self.batches {
             let mut events = Vec::new();
             feed.apply(batch, &mut events);
-            recent.push(events);
+            recent.push(events, Vec::new());
         }
         ChangeLog::of_node(&recent, minute(0))
     }
@@ -496,7 +496,8 @@ fn node_says_from_when_it_knows_the_changes() {
     };
     let start_at = |offset, time| {
         let offset = Offset(offset);
-        recent.start_at(Start { offset, time });
+        recent.begin_at(offset);
+        recent.confirm_start(Start { offset, time });
     };
 
     assert!(known_since().unwrap().contains("none since 00:55:00"));
@@ -515,6 +516,6 @@ fn node_says_from_when_it_knows_the_changes() {
         ..Provenance::NONE
     };
     let gap = Change::Gap(Offset(1), Offset(9), false);
-    recent.push(vec![Event::new(position, gap)]);
+    recent.push(vec![Event::new(position, gap)], Vec::new());
     assert!(known_since().unwrap().contains("none since 00:45:00"));
 }

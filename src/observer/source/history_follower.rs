@@ -1,0 +1,271 @@
+//! Replays each change of a running node once, for all that HTTP shows of its history: the recent
+//! changes, the timeline of the diagnosis, and the series of the graphs.
+
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use kraftd_core::image::Image;
+use kraftd_core::image::replayer::{Admission, Visitor};
+use kraftd_core::node::PublishedState;
+use kraftd_core::records::batch::Batch;
+use kraftd_core::records::{PartitionChangeRecord, Record};
+use kraftd_core::types::{Offset, Timestamp};
+use kraftd_diagnosis::Timeline;
+use kraftd_diagnosis::facts::series::{Series, SeriesRecorder};
+use kraftd_shell::storage::listing;
+use kraftd_shell::storage::reader::Source;
+use tokio::time::Instant;
+
+use super::follower::{LogFollower, Read};
+use super::live::Live;
+use super::past::{self, At, Start, Target};
+use super::recent::{EVENTS_MAX, Recent};
+use super::timeline;
+use crate::observer::history::causes::Causes;
+use crate::observer::history::feed::Feed;
+use crate::observer::history::filter::Filter;
+use crate::observer::history::surplus::Surplus;
+use crate::observer::tree::Provenance;
+
+/// The maximum number of reads, each of about 1 MiB, in one step.
+const READS_MAX: usize = 8;
+/// How many changes of partitions get an event in each step of a burst. The next step would
+/// displace more.
+const BURST_EVENTS: usize = 100;
+
+pub struct HistoryFollower {
+    /// The reader of the log; `None` until the node has records.
+    log: Option<LogFollower>,
+    /// The events and the series begin here. The timeline needs no image, so it also has the older
+    /// segments.
+    start: Start,
+    feed: Feed,
+    causes: Causes<'static>,
+    timeline: Arc<Timeline>,
+    series: SeriesRecorder,
+    /// The follower has read the log of the node's start.
+    has_caught_up: bool,
+}
+
+/// Shows each record to the timeline and the series.
+struct Recorders<'a> {
+    timeline: &'a mut Timeline,
+    series: &'a mut SeriesRecorder,
+    time: Timestamp,
+}
+
+impl Visitor for Recorders<'_> {
+    fn before(&mut self, image: &Image, record: &Record, offset: Offset) -> Admission {
+        self.timeline.add(record, offset, self.time);
+        self.series.before(image, record, offset)
+    }
+
+    fn after(&mut self, image: &Image, record: &Record, offset: Offset) {
+        self.series.after(image, record, offset);
+    }
+}
+
+impl HistoryFollower {
+    /// Begins with `image`, which has the records before `start`.
+    pub fn new(image: Image, start: Start, min_isr: Option<usize>) -> Self {
+        static ALL: Filter = Filter::ALL;
+
+        Self {
+            log: None,
+            start,
+            series: SeriesRecorder::new(&image, start.offset, start.time, min_isr),
+            feed: Feed::new(image, start.offset, start.offset, false),
+            causes: Causes::new(&ALL),
+            timeline: Arc::default(),
+            has_caught_up: false,
+        }
+    }
+
+    /// Begins with a state from the files of the node, which loads a snapshot.
+    ///
+    /// # Errors
+    /// The files do not have that state.
+    pub fn from_files(live: &Live, start: Start, min_isr: Option<usize>) -> anyhow::Result<Self> {
+        let image = match start.offset {
+            Offset::ZERO => Image::empty(),
+            end => load(live, end)?.0,
+        };
+        Ok(Self::new(image, start, min_isr))
+    }
+
+    pub const fn start(&self) -> Start {
+        self.start
+    }
+
+    /// The offset from which the log is still to be read.
+    pub fn position(&self) -> Offset {
+        self.log.as_ref().map_or(Offset::ZERO, LogFollower::next)
+    }
+
+    pub const fn series(&self) -> &Series {
+        &self.series.series
+    }
+
+    /// The timeline of an image that ends at `end`; an empty one if the log is not read that far.
+    pub fn timeline(&self, end: Offset) -> Arc<Timeline> {
+        if self.timeline.end() == end {
+            Arc::clone(&self.timeline)
+        } else {
+            Arc::default()
+        }
+    }
+
+    /// Reads a limited part of the log up to `published`, and adds its changes to `recent`.
+    ///
+    /// # Errors
+    /// The next records cannot be read. A later step tries again.
+    pub fn step(
+        &mut self,
+        live: &Live,
+        published: &PublishedState,
+        recent: &Recent,
+        min_isr: Option<usize>,
+    ) -> anyhow::Result<()> {
+        if published.end == Offset::ZERO {
+            return Ok(());
+        }
+        self.series.assume_min_isr(min_isr);
+
+        let mut batches = self.read(live, published, recent, min_isr)?;
+        let older_count = batches.partition_point(|batch| batch.end_offset() <= self.feed.end());
+        for batch in batches.drain(..older_count) {
+            timeline::add(Arc::make_mut(&mut self.timeline), &batch, published.end);
+        }
+        if !batches.is_empty() {
+            let is_burst = self.has_caught_up && live.activity().is_burst(Instant::now());
+            self.replay(&batches, is_burst && !recent.has_subscribers(), recent);
+        }
+
+        if let Some(history_start) = self.timeline.wanted_baseline_offset() {
+            let source = Source::open_partition(live.dir()).ok();
+            let baseline = timeline::baseline(source.as_ref(), history_start);
+            Arc::make_mut(&mut self.timeline).set_baseline(baseline);
+        }
+
+        // With the node's own image, the metadata is in memory only once.
+        if self.feed.end() == published.end && !published.has_open_transaction {
+            self.feed.adopt(published.image.clone(), published.end);
+            self.has_caught_up |= published.is_current;
+        }
+        Ok(())
+    }
+
+    /// The next batches. Where records are missing, the follower goes on after them.
+    fn read(
+        &mut self,
+        live: &Live,
+        published: &PublishedState,
+        recent: &Recent,
+        min_isr: Option<usize>,
+    ) -> anyhow::Result<Vec<Batch>> {
+        let mut batches = Vec::new();
+        for _ in 0..READS_MAX {
+            let replayed_end = self.feed.end();
+            let log = self.log.get_or_insert_with(|| {
+                let files = listing::list(live.dir()).ok();
+                let oldest = files.and_then(|files| files.segment_bases.into_iter().min());
+                let first = oldest.map_or(replayed_end, |base| base.min(replayed_end));
+                LogFollower::new(live.dir(), first, published)
+            });
+
+            match (log.read(published), log.passed_by(published)) {
+                (Ok(Read::Batches(more)), _) => batches.extend(more),
+                _ if !batches.is_empty() => break,
+                (Ok(Read::Missing { until }), _) | (Err(_), Some(until)) => {
+                    if until > replayed_end {
+                        self.jump(live, until, recent, min_isr)?;
+                    } else {
+                        log.skip_to(until);
+                    }
+                }
+                // Damage in the older segments only shortens the timeline.
+                (Ok(Read::Nothing) | Err(_), _) if log.next() < replayed_end => {
+                    log.skip_to(replayed_end);
+                }
+                (Ok(Read::Nothing), _) => break,
+                (Err(fault), None) => return Err(fault.into()),
+            }
+        }
+        Ok(batches)
+    }
+
+    fn replay(&mut self, batches: &[Batch], is_burst: bool, recent: &Recent) {
+        let change_key = Record::from(PartitionChangeRecord::default())
+            .record_type()
+            .api_key;
+        let mut surplus = Surplus::of(batches, EVENTS_MAX, |api_key| {
+            if is_burst && api_key == change_key {
+                BURST_EVENTS
+            } else {
+                EVENTS_MAX
+            }
+        });
+
+        let timeline = Arc::make_mut(&mut self.timeline);
+        for batch in batches {
+            if batch.is_control() {
+                timeline.add_batch(batch, batch.end_offset());
+            }
+            let mut recorders = Recorders {
+                timeline,
+                series: &mut self.series,
+                time: batch.max_timestamp(),
+            };
+            let (events, counted) = self.feed.apply_beside(batch, &mut surplus, &mut recorders);
+            self.series.end_batch(self.feed.image(), batch);
+
+            let lines = self.causes.push_with(&events, &counted);
+            recent.skip(&surplus);
+            recent.push(events, lines);
+        }
+        recent.set_open_line(self.causes.open_line());
+    }
+
+    /// Continues with the oldest snapshot from `log_start` on, because the log before is missing.
+    fn jump(
+        &mut self,
+        live: &Live,
+        log_start: Offset,
+        recent: &Recent,
+        min_isr: Option<usize>,
+    ) -> anyhow::Result<()> {
+        let checkpoints = listing::list(live.dir())?.checkpoints.into_iter();
+        let ends = checkpoints.map(|id| id.offset);
+        let end = ends.filter(|end| *end >= log_start).min();
+        let end = end.context("the snapshot before the log is missing")?;
+        let (image, at) = load(live, end)?;
+
+        if self.feed.end() == Offset::ZERO {
+            let start = Start {
+                offset: end,
+                time: at.time,
+            };
+            recent.begin_at(end);
+            recent.confirm_start(start);
+            *self = Self::new(image, start, min_isr);
+            return Ok(());
+        }
+
+        // The recent changes could keep only a part of the net changes, so they get none.
+        let mut gap = Vec::new();
+        self.series = SeriesRecorder::new(&image, end, at.time, min_isr);
+        self.feed.jump(image, at, false, &mut gap);
+
+        let lines = self.causes.push(&gap);
+        recent.push(gap, lines);
+        recent.set_open_line(self.causes.open_line());
+        Ok(())
+    }
+}
+
+/// The image with the records below `end`, from the files of the node.
+fn load(live: &Live, end: Offset) -> anyhow::Result<(Image, Provenance)> {
+    let at = At(Target::Offset(end.prev()));
+    let past = past::load_past_levels(live.dir().into(), at, &mut |_, _| ())?;
+    Ok((past.image, past.provenance))
+}
