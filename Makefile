@@ -146,7 +146,7 @@ else ifeq ($(WHAT),elections)
 else ifeq ($(WHAT),steps)
 	cargo run --release --example steps -- $(or $(SCALE),1000000) $(T)
 else
-	cargo build --release --bin kraftd --example generate
+	cargo build --release --bin kraftd --example generate --example floor
 	@compat/bench/bench.sh
 endif
 
@@ -254,8 +254,9 @@ power: needs/$(BUILDING) ## storage with a power cut at every call of 30 random 
 	POWER=0..30 cargo test --test protocol-long -- --nocapture any_cut
 
 .PHONY: growth
-growth: needs/$(BUILDING)+valgrind ## the instructions of each request and job, in a cluster of ten times the size too (T=part of a name)
-	cargo run --release --example growth -- "$(T)"
+growth: needs/$(BUILDING)+valgrind ## the cost of each request, job, command and route, in a cluster of ten times the size too (T=part of a name)
+	cargo build --release --bin kraftd --example generate --example growth
+	target/release/examples/growth "$(T)"
 
 .PHONY: upgrade
 upgrade: target/previous/$(PREVIOUS_RELEASE) ## a rolling upgrade from the previous release, and the rollback (KAFKA=3.9.2)

@@ -24,6 +24,9 @@ fn quorum_with(keys: &[(&str, &str)]) -> Quorum {
         users: 20,
         quotas: 20,
         brokers: 30,
+        partitions: 3,
+        configs: 0,
+        reassignments: 1,
     };
     Quorum::start(&cluster::image(sizes), keys)
 }

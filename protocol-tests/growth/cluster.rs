@@ -2,8 +2,8 @@
 
 use kraftd_core::image::{Acl, DelegationToken, Image, QuotaEntity, quota_record};
 use kraftd_core::records::{
-    ConfigRecord, Endpoint, FeatureLevelRecord, PartitionRecord, Record, RegisterBrokerRecord,
-    SupportedFeature, TopicRecord, UserScramCredentialRecord,
+    ClientQuotaRecord, ConfigRecord, Endpoint, FeatureLevelRecord, PartitionRecord, Record,
+    RegisterBrokerRecord, SupportedFeature, TopicRecord, UserScramCredentialRecord,
 };
 use kraftd_core::types::{Offset, SplitMix, Timestamp, Uuid, features};
 
@@ -23,6 +23,12 @@ pub(crate) struct Sizes {
     pub(crate) quotas: i32,
     /// In three racks.
     pub(crate) brokers: i32,
+    /// Those of one further topic.
+    pub(crate) partitions: i32,
+    /// Those of groups.
+    pub(crate) configs: i32,
+    /// All are in one further topic.
+    pub(crate) reassignments: i32,
 }
 
 pub(crate) fn topic(number: i32) -> String {
@@ -39,7 +45,7 @@ pub(crate) fn directories(broker: i32) -> Vec<Uuid> {
 }
 
 /// Allows the user everything on a topic.
-fn acl(name: &str, user: &str) -> Acl {
+pub(crate) fn acl(name: &str, user: &str) -> Acl {
     Acl {
         resource_type: 2,
         resource_name: name.to_owned(),
@@ -49,6 +55,73 @@ fn acl(name: &str, user: &str) -> Acl {
         operation: 2,
         permission_type: 3,
     }
+}
+
+pub(crate) fn config(resource_type: i8, resource: &str, key: &str, value: &str) -> ConfigRecord {
+    ConfigRecord {
+        resource_type,
+        resource_name: resource.to_owned(),
+        name: key.to_owned(),
+        value: Some(value.to_owned()),
+        ..Default::default()
+    }
+}
+
+pub(crate) fn quota(number: i32) -> ClientQuotaRecord {
+    let entity = QuotaEntity::from_iter([("user".to_owned(), Some(user(number)))]);
+    quota_record(&entity, "controller_mutation_rate", Some(1e6))
+}
+
+/// The epoch of a broker is its id.
+pub(crate) fn broker(id: i32) -> RegisterBrokerRecord {
+    let supported = features::supported_features(false).into_iter();
+    let features = supported.map(|(name, min, max)| SupportedFeature {
+        name: name.to_owned(),
+        min_supported_version: min,
+        max_supported_version: max,
+        ..Default::default()
+    });
+    let endpoint = Endpoint {
+        name: "PLAINTEXT".to_owned(),
+        // Nothing listens there.
+        host: format!("127.0.{}.{}", id / 256, id % 256),
+        port: 1,
+        ..Default::default()
+    };
+    RegisterBrokerRecord {
+        broker_id: id,
+        incarnation_id: Uuid::from_u64_pair(1, id.unsigned_abs().into()),
+        broker_epoch: id.into(),
+        end_points: vec![endpoint],
+        features: features.collect(),
+        rack: Some(format!("rack-{}", id % 3)),
+        fenced: false,
+        log_dirs: directories(id),
+        ..Default::default()
+    }
+}
+
+/// A SCRAM credential and a delegation token.
+pub(crate) fn credentials(name: &str, token_id: Uuid) -> [Record; 2] {
+    let scram = UserScramCredentialRecord {
+        name: name.to_owned(),
+        mechanism: 1,
+        salt: vec![1; 16].into(),
+        stored_key: vec![2; 32].into(),
+        server_key: vec![3; 32].into(),
+        iterations: 4096,
+        ..Default::default()
+    };
+    let (owner, never) = (format!("User:{name}"), Timestamp(i64::MAX));
+    let token = DelegationToken {
+        requester: owner.clone(),
+        owner,
+        renewers: Vec::new(),
+        issued_at: Timestamp(0),
+        max_expires_at: never,
+        expires_at: never,
+    };
+    [scram.into(), token.record(&token_id.to_string()).into()]
 }
 
 struct Builder {
@@ -71,59 +144,32 @@ pub(crate) fn image(sizes: Sizes) -> Image {
             ..Default::default()
         });
     }
-    builder.configure(4, "", "min.insync.replicas", "2");
-    (0..sizes.brokers).for_each(|number| builder.add_broker(FIRST_BROKER + number));
+    builder.add(config(4, "", "min.insync.replicas", "2"));
+    (0..sizes.brokers).for_each(|number| builder.add(broker(FIRST_BROKER + number)));
     (0..sizes.topics).for_each(|number| builder.add_topic(number, sizes.brokers));
     builder.add_acls(sizes.acls);
-    (0..sizes.users).for_each(|number| builder.add_user(&user(number)));
-    for number in 0..sizes.quotas {
-        let entity = QuotaEntity::from([("user".to_owned(), Some(user(number)))]);
-        builder.add(quota_record(&entity, "controller_mutation_rate", Some(1e6)));
+    for number in 0..sizes.users {
+        for record in credentials(&user(number), builder.rng.uuid()) {
+            builder.add(record);
+        }
     }
+    (0..sizes.quotas).for_each(|number| builder.add(quota(number)));
+    for number in 0..sizes.configs {
+        builder.add(config(
+            32,
+            &user(number),
+            "consumer.session.timeout.ms",
+            "50000",
+        ));
+    }
+    builder.add_large_topic("large", sizes.partitions, sizes.brokers, false);
+    builder.add_large_topic("moving", sizes.reassignments, sizes.brokers, true);
     builder.image
 }
 
 impl Builder {
     fn add(&mut self, record: impl Into<Record>) {
         self.image.replay(&record.into(), Offset(1)).unwrap();
-    }
-
-    fn configure(&mut self, resource_type: i8, resource: &str, key: &str, value: &str) {
-        self.add(ConfigRecord {
-            resource_type,
-            resource_name: resource.to_owned(),
-            name: key.to_owned(),
-            value: Some(value.to_owned()),
-            ..Default::default()
-        });
-    }
-
-    /// The epoch of a broker is its id.
-    fn add_broker(&mut self, id: i32) {
-        let supported = features::supported_features(false).into_iter();
-        let features = supported.map(|(name, min, max)| SupportedFeature {
-            name: name.to_owned(),
-            min_supported_version: min,
-            max_supported_version: max,
-            ..Default::default()
-        });
-        let endpoint = Endpoint {
-            name: "PLAINTEXT".to_owned(),
-            host: format!("broker-{id}"),
-            port: 9092,
-            ..Default::default()
-        };
-        self.add(RegisterBrokerRecord {
-            broker_id: id,
-            incarnation_id: Uuid::from_u64_pair(1, id.unsigned_abs().into()),
-            broker_epoch: id.into(),
-            end_points: vec![endpoint],
-            features: features.collect(),
-            rack: Some(format!("rack-{}", id % 3)),
-            fenced: false,
-            log_dirs: directories(id),
-            ..Default::default()
-        });
     }
 
     /// The first partition of topic 0 is on the first three brokers.
@@ -134,7 +180,7 @@ impl Builder {
             topic_id,
             ..Default::default()
         });
-        self.configure(2, &name, "retention.ms", "86400000");
+        self.add(config(2, &name, "retention.ms", "86400000"));
         for partition_id in 0..PARTITIONS {
             let first = number * PARTITIONS + partition_id;
             let replicas = [0, 1, 2].map(|place| FIRST_BROKER + (first + place) % brokers);
@@ -147,6 +193,32 @@ impl Builder {
                 leader_epoch: 0,
                 partition_epoch: 0,
                 directories: replicas.map(|id| directories(id)[0]).to_vec(),
+                ..Default::default()
+            });
+        }
+    }
+
+    fn add_large_topic(&mut self, name: &str, partitions: i32, brokers: i32, is_moving: bool) {
+        let topic_id = self.rng.uuid();
+        self.add(TopicRecord {
+            name: name.to_owned(),
+            topic_id,
+            ..Default::default()
+        });
+        for partition_id in 0..partitions {
+            let places = 0..3 + i32::from(is_moving);
+            let replicas =
+                Vec::from_iter(places.map(|place| FIRST_BROKER + (partition_id + place) % brokers));
+            self.add(PartitionRecord {
+                partition_id,
+                topic_id,
+                isr: replicas[..3].to_vec(),
+                adding_replicas: replicas[3..].to_vec(),
+                leader: replicas[0],
+                leader_epoch: 0,
+                partition_epoch: 0,
+                directories: replicas.iter().map(|id| directories(*id)[0]).collect(),
+                replicas,
                 ..Default::default()
             });
         }
@@ -169,28 +241,5 @@ impl Builder {
             let id = self.rng.uuid();
             self.add(entry.record(id));
         }
-    }
-
-    fn add_user(&mut self, name: &str) {
-        self.add(UserScramCredentialRecord {
-            name: name.to_owned(),
-            mechanism: 1,
-            salt: vec![1; 16].into(),
-            stored_key: vec![2; 32].into(),
-            server_key: vec![3; 32].into(),
-            iterations: 4096,
-            ..Default::default()
-        });
-        let (owner, never) = (format!("User:{name}"), Timestamp(i64::MAX));
-        let token = DelegationToken {
-            requester: owner.clone(),
-            owner,
-            renewers: Vec::new(),
-            issued_at: Timestamp(0),
-            max_expires_at: never,
-            expires_at: never,
-        };
-        let id = self.rng.uuid().to_string();
-        self.add(token.record(&id));
     }
 }

@@ -209,17 +209,13 @@ fn history(scene: &mut Scene<'_>, version: i16, request: Request) {
     scene.quorum.write(version, request);
     let batch = Batch::parse(scene.quorum.appends[0].pop().unwrap()).unwrap();
     let mut feed = Feed::new(before.image.clone(), before.end, before.end, false);
-    let mut series = SeriesRecorder::new(
-        before.image.clone(),
-        before.end,
-        before.last_timestamp,
-        None,
-    );
-    let (mut timeline, mut events) = (Timeline::default(), Vec::new());
-    count(|| {
-        feed.apply(&batch, &mut events);
+    let mut series = SeriesRecorder::new(&before.image, before.end, before.last_timestamp, None);
+    let mut timeline = Timeline::default();
+    let events = count(|| {
+        let (events, _) = feed.apply_beside(&batch, &mut Default::default(), &mut series);
+        series.end_batch(feed.image(), &batch);
         timeline.add_batch(&batch, batch.end_offset());
-        series.add_batch(&batch);
+        events
     });
     assert!(!events.is_empty());
 }

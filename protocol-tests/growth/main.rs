@@ -6,8 +6,9 @@
 //! ```
 //!
 //! Callgrind counts the instructions of each row in a small cluster, and then with ten times the
-//! topics, ACLs, users, quotas or brokers, and with ten times all of them. A row that grows must
-//! name the part and the reason. WORD selects the rows whose names contain it.
+//! objects of each [`Part`], and with ten times all of them. A row that grows must name the part
+//! and the reason. Then `program` times the commands and the routes. WORD selects the rows, or the
+//! shapes of `program`, whose names contain it.
 
 #![allow(clippy::unwrap_used, reason = "a test's helpers unwrap as tests do")]
 
@@ -15,6 +16,7 @@ mod cluster;
 mod counter;
 mod jobs;
 mod listener;
+mod program;
 mod quorum;
 mod requests;
 mod row;
@@ -93,6 +95,9 @@ fn sizes(raised: &[Part]) -> Sizes {
         users: size(Part::Users, 2_000),
         quotas: size(Part::Quotas, 2_000),
         brokers: size(Part::Brokers, 30),
+        partitions: size(Part::Partitions, 2_000),
+        configs: size(Part::Configs, 2_000),
+        reassignments: size(Part::Moves, 200),
     }
 }
 
@@ -105,6 +110,7 @@ fn main() -> Result<()> {
             runs().get(run.parse::<usize>()?).context("no such run")?,
             word,
         ),
+        [program::WRITE, dir, shape, size, place] => program::write(dir, shape, size, place),
         _ => bail!("usage: growth [WORD]"),
     }
 }
@@ -129,7 +135,24 @@ fn play(raised: &[Part], word: &str) -> Result<()> {
 }
 
 fn judge(word: &str) -> Result<()> {
-    ensure!(rows(word).count() > 0, "no row has '{word}' in its name");
+    let results = [judge_instructions(word)?, program::judge(word)?];
+    ensure!(results != [None, None], "no row has '{word}' in its name");
+
+    let faults = Vec::from_iter(results.into_iter().flatten().flatten());
+    ensure!(
+        faults.is_empty(),
+        "these costs grow:\n{}",
+        faults.join("\n")
+    );
+    Ok(())
+}
+
+/// Returns the rows that grow too much, or `None` if no row has `word` in its name.
+fn judge_instructions(word: &str) -> Result<Option<Vec<String>>> {
+    if rows(word).count() == 0 {
+        return Ok(None);
+    }
+
     let runs = runs();
     let counts: Vec<Vec<u64>> = std::thread::scope(|scope| {
         let threads = (0..runs.len()).map(|run| {
@@ -142,10 +165,8 @@ fn judge(word: &str) -> Result<()> {
             .map(|thread| thread.join().unwrap())
             .collect::<Result<_>>()
     })?;
-    println!(
-        "{:<52}instructions  topics    ACLs   users  quotas brokers     all",
-        "event"
-    );
+    let parts = String::from_iter(Part::ALL.map(|part| format!("{:>7.7} ", format!("{part:?}"))));
+    println!("{:<52}instructions{parts}    all", "event");
     let mut faults = Vec::new();
     for (at, row) in rows(word).enumerate() {
         let small = counts[0][at];
@@ -166,10 +187,5 @@ fn judge(word: &str) -> Result<()> {
         }
         println!(" {}", row.why);
     }
-    ensure!(
-        faults.is_empty(),
-        "these costs grow:\n{}",
-        faults.join("\n")
-    );
-    Ok(())
+    Ok(Some(faults))
 }

@@ -18,7 +18,7 @@ use kraftd_core::types::{NodeId, PartitionId, Uuid, features};
 use super::cluster::{ADMIN, FIRST_BROKER, PARTITIONS, directories, topic, user};
 use super::counter::count;
 use super::quorum::{CLUSTER, LISTENER, Quorum, WITH_THE_WAIT, context, new_topic};
-use super::row::Part::{Acls, Brokers, Topics, Users};
+use super::row::Part::{Acls, Brokers, Moves, Partitions, Topics, Users};
 use super::row::{Row, Scene, row};
 
 const PLACES: &str = "the placement reads each broker";
@@ -41,7 +41,7 @@ pub(crate) const ROWS: &[Row] = &[
     row("AlterPartitionReassignments", |scene| {
         write(scene, 0, reassignment(scene));
     }),
-    row("ListPartitionReassignments, one", list_reassignments),
+    row("ListPartitionReassignments", list_reassignments).grows(&[Moves], "the answer has each"),
     row("ElectLeaders, one partition", |scene| {
         let named = m::elect_leaders_request::TopicPartitions::default()
             .with_topic(topic_name(0))
@@ -49,7 +49,7 @@ pub(crate) const ROWS: &[Row] = &[
         elect(scene, Some(vec![named]));
     }),
     row("ElectLeaders, all partitions", |scene| elect(scene, None))
-        .grows(&[Topics], "the answer names each topic"),
+        .grows(&[Topics, Partitions], "the answer names each topic"),
     row("AlterConfigs", alter_configs),
     row("IncrementalAlterConfigs, a topic", |scene| {
         write(scene, 1, setting(scene, 2, &topic(0), "retention.ms"));
@@ -73,6 +73,8 @@ pub(crate) const ROWS: &[Row] = &[
     }),
     row("DeleteAcls, by user", |scene| delete_acl(scene, None))
         .grows(&[Acls], "as in Java, no index has the users"),
+    row("DeleteAcls, a fiftieth of the users", delete_many_acls)
+        .grows(&[Acls], "the request grows too"),
     row("DescribeAcls, by resource", |scene| {
         describe_acl(scene, Some(text(&topic(0))));
     }),
@@ -109,7 +111,10 @@ pub(crate) const ROWS: &[Row] = &[
         let id = FIRST_BROKER + 9 * scene.round;
         count(|| fence(scene, id));
     })
-    .grows(&[Topics], "the broker leaves each of its partitions"),
+    .grows(
+        &[Topics, Partitions, Moves],
+        "the broker leaves each of its partitions",
+    ),
     row("BrokerRegistration", |scene| {
         write(scene, 4, new_broker(9_000 + scene.round));
     })
@@ -245,7 +250,7 @@ fn list_reassignments(scene: &mut Scene<'_>) {
     scene.quorum.write(0, reassignment(scene));
     let request = Request::ListPartitionReassignments(Default::default());
     let reply = count(|| scene.quorum.request(0, request));
-    assert!(matches!(reply, Reply::ListPartitionReassignments(list) if list.topics.len() == 1));
+    assert!(matches!(reply, Reply::ListPartitionReassignments(list) if list.topics.len() == 2));
 }
 
 fn elect(scene: &mut Scene<'_>, topics: Option<Vec<m::elect_leaders_request::TopicPartitions>>) {
@@ -323,6 +328,15 @@ fn delete_acl(scene: &mut Scene<'_>, resource: Option<StrBytes>) {
         scene.round
     );
     let request = m::DeleteAclsRequest::default().with_filters(vec![filter]);
+    write(scene, 3, Request::DeleteAcls(request));
+}
+
+fn delete_many_acls(scene: &mut Scene<'_>) {
+    let users = scene.image.acls().by_id().len() as i32 / 50;
+    let first = scene.round * users;
+    let filters = (first..first + users)
+        .map(|number| filter!(m::delete_acls_request::DeleteAclsFilter, None, number));
+    let request = m::DeleteAclsRequest::default().with_filters(filters.collect());
     write(scene, 3, Request::DeleteAcls(request));
 }
 

@@ -12,15 +12,21 @@ pub(crate) enum Part {
     Users,
     Quotas,
     Brokers,
+    Partitions,
+    Configs,
+    Moves,
 }
 
 impl Part {
-    pub(crate) const ALL: [Self; 5] = [
+    pub(crate) const ALL: [Self; 8] = [
         Self::Topics,
         Self::Acls,
         Self::Users,
         Self::Quotas,
         Self::Brokers,
+        Self::Partitions,
+        Self::Configs,
+        Self::Moves,
     ];
 }
 

@@ -9,6 +9,7 @@ mod commands;
 mod directories;
 mod findings;
 mod fsck;
+mod growth_rows;
 mod history;
 mod http;
 mod invalid_requests;
