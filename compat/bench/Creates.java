@@ -15,6 +15,9 @@ import java.util.concurrent.atomic.AtomicInteger;
  * machine and need twice that, are the limit. A batch is 1,000 partitions of 90 bytes, 1 us each,
  * and a response of 3,500 configurations, 0.1 us each: 2 ms with its fsync. Three voters write
  * everything three times, on the same machine.
+ *
+ * <p>{@code floor} is the rate of one client against {@code floor.rs}, which only writes, syncs
+ * and responds. It is measured right after kraftd's, on the same disk.
  */
 final class Creates {
     private static final int SECONDS = Integer.getInteger("seconds", 10);
@@ -22,6 +25,7 @@ final class Creates {
 
     private final Servers.Paths paths;
     private final AtomicInteger next = new AtomicInteger();
+    private double floorRate = Double.NaN;
 
     Creates(Servers.Paths paths) {
         this.paths = paths;
@@ -60,6 +64,7 @@ final class Creates {
                 rows.add(new Row(of + "cpu", "us/" + unit, "", ours.cpuUs, theirs.cpuUs));
             }
         }
+        rows.add(new Row("creates.1 voter.1.floor", "topics/s", "", floorRate, Double.NaN));
     }
 
     private List<Figures> one(Servers.Kind kind, int voters) throws Exception {
@@ -86,9 +91,24 @@ final class Creates {
                 Figures figures = create(quorum, port, load);
                 System.err.println("  " + voters + ", " + kind + ", " + load.name + ": " + figures);
                 all.add(figures);
+                if (kind == Servers.Kind.KRAFTD && voters == 1 && load == LOADS.get(0)) {
+                    floorRate = floor(quorum, port, load);
+                    System.err.println("  floor: " + floorRate);
+                }
             }
         }
         return all;
+    }
+
+    private double floor(Quorum quorum, int port, Load load) throws Exception {
+        Process floor = new ProcessBuilder(System.getProperty("floor"), Integer.toString(port),
+            paths.work().resolve("floor.log").toString())
+            .redirectError(ProcessBuilder.Redirect.INHERIT).start();
+        try {
+            return create(quorum, Integer.parseInt(floor.inputReader().readLine()), load).rate;
+        } finally {
+            floor.destroy();
+        }
     }
 
     private Figures create(Quorum quorum, int port, Load load) throws Exception {

@@ -12,6 +12,7 @@ import java.util.concurrent.TimeUnit;
  * measured warm up Java first.
  *
  * <p>{@code cpu} and {@code peak} are those of the first leader, until it is quiet again.
+ * {@code plain.cpu} is that of a second run without HTTP.
  * {@code wait} is the latency of {@link SmallRequests}. {@code leader.changes} are the quorum's.
  * {@code fenced} counts the fencings of brokers that were running.
  *
@@ -45,8 +46,15 @@ final class Roll {
             figures.put(kind, new Scale.Figures());
         }
         for (Servers.Kind kind : Servers.kinds()) {
-            measure(kind, voters, size, figures.get(kind));
+            measure(kind, voters, size, true, figures.get(kind));
             System.err.println("  " + name + kind + ": " + figures.get(kind));
+        }
+
+        if (Servers.kinds().contains(Servers.Kind.KRAFTD)) {
+            Scale.Figures plain = new Scale.Figures();
+            measure(Servers.Kind.KRAFTD, voters, size, false, plain);
+            System.err.println("  " + name + "without HTTP: " + plain);
+            rows.add(new Row(name + "plain.cpu", "ms", "", plain.median("cpu"), Double.NaN));
         }
 
         String[][] measures = {
@@ -65,12 +73,12 @@ final class Roll {
         }
     }
 
-    private void measure(Servers.Kind kind, int voters, int size, Scale.Figures figures)
-            throws Exception {
+    private void measure(Servers.Kind kind, int voters, int size, boolean hasHttp,
+            Scale.Figures figures) throws Exception {
         String session = "broker.session.timeout.ms=" + MockBrokers.SESSION_MS;
         try (Quorum quorum = new Quorum(paths, kind, voters, size, session)) {
             // Java ignores this config.
-            for (int node = 0; node < voters; node++) {
+            for (int node = 0; hasHttp && node < voters; node++) {
                 quorum.configure(node, "kraftd.http.listener=127.0.0.1:" + Servers.freePort());
             }
             ClusterMetadata metadata = new ClusterMetadata(quorum.metadata(0));

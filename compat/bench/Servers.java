@@ -159,7 +159,8 @@ final class Servers implements AutoCloseable {
         List<String> settings = new ArrayList<>(List.of("listeners=PLAINTEXT://localhost:" + own));
         settings.addAll(List.of(more));
         JavaBroker broker = new JavaBroker(paths, dir, 20, controllers, settings);
-        processes.add(broker.start());
+        // A broker holds the metadata of all partitions, also in a large cluster.
+        processes.add(broker.start("-Xmx4g"));
         broker.awaitStarted();
         return own;
     }

@@ -61,6 +61,7 @@ java -Xmx512m -XX:+UseSerialGC -Dorg.slf4j.simpleLogger.defaultLogLevel=error \
   "-Droll.scale=${SCALE:-100000 1000000}" "-Dvoters=${VOTERS:-1}" "-Drestarts=${ROUNDS:-30}" \
   "-Drounds=${ROUNDS:-20}" "-Dtopics=${TOPICS:-10000}" "-Dseconds=${SECONDS_EACH:-10}" \
   "-Dmakes=${MAKES:-kraftd java tuned}" "-Dbroker.settings=${BROKER_SETTINGS:-}" \
+  "-Dfloor=$(realpath -m "$target/release/examples/floor")" \
   "-Dkeep=${KEEP:+true}" -cp "$work/classes:$jars/*" kraftd.bench.Bench \
   "$kraftd" "$generate" "$jars" "$PWD/compat/java/conf" "$work" "$work/rows.tsv" \
   ${WHAT:-idle start create scale}
