@@ -33,7 +33,7 @@ use super::cluster::{FIRST_BROKER, topic};
 use super::counter::count;
 use super::quorum::{Quorum, answer, new_topic};
 use super::requests::{self, deletion, fence, new_acl, new_broker, new_quota, new_user, shrinking};
-use super::row::Part::{self, Acls, Brokers, Quotas, Topics, Users};
+use super::row::Part::{self, Acls, Brokers, Moves, Partitions, Quotas, Topics, Users};
 use super::row::{Row, Scene, row};
 
 const EACH_BROKER: (&[Part], &str) = (&[Brokers], "it has each broker");
@@ -79,7 +79,10 @@ pub(crate) const ROWS: &[Row] = &[
         count(|| scene.image.emit(&mut |_| records += 1));
         assert!(records > scene.image.partition_count());
     })
-    .grows(&[Topics, Acls, Users, Quotas], "it has all metadata"),
+    .grows(
+        &[Topics, Partitions, Acls, Users, Quotas],
+        "it has all metadata",
+    ),
     row("history: a new topic", |scene| {
         history(scene, 7, creation(scene))
     }),
@@ -112,9 +115,13 @@ pub(crate) const ROWS: &[Row] = &[
         fence(scene, FIRST_BROKER);
         assert!(!scrape(scene, 7, creation(scene)).findings().is_empty());
     }),
-    of_brokers("diagnosis: after a smaller ISR", |scene| {
+    row("diagnosis: after a smaller ISR", |scene| {
         scrape(scene, 2, shrinking(scene));
-    }),
+    })
+    .grows(
+        &[Brokers, Moves],
+        "it has each broker and each reassignment",
+    ),
     of_brokers("diagnosis: after a new broker", |scene| {
         scrape(scene, 4, new_broker(9_000 + scene.round));
     }),
@@ -127,8 +134,10 @@ pub(crate) const ROWS: &[Row] = &[
     of_brokers("protections: after a new ACL", |scene| {
         protections(scene, 3, new_acl(&topic(scene.round)));
     }),
-    row("protections: the trial of a new doubt", short_trial)
-        .grows(&[Topics], "it searches for 2,000 partitions of the broker"),
+    row("protections: the trial of a new doubt", short_trial).grows(
+        &[Topics, Partitions],
+        "it searches for 2,000 partitions of the broker",
+    ),
     row("protections: all topics", |scene| {
         count(|| AccessDoubts::of(scene.image, LOGIN));
     })
@@ -156,7 +165,7 @@ pub(crate) const ROWS: &[Row] = &[
         });
     })
     .grows(
-        &[Topics],
+        &[Topics, Partitions],
         "both are read about once a minute, and not by the core",
     ),
     row("digest: after a new topic", |scene| {
@@ -166,7 +175,10 @@ pub(crate) const ROWS: &[Row] = &[
         let after = count(|| digester.update(scene.quorum.leader().published())).unwrap();
         assert_ne!(before.sum, after.sum);
     }),
-    of_brokers("meter: twenty seconds", meter),
+    row("meter: twenty seconds", meter).grows(
+        &[Brokers, Moves],
+        "it has each broker and each reassignment",
+    ),
     of_brokers("observer: ten rounds of samples", observe),
 ];
 

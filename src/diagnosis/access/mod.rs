@@ -417,7 +417,17 @@ impl Question<'_> {
     /// the config values that it has assumed.
     fn answer_for_resource(&self, nodes: DecidingNodes, evidence: Evidence<'_>) -> Answer {
         let (resource_type, name) = self.resource.type_and_name();
-        let resource_acls: Vec<&Acl> = evidence.acls.matching(resource_type, name).collect();
+        let mut matching = evidence.acls.matching(resource_type, name);
+
+        // A resource can have very many ACLs. Of those for other principals, it only matters that
+        // there is one.
+        let first = matching.next();
+        let can_matter = |acl: &&Acl| {
+            let is_own = |principal| matches_principal(acl, principal);
+            self.principal.as_ref().is_none_or(is_own) || lacks_principal_type(acl)
+        };
+        let resource_acls = Vec::from_iter(first.into_iter().chain(matching.filter(can_matter)));
+
         let rules = self.authorizer_rules();
         let mut answer = match &self.principal {
             Some(principal) => {

@@ -98,12 +98,15 @@ impl Subject<'_> {
             broker.is_active() && !matches!(self.scope, Scope::Broker(id) if id != broker.id.0)
         });
 
+        // Finding this reads the notes about all brokers.
+        let not_asked = self.refine_reason(&Reason::NotAsked);
         let reasons_by_broker = active_brokers.filter_map(|broker| {
-            let reason = match self.facts.brokers.get(&broker.id.0) {
-                Some(facts) => why_missing(facts)?,
-                None => &Reason::NotAsked,
+            let facts = self.facts.brokers.get(&broker.id.0);
+            let reason = match facts.map_or(Some(&Reason::NotAsked), why_missing)? {
+                Reason::NotAsked => &not_asked,
+                other => other,
             };
-            Some((broker.id.0, self.refine_reason(reason)))
+            Some((broker.id.0, reason.clone()))
         });
         group_by_reason(reasons_by_broker, AffectedNodes::Brokers)
     }
