@@ -21,7 +21,7 @@ use kraftd_core::types::{Epoch, NodeId, Offset, PartitionId, Uuid};
 use serde_json::Value;
 
 pub use self::definition::Definition;
-pub use self::words::Style;
+pub use self::words::{Style, is_shortened};
 
 /// The type of an ACL's resource that is a topic.
 const ACL_TOPIC: i8 = 2;

@@ -1,15 +1,20 @@
 //! A change in words.
 
+use std::collections::HashSet;
+
 use kraftd_core::image::diff::{BrokerField, PartitionField};
 use kraftd_core::image::{Acl, Broker, Controller, Endpoint};
 use kraftd_core::types::format::{as_duration, count, list};
 use kraftd_core::types::ids::base64url;
-use kraftd_core::types::{Uuid, counted, quote};
+use kraftd_core::types::{OneLine, Uuid, counted, quote};
 use serde_json::Value;
 
 use super::{Change, ConfigKind, Definition, Pair, PartitionChange, broker_fields};
 use crate::observer::tree::secrets::REDACTED;
 use crate::observer::tree::{names, text};
+
+/// How much a line shows of a long value before its first difference.
+const CONTEXT_CHARS: usize = 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
@@ -61,7 +66,9 @@ impl Change {
     fn clause(&self, style: Style) -> String {
         match self {
             Self::Config(it) if it.kind == ConfigKind::Plain && style == Style::Line => {
-                value(it.values.map(|value| short_value(&it.key, value)))
+                let both = it.values.both();
+                both.and_then(|(old, new)| long_value(old, new))
+                    .unwrap_or_else(|| value(it.values.map(|value| short_value(&it.key, value))))
             }
             Self::Acl(_, it) => match it.map(acl) {
                 [None, Some(new)] => format!("added: {new}"),
@@ -107,6 +114,40 @@ fn short_value(key: &str, value: &str) -> String {
         _ if is_positive && key.ends_with("retention.ms") => format!("{value} ms"),
         _ => quote(value),
     }
+}
+
+/// What has changed in a value that is too long for a line. Its two beginnings are often equal.
+fn long_value(old: &str, new: &str) -> Option<String> {
+    if !is_shortened(old) && !is_shortened(new) {
+        return None;
+    }
+
+    if !old.contains(',') && !new.contains(',') {
+        let mut pairs = old.char_indices().zip(new.chars());
+        let first_difference = pairs.find(|((_, a), b)| a != b).map(|((at, _), _)| at);
+        let common = &old[..first_difference.unwrap_or(old.len().min(new.len()))];
+        let (start, _) = common.char_indices().nth_back(CONTEXT_CHARS)?;
+        let [old, new] = [old, new].map(|text| quote(&text[start..]));
+        return Some(format!("...{old} -> ...{new}"));
+    }
+
+    let only_in = |own: &str, other: &str, verb: &str| {
+        let others = HashSet::<_>::from_iter(other.split(','));
+        let items = own.split(',').filter(|item| !item.is_empty());
+        let items = Vec::from_iter(items.filter(|item| !others.contains(item)));
+        let total = count(items.len(), "item");
+        (!items.is_empty()).then(|| format!("{verb} {total} ({})", quote(&items.join(","))))
+    };
+    let clauses = [only_in(new, old, "gained"), only_in(old, new, "lost")];
+    Some(match clauses {
+        [None, None] => "has the same items in another order or number".to_owned(),
+        _ => list(clauses.into_iter().flatten()),
+    })
+}
+
+/// Whether a line shows only the beginning of this value.
+pub fn is_shortened(value: &str) -> bool {
+    quote(value) != OneLine(value).to_string()
 }
 
 fn value(values: [Option<String>; 2]) -> String {
@@ -342,4 +383,39 @@ fn acl(acl: &Acl) -> String {
         names::acl_pattern_type(acl.pattern_type),
         acl.host
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::long_value;
+
+    #[test]
+    fn long_value_shows_its_difference() {
+        let list = Vec::from_iter((0..50).map(|number| format!("m{number}"))).join(",");
+        let text = "é".repeat(120);
+        let context = "é".repeat(21);
+        for (old, new, expected) in [
+            (list.clone(), format!("{list},x"), "gained 1 item (x)"),
+            (
+                format!("a,b,{list}"),
+                format!("{list},x"),
+                "gained 1 item (x), lost 2 items (a,b)",
+            ),
+            (
+                format!("a,{list}"),
+                format!("{list},a"),
+                "has the same items in another order or number",
+            ),
+            (
+                format!("{text}a"),
+                format!("{text}b"),
+                &format!("...{context}a -> ...{context}b"),
+            ),
+        ] {
+            assert_eq!(long_value(&old, &new).unwrap(), expected);
+        }
+
+        assert_eq!(long_value("compact", "compact,delete"), None);
+        assert_eq!(long_value(&format!("a{text}"), &text), None);
+    }
 }
