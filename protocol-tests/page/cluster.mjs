@@ -57,6 +57,10 @@ class Node {
     if (this.process?.kill('SIGKILL')) await once(this.process, 'exit');
   }
 
+  signal(name) {
+    this.process.kill(name);
+  }
+
   async get(path) {
     return (await fetch(this.url + path)).json();
   }

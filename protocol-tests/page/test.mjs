@@ -143,7 +143,7 @@ test('three voters', async (t) => {
 
   await t.test('travels to an earlier offset', async () => {
     const change = page.locator('.feed li', { hasText: 'checkout.orders created' });
-    const offset = await change.locator('small a').textContent();
+    const offset = await change.locator('small a').first().textContent();
     await page.keyboard.type(`t${offset}\n`);
     await sees('#verdict.past', `after offset ${offset}`);
     await sees('td', 'service-0.events-0');
@@ -291,7 +291,8 @@ test('three voters', async (t) => {
   await t.test('reports a lost connection and recovers', async () => {
     await tab('Overview');
     await own.kill();
-    await sees('#lost', 'No connection');
+    await sees('#lost', /^Unknown No connection/);
+    assert.equal(await page.locator('#verdict').count(), 0);
     await inspect(page, 'lost');
     const waiting = await browser.newPage({ viewport: DESKTOP, javaScriptEnabled: false });
     await waiting.goto((await startObserver(t, own, 'waiting')).url);
@@ -303,11 +304,165 @@ test('three voters', async (t) => {
   });
 });
 
+test('a refresh and a question', async (t) => {
+  const [node] = await startQuorum(t, 1, 300);
+  await node.createTopic('orders', 3);
+  await node.configureTopic('orders', 'retention.ms', '604800000');
+  const { page, sees } = await open(t, node.url);
+  page.setDefaultTimeout(30_000);
+  const visit = async (query) => {
+    await page.goto(node.url + query);
+    await page.evaluate(axe.source);
+  };
+  const at = () => new URL(page.url()).searchParams.get('at');
+
+  /** Waits until the page has shown two further refreshes. */
+  const refreshes = async () => {
+    for (let count = 0; count < 3; count++) {
+      await page.waitForResponse((response) => response.request().resourceType() === 'fetch');
+    }
+  };
+  const ask = async (principal, operation, answer) => {
+    await page.fill('#access [name=principal]', principal);
+    await page.selectOption('#access [name=operation]', operation);
+    await page.click('#access button');
+    await sees('body:not(.loading) .answer', answer);
+  };
+
+  await t.test('a frozen node has no verdict, and no yes', async () => {
+    await visit('?view=broker&name=101');
+    await sees('#verdict', '1 of 1 voter in sync');
+    await sees('#view', 'Can it stop now?');
+    node.signal('SIGSTOP');
+    await sees('#lost', /^Unknown This page is not receiving updates/);
+    assert.doesNotMatch(await page.textContent('html'), /Healthy|voter in sync|Can it stop/);
+    node.signal('SIGCONT');
+    await sees('#age', 'live');
+    assert.ok(await page.isHidden('#lost'));
+  });
+
+  await t.test('a rejected time leaves the page live', async () => {
+    await visit('');
+    for (const [time, error] of [['2020-01-01', 'before'], ['99999999', 'ends'], ['3:26', 'neither']]) {
+      await page.fill('#at', time);
+      await page.press('#at', 'Enter');
+      await sees('body:not(.loading) #at-error', error);
+      assert.equal(at(), null);
+    }
+    await node.createTopic('after-the-typo', 1);
+    await sees('.feed li', 'after-the-typo created');
+    await sees('#at-error', 'neither');
+    assert.equal(await page.inputValue('#at'), '3:26');
+    await inspect(page, 'rejected-time', false);
+  });
+
+  await t.test('an age becomes an offset in the address', async () => {
+    await page.fill('#at', '0s');
+    await page.press('#at', 'Enter');
+    await sees('#verdict.past', 'after offset');
+    assert.match(at(), /^\d+$/);
+    await visit('?at=0s');
+    assert.match(at(), /^\d+$/);
+  });
+
+  await t.test('a half-typed time stays', async () => {
+    await visit('');
+    await page.fill('#at', '2027-01');
+    await page.click('h1');
+    await refreshes();
+    assert.equal(await page.inputValue('#at'), '2027-01');
+  });
+
+  await t.test('a mark stays on its change', async () => {
+    await visit('?view=changes');
+    await page.keyboard.press('j');
+    const marked = await page.textContent('tr:focus');
+    await node.configureTopic('orders', 'retention.ms', '60000');
+    await sees('tr', '7 d -> 1 min');
+    assert.equal(await page.textContent('tr:focus'), marked);
+  });
+
+  await t.test('a change leads to the command that undoes it', async () => {
+    await page.click('tr:has-text("7 d -> 1 min") >> text=Details and undo');
+    await page.click('[data-copy]');
+    assert.match(await page.evaluate(() => String(getSelection())), /retention.ms=604800000/);
+    await inspect(page, 'undo', false);
+  });
+
+  await t.test('a name keeps its length and its spaces', async () => {
+    const names = ['User:CN=Jo  Doe', `User:CN=${'x'.repeat(297)}`, 'User:trail '];
+    for (const name of names) await node.addReadAcl(name, 'orders', true);
+    await node.addReadAcl('User:CN=Jo Doe', 'orders', false);
+    await visit('?view=topic&name=orders');
+    const copied = await page.locator('td', { hasText: 'Doe ALLOW' }).evaluate((cell) => {
+      getSelection().selectAllChildren(cell);
+      return String(getSelection());
+    });
+    assert.equal(copied.split(' ALLOW')[0], names[0]);
+    for (const name of names) await ask(name, 'Read', `Allowed by: ${name}`);
+    await ask('User:CN=Jo Doe', 'Read', 'Denied by');
+  });
+
+  await t.test('a long value opens on a click', async () => {
+    const replicas = Array.from({ length: 400 }, (_, index) => `${index}:101`).join();
+    await node.configureTopic('orders', 'leader.replication.throttled.replicas', replicas);
+    const value = page.locator('.long', { hasText: replicas }).first();
+    const isCut = () => value.evaluate((span) => span.scrollHeight > span.clientHeight + 2);
+    assert.ok(await isCut());
+    await value.click();
+    await refreshes();
+    assert.ok(!(await isCut()));
+  });
+
+  await t.test('the form and its answer belong together after Back', async () => {
+    const operation = () => page.inputValue('#access [name=operation]');
+    await node.addReadAcl('User:alice', 'orders', true);
+    await ask('User:alice', 'Describe', 'May User:alice Describe orders?');
+    await page.click('.feed a:text-is("orders")');
+    await page.locator('.answer').waitFor({ state: 'detached' });
+    await ask('User:alice', 'Write', 'Denied');
+    await page.goBack();
+    await sees('.answer', 'May User:alice Describe orders?');
+    assert.equal(await operation(), 'Describe');
+
+    await page.selectOption('#access [name=operation]', 'Write');
+    await refreshes();
+    assert.equal(await operation(), 'Write');
+    await page.click('footer >> text=API');
+    await page.goBack();
+    await sees('.answer', 'May User:alice Describe orders?');
+    assert.equal(await operation(), 'Describe');
+  });
+
+  await t.test('keys in the list of operations are no shortcuts', async () => {
+    await page.focus('#access [name=principal]');
+    await page.keyboard.press('Tab');
+    await page.keyboard.type('Write\n');
+    await sees('.answer', 'May User:alice Write orders?');
+    await page.keyboard.press('Escape');
+    await refreshes();
+    await sees('.answer', 'May User:alice Write orders?');
+  });
+
+  await t.test('the form has the fields that the answers name', async () => {
+    await visit('?view=topic&name=orders');
+    await page.click('#access summary');
+    await page.fill('#access [name=super-users]', 'User:bob');
+    await ask('User:bob', 'Write', 'User:bob is a super user');
+    await inspect(page, 'assumptions');
+  });
+});
+
 test('a million partitions', async (t) => {
   const [node] = await startQuorum(t, 1, 1_000_000);
   const { page, errors, sees } = await open(t, node.url);
   await sees('#verdict.healthy', '1,000,000 partitions online');
-  for (const path of ['', 'metrics', '?view=broker&name=101']) {
+  const views = [
+    'broker&name=101', 'broker&name=101&q=events-7', 'topic&name=service-0.events-0', 'topics',
+    'topics&q=online', 'search&q=no-such-text', 'changes', 'changes&topic=service-1.events-1',
+    'configs', 'acls', 'quorum', 'brokers',
+  ];
+  for (const path of ['', 'metrics', ...views.map((view) => `?view=${view}`)]) {
     await timed(t, `GET /${path}`, async () => {
       const { size } = await (await fetch(node.url + path)).blob();
       t.diagnostic(`GET /${path}: ${size} bytes`);

@@ -117,6 +117,7 @@ pub(crate) const ROUTES: &[&str] = &[
     "/?view=tokens",
     "/?view=topic&name=TOPIC",
     "/?view=topics",
+    "/?view=undo&since=FIRST&topic=TOPIC",
     "/?view=users",
 ];
 

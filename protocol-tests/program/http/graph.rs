@@ -190,7 +190,7 @@ fn copied_directory_shows_an_incident_that_has_ended() {
     );
     observer.output.await_line("Caught up");
     let client = client.with_token_in(dir.path().join("data"));
-    client.await_text("/", "older changes</a> not shown");
+    client.await_text("/", "19 earlier lines like it");
     let page = client.await_text("/", "4 offline, 1 broker down").body;
     assert!(!page.contains("0 voters") && !page.contains("Heartbeat"));
     let parts = [

@@ -9,6 +9,7 @@ mod health;
 mod logins;
 mod maintenance;
 mod page;
+mod page_answers;
 mod permission;
 mod recent_changes;
 mod recurring;
@@ -111,14 +112,9 @@ fn metrics_status_and_page_follow_the_cluster() {
     let second = client.get("/?view=topics&page=2");
     second.assert(200, ">t100<");
     assert_eq!(second.body.matches("name=t").count(), 50);
-    assert_eq!(
-        client
-            .get("/?view=search&q=T149")
-            .body
-            .matches("name=t")
-            .count(),
-        1
-    );
+    let found = client.get("/?view=search&q=T149").body;
+    let (topics, _) = found.split_once("<h2>Changes").unwrap();
+    assert_eq!(topics.matches("name=t").count(), 1);
     kraftd.call(1, &heartbeat.with_want_fence(true));
     let cause = "Broker 7 stopped responding, and was fenced at ";
     let status = client.await_text("/api/v1/status", cause).json();
@@ -315,7 +311,7 @@ fn invalid_requests_get_a_reason_and_idle_clients_block_no_probe() {
         ),
         ("/?at=noon", 400, "Invalid 'at'"),
         ("/?view=quorum&page=4294967295", 200, "Previous"),
-        (&format!("/?q={}", "a".repeat(600)), 400, "longer than"),
+        (&format!("/?q={}", "a".repeat(3_000)), 400, "longer than"),
     ] {
         client.get(path).assert(status, text);
     }

@@ -9,13 +9,17 @@ const READ: i8 = 3;
 
 /// The text of a page without its tags. No name has become a tag.
 #[track_caller]
-fn words(client: &Client, query: &str) -> String {
+pub(super) fn words(client: &Client, query: &str) -> String {
     let reply = client.get(&format!("/?{query}"));
     assert!(
         reply.status == 200 && !reply.body.contains("<i>"),
         "{reply:?}"
     );
-    let parts = reply.body.split('<');
+    text_of(&reply.body)
+}
+
+pub(super) fn text_of(html: &str) -> String {
+    let parts = html.split('<');
     let text = String::from_iter(parts.filter_map(|it| Some(it.split_once('>')?.1)));
     let entities = [("&lt;", "<"), ("&gt;", ">"), ("&quot;", "\"")];
     entities
@@ -133,7 +137,7 @@ fn deleted_topic_has_its_requester_its_definition_and_a_command() {
     let command = "--create --topic payments --replica-assignment 7,7";
     let parts = [" UTC by User:ANONYMOUS from ", "Partitions2", command];
     shows(&client, "view=topic&name=payments", &parts);
-    let line = "payments deleted (2 partitions, 1 replica)User:ANONYMOUS from ";
+    let line = "payments deleted (2 partitions, 1 replica) Details and undoUser:ANONYMOUS from ";
     shows(&client, "view=changes&topic=payments", &[line]);
     let page = client.get("/?view=topic&name=payments").body;
     let (before, _) = page.split_once("\">Show it as it was").unwrap();

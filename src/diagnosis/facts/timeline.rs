@@ -252,6 +252,21 @@ impl Timeline {
         }
     }
 
+    /// A timeline with only the events that may have lost data. Unlike the other entries, they stay
+    /// true whatever records follow.
+    #[must_use]
+    pub fn only_losses(&self) -> Self {
+        Self {
+            unclean_elections: self.unclean_elections.clone(),
+            rescues: self.rescues.clone(),
+            directory_changes: self.directory_changes.clone(),
+            comparison_outcomes: self.comparison_outcomes.clone(),
+            internal_topics: self.internal_topics.clone(),
+            baseline: self.baseline.clone(),
+            ..Self::default()
+        }
+    }
+
     /// A faster [`Self::add_batch`] for old records, which newer records have mostly superseded. On
     /// an ordinary ISR or leader change, it drops the partition's history instead of updating it,
     /// which is many times faster. Broker events, outages, unclean elections and all other events

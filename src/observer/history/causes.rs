@@ -462,20 +462,23 @@ impl Draft {
 
 /// Turns events into lines, batch by batch.
 #[derive(Debug)]
-pub struct Causes<'a> {
-    filter: &'a Filter,
+pub struct Causes {
+    filter: Filter,
     open: Option<Draft>,
 }
 
-impl<'a> Causes<'a> {
+impl Causes {
     /// Creates a builder for the lines that `filter` accepts. A broker's change that it rejects
     /// still appears as the cause of accepted changes.
-    pub const fn new(filter: &'a Filter) -> Self {
-        Self { filter, open: None }
+    pub fn new(filter: &Filter) -> Self {
+        Self {
+            filter: filter.clone(),
+            open: None,
+        }
     }
 
     /// The lines of events in the order of the log, the oldest first.
-    pub fn lines<'e>(filter: &'a Filter, events: impl IntoIterator<Item = &'e Event>) -> Vec<Line> {
+    pub fn lines<'e>(filter: &Filter, events: impl IntoIterator<Item = &'e Event>) -> Vec<Line> {
         let mut causes = Self::new(filter);
         let events = Vec::from_iter(events);
 

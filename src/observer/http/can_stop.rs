@@ -20,7 +20,7 @@ use crate::observer::source::live::Live;
 
 const POLL: Duration = Duration::from_millis(25);
 /// The time limit of a proof. A follower gets a report every second, and a proof needs up to four.
-const PROOF_MS_MAX: u64 = 6_000;
+pub(super) const PROOF_MS_MAX: u64 = 6_000;
 
 const RENEWAL_TIME: Duration = Duration::from_secs(30);
 

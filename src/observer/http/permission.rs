@@ -2,7 +2,7 @@
 
 use hyper::StatusCode;
 use kraftd_core::controller::Settings;
-use kraftd_diagnosis::access::{self, ClientIntent, Question, Resource};
+use kraftd_diagnosis::access::{self, Answer, ClientIntent, Question, Resource};
 
 use super::facts::Facts;
 use super::query::Query;
@@ -30,6 +30,11 @@ pub(super) fn respond(
     settings: &Settings,
     query: &Query,
 ) -> Result<Response, Error> {
+    let answer = answer(facts, settings, query)?;
+    Ok(response::json(StatusCode::OK, &answer.json()))
+}
+
+pub(super) fn answer(facts: &Facts, settings: &Settings, query: &Query) -> Result<Answer, Error> {
     let is_set = |name| Ok::<_, Error>(query.read(name, str::parse)?.unwrap_or(false));
     let intent = ClientIntent {
         operation: query.read("operation", access::parse_operation)?,
@@ -42,7 +47,7 @@ pub(super) fn respond(
     let mut also = permissions.map_err(|why| Error::invalid(format!("Invalid query: {why}.")))?;
     let (operation, resource) = also.remove(0);
     let question = Question {
-        principal: query.read("principal", access::parse_principal)?,
+        principal: query.read_exact("principal", access::parse_principal)?,
         operation,
         resource,
         further_permissions: also,
@@ -50,8 +55,7 @@ pub(super) fn respond(
         super_users: query.read("super-users", access::parse_super_users)?,
         allows_without_acl: query.read("allow-if-no-acl", str::parse)?,
     };
-    let answer = facts.answer(settings, question);
-    Ok(response::json(StatusCode::OK, &answer.json()))
+    Ok(facts.answer(settings, question))
 }
 
 fn resources(query: &Query) -> Result<Vec<Resource<'_>>, Error> {

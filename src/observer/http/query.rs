@@ -6,8 +6,9 @@ use kraftd_core::types::quote;
 
 use super::response::Error;
 
-/// The maximum length of one value. The page repeats values in its links.
-const VALUE_BYTES_MAX: usize = 512;
+/// The maximum length of one value, which is enough for the name in a certificate. The page repeats
+/// values in its links.
+const VALUE_BYTES_MAX: usize = 2_048;
 
 /// Parameters by name. An empty value, as forms send it, is not set.
 #[derive(Clone, Debug, Default)]
@@ -29,7 +30,7 @@ impl Query {
                 let message = format!("'{name}' is longer than {VALUE_BYTES_MAX} bytes.");
                 return Err(Error::invalid(message));
             }
-            query = query.with(&name, value.trim());
+            query = query.with(&name, value);
         }
         Ok(query)
     }
@@ -38,8 +39,17 @@ impl Query {
         self.0.get(name).map(String::as_str)
     }
 
-    /// The value of a parameter, as `parse` reads it.
+    /// The value of a parameter without the spaces around it, as `parse` reads it.
     pub(super) fn read<T, E: std::fmt::Display>(
+        &self,
+        name: &str,
+        parse: impl FnOnce(&str) -> Result<T, E>,
+    ) -> Result<Option<T>, Error> {
+        self.read_exact(name, |text| parse(text.trim()))
+    }
+
+    /// [`Self::read`] for a value in which each space counts, such as a principal.
+    pub(super) fn read_exact<T, E: std::fmt::Display>(
         &self,
         name: &str,
         parse: impl FnOnce(&str) -> Result<T, E>,

@@ -30,6 +30,7 @@ use crate::observer::source::on_demand::OnDemand;
 use crate::observer::source::origin::Origin;
 use crate::observer::source::past::{At, Start, Target};
 use crate::observer::source::recent::Recent;
+use crate::observer::source::topic_history::TopicHistories;
 use crate::observer::tree::{Provenance, View};
 
 /// The pause between two steps of the follower. It joins many small commits into one step, and
@@ -48,6 +49,9 @@ const UNREAD_RECORDS_MAX: i64 = 500_000;
 const UNREAD_PAUSE: Duration = Duration::from_millis(500);
 /// The steps of the follower that a request takes at most. They are enough for those records.
 const REQUEST_STEPS_MAX: usize = 4;
+/// A node can apply records before its disk has them. A request waits this long for the disk.
+const DISK_WAIT_MAX: Duration = Duration::from_millis(200);
+const DISK_PAUSE: Duration = Duration::from_millis(2);
 /// How long an earlier state stays in memory after its last use.
 const PAST_TIME: Duration = Duration::from_secs(60);
 /// The shortest and the longest interval between two diagnoses in the background.
@@ -89,6 +93,7 @@ pub(super) struct Reader {
     follower: Mutex<HistoryFollower>,
     /// Extends the history to the log from before the node's start.
     pub(super) older_history: OnDemand,
+    pub(super) topic_histories: TopicHistories,
     counts: Mutex<Arc<Counts>>,
     last_request: Mutex<Option<Instant>>,
     /// The earlier state that was used last, and when.
@@ -133,6 +138,7 @@ impl Reader {
             settings,
             follower: Mutex::new(follower),
             older_history,
+            topic_histories: TopicHistories::default(),
             counts: Mutex::default(),
             last_request: Mutex::default(),
             past: Mutex::default(),
@@ -155,11 +161,14 @@ impl Reader {
         (published, result.err())
     }
 
+    pub(super) fn is_large(&self) -> bool {
+        self.live.published().image.partition_count() >= LARGE_CLUSTER_PARTITIONS
+    }
+
     /// Whether the work in the background can wait for a request. In a small cluster it is cheap.
     fn is_unread(&self) -> bool {
-        let is_large = self.live.published().image.partition_count() >= LARGE_CLUSTER_PARTITIONS;
         let is_read = lock(&self.last_request).is_some_and(|time| time.elapsed() < READ_TIME);
-        is_large && !is_read && !self.live.recent().has_subscribers()
+        self.is_large() && !is_read && !self.live.recent().has_subscribers()
     }
 
     /// The current metadata, for a request.
@@ -171,11 +180,25 @@ impl Reader {
     /// The current metadata. Blocks while changes are replayed, and their partitions are counted.
     fn current(&self) -> Metadata {
         let mut follower = lock(&self.follower);
-        // The step in the background reports a log that cannot be read.
-        let (mut published, _) = self.step(&mut follower, self.live.recent());
-        for _ in 1..REQUEST_STEPS_MAX {
-            if follower.position() < published.end {
-                (published, _) = self.step(&mut follower, self.live.recent());
+        // A newer state with each step could stay out of reach.
+        let published = self.live.published();
+        let deadline = Instant::now() + DISK_WAIT_MAX;
+
+        let mut step_count = 0;
+        while step_count < REQUEST_STEPS_MAX {
+            let before = follower.position();
+            let step = follower.step(&self.live, &published, self.live.recent(), self.min_isr());
+            // The step in the background reports a log that cannot be read.
+            if step.is_err() || follower.position() >= published.end {
+                break;
+            }
+
+            if follower.position() > before {
+                step_count += 1;
+            } else if Instant::now() < deadline {
+                std::thread::sleep(DISK_PAUSE);
+            } else {
+                break;
             }
         }
         let timeline = follower.timeline(published.end);
@@ -222,6 +245,14 @@ impl Reader {
         // Within a step of the follower, the last line is missing.
         let _between_steps = lock(&self.follower);
         self.live.recent().lines()
+    }
+
+    /// Reads the changes of a topic from the log, unless they are known. Blocks meanwhile.
+    pub(super) fn read_topic_history(&self, topic: &str) {
+        if self.topic_histories.needs_read(topic, self.live.recent()) {
+            let last_offset = lock(&self.follower).replayed_end().prev();
+            (self.topic_histories).read(self.live.dir(), topic, last_offset);
+        }
     }
 
     /// The metadata at an offset or time; the current one for `None`. Blocks during the replay.
@@ -298,6 +329,7 @@ impl Reader {
             sleep(interval).await;
             self.live.activity().search_allowed().await;
             lock(&self.past).take_if(|(.., used)| used.elapsed() > PAST_TIME);
+            self.topic_histories.forget_unused();
 
             let took = survive(|| self.note_problems(acceptance));
             interval = took.map_or(DIAGNOSIS_INTERVAL_MAX, |took| {

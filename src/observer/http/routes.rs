@@ -1,9 +1,11 @@
 //! The routes: checks a request and passes it to its workers.
 
+use std::convert::identity;
 use std::io::Write;
 use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use hyper::http::request::Parts;
@@ -12,8 +14,9 @@ use kraftd_core::controller::security::authorize::AuthorizerRules;
 use kraftd_core::raft::RoleName;
 use kraftd_core::types::{Offset, quote};
 use kraftd_diagnosis::QuorumView;
-use kraftd_diagnosis::stop::Reply;
+use kraftd_diagnosis::stop::{Answer, Reply};
 use percent_encoding::percent_decode_str;
+use tokio::time::timeout;
 
 use super::access::{Access, Client, check_site};
 use super::facts::Facts;
@@ -29,6 +32,11 @@ use crate::observer::tree::json;
 
 /// The maximum length of a selector. The search for similar names takes time for each of its bytes.
 const SELECTOR_BYTES_MAX: usize = 1024;
+
+/// How long a page waits for the history in the log. That of a large cluster can take much longer,
+/// and the rest of the page must not wait for it.
+const HISTORY_WAIT: Duration = Duration::from_secs(2);
+const LARGE_HISTORY_WAIT: Duration = Duration::from_millis(400);
 
 /// The routes whose documents have offsets of the metadata log, so that they need that log.
 const LOG_ROUTES: [&str; 3] = ["/api/v1/changes", "/api/v1/diff", "/api/v1/image"];
@@ -53,6 +61,7 @@ pub(super) struct Service {
     downloads: Workers,
     /// The workers for all requests with an offset or time: each holds whole images until it ends.
     replays: Workers,
+    topic_histories: Workers,
 }
 
 impl Service {
@@ -67,6 +76,7 @@ impl Service {
             images: Workers::new(1),
             downloads: Workers::new(2),
             replays: Workers::new(1),
+            topic_histories: Workers::new(1),
         }
     }
 
@@ -213,18 +223,7 @@ impl Service {
         let facts = self.facts(&reader);
 
         match path {
-            "/" => {
-                if live.status().log_end == Offset::ZERO && self.obstacle.load().is_some() {
-                    return Err(Error::unavailable(self.why_starting(request)));
-                }
-                let query = query(&page::PARAMETERS)?;
-                let workers = query.get("at").map_or(&self.pages, |_| &self.replays);
-                let name = self.access.settings.cluster_name.clone();
-                reader.older_history.request().await;
-                workers
-                    .run(move || page::respond(&reader, name.as_deref(), &query, facts))
-                    .await
-            }
+            "/" => self.page(reader, request).await,
             "/page/events" => Ok(events::refreshes(live)),
             "/metrics" => {
                 let rule_file = self.access.settings.rule_file.clone();
@@ -248,7 +247,12 @@ impl Service {
                 let work = move || permission::respond(&facts(reader.now()), &settings, &query);
                 self.images.run(work).await?
             }
-            "/api/v1/can-stop" => self.can_stop(&reader, &query(&can_stop::PARAMETERS)?).await,
+            "/api/v1/can-stop" => {
+                let query = query(&can_stop::PARAMETERS)?;
+                let downloads = self.downloads.clone();
+                let respond = move |answer| can_stop::respond(answer, &downloads);
+                self.can_stop(&reader, &query, respond).await?
+            }
             "/api/v1/quorum" => {
                 query(&[])?;
                 Ok(response::json(StatusCode::OK, &api::quorum(&live.status())))
@@ -281,6 +285,51 @@ impl Service {
         }
     }
 
+    async fn page(&self, reader: Arc<Reader>, request: &Parts) -> Result<Response, Error> {
+        if reader.live.status().log_end == Offset::ZERO && self.obstacle.load().is_some() {
+            return Err(Error::unavailable(self.why_starting(request)));
+        }
+        let query = Query::parse(request.uri.query(), &page::PARAMETERS)?;
+
+        // What is not read in time appears with a later refresh.
+        let wait = if reader.is_large() {
+            LARGE_HISTORY_WAIT
+        } else {
+            HISTORY_WAIT
+        };
+        let _ = timeout(wait, self.read_history(&reader, page::topic_of(&query))).await;
+
+        // The page explains a question that has no answer.
+        let stop_answer = match page::stop_question(&query) {
+            Some(question) => self.can_stop(&reader, &question, identity).await.ok(),
+            None => None,
+        };
+
+        let workers = query.get("at").map_or(&self.pages, |_| &self.replays);
+        let name = self.access.settings.cluster_name.clone();
+        let facts = self.facts(&reader);
+        let work = move || page::respond(&reader, name.as_deref(), &query, stop_answer, facts);
+        workers.run(work).await
+    }
+
+    /// Reads what a page needs of the log. The reading continues if the future is dropped.
+    async fn read_history(&self, reader: &Arc<Reader>, topic: Option<&str>) {
+        // In a large cluster, the older history would use up the time for the topic.
+        let older_history = reader.older_history.request();
+        let topic_history = async {
+            let live = &reader.live;
+            let has_log = live.status().broker_access_state.is_none();
+            if let Some(topic) = topic.filter(|_| has_log)
+                && reader.topic_histories.needs_read(topic, live.recent())
+            {
+                let (reader, topic) = (Arc::clone(reader), topic.to_owned());
+                let work = move || reader.read_topic_history(&topic);
+                let _ = self.topic_histories.run(work).await;
+            }
+        };
+        tokio::join!(older_history, topic_history);
+    }
+
     /// A function that adds the state of the node, at the time of its call, to metadata.
     fn facts(&self, reader: &Arc<Reader>) -> impl FnOnce(Metadata) -> Facts + use<> {
         let own = self.access.settings.tls().map(|tls| (LISTENER, tls));
@@ -311,34 +360,39 @@ impl Service {
         }
     }
 
-    /// Responds to `/api/v1/can-stop`. A yes needs a second answer, on evidence from after the
-    /// question.
-    async fn can_stop(&self, reader: &Arc<Reader>, query: &Query) -> Result<Response, Error> {
+    /// Passes the answer of `can-stop` to `finish`, on a worker. A yes needs a second answer, on
+    /// evidence from after the question.
+    async fn can_stop<T: Send + 'static>(
+        &self,
+        reader: &Arc<Reader>,
+        query: &Query,
+        finish: impl FnOnce(Answer) -> T + Clone + Send + Sync + 'static,
+    ) -> Result<T, Error> {
         // A request that waits holds no answer.
         let respond = |proven: Option<QuorumView>| {
             let facts = self.facts(reader);
             let reader = Arc::clone(reader);
             let query = query.clone();
-            let downloads = self.downloads.clone();
+            let finish = finish.clone();
             self.images.run(move || {
                 let mut facts = facts(reader.now());
                 let is_proven = proven.is_some();
                 facts.seen.cluster.quorum = proven.unwrap_or(facts.seen.cluster.quorum);
                 let answer = can_stop::answer(&facts, &query)?;
-                if answer.reply == Reply::Yes && !is_proven {
-                    Ok(Continue(answer.stops_voter(&facts.seen.cluster.quorum)))
+                Ok::<_, Error>(if answer.reply == Reply::Yes && !is_proven {
+                    Continue(answer.stops_voter(&facts.seen.cluster.quorum))
                 } else {
-                    can_stop::respond(answer, &downloads).map(Break)
-                }
+                    Break(finish(answer))
+                })
             })
         };
 
         let start = tokio::time::Instant::now();
         let proven = match respond(None).await?? {
-            Break(response) => return Ok(response),
+            Break(result) => return Ok(result),
             Continue(stops_voter) => can_stop::prove(&reader.live, start, stops_voter).await,
         };
-        Ok((respond(Some(proven)).await??.break_value()).expect("a proven answer is a response"))
+        Ok((respond(Some(proven)).await??.break_value()).expect("a proven answer is final"))
     }
 
     async fn image(

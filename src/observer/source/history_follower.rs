@@ -40,7 +40,7 @@ pub struct HistoryFollower {
     /// segments.
     start: Start,
     feed: Feed,
-    causes: Causes<'static>,
+    causes: Causes,
     timeline: Arc<Timeline>,
     series: SeriesRecorder,
     /// The follower has read the log of the node's start.
@@ -68,14 +68,12 @@ impl Visitor for Recorders<'_> {
 impl HistoryFollower {
     /// Begins with `image`, which has the records before `start`.
     pub fn new(image: Image, start: Start, min_isr: Option<usize>) -> Self {
-        static ALL: Filter = Filter::ALL;
-
         Self {
             log: None,
             start,
             series: SeriesRecorder::new(&image, start.offset, start.time, min_isr),
             feed: Feed::new(image, start.offset, start.offset, false),
-            causes: Causes::new(&ALL),
+            causes: Causes::new(&Filter::ALL),
             timeline: Arc::default(),
             has_caught_up: false,
         }
@@ -106,12 +104,18 @@ impl HistoryFollower {
         &self.series.series
     }
 
-    /// The timeline of an image that ends at `end`; an empty one if the log is not read that far.
+    /// The end of the records whose events are known, exclusive. They are on the disk.
+    pub const fn replayed_end(&self) -> Offset {
+        self.feed.end()
+    }
+
+    /// The timeline of an image that ends at `end`. If the log is not read that far, the times of
+    /// states would be wrong, but a loss that has happened remains.
     pub fn timeline(&self, end: Offset) -> Arc<Timeline> {
         if self.timeline.end() == end {
             Arc::clone(&self.timeline)
         } else {
-            Arc::default()
+            Arc::new(self.timeline.only_losses())
         }
     }
 

@@ -20,6 +20,7 @@
 //! | read the log while the node deletes or replaces it | `follower.rs` | `read` |
 //! | replay it once for the events, the timeline and the graphs | `history_follower.rs` | `step` |
 //! | keep the newest events and their lines in memory | `recent.rs` | `push` |
+//! | read all changes of one topic on demand | `topic_history.rs` | `read` |
 //! | get a value that another task renews | `refreshed.rs` | `get` |
 //! | put off work on the old log until a request needs it | `on_demand.rs` | `defer` |
 //! | tell whether a large change is under way | `activity.rs` | `is_burst` |
@@ -47,3 +48,4 @@ pub mod rehearsal;
 #[cfg(test)]
 mod tests;
 pub mod timeline;
+pub mod topic_history;

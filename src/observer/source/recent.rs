@@ -1,6 +1,6 @@
 //! The newest events of the feed and their lines, in memory.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use kraftd_core::types::{Offset, Timestamp};
@@ -16,8 +16,9 @@ use crate::observer::history::surplus::Surplus;
 pub const EVENTS_MAX: usize = 2_000;
 const BYTES_MAX: usize = 2 << 20;
 
-/// The newest events, and the newest lines. A line also counts the events that are gone. Changes of
-/// partitions have their own limit, so that they do not displace their cause.
+/// The newest events, and the newest lines. A line also counts the events that are gone. Each kind
+/// has its own limit, so that changes of partitions do not displace their cause, nor a tool's many
+/// quotas the one harmful config.
 #[derive(Debug, Default)]
 pub struct Recent {
     kept: std::sync::Mutex<Kept>,
@@ -26,10 +27,10 @@ pub struct Recent {
 
 #[derive(Debug, Default)]
 struct Kept {
-    /// Other events, and those of partitions.
-    events: [Ring<Event>; 2],
-    /// Other lines, and those of partitions without a cause.
-    lines: [Ring<Line>; 2],
+    /// Each event has its number, because those of one offset can be of several kinds.
+    events: BTreeMap<&'static str, Ring<(u64, Arc<Event>)>>,
+    event_count: u64,
+    lines: BTreeMap<&'static str, Ring<Arc<Line>>>,
     /// The last line, which may still grow.
     open_line: Option<Arc<Line>>,
     /// Events below this offset may be missing.
@@ -37,13 +38,15 @@ struct Kept {
     /// Lines below this offset were displaced.
     lines_from: Offset,
     start: Option<Start>,
+    /// An event was displaced or left out.
+    has_missed: bool,
     is_closed: bool,
 }
 
 /// The newest entries within the limits, each with its approximate memory.
 #[derive(Debug)]
 struct Ring<T> {
-    entries: VecDeque<(Arc<T>, usize)>,
+    entries: VecDeque<(T, usize)>,
     bytes: usize,
 }
 
@@ -58,8 +61,8 @@ impl<T> Default for Ring<T> {
 
 impl<T> Ring<T> {
     /// Adds an entry, and returns the newest of those that it has displaced.
-    fn push(&mut self, entry: T, bytes: usize) -> Option<Arc<T>> {
-        self.entries.push_back((Arc::new(entry), bytes));
+    fn push(&mut self, entry: T, bytes: usize) -> Option<T> {
+        self.entries.push_back((entry, bytes));
         self.bytes += bytes;
 
         let mut displaced = None;
@@ -72,7 +75,7 @@ impl<T> Ring<T> {
         displaced
     }
 
-    fn iter(&self) -> impl Iterator<Item = &Arc<T>> {
+    fn iter(&self) -> impl Iterator<Item = &T> {
         self.entries.iter().map(|(entry, _)| entry)
     }
 }
@@ -105,21 +108,25 @@ impl Kept {
         }
 
         let is_partition = event.change.partition().is_some();
-        match self.events[usize::from(is_partition)].push(event, bytes) {
-            Some(oldest) if is_partition => self.miss(oldest.offset),
-            Some(oldest) => self.start_after(oldest.offset, oldest.time),
+        let ring = self.events.entry(event.change.kind()).or_default();
+        self.event_count += 1;
+        match ring.push((self.event_count, Arc::new(event)), bytes) {
+            Some((_, oldest)) if is_partition => self.miss(oldest.offset),
+            Some((_, oldest)) => self.start_after(oldest.offset, oldest.time),
             None => {}
         }
     }
 
     fn add_line(&mut self, line: Line) {
         let bytes = line.sentence.rest.len();
-        if let Some(oldest) = self.lines[usize::from(!line.has_cause())].push(line, bytes) {
+        let ring = self.lines.entry(line.kind).or_default();
+        if let Some(oldest) = ring.push(Arc::new(line), bytes) {
             self.lines_from = self.lines_from.max(oldest.offset.next());
         }
     }
 
     fn miss(&mut self, offset: Offset) {
+        self.has_missed = true;
         self.complete_from = self.complete_from.max(offset.next());
     }
 
@@ -195,7 +202,7 @@ impl Recent {
     /// The lines, the oldest first.
     pub fn lines(&self) -> Vec<Arc<Line>> {
         let kept = self.lock();
-        let complete = kept.lines.iter().flat_map(Ring::iter);
+        let complete = kept.lines.values().flat_map(Ring::iter);
         let mut lines = Vec::from_iter(complete.chain(&kept.open_line).cloned());
         lines.sort_by_key(|line| line.first_offset);
         lines
@@ -206,10 +213,16 @@ impl Recent {
         self.lock().lines_from
     }
 
-    /// Where the events begin; those of partitions may begin later, see [`Self::after`]. `None`
+    /// From where no event is missing, apart from those of partitions; see [`Self::after`]. `None`
     /// while the older log is being read, or if that failed.
     pub fn start(&self) -> Option<Start> {
         self.lock().start
+    }
+
+    /// Whether there is an event for each change in the node's log.
+    pub fn has_whole_log(&self) -> bool {
+        let kept = self.lock();
+        kept.start.is_some() && !kept.has_missed
     }
 
     /// All events, the newest first.
@@ -221,20 +234,22 @@ impl Recent {
 
     /// The events that are not changes of partitions, the oldest first.
     pub fn without_partitions(&self) -> Vec<Arc<Event>> {
-        let kept = self.lock();
-        let [others, _] = &kept.events;
-        others.iter().cloned().collect()
+        let (mut events, _) = self.after(Offset(-1));
+        events.retain(|event| event.change.partition().is_none());
+        events
     }
 
     /// The events after `offset`, the oldest first, and whether none is missing.
     pub fn after(&self, offset: Offset) -> (Vec<Arc<Event>>, bool) {
         let kept = self.lock();
-        let newer = kept.events.iter().flat_map(|ring| {
-            let first = (ring.entries).partition_point(|(event, _)| event.offset <= offset);
-            ring.entries.range(first..)
+        let newer = kept.events.values().flat_map(|ring| {
+            let first = (ring.entries).partition_point(|((_, event), _)| event.offset <= offset);
+            ring.entries.range(first..).map(|(numbered, _)| numbered)
         });
-        let mut events = Vec::from_iter(newer.map(|(event, _)| Arc::clone(event)));
-        events.sort_by_key(|event| event.offset);
+        let mut numbered = Vec::from_iter(newer);
+        numbered.sort_by_key(|(number, _)| number);
+
+        let events = Vec::from_iter(numbered.into_iter().map(|(_, event)| Arc::clone(event)));
         (events, offset.next() >= kept.complete_from)
     }
 
@@ -324,6 +339,19 @@ mod tests {
         let (events, is_complete) = newer.after(Offset(-1));
         assert!(events.iter().map(|it| it.offset.0).eq(0..8) && is_complete);
         assert_eq!(newer.start().unwrap().offset, Offset::ZERO);
+    }
+
+    #[test]
+    fn many_events_of_one_kind_displace_no_other_kind() {
+        let recent = Recent::default();
+        let flood = (1..=2_500).map(|offset| event_at(offset, Change::Unknown(String::new())));
+        recent.push(vec![event_at(0, Change::KraftVersion(1))], Vec::new());
+        assert!(recent.has_whole_log());
+
+        recent.push(flood.collect(), Vec::new());
+        assert_eq!(recent.without_partitions()[0].offset, Offset::ZERO);
+        assert_eq!(recent.start().unwrap().offset, Offset(501));
+        assert!(!recent.has_whole_log());
     }
 
     #[test]

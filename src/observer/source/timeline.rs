@@ -171,6 +171,11 @@ mod tests {
                 reports_deletion(&follower.timeline(published.end)),
                 is_deleted
             );
+
+            // The node has applied a record that its disk does not have yet.
+            let lagging = follower.timeline(published.end.next());
+            assert_eq!(lagging.start(), None);
+            assert_eq!(reports_deletion(&lagging), is_deleted);
         }
     }
 }

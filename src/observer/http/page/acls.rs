@@ -6,11 +6,14 @@ use kraftd_core::controller::security::authorize::{ALLOW, Resource, WILDCARD};
 use kraftd_core::image::Acl;
 use kraftd_core::types::format::{clock, count};
 use kraftd_diagnosis::Severity;
-use kraftd_diagnosis::access::{Answer, Question, describe_acl, parse_operation, parse_principal};
+use kraftd_diagnosis::access::{Answer, describe_acl, parse_principal};
 use maud::{Markup, html};
 
-use super::parts::{Page, Size, Table, optional, state, text};
-use crate::observer::http::response::Error;
+use super::request::Page;
+use super::table::{Size, Table};
+use super::words::{optional, state, text};
+use crate::observer::http::permission;
+use crate::observer::http::query::Query;
 
 const EVERYONE: &str = "User:*";
 const TOPIC_OPERATIONS: [&str; 8] = [
@@ -23,6 +26,19 @@ const TOPIC_OPERATIONS: [&str; 8] = [
     "DescribeConfigs",
     "AlterConfigs",
 ];
+/// The choices that check all permissions of a client.
+const CLIENTS: [(&str, &str); 2] = [
+    ("consumer", "consume (--consumer)"),
+    ("producer", "produce (--producer)"),
+];
+const FURTHER_FIELDS: [(&str, &str); 3] = [
+    ("group", "only to consume"),
+    ("transactional-id", "only to produce"),
+    ("super-users", "User:admin;User:broker"),
+];
+const NO_ACL_FIELD: &str = "allow-if-no-acl";
+const NO_ACL_CHOICES: [(&str, &str); 3] =
+    [("", "not stated"), ("true", "true"), ("false", "false")];
 const NOTES_MAX: usize = 20;
 
 fn about_topic<'a>(page: &'a Page<'_>, name: &'a str) -> impl Iterator<Item = &'a Acl> {
@@ -35,8 +51,8 @@ fn about_topic<'a>(page: &'a Page<'_>, name: &'a str) -> impl Iterator<Item = &'
 /// without naming it.
 pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
     let acls = page.image.acls();
-    let term = page.search();
-    let matches = page.matcher();
+    let term = page.search().trim();
+    let matches = |text: &str| page.has_term(text);
     if term.is_empty() || acls.by_id().is_empty() {
         return table(page, size, Markup::default(), acls.in_order());
     }
@@ -48,8 +64,7 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
         || acls.in_order().any(|it| matches(&it.principal))
         || page.image.scram().keys().any(|(user, _)| matches(user));
     let found = acls.in_order().filter(|it| {
-        matches(&it.principal)
-            || matches(&it.resource_name)
+        matches(&describe_acl(it))
             || (is_principal && it.principal == EVERYONE)
             || (it.resource_name != WILDCARD && it.matches_name(term))
             || of_topics.contains(it)
@@ -99,13 +114,11 @@ pub(super) fn of_topic(page: &Page<'_>, name: &str) -> Markup {
     html! {
         (table(page, Size::Fixed, note, denials_first(about_topic(page, name))))
         @if !page.is_past() {
-            section {
+            section data-key="Access" {
                 (form(page, name))
-                div role="status" {
-                    @match answer(page, name) {
-                        Ok(None) => {}
-                        Ok(Some(answer)) => (answered(&answer)),
-                        Err(error) => p.answer.error { (error.message) },
+                div role="status" data-verdict {
+                    @if let Some(operation) = page.query.get("operation") {
+                        (answer(page, name, operation))
                     }
                 }
             }
@@ -113,42 +126,96 @@ pub(super) fn of_topic(page: &Page<'_>, name: &str) -> Markup {
     }
 }
 
+/// The further fields have the names of the command's flags, because the answers mention those.
 fn form(page: &Page<'_>, topic: &str) -> Markup {
     let value = |name| page.query.get(name);
+    let options = |name, choices: &[(&str, &str)]| {
+        html! {
+            @for (choice, label) in choices {
+                option value=(choice) selected[value(name) == Some(choice)] { (label) }
+            }
+        }
+    };
+    let operations = TOPIC_OPERATIONS.map(|name| (name, name));
+    let operations = [&operations[..], &CLIENTS].concat();
+    let has_further = FURTHER_FIELDS.iter().any(|(name, _)| value(name).is_some())
+        || value(NO_ACL_FIELD).is_some();
+
     html! {
-        form #access {
+        form #access autocomplete="off" {
             input type="hidden" name="view" value="topic";
             input type="hidden" name="name" value=(topic);
             h2 { "May" }
             input name="principal" value=[value("principal")] aria-label="Principal"
-                placeholder="User:name (empty: list all)" autocomplete="off" maxlength="250";
-            select name="operation" aria-label="Operation" {
-                @for it in TOPIC_OPERATIONS {
-                    option selected[value("operation") == Some(it)] { (it) }
+                placeholder="User:name (empty: list all)";
+            select name="operation" aria-label="Operation" { (options("operation", &operations)) }
+            input name="host" value=[value("host")] placeholder="from any IP address (--host)"
+                aria-label="IP address of the client";
+            button { "Check" }
+            details open[has_further] {
+                summary { "Group, transactional id and assumptions" }
+                @for (name, hint) in FURTHER_FIELDS {
+                    label {
+                        code { "--" (name) }
+                        input name=(name) value=[value(name)] placeholder=(hint);
+                    }
+                }
+                label {
+                    code { "--" (NO_ACL_FIELD) }
+                    select name=(NO_ACL_FIELD) { (options(NO_ACL_FIELD, &NO_ACL_CHOICES)) }
                 }
             }
-            input name="host" value=[value("host")] placeholder="from any IP address"
-                aria-label="IP address of the client" autocomplete="off" maxlength="45";
-            button { "Check" }
         }
     }
 }
 
-/// The answer to the question about access in the query; `None` without a question.
-fn answer(page: &Page<'_>, topic: &str) -> Result<Option<Answer>, Error> {
-    let Some(operation) = page.query.read("operation", parse_operation)? else {
-        return Ok(None);
+/// The parameters of `/api/v1/access` for the question in the form.
+fn question(page: &Page<'_>, topic: &str, operation: &str) -> Query {
+    let (question, resource) = match operation {
+        "consumer" => (Query::default().with("consumer", true), "group"),
+        "producer" => (Query::default().with("producer", true), "transactional-id"),
+        _ => (Query::default().with("operation", operation), ""),
     };
-    let question = Question {
-        principal: page.query.read("principal", parse_principal)?,
-        operation,
-        resource: Resource::Topic(topic),
-        further_permissions: Vec::new(),
-        host: page.query.read("host", str::parse)?,
-        super_users: None,
-        allows_without_acl: None,
+
+    let names = [resource, "principal", "host", "super-users", NO_ACL_FIELD];
+    let copy = |to: Query, name| to.with(name, page.query.get(name).unwrap_or_default());
+    names.into_iter().fold(question.with("topic", topic), copy)
+}
+
+/// The answer repeats its question, because the user may have changed the form since.
+fn answer(page: &Page<'_>, topic: &str, operation: &str) -> Markup {
+    let question = question(page, topic, operation);
+    let answer = permission::answer(page.facts, &page.reader.settings, &question);
+    let verb = match operation {
+        "consumer" => "consume from",
+        "producer" => "produce to",
+        other => other,
     };
-    Ok(Some(page.facts.answer(&page.reader.settings, question)))
+    let circumstances = [
+        ("group", " in the group "),
+        ("transactional-id", " with the transactional id "),
+        ("host", " from "),
+    ];
+
+    html! {
+        div.answer {
+            p.dim {
+                @match question.get("principal") {
+                    Some(principal) => { "May " (text(principal)) }
+                    None => "Who may",
+                }
+                " " (verb) " " (topic)
+                @for (name, words) in circumstances {
+                    @if let Some(value) = question.get(name) { (words) (text(value)) }
+                }
+                "?"
+            }
+            @match answer {
+                Ok(answer) => (answered(&answer)),
+                Err(error) => p.error { (error.message) },
+            }
+        }
+    }
 }
 
 fn answered(answer: &Answer) -> Markup {
@@ -159,13 +226,11 @@ fn answered(answer: &Answer) -> Markup {
     };
     let more = answer.notes.len().saturating_sub(NOTES_MAX);
     html! {
-        div.answer {
-            p { b { (state(severity, text(&answer.reason))) } }
-            div.details {
-                @for note in answer.notes.iter().take(NOTES_MAX) { p { (text(note)) } }
-                @if more > 0 { p.dim { (count(more, "more line")) " in kraftd access" } }
-                @for note in &answer.assumptions { p { (text(note)) } }
-            }
+        p { b { (state(severity, text(&answer.reason))) } }
+        div.details {
+            @for note in answer.notes.iter().take(NOTES_MAX) { p { (text(note)) } }
+            @if more > 0 { p.dim { (count(more, "more line")) " in kraftd access" } }
+            @for note in &answer.assumptions { p { (text(note)) } }
         }
     }
 }

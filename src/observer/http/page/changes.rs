@@ -6,26 +6,19 @@ use std::sync::Arc;
 use kraftd_core::types::format::{clock, count, number};
 use maud::{Markup, html};
 
-use super::parts::{Page, Size, Table, ago, optional, prose, state, text};
-use crate::observer::history::causes::{
-    Causes, Line, NO_REQUESTER, Sentence, Subject, is_noise, requester,
-};
+use super::request::Page;
+use super::table::{Size, Table};
+use super::undo;
+use super::words::{ago, optional, prose, sentence, state, text};
+use crate::observer::history::causes::{Causes, Line, NO_REQUESTER, Sentence, is_noise, requester};
 use crate::observer::history::feed::Event;
 use crate::observer::history::filter::Filter;
 use crate::observer::http::response::Error;
+use crate::observer::source::past::Start;
 
 const FEED_ENTRIES: usize = 14;
-
-fn sentence(page: &Page<'_>, sentence: &Sentence) -> Markup {
-    html! {
-        @match &sentence.subject {
-            Subject::None => {}
-            Subject::Topic(name) => (page.topic_link(name)),
-            Subject::Broker(id) => a href=(page.to_broker(*id)) { "broker " (id) },
-        }
-        (text(&sentence.rest))
-    }
-}
+/// The overview shows more lines of one batch as one entry.
+const BATCH_LINES_MAX: usize = 5;
 
 fn change(page: &Page<'_>, line: &Line) -> Markup {
     let words = sentence(page, &line.sentence);
@@ -38,6 +31,17 @@ fn lines(page: &Page<'_>, filter: &Filter) -> Vec<Arc<Line>> {
     // The last line of a live page may have grown since its image.
     let is_shown =
         |line: &Line| line.offset <= end || (!page.is_past() && line.first_offset <= end);
+
+    if let Some(Ok(history)) = &page.topic_history {
+        let rest_of_filter = Filter {
+            topic: None,
+            ..filter.clone()
+        };
+        let lines = history.lines.iter().rev();
+        let wanted = lines.filter(|line| is_shown(line) && line.is_within(&rest_of_filter));
+        return wanted.cloned().collect();
+    }
+
     let mut lines = page.reader.lines();
     lines.retain(|line| is_shown(line) && line.is_within(filter));
 
@@ -63,22 +67,47 @@ fn lines(page: &Page<'_>, filter: &Filter) -> Vec<Arc<Line>> {
 pub(super) fn start(page: &Page<'_>, filter: &Filter) -> Markup {
     let recent = page.reader.live.recent();
     let needs_events = filter.topic.is_some() || filter.broker.is_some() || page.is_past();
+    let is_partial = |start: Start| !recent.after(start.offset.prev()).1;
 
-    let gap = match recent.start() {
-        None => "Older changes may be missing",
-        Some(start) if needs_events && !recent.after(start.offset.prev()).1 => {
+    let now = page.facts.seen.now;
+    let sentence = |start: Option<Start>| start.map(|start| start.sentence(now));
+
+    let (start, gap) = match (&page.topic_history, recent.start()) {
+        (Some(Ok(history)), _) if history.lacks_changes => {
+            (sentence(history.start), "Some changes are missing")
+        }
+        (Some(Ok(history)), _) => (sentence(history.start), ""),
+        (_, None) => (None, "Older changes may be missing"),
+        (_, Some(start)) if needs_events && is_partial(start) => (
+            sentence(Some(start)),
             "This node no longer keeps all partition changes, so this view may lack lines, and \
-             count too few"
+             count too few",
+        ),
+        (_, Some(start)) if recent.lines_from() > start.offset => (
+            sentence(Some(start)),
+            "Older changes of partitions are missing",
+        ),
+        (_, Some(start)) if is_displaced(page, start) => {
+            let words = format!(
+                "This list is complete from offset {} on.",
+                number(start.offset)
+            );
+            (Some(words), "A topic's page has all its older changes")
         }
-        Some(start) if recent.lines_from() > start.offset => {
-            "Older changes of partitions are missing"
-        }
-        Some(_) => "",
+        (_, start) => (sentence(start), ""),
     };
+
     html! {
-        @if let Some(start) = recent.start() { (start.sentence(page.facts.seen.now)) }
+        @if page.is_reading_topic() { "The log is being read, so changes may be missing. " }
+        @if let Some(Err(why)) = &page.topic_history { "The log cannot be read: " (why) " " }
+        @if let Some(start) = start { (start) }
         @if !gap.is_empty() { " " (gap) (prose("; `kraftd history` reads the whole log.")) }
     }
+}
+
+/// Whether newer events have displaced some that the log has before `start`.
+fn is_displaced(page: &Page<'_>, start: Start) -> bool {
+    !page.reader.live.recent().has_whole_log() && start.offset > page.facts.status.log_start
 }
 
 fn offset_link(page: &Page<'_>, line: &Line) -> Markup {
@@ -103,7 +132,15 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Markup {
     let lines = lines(page, filter);
     // The many lines of a recovery would push its cause out of the overview.
     let is_minor = |line: &Line| !line.has_cause() && line.harm.is_none() && line.by.is_none();
-    let runs = lines.chunk_by(|a, b| page.view().is_empty() && is_minor(a) && is_minor(b));
+    // So would those of one large request.
+    let batch = |line: &Line| (line.time, line.kind);
+    let batches = lines.chunk_by(|a, b| batch(a) == batch(b));
+    let large_batches = batches.filter(|lines| lines.len() > BATCH_LINES_MAX);
+    let floods = BTreeSet::from_iter(large_batches.map(|lines| batch(&lines[0])));
+    let is_flood = |a: &Line, b: &Line| batch(a) == batch(b) && floods.contains(&batch(a));
+
+    let runs = lines
+        .chunk_by(|a, b| page.view().is_empty() && (is_minor(a) && is_minor(b) || is_flood(a, b)));
     let runs = Vec::from_iter(runs.take(FEED_ENTRIES));
     let older = lines.len() - runs.iter().map(|it| it.len()).sum::<usize>();
 
@@ -116,23 +153,26 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Markup {
             }
             ul.feed {
                 @for (line, rest) in runs.iter().filter_map(|it| it.split_first()) {
-                    li data-key={ (line.offset.0) (line.kind) } {
+                    li data-key=(line.first_offset.0) {
                         small {
                             (ago(line.time, page.facts.seen.now))
                             " · offset " (offset_link(page, line))
+                            @let undo = undo::link_of_line(page, line, filter);
+                            @if !undo.0.is_empty() { " · " (undo) }
                         }
                         (change(page, line))
                         @if let Some(by) = &line.by { small { "by " (text(requester(by))) } }
                         @if !rest.is_empty() {
                             small { a href=(all.link()) {
-                                "and " (count(rest.len(), "earlier line")) " about partitions"
+                                "and " (count(rest.len(), "earlier line"))
+                                @if line.has_cause() { " like it" } @else { " about partitions" }
                             } }
                         }
                     }
                 }
             }
             p.foot {
-                @if lines.is_empty() { "No changes. " }
+                @if lines.is_empty() { "No known change. " }
                 @if older > 0 {
                     a href=(all.link()) { (count(older, "older change")) }
                     " not shown. "
@@ -144,62 +184,85 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Markup {
 }
 
 pub(super) fn list(page: &Page<'_>) -> Result<Markup, Error> {
-    let matches = page.matcher();
-    let kind = page.query.get("kind");
     let filter = Filter {
         topic: page.query.get("topic").map(str::to_owned),
         broker: page.query.read("broker", str::parse)?,
-        kinds: Vec::from_iter(kind.map(str::to_owned)),
+        kinds: Vec::from_iter(page.query.get("kind").map(str::to_owned)),
     };
+    Ok(table(page, Size::Full, &filter))
+}
 
-    let events = page.earlier_events().filter(|it| !is_noise(&it.change));
-    let kinds: BTreeSet<_> = events.map(|it| it.change.kind()).chain(kind).collect();
-    let choices = kinds.into_iter().map(|it| (it, it));
-    let note = html! {
+/// What the table is about, and the choice of a kind.
+fn selection(page: &Page<'_>, filter: &Filter) -> Markup {
+    let events = page.earlier_events().chain(page.undoable_events());
+    let events = events.filter(|event| !is_noise(&event.change));
+    let mut kinds: BTreeSet<_> = events.map(|event| event.change.kind()).collect();
+    kinds.extend(page.query.get("kind"));
+
+    let choices = kinds.into_iter().map(|kind| (kind, kind));
+    html! {
         @if let Some(name) = &filter.topic { "of " (page.topic_link(name)) " " }
         @if let Some(id) = filter.broker { "of broker " (page.broker_link(id)) " " }
         (page.choices("kind", [("", "all")].into_iter().chain(choices)))
-    };
+    }
+}
 
-    let who = |line: &Line| line.by.as_deref().map(requester);
-    let found = lines(page, &filter);
-    let lacks_requester = found.iter().any(|line| line.lacks_requester);
-    let foot = html! { (start(page, &filter)) @if lacks_requester { " " (NO_REQUESTER) } };
-    let found = found
-        .into_iter()
-        .filter(|it| matches(&it.sentence.to_string()) || who(it).is_some_and(|by| matches(&by)));
-
+pub(super) fn table(page: &Page<'_>, size: Size, filter: &Filter) -> Markup {
+    let lines = lines(page, filter);
     let columns = [
         "Time|dim",
         "Offset|n wide",
         "Change|name grow",
         "By|name by",
     ];
-    let table = Table::new("Changes", Size::Full, columns).note(note);
-    Ok(table.foot(foot).render(page, found, |it| {
+    let mut table = Table::new("Changes", size, columns).keyed_by(2);
+    if size == Size::Full {
+        let lacks_requester = lines.iter().any(|line| line.lacks_requester);
+        let foot = html! { (start(page, filter)) @if lacks_requester { " " (NO_REQUESTER) } };
+        table = table.note(selection(page, filter)).foot(foot);
+    }
+
+    let time = |line: &Line| clock(line.time, page.facts.seen.now);
+    let who = |line: &Line| line.by.as_deref().map(requester);
+    let found = lines.iter().filter(|line| {
+        // A number in the search of all tables is more likely an id than a part of a time.
+        page.finds(|| format!("{} {}", line.sentence, who(line).unwrap_or_default()))
+            || (size == Size::Full
+                && page.finds(|| format!("{} {}", time(line), number(line.offset))))
+    });
+    table.render(page, found, |line| {
         [
-            text(clock(it.time, page.facts.seen.now)),
-            offset_link(page, &it),
-            change(page, &it),
-            optional(who(&it).map(text)),
+            text(time(line)),
+            offset_link(page, line),
+            html! { (change(page, line)) " " (undo::link_of_line(page, line, filter)) },
+            optional(who(line).map(text)),
         ]
-    }))
+    })
 }
 
 pub(super) fn until_now(page: &Page<'_>) -> Markup {
     let before = &page.facts.seen.metadata;
     let now = page.reader.now();
-    let matches = page.matcher();
     let visible = page.rows(Size::Full);
 
     let mut rows = Vec::new();
     let mut total = 0;
     let compared = before.changes_to(&now).each(&mut |it| {
-        let is_wanted = || matches(&it.path()) || matches(&Sentence::of(&it).to_string());
-        if !is_noise(&it) && is_wanted() {
+        let row = || {
+            format!(
+                "{} {} {} {}",
+                it.verb(),
+                it.kind(),
+                Sentence::of(&it),
+                it.path()
+            )
+        };
+        if !is_noise(&it) && page.finds(row) {
             if visible.contains(&total) {
                 let change = html! { span.change.(it.verb()) { (it.verb()) } };
-                let words = sentence(page, &Sentence::of(&it));
+                let words = html! {
+                    (sentence(page, &Sentence::of(&it))) (undo::whole_values(&it))
+                };
                 rows.push([change, text(it.kind()), words]);
             }
             total += 1;
@@ -215,6 +278,7 @@ pub(super) fn until_now(page: &Page<'_>) -> Markup {
         ["Change", "Kind|dim wide", "Difference|name grow"],
     );
     table
+        .keyed_by(3)
         .note(format!("from offset {from} to {to}"))
         .render_rows(page, &rows, total)
 }

@@ -4,19 +4,19 @@ use std::collections::BTreeSet;
 
 use kraftd_core::types::format::{clock, number};
 use kraftd_diagnosis::Severity;
-use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 use maud::{Markup, html};
 
-use super::changes;
-use super::parts::{Page, Size, Table, command, config_value, optional, state, text};
+use super::request::Page;
+use super::table::{Size, Table};
+use super::words::{config_value, optional, state, text};
+use super::{changes, undo};
 use crate::observer::history::causes::requester;
 use crate::observer::history::change::Change;
 use crate::observer::history::filter::Filter;
-use crate::observer::history::undo;
+use crate::observer::history::undo::deletion;
 
 /// The table of the deleted topics that the search finds; nothing without a match.
 pub(super) fn list(page: &Page<'_>) -> Markup {
-    let matches = page.matcher();
     let mut seen = BTreeSet::new();
     let found = page
         .earlier_events()
@@ -25,7 +25,7 @@ pub(super) fn list(page: &Page<'_>) -> Markup {
             _ => None,
         });
     let found = Vec::from_iter(found.filter(|(name, _)| {
-        matches(name) && page.image.topic_by_name(name).is_none() && seen.insert(*name)
+        page.has_term(name) && page.image.topic_by_name(name).is_none() && seen.insert(*name)
     }));
     if found.is_empty() {
         return Markup::default();
@@ -45,7 +45,7 @@ pub(super) fn list(page: &Page<'_>) -> Markup {
 
 /// The page of a topic that does not exist.
 pub(super) fn one(page: &Page<'_>, name: &str) -> Markup {
-    let Some((event, definition)) = undo::deletion(name, page.earlier_events()) else {
+    let Some((event, definition)) = deletion(name, page.undoable_events()) else {
         return html! {
             section {
                 p.empty {
@@ -56,8 +56,6 @@ pub(super) fn one(page: &Page<'_>, name: &str) -> Markup {
         };
     };
     let before = page.query.with("at", event.offset.prev());
-    // A new topic has no messages that a default could delete.
-    let no_defaults = ReportedDefaults::default();
     html! {
         section {
             div.answer {
@@ -84,13 +82,7 @@ pub(super) fn one(page: &Page<'_>, name: &str) -> Markup {
         @if !page.is_past() {
             section {
                 div.head { h2 { "Create it again" } }
-                div.answer {
-                    @for step in undo::steps(page.image, &no_defaults, None, [event]) {
-                        @for note in &step.notes { p { (note) } }
-                        @for text in &step.commands() { (command(text)) }
-                    }
-                    p.dim { (undo::PREFACE) }
-                }
+                (undo::steps(page, None, vec![event]))
             }
         }
     }

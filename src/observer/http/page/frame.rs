@@ -1,12 +1,16 @@
 //! What surrounds every view: header, verdict, navigation and footer.
 
 use kraftd_core::types::format::{clock, number};
-use kraftd_diagnosis::Severity;
+use kraftd_diagnosis::{Entry, Severity, Verdict};
 use maud::{DOCTYPE, Markup, html};
 
-use super::parts::{Page, prose, state};
-use super::{timeline, verdict};
+use super::request::Page;
+use super::words::{prose, state};
+use super::{timeline, undo, verdict};
+use crate::observer::http::can_stop;
 
+/// The server sends an event every 2 s, so an older page means that something is wrong.
+const LIVE_MS: u64 = 6_000;
 const VIEWS: [&str; 10] = [
     "Changes", "Quorum", "Brokers", "Topics", "Configs", "Features", "Quotas", "ACLs", "Users",
     "Tokens",
@@ -71,10 +75,11 @@ pub(super) fn document(page: &Page<'_>, content: &Markup) -> Markup {
                 (head(&format!("{state} · cluster {cluster}")))
                 script type="module" src="page/script.js" {}
             }
-            body {
+            body data-address=(page.query.link()) data-live-ms=[live_ms(page)]
+                data-pending[page.is_reading_topic()] {
                 (header(page))
                 main {
-                    p #lost.banner.degraded role="alert" hidden data-keep {}
+                    (lost(page))
                     @match &page.verdict {
                         Some(verdict) => (verdict::banner(page, verdict)),
                         None => (earlier(page)),
@@ -83,6 +88,33 @@ pub(super) fn document(page: &Page<'_>, content: &Markup) -> Markup {
                     div #view tabindex="-1" { (content) }
                 }
                 (footer(page))
+            }
+        }
+    }
+}
+
+/// How long the page counts as current. `None` for an earlier state, which does not change.
+fn live_ms(page: &Page<'_>) -> Option<u64> {
+    match page.query.get("check") {
+        _ if page.is_past() => None,
+        Some(_) => Some(LIVE_MS + can_stop::PROOF_MS_MAX),
+        None => Some(LIVE_MS),
+    }
+}
+
+/// The headline that the script shows in place of the verdict, once that is no longer current.
+fn lost(page: &Page<'_>) -> Markup {
+    let now = page.facts.seen.now;
+    let entries = page.verdict.as_ref().map(Verdict::entries);
+    let problem = entries.iter().flatten().next().map(Entry::lead_finding);
+    html! {
+        div #lost.banner.unknown hidden {
+            p role="alert" {
+                strong { (state(Severity::Unknown, "Unknown")) } " " span #why-lost {}
+                " The rest of this page is from " (clock(now, now)) "."
+                @if let Some(problem) = problem {
+                    " The first problem then: " (prose(&problem.text))
+                }
             }
         }
     }
@@ -100,6 +132,7 @@ fn header(page: &Page<'_>) -> Markup {
     let (place, search) = match page.view() {
         "topic" | "partitions" => ("topics", ""),
         "broker" => ("brokers", ""),
+        "undo" => ("changes", ""),
         "search" => ("search", page.search()),
         view => (view, ""),
     };
@@ -135,8 +168,7 @@ fn header(page: &Page<'_>) -> Markup {
                 }
                 form role="search" {
                     input #search type="search" name="q" value=(search) aria-label="Search"
-                        placeholder="Find a topic, broker, principal or config" autocomplete="off"
-                        maxlength="250";
+                        placeholder="Find a topic, broker, principal or config" autocomplete="off";
                     kbd.wide { "/" }
                     @for (name, value) in page.to("search").pairs() {
                         input type="hidden" name=(name) value=(value);
@@ -169,6 +201,9 @@ fn earlier(page: &Page<'_>) -> Markup {
                 }
             }
             @if !is_diff { a.button href=(page.to("diff").link()) { "Compare with now" } }
+            @if is_diff {
+                a.button href=(undo::link_after(at.offset)) { "Undo the changes since" }
+            }
             a.button.primary href=(now.with("at", "").link()) { "Back to now" }
         }
     }

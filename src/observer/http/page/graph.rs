@@ -9,7 +9,8 @@ use kraftd_diagnosis::facts::series::{BROKERS_DOWN_INDEX, Peaks, Period, Series}
 use kraftd_diagnosis::{Condition, Severity};
 use maud::{Markup, html};
 
-use super::parts::{Page, state};
+use super::request::Page;
+use super::words::state;
 
 /// The number of columns in the graph. The page's script has this number too.
 pub(super) const COLUMNS: usize = 240;

@@ -4,65 +4,109 @@
 use std::collections::BTreeMap;
 
 use kraftd_core::controller::configs::own::PLACEHOLDER_BROKER;
+use kraftd_core::image::QuotaEntity;
 use kraftd_core::image::configs::{BROKER, TOPIC};
 use kraftd_core::types::features::{KRAFT_VERSION, METADATA_VERSION};
 use kraftd_core::types::format::{clock, number};
 use kraftd_core::types::{MetadataVersion, NodeId};
 use maud::{Markup, html};
 
-use super::parts::{Page, Size, Table, config_value, optional, text};
-use super::verdict;
+use super::request::Page;
+use super::table::{Size, Table};
+use super::words::{config_time, config_value, optional, text};
+use super::{undo, verdict};
+use crate::observer::history::change::Change;
 use crate::observer::tree::names;
 use crate::observer::tree::secrets::{REDACTED, is_secret_config};
 
-pub(super) fn configs(page: &Page<'_>, size: Size) -> Markup {
-    let matches = page.matcher();
-    let all = page
-        .image
-        .configs()
-        .flat_map(|(kind, name, map)| map.iter().map(move |(key, value)| (kind, name, key, value)));
-    // A search lists topics in their own table.
-    let has_name = |kind| kind != TOPIC || size == Size::Full;
-    let found =
-        all.filter(|(kind, name, key, _)| matches(key) || (has_name(*kind) && matches(name)));
-    let table = Table::new(
-        "Configs",
-        size,
-        [
-            "Type|dim wide",
-            "Name|name",
-            "Config|mono",
-            "Value|mono value",
-        ],
-    );
-    table.render(page, found, |(kind, name, key, value)| {
-        let value = if is_secret_config(kind, key) {
-            REDACTED
+/// One config of one resource, as the table shows it.
+struct ConfigRow<'a> {
+    kind: i8,
+    resource: &'a str,
+    key: &'a str,
+    value: &'a str,
+}
+
+impl ConfigRow<'_> {
+    fn kind_name(&self) -> String {
+        names::config_kind(self.kind).to_lowercase()
+    }
+
+    fn resource_name(&self) -> &str {
+        let is_default = self.resource.is_empty() || self.resource == PLACEHOLDER_BROKER.name;
+        if self.kind == BROKER && is_default {
+            "all brokers"
         } else {
-            value
-        };
-        let name = match (kind, name) {
-            (TOPIC, _) => page.topic_link(name),
-            (BROKER, _) if name.is_empty() || name == PLACEHOLDER_BROKER.name => {
-                text("all brokers")
-            }
-            (BROKER, _) => {
-                let is_broker = |id: &i32| page.image.broker(NodeId(*id)).is_some();
-                let id = name.parse().ok().filter(is_broker);
-                id.map_or_else(|| text(name), |id| page.broker_link(id))
-            }
-            _ => text(name),
-        };
+            self.resource
+        }
+    }
+
+    fn words(&self) -> String {
+        let Self { key, value, .. } = self;
+        let time = config_time(key, value).map(|time| format!(" ({time})"));
+        let (kind, resource) = (self.kind_name(), self.resource_name());
+        format!(
+            "{kind} {resource} {key} {value}{}",
+            time.unwrap_or_default()
+        )
+    }
+
+    fn resource_link(&self, page: &Page<'_>) -> Markup {
+        let is_broker = |id: &i32| page.image.broker(NodeId(*id)).is_some();
+        match (self.kind, self.resource.parse().ok().filter(is_broker)) {
+            (TOPIC, _) => page.topic_link(self.resource),
+            (BROKER, Some(id)) => page.broker_link(id),
+            _ => text(self.resource_name()),
+        }
+    }
+
+    /// The time of the last change with a link to its undo, if the node keeps that event.
+    fn last_change(&self, page: &Page<'_>) -> Option<Markup> {
+        let event = page.earlier_events().find(|event| {
+            matches!(&event.change, Change::Config(config) if config.key == self.key
+                && config.resource.kind == self.kind
+                && config.resource.name == self.resource)
+        })?;
+        let time = clock(event.time, page.facts.seen.now);
+        Some(html! { (time) " " (undo::link_of_event(event)) })
+    }
+}
+
+pub(super) fn configs(page: &Page<'_>, size: Size) -> Markup {
+    let rows = page.image.configs().flat_map(|(kind, resource, values)| {
+        values.iter().map(move |(key, value)| ConfigRow {
+            kind,
+            resource,
+            key,
+            value: if is_secret_config(kind, key) {
+                REDACTED
+            } else {
+                value
+            },
+        })
+    });
+    let found = rows.filter(|row| page.finds(|| row.words()));
+
+    let columns = [
+        "Type|dim wide",
+        "Name|name",
+        "Config|mono",
+        "Value|mono value",
+        "Changed|name dim wide sparse",
+    ];
+    let table = Table::new("Configs", size, columns).keyed_by(3);
+    table.render(page, found, |row| {
         [
-            text(names::config_kind(kind).to_lowercase()),
-            name,
-            text(key),
-            config_value(key, value),
+            text(row.kind_name()),
+            row.resource_link(page),
+            text(row.key),
+            config_value(row.key, row.value),
+            optional(row.last_change(page)),
         ]
     })
 }
 
-pub(super) fn features(page: &Page<'_>) -> Markup {
+pub(super) fn features(page: &Page<'_>, size: Size) -> Markup {
     let levels = page.image.features().iter();
     let levels = levels.map(|(name, level)| (name.to_owned(), level));
     let mut levels = BTreeMap::from_iter(levels);
@@ -73,8 +117,8 @@ pub(super) fn features(page: &Page<'_>) -> Markup {
         levels.insert(KRAFT_VERSION.to_owned(), level);
     }
 
-    let table = Table::new("Features", Size::Fixed, ["Name|mono", "Level|n", "Release"]);
-    let table = table.render(page, levels, |(name, level)| {
+    let table = Table::new("Features", size, ["Name|mono", "Level|n", "Release"]);
+    table.render_found(page, "feature", levels, |(name, level)| {
         let release = if name == METADATA_VERSION {
             MetadataVersion::from_level(level)
         } else {
@@ -85,12 +129,11 @@ pub(super) fn features(page: &Page<'_>) -> Markup {
             text(level),
             optional(release.map(MetadataVersion::name)),
         ]
-    });
-    html! { (upgrade(page)) (table) }
+    })
 }
 
 /// Whether `metadata.version` can be upgraded.
-fn upgrade(page: &Page<'_>) -> Markup {
+pub(super) fn upgrade(page: &Page<'_>) -> Markup {
     let Some(all) = page.verdict.as_ref().map(|it| it.findings().iter()) else {
         return Markup::default();
     };
@@ -106,40 +149,39 @@ fn upgrade(page: &Page<'_>) -> Markup {
 }
 
 pub(super) fn quotas(page: &Page<'_>, size: Size) -> Markup {
-    let matches = page.matcher();
-    let all = page
-        .image
-        .quotas()
-        .iter()
-        .flat_map(|(entity, values)| values.iter().map(move |it| (entity, it)));
-    let found = all.filter(|(entity, (key, _))| {
-        matches(key) || entity.values().flatten().any(|it| matches(it))
-    });
-    let table = Table::new("Quotas", size, ["Entity|name", "Config|mono", "Value|n"]);
-    table.render(page, found, |(entity, (key, value))| {
+    let cells = |(entity, key, value): (&QuotaEntity, &String, f64)| {
         let value = if value.fract() == 0.0 {
             number(value)
         } else {
             value.to_string()
         };
-        [names::quota_entity(entity), key.clone(), value].map(text)
-    })
+        [names::quota_entity(entity), key.clone(), value]
+    };
+
+    let quotas = page.image.quotas().iter();
+    let rows = quotas
+        .flat_map(|(entity, values)| values.iter().map(move |(key, value)| (entity, key, *value)));
+    let found = rows.filter(|row| page.finds(|| cells(*row).join(" ")));
+
+    let table = Table::new("Quotas", size, ["Entity|name", "Config|mono", "Value|n"]).keyed_by(2);
+    table.render(page, found, |row| cells(row).map(text))
 }
 
 pub(super) fn users(page: &Page<'_>, size: Size) -> Markup {
-    let matches = page.matcher();
-    let found = page.image.scram().keys().filter(|(user, _)| matches(user));
-    let table = Table::new("Users", size, ["Name|name", "Mechanism"]);
+    // ACLs and requesters name a user as a principal.
+    let found = page.image.scram().keys().filter(|(user, mechanism)| {
+        page.finds(|| format!("User:{user} {}", names::scram_mechanism(*mechanism)))
+    });
+
+    let table = Table::new("Users", size, ["Name|name", "Mechanism"]).keyed_by(2);
     table.render(page, found, |(user, mechanism)| {
         [text(user), text(names::scram_mechanism(*mechanism))]
     })
 }
 
-pub(super) fn tokens(page: &Page<'_>) -> Markup {
-    let matches = page.matcher();
-    let found = page.image.tokens().iter().filter(|(id, _)| matches(id));
-    let table = Table::new("Delegation tokens", Size::Full, ["Id|mono", "Expires"]);
-    table.render(page, found, |(id, it)| {
-        [text(id), text(clock(it.expires_at, page.facts.seen.now))]
+pub(super) fn tokens(page: &Page<'_>, size: Size) -> Markup {
+    let table = Table::new("Delegation tokens", size, ["Id|mono", "Expires"]).in_view("tokens");
+    table.render_found(page, "token", page.image.tokens().iter(), |(id, token)| {
+        [text(id), text(clock(token.expires_at, page.facts.seen.now))]
     })
 }

@@ -9,30 +9,37 @@ mod graph;
 mod lists;
 mod nodes;
 mod partitions;
-mod parts;
 mod protections;
 mod recent_changes;
+mod request;
+mod table;
 mod timeline;
 mod topics;
+mod undo;
 mod verdict;
+mod words;
 
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, REFRESH};
 use kraftd_core::types::Offset;
+use kraftd_core::types::format::number;
 use kraftd_diagnosis::diagnose;
+use kraftd_diagnosis::stop::Answer;
 use maud::{Markup, html};
 
-use self::parts::{Page, Size};
+use self::request::Page;
+pub(super) use self::request::topic_of;
+use self::table::Size;
 use super::facts::Facts;
 use super::query::Query;
 use super::reader::{Metadata, Reader};
 use super::response::{self, Error, Response};
 use crate::observer::history::filter::Filter;
-use crate::observer::source::past::{At, Target, parse_at};
+use crate::observer::source::past::{At, Start, Target, parse_at};
 
 const HTML: &str = "text/html; charset=utf-8";
 
-pub(super) const PARAMETERS: [&str; 14] = [
+pub(super) const PARAMETERS: [&str; 21] = [
     "view",
     "name",
     "q",
@@ -47,6 +54,13 @@ pub(super) const PARAMETERS: [&str; 14] = [
     "principal",
     "operation",
     "host",
+    "group",
+    "transactional-id",
+    "super-users",
+    "allow-if-no-acl",
+    "check",
+    "since",
+    "until",
 ];
 
 /// The page of a request that cannot be served. It reloads if waiting can help.
@@ -75,40 +89,68 @@ pub(super) fn asset(path: &str) -> Option<Response> {
     Some(response::whole(content_type, text))
 }
 
-/// Renders the view that `query` names. An error takes the place of the view.
+/// The question for `can-stop`, if the view needs its answer on fresh evidence.
+pub(super) fn stop_question(query: &Query) -> Option<Query> {
+    let is_asked = query.get("view") == Some("broker")
+        && query.get("check").is_some()
+        && query.get("at").is_none();
+    is_asked.then_some(Query::default().with("node", query.get("name")?))
+}
+
+/// Renders the view that `typed` names. An error takes the place of the view. If the time is at
+/// fault, the page shows the present, with the error beside the time's field.
 pub(super) fn respond(
     reader: &Reader,
     cluster_name: Option<&str>,
-    query: &Query,
+    typed: &Query,
+    stop_answer: Option<Answer>,
     facts: impl FnOnce(Metadata) -> Facts,
 ) -> Response {
-    let time = match query.read("at", parse_at) {
+    let at = typed.read("at", parse_at);
+    let time = match at {
         Ok(Some(At(Target::Time(time)))) => Some(time),
         _ => None,
     };
-    let (metadata, query, error) = match query.read("at", parse_at).and_then(|at| reader.at(at)) {
-        // An age in a link would mean another state with each request.
-        Ok(metadata) if query.get("at").is_some() => {
-            let query = query.with("at", metadata.provenance.offset.max(Offset::ZERO));
-            (metadata, query, None)
-        }
-        Ok(metadata) => (metadata, query.clone(), None),
-        Err(error) => (reader.now(), query.with("at", ""), Some(error)),
+    let (metadata, time_error) = match at.and_then(|at| metadata_at(reader, at)) {
+        Ok(metadata) => (metadata, None),
+        Err(error) => (reader.now(), Some(error)),
     };
+
+    // An age in the address would mean another state with each request.
+    let is_now = typed.get("at").is_none() || time_error.is_some();
+    let query = if is_now {
+        typed.with("at", "")
+    } else {
+        typed.with("at", metadata.provenance.offset.max(Offset::ZERO))
+    };
+
+    // A text that is copied from a table has tabs between its cells.
+    let term = query.get("q").unwrap_or_default().trim();
+    let term = term.replace('\t', " ").to_lowercase();
+
     let facts = facts(metadata);
-    let is_now = query.get("at").is_none();
+    let recent = reader.live.recent();
+    let time_message = time_error.as_ref().map(|error| error.message.clone());
     let page = Page {
         reader,
         cluster_name,
         moment: (!is_now).then(|| time.unwrap_or(facts.seen.metadata.provenance.time)),
-        query,
+        rejected_time: typed.get("at").zip(time_message),
+        term,
         verdict: is_now.then(|| diagnose(&facts.seen.subject(), &facts.acceptance)),
         facts: &facts,
         image: &facts.seen.metadata.image,
-        events: reader.live.recent().newest(),
+        events: recent.newest(),
+        topic_history: topic_of(&query).and_then(|name| reader.topic_histories.get(name, recent)),
+        stop_answer,
+        query,
     };
-    let (status, content) = match error.map_or_else(|| view(&page), Err) {
-        Ok(content) => (StatusCode::OK, content),
+
+    let (status, content) = match view(&page) {
+        Ok(content) => (
+            time_error.map_or(StatusCode::OK, |error| error.status),
+            content,
+        ),
         Err(error) => (
             error.status,
             html! { p.empty.error role="alert" { (error.message) } },
@@ -118,6 +160,24 @@ pub(super) fn respond(
     let mut response = response::whole(HTML, text);
     *response.status_mut() = status;
     response
+}
+
+/// The metadata at `at`. An error for a point outside the log says where the log begins or ends.
+fn metadata_at(reader: &Reader, at: Option<At>) -> Result<Metadata, Error> {
+    reader.at(at).map_err(|error| {
+        let last_offset = reader.live.published().end.prev();
+        let (_, now) = reader.live.status_now();
+        let message = match (at, Start::read(reader.live.dir())) {
+            (Some(at), Some(start)) if start.follows(at) => {
+                format!("That is before this node's log. {}", start.sentence(now))
+            }
+            (Some(At(Target::Offset(offset))), _) if offset > last_offset => {
+                format!("The log ends at offset {}.", number(last_offset))
+            }
+            _ => error.message,
+        };
+        Error { message, ..error }
+    })
 }
 
 fn view(page: &Page<'_>) -> Result<Markup, Error> {
@@ -135,7 +195,7 @@ fn view(page: &Page<'_>) -> Result<Markup, Error> {
         "search" => search(page),
         "quorum" => html! {
             (nodes::quorum(page, Size::Full)) (protections::section(page))
-            (nodes::controllers(page))
+            (nodes::controllers(page, Size::Fixed))
         },
         "brokers" => nodes::brokers(page, Size::Full),
         "broker" => nodes::one(page)?,
@@ -145,12 +205,13 @@ fn view(page: &Page<'_>) -> Result<Markup, Error> {
         "partitions" => html! { (topics::conditions(page)) (partitions::in_condition(page)?) },
         "topic" => topics::one(page)?,
         "configs" => lists::configs(page, Size::Full),
-        "features" => lists::features(page),
+        "features" => html! { (lists::upgrade(page)) (lists::features(page, Size::Fixed)) },
         "quotas" => lists::quotas(page, Size::Full),
         "acls" => acls::list(page, Size::Full),
         "users" => lists::users(page, Size::Full),
-        "tokens" => lists::tokens(page),
+        "tokens" => lists::tokens(page, Size::Full),
         "changes" => changes::list(page)?,
+        "undo" => undo::view(page)?,
         "diff" => changes::until_now(page),
         other => return Err(Error::not_found(format!("There is no view '{other}'."))),
     })
@@ -173,20 +234,26 @@ fn overview(page: &Page<'_>) -> Markup {
 fn search(page: &Page<'_>) -> Markup {
     let tables = [
         topics::list,
+        partitions::named,
         |page: &Page<'_>, _| deleted::list(page),
         nodes::brokers,
+        nodes::quorum,
+        nodes::controllers,
+        lists::features,
         lists::configs,
         lists::quotas,
         acls::list,
         lists::users,
+        lists::tokens,
+        |page: &Page<'_>, size| changes::table(page, size, &Filter::ALL),
     ];
     let found = html! { @for table in tables { (table(page, Size::Matches)) } };
     html! {
         (found)
         @if found.0.is_empty() {
             p.empty {
-                "Nothing matches “" (page.search()) "”. Deleted topics are known only from the "
-                "history. " (changes::start(page, &Filter::ALL))
+                "Nothing matches “" (words::text(page.search())) "”. Deleted topics are known only "
+                "from the history. " (changes::start(page, &Filter::ALL))
             }
         }
     }

@@ -13,7 +13,9 @@ use kraftd_diagnosis::facts::meter::Urgency as _;
 use kraftd_diagnosis::{Check, Scope, Subject, Verdict, health};
 use maud::{Markup, html};
 
-use super::parts::{Page, Size, Table, address, ago, is_blank, optional, prose, state, text};
+use super::request::Page;
+use super::table::{Size, Table};
+use super::words::{address, ago, is_blank, optional, prose, state, text};
 use super::{changes, partitions, protections, verdict};
 use crate::observer::history::filter::Filter;
 use crate::observer::http::response::Error;
@@ -44,14 +46,6 @@ fn supported(features: &BTreeMap<String, FeatureRange>) -> Option<String> {
     Some(known.map_or_else(|| format!("level {level}"), |it| it.name().to_owned()))
 }
 
-fn addresses(endpoints: &[Endpoint]) -> String {
-    list(
-        endpoints
-            .iter()
-            .map(|it| format!("{}:{}", it.host, it.port)),
-    )
-}
-
 fn listeners(endpoints: &[Endpoint]) -> Markup {
     html! { @for it in endpoints { (address(&Replica::address(&it.host, it.port))) " " } }
 }
@@ -64,7 +58,6 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
     }
 
     let status = &page.facts.status;
-    let matches = page.matcher();
     let note = html! {
         "epoch " (number(status.epoch))
         @if let Some(election) = status.last_election {
@@ -75,9 +68,11 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
     };
     if status.followed_files.is_some() {
         return html! {
-            section {
-                div.head { h2 { "Quorum" } span.note { (note) } }
-                p.answer.dim { span { (prose(NO_VOTERS)) } }
+            @if size != Size::Matches {
+                section {
+                    div.head { h2 { "Quorum" } span.note { (note) } }
+                    p.answer.dim { span { (prose(NO_VOTERS)) } }
+                }
             }
         };
     }
@@ -87,11 +82,7 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
         .iter()
         .filter(|it| size == Size::Full || page.image.broker(it.id).is_none());
     let voters = status.voters.iter().map(|it| (it, "voter"));
-    let replicas = voters
-        .chain(observers.map(|it| (it, "observer")))
-        .filter(|(it, _)| {
-            matches(&it.id.to_string()) || it.address.as_deref().is_some_and(matches)
-        });
+    let replicas = voters.chain(observers.map(|it| (it, "observer")));
 
     let columns = [
         "Node",
@@ -113,7 +104,7 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
         },
         ..Table::new("Quorum", size, columns).note(note)
     };
-    table.render(page, replicas, |(it, kind)| replica(page, it, kind))
+    table.render_found(page, "node", replicas, |(it, kind)| replica(page, it, kind))
 }
 
 fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 9] {
@@ -178,22 +169,27 @@ fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 9] {
     ]
 }
 
-pub(super) fn controllers(page: &Page<'_>) -> Markup {
+pub(super) fn controllers(page: &Page<'_>, size: Size) -> Markup {
     let columns = [
         "Node",
         "Listeners|mono",
         "Incarnation|mono dim wide",
         "Supports|dim",
     ];
-    let table = Table::new("Registered controllers", Size::Fixed, columns);
-    table.render(page, page.image.controllers().values(), |it| {
-        [
-            html! { b { (it.id.0) } },
-            listeners(&it.endpoints),
-            text(base64url(it.incarnation)),
-            optional(supported(&it.features)),
-        ]
-    })
+    let table = Table::new("Registered controllers", size, columns).in_view("quorum");
+    table.render_found(
+        page,
+        "controller",
+        page.image.controllers().values(),
+        |it| {
+            [
+                html! { b { (it.id.0) } },
+                listeners(&it.endpoints),
+                text(base64url(it.incarnation)),
+                optional(supported(&it.features)),
+            ]
+        },
+    )
 }
 
 /// The severity and the label of a broker's state, which is as bad as the worst finding about it.
@@ -230,7 +226,6 @@ fn broker_state(page: &Page<'_>, id: NodeId) -> (Severity, &'static str) {
 /// The registered brokers and those that still have replicas; active ones last.
 pub(super) fn brokers(page: &Page<'_>, size: Size) -> Markup {
     let image = page.image;
-    let matches = page.matcher();
     let assigned = page
         .facts
         .seen
@@ -239,17 +234,7 @@ pub(super) fn brokers(page: &Page<'_>, size: Size) -> Markup {
         .brokers
         .keys()
         .map(|id| NodeId(*id));
-    let ids = image
-        .brokers()
-        .keys()
-        .copied()
-        .chain(assigned)
-        .filter(|id| {
-            let by_place = |it: &Broker| {
-                it.rack.as_deref().is_some_and(matches) || matches(&addresses(&it.endpoints))
-            };
-            matches(&id.to_string()) || image.broker(*id).is_some_and(by_place)
-        });
+    let ids = image.brokers().keys().copied().chain(assigned);
     let sorted: BTreeSet<_> = ids.map(|id| (broker_state(page, id), id)).collect();
 
     let mut labels: Vec<_> = sorted.iter().map(|((_, label), _)| *label).collect();
@@ -260,7 +245,7 @@ pub(super) fn brokers(page: &Page<'_>, size: Size) -> Markup {
             .map(|it| format!("{} {}", it.len(), it[0])),
     );
     let table = Table::new("Brokers", size, BROKER_COLUMNS).note(note);
-    table.render(page, sorted, |(_, id)| broker(page, id))
+    table.render_found(page, "broker", sorted, |(_, id)| broker(page, id))
 }
 
 /// The broker that the parameter `name` names. The history remains after it was unregistered.

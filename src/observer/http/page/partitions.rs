@@ -1,7 +1,10 @@
 //! Tables of partitions: of a condition, of a topic and of a broker.
 
+use std::fmt::Write as _;
+
 use kraftd_core::controller::partitions::replica::ReplicaPhase;
-use kraftd_core::image::{FoundPartition, Partition};
+use kraftd_core::image::{FoundPartition, Partition, TopicRef};
+use kraftd_core::types::PartitionId;
 use kraftd_core::types::ids::{base64url, is_reserved};
 use kraftd_diagnosis::facts::by_shape::ShapeCache;
 use kraftd_diagnosis::facts::listed::{PartitionList, is_internal};
@@ -9,9 +12,18 @@ use kraftd_diagnosis::remedies::explain::onset;
 use kraftd_diagnosis::{Condition, Severity, Since};
 use maud::{Markup, html};
 
-use super::parts::{Page, Size, Table, optional, state};
+use super::request::Page;
+use super::table::{Size, Table};
+use super::words::{optional, state};
 use crate::observer::http::response::Error;
 
+const COLUMNS: [&str; 4] = [
+    "Partition|name",
+    "State|name",
+    "Leader|n leader",
+    "Replicas|name",
+];
+const ONLINE: &str = "online";
 const MIN_ISR: &str = "These partitions reject acks=all. kafka-topics.sh \
     --under-min-isr-partitions lists more, because it includes offline partitions and those with \
     fewer replicas than min.insync.replicas.";
@@ -30,6 +42,33 @@ fn worst(page: &Page<'_>, found: FoundPartition<'_>) -> Option<Condition> {
         .find(|condition| condition.applies(state, min_isr))
 }
 
+/// Whether the row of a partition has the search term, apart from the time of its state.
+pub(super) fn is_found(page: &Page<'_>, found: FoundPartition<'_>) -> bool {
+    page.finds(|| {
+        let label = worst(page, found).map_or(ONLINE, Condition::label);
+        let (name, leader) = (found.topic.name(), found.state.leader());
+        let mut row = format!("{name}-{} {label} {leader}", found.index);
+
+        for id in found.state.replicas() {
+            let _ = write!(row, " {id}");
+            row.extend(replica_notes(page, found.state, *id).flat_map(|note| [" ", note]));
+        }
+        row
+    })
+}
+
+/// The partition that a search such as `orders-1` names; nothing for another search.
+pub(super) fn named(page: &Page<'_>, _: Size) -> Markup {
+    let find = || {
+        let (name, index) = page.search().trim().rsplit_once('-')?;
+        let topic = page.image.topic_by_name(name)?;
+        (page.image).partition(topic.id(), PartitionId(index.parse().ok()?))
+    };
+
+    let table = Table::new("Partitions", Size::Fixed, COLUMNS);
+    html! { @if let Some(found) = find() { (table.render(page, [found], |it| cells(page, it))) } }
+}
+
 /// The partitions in the condition that the parameter `state` names.
 pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
     let condition = Condition::ALL
@@ -38,12 +77,22 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
     let condition = condition.ok_or_else(|| Error::invalid("Unknown partition state."))?;
 
     let counts = &page.facts.seen.metadata.counts;
-    let matches = page.matcher();
+    let partitions_of = |topic| {
+        let min_isr = counts.default_min_isr.with_config(TopicRef::config(topic));
+        topic
+            .found_partitions()
+            .filter(move |found| condition.applies(found.state, min_isr) && is_found(page, *found))
+    };
+
     let mut topics = Vec::new();
     let mut total = 0;
     for (topic, own) in counts.troubled_topics() {
-        if own[condition as usize] > 0 && matches(topic.name()) {
-            total += own[condition as usize];
+        let count = match own[condition as usize] {
+            1.. if !page.has_term(topic.name()) => partitions_of(topic).count(),
+            all => all,
+        };
+        if count > 0 {
+            total += count;
             topics.push((is_internal(topic.name()), topic.name()));
         }
     }
@@ -53,12 +102,7 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
     let topics = topics
         .iter()
         .filter_map(|(_, name)| page.image.topic_by_name(name));
-    let found = topics.flat_map(|topic| {
-        let min_isr = counts.default_min_isr.with_config(topic.config());
-        topic
-            .found_partitions()
-            .filter(move |found| condition.applies(found.state, min_isr))
-    });
+    let found = topics.flat_map(partitions_of);
     let found = found.take(page.rows(Size::Full).end);
     Ok(html! {
         (counted_table(page, condition.label(), found, total))
@@ -68,7 +112,6 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
 
 /// The partitions with a replica on a broker. Those in trouble come first, the worst at the top.
 pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Markup {
-    let matches = page.matcher();
     let defaults = &page.facts.seen.metadata.counts.default_min_isr;
     let mut ranks = ShapeCache::default();
     let mut lists = <[PartitionList; Condition::ALL.len() + 1]>::default();
@@ -84,7 +127,7 @@ pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Markup {
             },
         );
         if let Some(rank) = *rank
-            && matches(found.topic.name())
+            && is_found(page, found)
         {
             lists[rank].add(limit, found);
         }
@@ -115,42 +158,31 @@ fn counted_table<'a>(
     found: impl Iterator<Item = FoundPartition<'a>>,
     rows_min: usize,
 ) -> Markup {
-    let columns = [
-        "Partition|name",
-        "State|name",
-        "Leader|n leader",
-        "Replicas|name",
-    ];
     let table = Table {
         rows_min,
-        ..Table::new("Partitions", Size::Full, columns).note(note)
+        ..Table::new("Partitions", Size::Full, COLUMNS).note(note)
     };
-    table.render(
-        page,
-        found,
-        |found @ FoundPartition {
-             topic,
-             index,
-             state: it,
-         }| {
-            [
-                html! {
-                    @if page.view() == "topic" { b { (index.0) } } @else {
-                        span.whole { (page.topic_link(topic.name())) "-" (index.0) }
-                    }
-                },
-                condition(page, found),
-                optional((it.leader() >= 0).then(|| page.broker_link(it.leader()))),
-                html! { @for id in it.replicas() { (replica(page, it, *id)) " " } },
-            ]
+    table.render(page, found, |found| cells(page, found))
+}
+
+fn cells(page: &Page<'_>, found: FoundPartition<'_>) -> [Markup; 4] {
+    let leader = found.state.leader();
+    [
+        html! {
+            @if page.view() == "topic" { b { (found.index.0) } } @else {
+                span.whole { (page.topic_link(found.topic.name())) "-" (found.index.0) }
+            }
         },
-    )
+        condition(page, found),
+        optional((leader >= 0).then(|| page.broker_link(leader))),
+        html! { @for id in found.state.replicas() { (replica(page, found.state, *id)) " " } },
+    ]
 }
 
 /// The worst condition, since when, and after which event.
 fn condition(page: &Page<'_>, found: FoundPartition<'_>) -> Markup {
     let Some(worst) = worst(page, found) else {
-        return state(page.fine(), "online");
+        return state(page.fine(), ONLINE);
     };
     let (since, after) = onset(&page.facts.seen.subject(), found, worst);
     html! {
@@ -162,29 +194,41 @@ fn condition(page: &Page<'_>, found: FoundPartition<'_>) -> Markup {
     }
 }
 
-/// Renders one replica, with a mark if it is outside the ISR. Its directory appears on hover.
-fn replica(page: &Page<'_>, partition: Partition<'_>, id: i32) -> Markup {
+fn is_missing(partition: Partition<'_>, id: i32) -> bool {
     // Without ELR, an offline partition keeps its last replica in the ISR.
-    let is_missing = partition.leader() < 0 || !partition.isr().contains(&id);
-    let why = match ReplicaPhase::of(page.image, partition, id) {
+    partition.leader() < 0 || !partition.isr().contains(&id)
+}
+
+/// The words beside a replica that is not simply in sync.
+fn replica_notes(
+    page: &Page<'_>,
+    partition: Partition<'_>,
+    id: i32,
+) -> impl Iterator<Item = &'static str> {
+    let why_missing = || match ReplicaPhase::of(page.image, partition, id) {
         ReplicaPhase::Down(_) => "down",
         ReplicaPhase::DirectoryOffline => "log dir offline",
         _ => "not in ISR",
     };
     let notes = [
-        (is_missing, why),
-        (partition.elr().contains(&id), "(ELR)"),
-        (partition.adding().contains(&id), "adding"),
-        (partition.removing().contains(&id), "removing"),
+        is_missing(partition, id).then(why_missing),
+        partition.elr().contains(&id).then_some("(ELR)"),
+        partition.adding().contains(&id).then_some("adding"),
+        partition.removing().contains(&id).then_some("removing"),
     ];
+    notes.into_iter().flatten()
+}
+
+/// Renders one replica, with a mark if it is outside the ISR. Its directory appears on hover.
+fn replica(page: &Page<'_>, partition: Partition<'_>, id: i32) -> Markup {
     let directory = partition
         .directory_of(id)
         .filter(|directory| !is_reserved(*directory));
     html! {
-        span.replica.missing[is_missing]
+        span.replica.missing[is_missing(partition, id)]
             title=[directory.map(|it| format!("Directory {}", base64url(it)))] {
             (page.broker_link(id))
-            @for (_, note) in notes.iter().filter(|it| it.0) { " " small { (note) } }
+            @for note in replica_notes(page, partition, id) { " " small { (note) } }
         }
     }
 }

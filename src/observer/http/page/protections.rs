@@ -7,7 +7,9 @@ use kraftd_diagnosis::Severity;
 use kraftd_diagnosis::protections::ProtectionTable;
 use maud::{Markup, html};
 
-use super::parts::{Page, Size, Table, prose, state};
+use super::request::Page;
+use super::table::{Size, Table};
+use super::words::{prose, state};
 
 /// The states at all voters. `None` unless some voter has reported its protections, which only
 /// kraftd does.

@@ -1,14 +1,28 @@
 //! The recent changes that can break clients, as `kraftd status` lists them.
 
+use std::collections::HashSet;
+
 use kraftd_diagnosis::Scope;
 use maud::{Markup, html};
 
-use super::parts::{Page, ago};
+use super::request::Page;
+use super::undo;
+use super::words::{ago, text};
+use crate::observer::history::client_events::ChangeLog;
 
 /// The list of these changes. Nothing if the whole window is known to have none, or without the
 /// metadata log.
 pub(super) fn list(page: &Page<'_>, scope: Scope<'_>) -> Markup {
-    let Some(changes) = page.facts.recent_changes(&page.reader.live, scope) else {
+    let mut log = ChangeLog::of_node(page.reader.live.recent(), page.facts.status.started_at);
+    // The history beside the list can have changes that the node's events no longer have.
+    if let Some(Ok(history)) = &page.topic_history {
+        let known = HashSet::<_>::from_iter(log.events.iter().map(|event| event.offset));
+        let others = history.events.iter();
+        let others = others.filter(|event| !known.contains(&event.offset));
+        log.events.extend(others.cloned());
+        log.events.sort_by_key(|event| event.offset);
+    }
+    let Some(changes) = log.recent(&page.facts.seen, scope) else {
         return Markup::default();
     };
 
@@ -18,18 +32,26 @@ pub(super) fn list(page: &Page<'_>, scope: Scope<'_>) -> Markup {
         return html! { @if let Some(limit) = limit { p.unchecked.dim { (limit) } } };
     }
 
+    let history = match scope {
+        Scope::Cluster => page.to("changes"),
+        Scope::Topic(name) => page.to("changes").with("topic", name),
+        Scope::Broker(id) => page.to("changes").with("broker", id),
+    };
     html! {
         ul #recent.findings.box aria-label="Recent changes" {
             li {
                 p {
                     b { "Recent changes that can affect clients" } " "
-                    a href=(page.to("changes").link()) {
+                    a href=(history.link()) {
                         @if let Some(more) = changes.more() { (more) " in the history" }
                         @else { "Show the history" }
                     }
                 }
                 @for change in &changes.shown {
-                    p { (change.summary()) " " span.dim { (ago(change.event.time, now)) } }
+                    p {
+                        (text(change.summary())) " " span.dim { (ago(change.event.time, now)) }
+                        " " (undo::link_of_event(&change.event))
+                    }
                 }
                 @if let Some(limit) = limit { p.dim { (limit) } }
             }

@@ -1,14 +1,14 @@
 // Loads views without a reload, keeps them current, and handles keys. The server renders all HTML.
 
-/** The server sends an event every 2 s, so older data means that something is wrong. */
-const STALE_MS = 6_000;
+const RECONNECT_MS = 6_000;
 const TIMEOUT_MS = 60_000;
 const COLUMNS = 240;
 const DRAG_PX = 8;
 const ROWS = 'main > .findings li, #view tbody tr, .feed li';
+const FIELDS = 'input:not([type=hidden], #slider), select';
 
 const $ = (selector) => document.querySelector(selector);
-const isPast = () => $('#verdict').classList.contains('past');
+const isPast = () => !document.body.dataset.liveMs;
 
 let loadedAt = Date.now();
 /** Aborts the request in flight. */
@@ -18,37 +18,72 @@ let events = null;
 let failure = '';
 /** Set if an event arrived during a request. */
 let isOutdated = false;
+/** Set until the document belongs to the address. */
+let isNavigating = false;
 
 // Updating the document
 
-const keyOf = (node) => `${node.nodeName} ${node.id || node.dataset?.key || ''}`;
+/** What tells a node from its siblings, in the document and in a newer one. */
+function keyOf(node) {
+  const columns = node.cells && node.closest('table').dataset.keyColumns;
+  const cells = columns ? [...node.cells].slice(0, columns).map((cell) => cell.textContent) : [];
+  return [node.nodeName, node.id, node.dataset?.key, node.ariaLabel, ...cells].join('\n');
+}
 
 /** Changes `old` until it equals `fresh`, so that focus, selection and scrolling remain. */
-function patch(old, fresh, isRefresh) {
+function patch(old, fresh) {
   if (old.nodeType !== Node.ELEMENT_NODE) {
     if (old.data !== fresh.data) old.data = fresh.data;
     return;
   }
-  if (old.matches('[data-keep], input:active') || (isRefresh && old.id === 'access')) return;
+  // What the user has typed, and the error about it, last until the next navigation.
+  if (!isNavigating && old.matches(`${FIELDS}, #at-error`)) return;
+  if (old.matches('[data-keep], #slider:active')) return;
+
   for (const { name } of [...old.attributes]) {
     if (!fresh.hasAttribute(name) && !['tabindex', 'open'].includes(name)) old.removeAttribute(name);
   }
   for (const { name, value } of fresh.attributes) {
-    if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+    const isUsersChoice = name === 'open' && !isNavigating;
+    if (old.getAttribute(name) !== value && !isUsersChoice) old.setAttribute(name, value);
   }
-  if (old.matches('input:not(:focus), #slider')) old.value = fresh.value;
-  const unused = [...old.childNodes];
-  for (const child of [...fresh.childNodes]) {
-    const at = unused.findIndex((node) => keyOf(node) === keyOf(child));
-    if (at >= 0) {
-      for (const skipped of unused.splice(0, at)) skipped.remove();
-      patch(unused.shift(), child, isRefresh);
-    } else {
-      old.insertBefore(child, unused[0] ?? null);
-      if (isRefresh && child.dataset?.key) highlight(child);
-    }
+  if (old.id === 'slider') old.value = fresh.value;
+
+  const unused = Map.groupBy(old.childNodes, keyOf);
+  const pairs = [...fresh.childNodes].map((child) => [unused.get(keyOf(child))?.shift(), child]);
+  for (const node of [...unused.values()].flat()) node.remove();
+  for (const [at, [kept, child]] of pairs.entries()) {
+    const present = old.childNodes[at] ?? null;
+    if (present !== kept) old.insertBefore(kept ?? child, present);
+    if (kept) patch(kept, child);
+    else if (!isNavigating && child.matches?.('li[data-key], tr')) highlight(child);
   }
-  for (const node of unused) node.remove();
+}
+
+function show(fresh) {
+  const focused = document.activeElement;
+  document.title = fresh.title;
+  patch(document.body, fresh.body);
+  // A row that has moved loses the focus.
+  if (focused.isConnected && focused !== document.activeElement) focused.focus({ preventScroll: true });
+
+  if (isNavigating) {
+    // A search loads its results while the user types on.
+    resetForms(focused.type === 'search' ? focused.form : null);
+    fixMoment();
+  }
+  [loadedAt, failure, isNavigating] = [Date.now(), '', false];
+}
+
+/** Lets the forms show the question that the page answers. */
+function resetForms(exception) {
+  for (const form of document.forms) if (form !== exception) form.reset();
+}
+
+/** Replaces a typed time in the address with its offset, or removes one that was rejected. */
+function fixMoment() {
+  if (!new URLSearchParams(location.search).has('at')) return;
+  history.replaceState(history.state, '', document.body.dataset.address + location.hash);
 }
 
 function highlight(element) {
@@ -57,23 +92,18 @@ function highlight(element) {
 }
 
 /** Shows the view of the current URL. */
-async function load(isRefresh = false) {
+async function load() {
   request?.abort();
   const { signal } = (request = new AbortController());
   [isOutdated, requestedAt] = [false, Date.now()];
-  document.body.classList.toggle('loading', !isRefresh);
+  document.body.classList.toggle('loading', isNavigating);
   try {
     // Unlike `location.href`, this never has a user name, which `fetch` rejects.
     const response = await fetch(location.origin + location.pathname + location.search, { signal });
     const fresh = new DOMParser().parseFromString(await response.text(), 'text/html');
-    if (fresh.querySelector('#verdict')) {
-      document.title = fresh.title;
-      patch(document.body, fresh.body, isRefresh);
-      [loadedAt, failure] = [Date.now(), ''];
-    } else {
-      // Throws if a proxy responds with its own page, such as a login.
-      failure = fresh.querySelector('#failure').textContent;
-    }
+    if (fresh.querySelector('#verdict')) show(fresh);
+    // Throws if a proxy responds with its own page, such as a login.
+    else failure = fresh.querySelector('#failure').textContent;
   } catch {
     if (signal.aborted) return;
     failure = 'No connection to this node.';
@@ -88,9 +118,9 @@ async function load(isRefresh = false) {
 
 function refresh() {
   // An earlier state does not change, and each attempt to load one may replay the log.
-  if (new URLSearchParams(location.search).get('at') && !failure) return;
+  if (isPast() && !failure && !('pending' in document.body.dataset)) return;
   if (request) isOutdated = true;
-  else load(true);
+  else load();
 }
 
 /** Hidden tabs have no stream: browsers allow only six connections to a host. */
@@ -101,37 +131,52 @@ function listen() {
   events.onmessage = events.onerror = refresh;
 }
 
+/** A verdict stands only while it is current. The next document brings it back. */
 function showAge() {
-  const ms = Date.now() - loadedAt;
-  const age = ms < 120_000 ? `${Math.round(ms / 1_000)} s` : `${Math.round(ms / 60_000)} min`;
-  const isStale = failure !== '' || (ms > STALE_MS && !isPast());
-  const time = new Date(loadedAt).toISOString().slice(11, 19);
-  const warning = `${failure || 'This page is not receiving updates.'} Showing the state as of ${time} UTC.`;
-  $('#lost').hidden = !isStale;
-  if (isStale && $('#lost').textContent !== warning) $('#lost').textContent = warning;
-  if (isStale) document.title = 'Not live · kraftd';
-  if (!isPast()) $('#age').textContent = isStale ? `${age} old, reconnecting` : 'live';
+  const isOld = !isPast() && Date.now() - loadedAt > document.body.dataset.liveMs;
+  if (!failure && !isOld) {
+    if ($('#age')) $('#age').textContent = 'live';
+    return;
+  }
+
+  for (const verdict of document.querySelectorAll('[data-verdict]')) verdict.remove();
+  document.title = 'Unknown · kraftd';
+  const reason = failure || 'This page is not receiving updates.';
+  if ($('#why-lost').textContent !== reason) $('#why-lost').textContent = reason;
+  $('#lost').hidden = false;
 }
 
 setInterval(showAge, 1_000);
 setInterval(() => {
   if (!$('#lost').hidden) listen();
   // A request on a broken connection may never end.
-  if (request && Date.now() - requestedAt > TIMEOUT_MS) load(true);
-}, STALE_MS);
-document.addEventListener('visibilitychange', listen);
-listen();
-showAge();
+  if (request && Date.now() - requestedAt > TIMEOUT_MS) load();
+}, RECONNECT_MS);
+
+document.addEventListener('visibilitychange', () => {
+  showAge();
+  listen();
+});
+
+// Also after Back from another site, where the browser may have kept the document and its fields.
+addEventListener('pageshow', ({ persisted }) => {
+  if (persisted) resetForms();
+  showAge();
+  listen();
+});
+
+fixMoment();
 
 // Navigation
 
 function go(url, replace = false) {
   history[replace ? 'replaceState' : 'pushState'](replace ? history.state : 'inner', '', url);
+  isNavigating = true;
   return load();
 }
 
 function submit(form) {
-  const query = new URLSearchParams([...new FormData(form)].filter(([, value]) => value.trim()));
+  const query = new URLSearchParams([...new FormData(form)].filter(([, value]) => value));
   if (query.get('view') === 'search' && !query.has('q')) query.delete('view');
   // A search is one entry of the history, not one for each letter.
   const current = new URLSearchParams(location.search);
@@ -152,6 +197,7 @@ async function copy(button) {
 
 addEventListener('popstate', () => {
   document.activeElement.closest('input')?.blur();
+  isNavigating = true;
   load();
 });
 
@@ -264,7 +310,7 @@ function edit(field) {
 
 function leave() {
   if ($('#keys').matches(':popover-open')) $('#keys').hidePopover();
-  else if (document.activeElement.matches('input')) document.activeElement.blur();
+  else if (document.activeElement.matches('input, select')) document.activeElement.blur();
   else if (history.state) history.back();
   else if (location.search) go('?', true);
 }
@@ -282,7 +328,11 @@ const KEYS = {
 addEventListener('keydown', (event) => {
   const { key, target } = event;
   if (!KEYS[key] || event.ctrlKey || event.metaKey || event.altKey) return;
-  if (key !== 'Escape' && target.matches('input:not(#slider)')) return;
+  if (key === 'Enter' && target.matches('select')) {
+    event.preventDefault();
+    return target.form.requestSubmit();
+  }
+  if (key !== 'Escape' && target.matches(FIELDS)) return;
   if (key === 'Enter' && !target.matches(ROWS)) return;
   event.preventDefault();
   KEYS[key]();

@@ -9,7 +9,7 @@ use kraftd_diagnosis::facts::series::{Period, Series};
 use maud::{Markup, html};
 
 use super::graph::{self, COLUMNS};
-use super::parts::Page;
+use super::request::Page;
 use crate::observer::history::change::Change;
 use crate::observer::history::feed::Event;
 
@@ -281,13 +281,15 @@ pub(super) fn render(page: &Page<'_>) -> Markup {
         (whole.overlap(wanted).unwrap_or(whole), wanted, whole)
     });
     let drawn = if has_graph { periods } else { None };
+    let typed = page.rejected_time.as_ref().map(|(typed, _)| *typed);
 
     html! {
         form #timeline.box[has_graph] {
             @if let Some((period, ..)) = drawn { (drawing(page, &series, period)) }
             div #travel {
                 p {
-                    input #at name="at" value=[page.query.get("at")] autocomplete="off"
+                    input #at name="at" value=[typed.or_else(|| page.query.get("at"))]
+                        autocomplete="off" aria-describedby="at-error"
                         placeholder="Offset or time (UTC)" aria-label="Offset or time (UTC)"
                         title="For example 8214, 10m, 14:30 or 2026-01-31 14:30:05";
                     kbd.wide { "t" }
@@ -296,6 +298,11 @@ pub(super) fn render(page: &Page<'_>) -> Markup {
                     Some((period, _, whole)) => (track(page, period, whole)),
                     None => span.dim { "The timeline appears once this node has read its metadata \
                                         log." },
+                }
+            }
+            p #at-error.error role="alert" {
+                @if let Some((_, why)) = &page.rejected_time {
+                    (why) " The page shows the present."
                 }
             }
             @if let Some((_, wanted, whole)) = drawn {

@@ -9,11 +9,14 @@ use kraftd_core::image::{ConfigResource, TopicRef};
 use kraftd_core::keys::MIN_ISR;
 use kraftd_core::types::format::number;
 use kraftd_core::types::ids::base64url;
+use kraftd_core::types::quote;
 use kraftd_diagnosis::facts::listed::is_internal;
 use kraftd_diagnosis::{Condition, Scope, Severity};
 use maud::{Markup, html};
 
-use super::parts::{Page, Size, Table, config_value, optional, short_value, state, text};
+use super::request::Page;
+use super::table::{Size, Table};
+use super::words::{config_time, config_value, optional, state, text};
 use super::{acls, changes, deleted, partitions, verdict};
 use crate::observer::history::filter::Filter;
 use crate::observer::http::response::Error;
@@ -21,6 +24,9 @@ use crate::observer::tree::secrets::is_secret_config;
 
 /// The maximum number of config values that the list shows of a topic.
 const VALUES_MAX: usize = 2;
+
+/// A search finds a topic by a part of its id from this length on.
+const ID_CHARS_MIN: usize = 8;
 
 /// A topic's page shows these configs even if nothing sets them.
 const MAIN_KEYS: [&str; 4] = ["cleanup.policy", MIN_ISR, "retention.bytes", "retention.ms"];
@@ -81,16 +87,62 @@ fn worst(page: &Page<'_>, topic: TopicRef<'_>) -> Option<(Condition, usize)> {
         .find(|(_, count)| *count > 0)
 }
 
+/// The severity and the words of a topic's state.
+fn topic_state(page: &Page<'_>, topic: TopicRef<'_>) -> (Severity, String) {
+    match worst(page, topic) {
+        Some((condition, count)) => (
+            Severity::of(condition),
+            format!("{} {}", number(count), condition.label()),
+        ),
+        None => (page.fine(), "online".to_owned()),
+    }
+}
+
+fn replica_count(topic: TopicRef<'_>) -> Option<usize> {
+    let (_, first) = topic.partitions().next()?;
+    Some(first.replicas().len().saturating_sub(first.adding().len()))
+}
+
+/// The configs that the list shows of a topic, each with a short value.
+fn own_values(topic: TopicRef<'_>) -> impl Iterator<Item = (&str, String)> {
+    let all = topic.config().into_iter().flat_map(|values| values.iter());
+    let public = all.filter(|(key, _)| !is_secret_config(TOPIC, key));
+    let short = |key, value| config_time(key, value).unwrap_or_else(|| quote(value));
+    public
+        .take(VALUES_MAX)
+        .map(move |(key, value)| (key, short(key, value)))
+}
+
+/// The text of a topic's row, and the id that its page shows.
+fn row_words(page: &Page<'_>, topic: TopicRef<'_>) -> String {
+    let partitions = number(topic.partition_count());
+    let replicas = replica_count(topic).unwrap_or_default();
+    let (_, state) = topic_state(page, topic);
+
+    let mut row = format!("{} {partitions} {replicas} {state}", topic.name());
+    for (key, value) in own_values(topic) {
+        row.extend([" ", key, "=", &value]);
+    }
+    // A short term would occur in many ids by chance.
+    if page.term.len() >= ID_CHARS_MIN {
+        row.extend([" ", &base64url(topic.id())]);
+    }
+    row
+}
+
 /// The first `limit` topics that match the search, in the selected order, and the number of all.
 fn first_matches<'a>(page: &Page<'a>, limit: usize) -> (Vec<&'a str>, usize) {
-    let matches = page.matcher();
-    let search = page.search();
+    let search = page.search().trim();
     let sort = page.query.get("sort");
 
     let plain_rank = |topic: TopicRef<'_>| match sort {
         Some("name") => Some(0),
         Some("partitions") => Some(topic.partition_count()),
-        _ => (!search.is_empty()).then(|| usize::from(topic.name().starts_with(search))),
+        // A topic that has the term in its name comes before one that has it elsewhere.
+        _ => (!search.is_empty()).then(|| {
+            let name = topic.name();
+            usize::from(name.starts_with(search)) + usize::from(page.has_term(name))
+        }),
     };
     let weight = |condition: Condition| Condition::ALL.len() - condition as usize;
     let occurs = |condition: &Condition| {
@@ -107,7 +159,7 @@ fn first_matches<'a>(page: &Page<'a>, limit: usize) -> (Vec<&'a str>, usize) {
     let mut total = 0;
     page.image
         .topics_unordered()
-        .filter(|topic| matches(topic.name()))
+        .filter(|topic| page.finds(|| row_words(page, *topic)))
         .for_each(|topic| {
             total += 1;
             let name = topic.name();
@@ -152,34 +204,27 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
         ];
         table = table.note(html! { "sort by " (page.choices("sort", orders)) });
     }
-    table.render(page, found, |name| {
-        let topic = page.image.topic_by_name(name);
-        let first = topic.and_then(|it| it.partitions().next());
+
+    let topics = found
+        .iter()
+        .filter_map(|name| page.image.topic_by_name(name));
+    table.render(page, topics, |topic| {
+        let (severity, label) = topic_state(page, topic);
+        let values = topic.config().map(|all| {
+            let hidden_count = all.len() - own_values(topic).count();
+            html! {
+                @for (key, value) in own_values(topic) { span.pair { (key) "=" (text(value)) } " " }
+                @if hidden_count > 0 { "+" (hidden_count) }
+            }
+        });
         [
-            html! { span.whole { (page.topic_link(name)) } },
-            optional(topic.map(|it| number(it.partition_count()))),
-            optional(first.map(|(_, it)| it.replicas().len().saturating_sub(it.adding().len()))),
-            match topic.and_then(|topic| worst(page, topic)) {
-                Some((it, count)) => state(
-                    Severity::of(it),
-                    format!("{} {}", number(count), it.label()),
-                ),
-                None => state(page.fine(), "online"),
-            },
-            own_values(page, name),
+            html! { span.whole { (page.topic_link(topic.name())) } },
+            text(number(topic.partition_count())),
+            optional(replica_count(topic)),
+            state(severity, label),
+            optional(values),
         ]
     })
-}
-
-fn own_values(page: &Page<'_>, topic: &str) -> Markup {
-    optional(page.image.topic_config(topic).map(|all| {
-        let public = all.iter().filter(|(key, _)| !is_secret_config(TOPIC, key));
-        let shown: Vec<_> = public.take(VALUES_MAX).collect();
-        html! {
-            @for (key, value) in &shown { span.pair { (key) "=" (short_value(key, value)) } " " }
-            @if all.len() > shown.len() { "+" (all.len() - shown.len()) }
-        }
-    }))
 }
 
 /// The topic that the parameter `name` names. The history remains after it was deleted.
@@ -189,7 +234,6 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
         .get("name")
         .ok_or_else(|| Error::invalid("'name' is missing."))?;
     let topic = page.image.topic_by_name(name);
-    let matches = page.matcher();
     let note = page.facts.seen.metadata.counts.min_isr(name).describe();
     let filter = Filter {
         topic: Some(name.to_owned()),
@@ -198,14 +242,14 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
 
     Ok(html! {
         div.title {
-            h2 { (name) }
+            h2 { (text(name)) }
             @if let Some(topic) = topic { span.mono.dim { (base64url(topic.id())) } }
         }
         div.columns {
             div {
                 @if let Some(topic) = topic {
                     @let all = topic.found_partitions();
-                    @let found = all.filter(|found| matches(&found.index.to_string()));
+                    @let found = all.filter(|found| partitions::is_found(page, *found));
                     (verdict::of(page, Scope::Topic(name)))
                     (partitions::table(page, &note, found))
                     (acls::of_topic(page, name))

@@ -9,8 +9,9 @@ use kraftd_diagnosis::stop::{Nodes, Question, Reply};
 use kraftd_diagnosis::{Check, Effect, Entry, Finding, Scope, Severity, Subject, Verdict};
 use maud::{Markup, html};
 
-use super::parts::{Page, ago, command, prose, state};
 use super::recent_changes;
+use super::request::Page;
+use super::words::{ago, command, prose, state};
 
 const PROBLEMS_MAX: usize = 5;
 const ADVICE_MAX: usize = 30;
@@ -25,10 +26,11 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
     let cause = first.map_or_else(|| verdict.summary(), |it| &it.text);
 
     html! {
-        div #verdict.banner.(verdict.severity().key()) {
+        div #verdict.banner.(verdict.severity().key()) data-verdict {
             div.lead {
                 p role="status" {
-                    strong { (state(verdict.severity(), verdict.title())) } " " span { (cause) }
+                    strong { (state(verdict.severity(), verdict.title())) } " "
+                    span { (prose(cause)) }
                 }
                 @if let Some(first) = first {
                     " " (age(page, first)) " "
@@ -42,6 +44,9 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
             span #age.dim data-keep { "as of " (clock(now, now)) }
             @if is_overview && let Some(entry) = entries.first() {
                 div.details {
+                    @if let Some(totals) = verdict.totals() {
+                        p { b { "In total: " (totals) "." } }
+                    }
                     (entry_details(page, entry))
                     @if cause != verdict.overview() { p.dim { (verdict.overview()) } }
                 }
@@ -134,8 +139,9 @@ fn entry_details(page: &Page<'_>, entry: &Entry<'_>) -> Markup {
 
 fn list_item(page: &Page<'_>, severity: Severity, lead: &Finding, details: &Markup) -> Markup {
     let link = link(lead).filter(|(link, _)| *link != page.query.link());
+    let node = lead.controller.or_else(|| lead.brokers.first().copied());
     html! {
-        li {
+        li data-key={ (lead.check.name()) @if let Some(id) = node { "-" (id) } } {
             p {
                 (state(severity, prose(&lead.text))) " " (age(page, lead))
                 @if let Some((link, label)) = link { " " a href=(link) { (label) } }
@@ -258,30 +264,39 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Markup {
         lists_all: false,
     };
     let answer = (!page.is_past()).then(|| page.facts.seen.can_stop(question));
-    let Some(Ok(mut answer)) = answer else {
+    let Some(Ok(own)) = answer else {
         return Markup::default();
     };
+
+    // A yes needs evidence from after the question, which takes seconds. An objection is newer than
+    // that evidence.
+    let proven = page.stop_answer.as_ref();
+    let answer = proven.filter(|_| own.reply == Reply::Yes).unwrap_or(&own);
+    let is_unproven_yes = answer.reply == Reply::Yes && proven.is_none();
     let is_down = page.image.broker(NodeId(id)).is_none_or(|it| it.fenced);
-    // A yes needs evidence from after the question, for which only the route waits.
     let (severity, title) = match answer.reply {
-        Reply::Yes if is_down => (Severity::Unknown, "It is not serving"),
-        Reply::Yes => (Severity::Unknown, "No objection so far"),
-        reply => (Severity::Degraded, reply.title()),
+        Reply::Yes if is_unproven_yes && is_down => (Severity::Unknown, "It is not serving"),
+        Reply::Yes if is_unproven_yes => (Severity::Unknown, "No objection so far"),
+        Reply::Yes => (Severity::Healthy, answer.reply.title()),
+        Reply::Unknown => (Severity::Unknown, answer.reply.title()),
+        Reply::No => (Severity::Degraded, answer.reply.title()),
     };
-    let is_open = answer.reply == Reply::Yes && !is_down;
-    answer
-        .lines
-        .drain(..usize::from(answer.reply == Reply::Yes));
+
+    // The first line of a yes says that the stop is safe.
+    let lines = &answer.lines[usize::from(is_unproven_yes)..];
+    let now = page.facts.seen.now;
     html! {
-        ul.findings.box aria-label="Restart" {
+        ul.findings.box aria-label="Restart" data-verdict {
             li {
                 p {
-                    b { "Can it stop now? " } (state(severity, title))
-                    @if is_open {
-                        " " a href={ "api/v1/can-stop?node=" (id) } { "Run a full check" }
+                    b { "Can it stop now? " } (state(severity, title)) " "
+                    @if proven.is_some() {
+                        span.dim { "checked at " (clock(now, now)) }
+                    } @else if is_unproven_yes && !is_down {
+                        a href=(page.query.with("check", "stop").link()) { "Run a full check" }
                     }
                 }
-                div.details { @for line in &answer.lines { p { (prose(line)) } } }
+                div.details { @for line in lines { p { (prose(line)) } } }
             }
         }
     }

@@ -184,7 +184,7 @@ fn lines_count_the_changes_that_get_no_event() {
     assert_eq!(lines, of_all_events);
 
     let (events, is_complete) = live.recent().after(Offset(-1));
-    assert!(!is_complete && events.len() <= EVENTS_MAX + 3);
+    assert!(!is_complete && events.len() <= EVENTS_MAX + 4);
 }
 
 #[test]
@@ -261,6 +261,7 @@ fn new_topic_gets_its_whole_event_or_none() {
     let newest = &all_events[all_events.len() - events.len()..];
     let lines = events.iter().map(|event| event.line());
     assert!(lines.eq(newest.iter().map(Event::line)));
-    assert_eq!(live.recent().newest().len(), EVENTS_MAX);
+    // Each topic has a config, which is an event of another kind.
+    assert_eq!(live.recent().newest().len(), 2 * EVENTS_MAX);
     assert_eq!(kept_lines(&live).len(), EVENTS_MAX);
 }

@@ -1,0 +1,171 @@
+//! One request for the page, with the links that keep its moment.
+
+use std::sync::Arc;
+
+use kraftd_core::image::Image;
+use kraftd_core::types::Timestamp;
+use kraftd_diagnosis::stop::Answer;
+use kraftd_diagnosis::{Check, Severity, Verdict};
+use maud::{Markup, html};
+
+use crate::observer::history::feed::Event;
+use crate::observer::http::facts::Facts;
+use crate::observer::http::query::Query;
+use crate::observer::http::reader::Reader;
+use crate::observer::source::topic_history::TopicHistory;
+
+pub(super) struct Page<'a> {
+    pub(super) reader: &'a Reader,
+    pub(super) cluster_name: Option<&'a str>,
+    /// The time of an earlier state.
+    pub(super) moment: Option<Timestamp>,
+    /// The parameters, with an offset in place of a typed time.
+    pub(super) query: Query,
+    /// A time that was typed, and why the page shows the present instead.
+    pub(super) rejected_time: Option<(&'a str, String)>,
+    /// The text that rows must have, in lower case. It is empty without a search.
+    pub(super) term: String,
+    /// The verdict about the cluster; `None` for an earlier state.
+    pub(super) verdict: Option<Verdict>,
+    pub(super) facts: &'a Facts,
+    pub(super) image: &'a Image,
+    /// The recent changes, the newest first.
+    pub(super) events: Vec<Arc<Event>>,
+    /// What the log has about the topic of the view, or why it cannot be read. `None` if `events`
+    /// has it all, or while the log is being read.
+    pub(super) topic_history: Option<Result<TopicHistory, String>>,
+    /// The answer of `can-stop` on fresh evidence, if the request has asked for it.
+    pub(super) stop_answer: Option<Answer>,
+}
+
+/// The topic whose history the view shows.
+pub(in crate::observer::http) fn topic_of(query: &Query) -> Option<&str> {
+    match query.get("view")? {
+        "topic" => query.get("name"),
+        "changes" | "undo" => query.get("topic"),
+        _ => None,
+    }
+}
+
+impl Page<'_> {
+    pub(super) fn view(&self) -> &str {
+        self.query.get("view").unwrap_or_default()
+    }
+
+    pub(super) fn search(&self) -> &str {
+        self.query.get("q").unwrap_or_default()
+    }
+
+    pub(super) fn is_past(&self) -> bool {
+        self.query.get("at").is_some()
+    }
+
+    /// Whether the cluster may have changed without this node's knowledge.
+    pub(super) fn is_stale(&self) -> bool {
+        let checks = [
+            Check::NoLeader,
+            Check::CommitsStalled,
+            Check::NotReady,
+            Check::Stale,
+            Check::Incomplete,
+        ];
+        let mut problems = self.verdict.iter().flat_map(Verdict::problems);
+        !self.is_past()
+            && (self.facts.status.leader.is_none() || problems.any(|it| checks.contains(&it.check)))
+    }
+
+    /// The colour of what works, as far as the metadata shows. Stale data is never green.
+    pub(super) fn fine(&self) -> Severity {
+        if self.is_stale() {
+            Severity::Unknown
+        } else {
+            Severity::Healthy
+        }
+    }
+
+    /// Whether a text has the search term, in any case.
+    pub(super) fn has_term(&self, text: &str) -> bool {
+        self.term.is_empty() || text.to_lowercase().contains(&self.term)
+    }
+
+    /// [`Self::has_term`] for the words of a row, which only a search needs.
+    pub(super) fn finds(&self, row: impl FnOnce() -> String) -> bool {
+        self.term.is_empty() || self.has_term(&row())
+    }
+
+    /// The query for another view at the same point in time.
+    pub(super) fn to(&self, view: &str) -> Query {
+        let keep = |to: Query, name| to.with(name, self.query.get(name).unwrap_or_default());
+        ["at", "period"]
+            .into_iter()
+            .fold(Query::default().with("view", view), keep)
+    }
+
+    pub(super) fn topic_link(&self, name: &str) -> Markup {
+        html! { a href=(self.to("topic").with("name", name).link()) { (name) } }
+    }
+
+    pub(super) fn to_broker(&self, id: i32) -> String {
+        self.to("broker").with("name", id).link()
+    }
+
+    pub(super) fn broker_link(&self, id: i32) -> Markup {
+        html! { a href=(self.to_broker(id)) { (id) } }
+    }
+
+    /// The events up to the shown offset, the newest first.
+    pub(super) fn earlier_events(&self) -> impl DoubleEndedIterator<Item = &Event> {
+        let end = self.facts.seen.metadata.provenance.offset;
+        self.events
+            .iter()
+            .map(Arc::as_ref)
+            .filter(move |event| event.offset <= end)
+    }
+
+    /// Whether a later refresh will know more of the topic's history.
+    pub(super) fn is_reading_topic(&self) -> bool {
+        match &self.topic_history {
+            Some(history) => history.as_ref().is_ok_and(|it| it.outdated_after.is_some()),
+            None => {
+                topic_of(&self.query).is_some()
+                    && self.facts.status.broker_access_state.is_none()
+                    && !self.reader.live.recent().has_whole_log()
+            }
+        }
+    }
+
+    /// The events from which the commands that undo changes are built, the newest first.
+    pub(super) fn undoable_events(&self) -> Vec<&Event> {
+        let Some(Ok(history)) = &self.topic_history else {
+            return self.earlier_events().collect();
+        };
+        let end = self.facts.seen.metadata.provenance.offset;
+        let events = history.events.iter().rev().map(Arc::as_ref);
+        events.filter(|event| event.offset <= end).collect()
+    }
+
+    /// Fields that keep the other parameters when a form sets `own`.
+    pub(super) fn hidden_fields(&self, own: &str) -> Markup {
+        let kept = self.query.with(own, "").with("page", "").with("check", "");
+        html! {
+            @for (name, value) in kept.pairs() {
+                input type="hidden" name=(name) value=(value);
+            }
+        }
+    }
+
+    /// Links that set one parameter; the first choice should be the empty default.
+    pub(super) fn choices<'c>(
+        &self,
+        name: &str,
+        choices: impl IntoIterator<Item = (&'c str, &'c str)>,
+    ) -> Markup {
+        let current = self.query.get(name).unwrap_or_default();
+        html! {
+            @for (value, label) in choices {
+                a.choice href=(self.query.with(name, value).with("page", "").link())
+                    aria-current=[(value == current).then_some("true")] { (label) }
+            }
+        }
+    }
+}

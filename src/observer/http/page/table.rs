@@ -1,0 +1,223 @@
+//! Tables with pages and a filter.
+
+use kraftd_core::types::format::{count, number};
+use maud::{Markup, Render, html};
+
+use super::request::Page;
+use super::words::{is_blank, visible_text};
+
+const PAGE_ROWS: usize = 100;
+const PREVIEW_ROWS: usize = 8;
+
+/// How much of a list a table shows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Size {
+    /// The table shows the requested page.
+    Full,
+    /// The table shows the first page, of a list that is short.
+    Fixed,
+    /// The table shows the first rows, with a link to all.
+    Preview,
+    /// Like `Preview`, but an empty list has no table.
+    Matches,
+}
+
+impl Page<'_> {
+    /// Sorts `rows` only up to the end of the shown page.
+    pub(super) fn sort_visible(&self, size: Size, rows: &mut [impl Ord]) {
+        let end = self.rows(size).end.min(rows.len());
+        if end < rows.len() {
+            rows.select_nth_unstable(end);
+        }
+        rows[..end].sort_unstable();
+    }
+
+    /// The positions of the rows to show.
+    pub(super) fn rows(&self, size: Size) -> std::ops::Range<usize> {
+        let page: Option<u32> = self.query.get("page").and_then(|it| it.parse().ok());
+        let end = page.unwrap_or(1).max(1) as usize * PAGE_ROWS;
+        match size {
+            Size::Full => end - PAGE_ROWS..end,
+            Size::Fixed => 0..PAGE_ROWS,
+            Size::Preview | Size::Matches => 0..PREVIEW_ROWS,
+        }
+    }
+}
+
+/// A section with a table.
+pub(super) struct Table<'a, const N: usize> {
+    pub(super) title: &'a str,
+    /// The text that follows the title and the number of rows.
+    pub(super) note: Markup,
+    /// The text that replaces the number of rows.
+    pub(super) total: Option<String>,
+    /// The number of rows, if the items end after the visible ones.
+    pub(super) rows_min: usize,
+    /// A line below the rows.
+    pub(super) foot: Option<Markup>,
+    /// Headings, each with its classes after `|`: `n` for numbers, `wide` and `wider` for columns
+    /// that small screens drop, `sparse` for a column that is left out if no row has a value.
+    pub(super) columns: [&'a str; N],
+    pub(super) size: Size,
+    /// How many of the first columns tell a row from the others, so that a refresh can keep it.
+    pub(super) key_columns: usize,
+    /// The view with the whole table, if its name is not the title.
+    pub(super) view: Option<&'a str>,
+}
+
+impl<'a, const N: usize> Table<'a, N> {
+    pub(super) fn new(title: &'a str, size: Size, columns: [&'a str; N]) -> Self {
+        Self {
+            title,
+            note: Markup::default(),
+            total: None,
+            rows_min: 0,
+            foot: None,
+            columns,
+            size,
+            key_columns: 1,
+            view: None,
+        }
+    }
+
+    pub(super) fn note(self, note: impl Render) -> Self {
+        Self {
+            note: note.render(),
+            ..self
+        }
+    }
+
+    pub(super) fn foot(self, foot: Markup) -> Self {
+        let foot = Some(foot);
+        Self { foot, ..self }
+    }
+
+    pub(super) fn keyed_by(self, key_columns: usize) -> Self {
+        Self {
+            key_columns,
+            ..self
+        }
+    }
+
+    pub(super) fn in_view(self, view: &'a str) -> Self {
+        let view = Some(view);
+        Self { view, ..self }
+    }
+
+    /// Renders the rows whose text has the search term. `noun` counts as the first word of each, so
+    /// that "broker 12" finds that broker. A list that can be long must select its items itself,
+    /// because this renders them all.
+    pub(super) fn render_found<T>(
+        &self,
+        page: &Page<'_>,
+        noun: &str,
+        items: impl IntoIterator<Item = T>,
+        cells: impl Fn(T) -> [Markup; N],
+    ) -> Markup {
+        if page.term.is_empty() || self.size == Size::Fixed {
+            return self.render(page, items, cells);
+        }
+
+        let words = |row: &[Markup; N]| row.each_ref().map(visible_text).join(" ");
+        let rows = items.into_iter().map(cells);
+        let found = rows.filter(|row| page.has_term(&format!("{noun} {}", words(row))));
+        self.render(page, found, |row| row)
+    }
+
+    /// Counts all items, and calls `cells` for the visible ones.
+    pub(super) fn render<T>(
+        &self,
+        page: &Page<'_>,
+        items: impl IntoIterator<Item = T>,
+        cells: impl Fn(T) -> [Markup; N],
+    ) -> Markup {
+        let visible = page.rows(self.size);
+        let mut rows = Vec::new();
+        let mut total = 0;
+        for item in items {
+            rows.extend(visible.contains(&total).then(|| cells(item)));
+            total += 1;
+        }
+        self.render_rows(page, &rows, total.max(self.rows_min))
+    }
+
+    pub(super) fn render_rows(
+        &self,
+        page: &Page<'_>,
+        rows: &[[Markup; N]],
+        total: usize,
+    ) -> Markup {
+        if total == 0 && self.size == Size::Matches {
+            return Markup::default();
+        }
+        let columns = self.columns.map(|it| {
+            it.split_once('|')
+                .map_or((it, None), |(name, class)| (name, Some(class)))
+        });
+        let is_shown = |at: &usize| {
+            !self.columns[*at].ends_with("sparse") || rows.iter().any(|it| !is_blank(&it[*at]))
+        };
+        let shown = Vec::from_iter((0..N).filter(is_shown).map(|at| (at, columns[at])));
+        html! {
+            section data-key=(self.title) {
+                div.head {
+                    h2 { (self.title) }
+                    span.total { (self.total.clone().unwrap_or_else(|| number(total))) }
+                    span.note { (self.note) }
+                    (self.control(page))
+                }
+                @if rows.is_empty() {
+                    p.empty { @if page.search().is_empty() { "None." } @else { "No match." } }
+                } @else {
+                    table aria-label=(self.title) data-key-columns=(self.key_columns) {
+                        thead { tr {
+                            @for (_, (name, class)) in &shown { th class=[class] { (name) } }
+                        } }
+                        tbody {
+                            @for row in rows { tr {
+                                @for (at, (_, class)) in &shown { td class=[class] { (row[*at]) } }
+                            } }
+                        }
+                    }
+                }
+                @if self.size == Size::Full && rows.len() < total { (pager(page, total)) }
+                @else if rows.len() < total {
+                    p.foot { (count(total - rows.len(), "more row")) " not shown." }
+                }
+                @if let Some(foot) = &self.foot { p.foot { (foot) } }
+            }
+        }
+    }
+
+    /// The filter of a full table, or the link to it.
+    fn control(&self, page: &Page<'_>) -> Markup {
+        let view = self.view.unwrap_or(self.title).to_lowercase();
+        let all = page.to(&view).with("q", page.search());
+        match self.size {
+            Size::Fixed => Markup::default(),
+            Size::Preview | Size::Matches => html! {
+                a href=(all.link()) { "Show all" span.hidden { " of " (self.title) } }
+            },
+            Size::Full => html! {
+                form {
+                    input #filter type="search" name="q" value=(page.search()) placeholder="Filter"
+                        aria-label={ "Filter " (self.title) } autocomplete="off";
+                    (page.hidden_fields("q"))
+                }
+            },
+        }
+    }
+}
+
+fn pager(page: &Page<'_>, total: usize) -> Markup {
+    let current = page.rows(Size::Full).end / PAGE_ROWS;
+    let last = total.div_ceil(PAGE_ROWS);
+    let link = |number: usize| page.query.with("page", number.min(last)).link();
+    html! {
+        nav.pager aria-label="Pages" {
+            span { "Page " (number(current)) " of " (number(last)) }
+            @if current > 1 { a href=(link(current - 1)) { "Previous" } }
+            @if current < last { a href=(link(current + 1)) { "Next" } }
+        }
+    }
+}

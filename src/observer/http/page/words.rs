@@ -1,0 +1,155 @@
+//! Values, states, times and sentences as markup. No text is cut, and no space is lost.
+
+use std::sync::LazyLock;
+
+use kraftd_core::types::Timestamp;
+use kraftd_core::types::format::{age_ms, as_duration, duration};
+use kraftd_diagnosis::Severity;
+use maud::{Markup, Render, html};
+use regex::Regex;
+
+use super::request::Page;
+use crate::observer::history::causes::{Sentence, Subject};
+use crate::observer::tree::iso_time;
+
+/// A longer value shows only its first lines, until it is clicked.
+const UNFOLDED_BYTES_MAX: usize = 600;
+
+const MINUTE_MS: u64 = 60_000;
+
+/// White space that a browser would merge, or show like a single space.
+static ODD_SPACES: LazyLock<Regex> = LazyLock::new(|| pattern(r"\s{2,}|[^\S ]"));
+/// The same in a value, where a space at either end counts too.
+static ODD_SPACES_OF_VALUE: LazyLock<Regex> = LazyLock::new(|| pattern(r"\s{2,}|[^\S ]|^ | $"));
+
+fn pattern(text: &str) -> Regex {
+    Regex::new(text).expect("the pattern is valid")
+}
+
+/// A value as text; a dash if it is empty.
+pub(super) fn text(value: impl ToString) -> Markup {
+    let value = value.to_string();
+    let marked = mark_spaces(&value, &ODD_SPACES_OF_VALUE);
+    match value.len() {
+        0 => html! { span.dim { "–" } },
+        1..=UNFOLDED_BYTES_MAX => marked,
+        _ => html! { span.long tabindex="0" title="Click to show all" { (marked) } },
+    }
+}
+
+/// Two principals can differ only in their spaces.
+fn mark_spaces(text: &str, odd_spaces: &Regex) -> Markup {
+    let mut end = 0;
+    html! {
+        @for spaces in odd_spaces.find_iter(text) {
+            @let start = std::mem::replace(&mut end, spaces.end());
+            (text[start..spaces.start()]) span.space title="Unusual white space" {
+                (spaces.as_str())
+            }
+        }
+        (text[end..])
+    }
+}
+
+/// The text that a user sees of `markup`.
+pub(super) fn visible_text(markup: &Markup) -> String {
+    // `maud` escapes these characters in each text and attribute.
+    const ENTITIES: [(&str, &str); 4] = [
+        ("&lt;", "<"),
+        ("&gt;", ">"),
+        ("&quot;", "\""),
+        ("&amp;", "&"),
+    ];
+
+    let parts = markup.0.split('<');
+    let parts = parts.map(|part| part.split_once('>').unwrap_or(("", part)));
+    let visible = parts.filter(|(tag, _)| *tag != r#"span class="hidden""#);
+    let escaped = String::from_iter(visible.map(|(_, text)| text));
+
+    let unescape = |text: String, (entity, plain)| text.replace(entity, plain);
+    ENTITIES.into_iter().fold(escaped, unescape)
+}
+
+pub(super) fn is_blank(cell: &Markup) -> bool {
+    cell.0 == text("").0
+}
+
+pub(super) fn optional(value: Option<impl Render>) -> Markup {
+    value.map_or_else(|| text(""), |it| it.render())
+}
+
+/// A state with its colour and its icon.
+pub(super) fn state(severity: Severity, label: impl Render) -> Markup {
+    html! { span.state.(severity.key()) { (label) } }
+}
+
+/// Renders the age of `time`. The time itself appears on hover and in copied text.
+pub(super) fn ago(time: Timestamp, now: Timestamp) -> Markup {
+    let exact = iso_time(time);
+    let ms = age_ms(time, now);
+    // Round to whole minutes, so that the text changes less often.
+    let ms = if ms < MINUTE_MS {
+        ms
+    } else {
+        ms - ms % MINUTE_MS
+    };
+    html! {
+        time datetime=(exact) title=(exact) {
+            (duration(ms)) " ago" span.hidden { " (" (exact) ")" }
+        }
+    }
+}
+
+/// Renders a sentence of the commands' output: what is between backticks is code.
+pub(super) fn prose(sentence: &str) -> Markup {
+    html! {
+        @if sentence.matches('`').count().is_multiple_of(2) {
+            @for (at, part) in sentence.split('`').enumerate() {
+                @let part = mark_spaces(part, &ODD_SPACES);
+                @if at % 2 == 1 { code { (part) } } @else { (part) }
+            }
+        } @else { (mark_spaces(sentence, &ODD_SPACES)) }
+    }
+}
+
+/// Renders the words of a change, with a link to its subject.
+pub(super) fn sentence(page: &Page<'_>, sentence: &Sentence) -> Markup {
+    html! {
+        @match &sentence.subject {
+            Subject::None => {}
+            Subject::Topic(name) => (page.topic_link(name)),
+            Subject::Broker(id) => a href=(page.to_broker(*id)) { "broker " (id) },
+        }
+        @match sentence.rest.strip_prefix(' ') {
+            Some(rest) => { " " (text(rest)) }
+            None => (text(&sentence.rest)),
+        }
+    }
+}
+
+/// Renders a command line, which is never cut.
+pub(super) fn command(line: &str) -> Markup {
+    html! { span.command { code { (line) } button data-copy { "Copy" } } }
+}
+
+/// Renders an address. A long one may break, but not inside its port.
+pub(super) fn address(address: &str) -> Markup {
+    let (host, port) = address.split_at(address.rfind(':').unwrap_or_default());
+    html! { span.whole { (text(host)) span.port { (port) } } }
+}
+
+/// The value of a config in larger units, if it is a time.
+pub(super) fn config_time(key: &str, value: &str) -> Option<String> {
+    // A retention that is not round often has the wrong unit, such as the seconds of a week.
+    let odd_retention = || {
+        let ms = value.parse().ok().filter(|ms| *ms >= MINUTE_MS);
+        ms.filter(|_| key.ends_with("retention.ms")).map(duration)
+    };
+    as_duration(key, value).or_else(odd_retention)
+}
+
+/// Renders the value of a config; a time also in larger units.
+pub(super) fn config_value(key: &str, value: &str) -> Markup {
+    let time = config_time(key, value);
+    html! { (text(value)) @if let Some(time) = time { span.dim { " (" (time) ")" } } }
+}
