@@ -355,7 +355,7 @@ fn meter(scene: &mut Scene<'_>) {
                 jobs += 1;
             }
             if tick.is_multiple_of(4) {
-                report::encode(&meter.facts(present), 90, None);
+                report::encode(&meter.facts(present), 90);
             }
         }
         jobs

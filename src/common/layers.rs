@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kraftd_core::types::ErrorCode;
+use serde::{Deserialize, Serialize};
 
 use super::reason::Reason;
 
@@ -49,7 +50,7 @@ pub struct Layer {
 }
 
 /// Where a value is set.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Place {
     /// A value of one topic.
     Topic,

@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+use serde::{Deserialize, Serialize};
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Reason {
     #[default]
     NotAsked,
@@ -18,12 +19,11 @@ pub enum Reason {
     Unsupported,
     /// The fact did not fit into the leader's report.
     Cut,
-    /// Any other reason, as a clause. Releases up to 0.5.0 report each of their reasons in this
-    /// form.
+    /// Any other reason, as a clause.
     Other(String),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Right {
     DescribeCluster,
     DescribeConfigs,
@@ -32,26 +32,30 @@ pub enum Right {
     DescribeTopicConfigs,
 }
 
-/// A failed connection or request of this process.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// A failed connection or request. A report to another process has only the step and the error: the
+/// rest is about the connections of this process.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct FailedCall {
     pub step: CallStep,
     /// The error message as the system or the peer has worded it, without the address.
     pub error: String,
     /// The peer's address, as `host:port`.
+    #[serde(skip)]
     pub address: String,
     /// The peer's certificate has expired.
+    #[serde(skip)]
     pub is_expired: bool,
     /// The client config does not fit the peer: its protocol, a certificate or the credentials.
-    /// Reports leave this out.
+    #[serde(skip)]
     pub is_rejection: bool,
     /// What the failure shows of the peer's port; `None` if the peer has responded, or has closed
     /// the connection.
+    #[serde(skip)]
     pub symptom: Option<PortSymptom>,
 }
 
 /// What a failed call shows of the process behind a port.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum PortSymptom {
     /// The port refuses connections, so no process listens there.
     Refuses,
@@ -62,7 +66,7 @@ pub enum PortSymptom {
 }
 
 /// The steps of a call, in their order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum CallStep {
     Name,
     Connect,

@@ -172,12 +172,6 @@ impl FetchRequest {
         (self.high_watermark != i64::MAX).then_some(self.high_watermark)
     }
 
-    /// Whether this is the fetch with which a voter of an older kraftd asks for the current epoch,
-    /// after it has lost its vote.
-    pub(super) fn is_epoch_probe(&self) -> bool {
-        self.replica.id == NodeId::NONE && self.current_leader_epoch == 0
-    }
-
     /// Whether this is the fetch with which a recovering voter asks for the leader's log end.
     pub(super) fn is_log_end_probe(&self) -> bool {
         self.fetch_offset == i64::MAX
@@ -459,12 +453,12 @@ pub struct LocalStatus {
     pub is_unproven: bool,
     /// A number that is random for each process, and changes whenever the node deletes records.
     pub log_incarnation: i64,
-    /// The node's wall clock; 0 from an older kraftd.
+    /// The node's wall clock.
     pub wall: Timestamp,
     pub hint: LeaderHint,
     /// The responding node's high watermark; -1 while it is unknown.
     pub high_watermark: i64,
-    /// The node's log start offset; `None` if it is 0, and from an older kraftd.
+    /// The node's log start offset; `None` if it is 0.
     pub log_start: Option<Offset>,
     pub log_end: i64,
     /// The epoch of the node's last record.

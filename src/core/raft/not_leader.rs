@@ -11,7 +11,7 @@ use crate::types::ErrorCode;
 
 impl Raft {
     pub(super) fn refuse_fetch(&self, listener: &str, request: &FetchRequest) -> Response {
-        let validation = request.validate(&self.config, &self.extensions);
+        let validation = request.validate(&self.config);
         let error = self.not_leader_error(validation, request.current_leader_epoch);
 
         let hint = self.state().leader_hint(listener);

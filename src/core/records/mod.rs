@@ -11,7 +11,6 @@ pub mod control;
 pub(crate) mod fault;
 pub(crate) mod frame;
 pub mod metadata;
-pub mod readings;
 pub mod rescue;
 mod routine_change;
 pub mod rpc;

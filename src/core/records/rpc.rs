@@ -6,7 +6,6 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use super::fault::RecordFault;
-use super::readings::Setting;
 use super::schema::message;
 use super::wire::{Format, Reader, Wire};
 
@@ -185,14 +184,12 @@ message! {
         has_members: bool, 0+, tag 11;
         /// The registered brokers that the node knows, with their incarnations.
         members: Vec<ViewedMember>, 0+, tag 12;
-        /// The node's encoded [`super::readings::Readings`], if it measures.
-        readings: Bytes, 0+, tag 13;
         /// The protections that the node would have as the leader.
         protections: Vec<ViewedProtection>, 0+, tag 14;
         /// The first offset of the node's log.
         log_start_offset: i64, 0+, tag 15;
         /// The node's values of the configs that checks compare between nodes.
-        settings: Vec<Setting>, 0+, tag 16;
+        settings: Vec<ViewedSetting>, 0+, tag 16;
         /// The size of the volume with the node's metadata log; 0 if unknown.
         volume_bytes: i64, 0+, tag 17;
         /// How many bytes the node can still write to that volume.
@@ -215,6 +212,19 @@ message! {
         kraftd_voters: Vec<i32>, 0+, tag 26;
         /// The voters that the node holds as the leader; see [`HeldReplica`].
         held_voters: Vec<i32>, 0+, tag 27;
+        /// The node's report about the brokers, if it measures them. Each encoding of that report
+        /// has its own tag; 13 is taken.
+        readings: Bytes, 0+, tag 28;
+    }
+
+    /// A config in [`LocalStatus`].
+    pub struct ViewedSetting {
+        /// The name of the config.
+        key: String, 0+;
+        /// The effective value.
+        value: String, 0+;
+        /// Always false; it keeps the layout of the message.
+        is_in_file: bool, 0+;
     }
 
     /// A protection in [`LocalStatus`].

@@ -11,13 +11,13 @@ pub struct NodeReport {
     pub refusals: Vec<Refusal>,
     pub findings: Vec<OwnFinding>,
     pub protections: Vec<Standing>,
-    /// The values of the keys that checks compare; empty from release 0.4.0.
+    /// The values of the keys that checks compare.
     pub settings: BTreeMap<String, String>,
     pub volume: Option<Volume>,
     pub topics: Option<TopicDigest>,
-    /// The registered brokers. Releases up to 0.6.0 do not report them.
+    /// The registered brokers; `None` until the node has its metadata.
     pub brokers: Option<Vec<NodeId>>,
-    /// For how long the process has run. Releases up to 0.7.0 do not report it.
+    /// For how long the process has run; `None` in a view that only Raft has filled in.
     pub uptime_ms: Option<u64>,
     pub is_stopping: bool,
     /// The other voters that were kraftd when they last responded to this node.

@@ -1,12 +1,12 @@
 //! Reports that the log directory being diagnosed is on a full volume. The node that owns the
 //! directory has probably stopped, and so cannot report that itself.
 
-use kraftd_core::records::readings::Disk;
 use kraftd_core::types::format::bytes;
 use kraftd_core::types::report::Volume;
 
 use super::table::Check;
 use crate::facts::meter::disks::FULL_PERCENT;
+use crate::facts::readings::Disk;
 use crate::facts::source::SourceKind;
 use crate::facts::subject::Subject;
 use crate::finding::{Finding, Severity};

@@ -7,13 +7,13 @@ use kraftd_core::controller::configs::releases::{has_kafka_3, why_unreadable};
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::keys::{self, BROKER, MIN_ISR, Mode};
-use kraftd_core::records::readings::Settings;
 use kraftd_core::types::format::{examples, list};
 use kraftd_core::types::quote;
 
 use super::table::Check;
 use crate::facts::condition::Condition;
 use crate::facts::needs::Need;
+use crate::facts::readings::Settings;
 use crate::facts::settings::{
     CONTROLLER_CONFIGS, ControllerSettings, DEFAULT_REPLICATION_FACTOR_KEY, NEW_TOPIC_CONFIGS,
 };

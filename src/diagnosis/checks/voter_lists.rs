@@ -8,12 +8,12 @@
 
 use std::collections::BTreeSet;
 
-use kraftd_core::records::readings::Settings;
 use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{form, list};
 
 use super::table::Check;
 use crate::facts::quorum::QuorumView;
+use crate::facts::readings::Settings;
 use crate::facts::settings::{QUORUM_VOTERS_KEY, listed_voters};
 use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::Finding;

@@ -3,9 +3,10 @@
 use super::broker::Brokers;
 use super::cluster::ClusterFacts;
 use super::members::Quorum;
+use super::merge::merge;
 use super::node::{LocalNode, quorum_view};
+use super::report;
 use super::voter::Answer;
-use super::{meter, report};
 
 impl ClusterFacts {
     /// Builds the facts from the controllers' responses. The leader's response includes what it has
@@ -23,17 +24,13 @@ impl ClusterFacts {
         let broker_report_bytes = controllers
             .leader()
             .and_then(|view| Some(&view.local_status.as_ref()?.readings[..]));
-        let replica_ids = quorum.voter_ids().chain(quorum.log_ends.keys().copied());
         let controller_settings = controllers
             .members
             .iter()
             .filter_map(|member| Some((member.id.0, member.view?.settings.clone()?)));
 
         Self {
-            brokers: report::decode(
-                broker_report_bytes.unwrap_or_default(),
-                replica_ids.map(|id| id.0),
-            ),
+            brokers: report::decode(broker_report_bytes.unwrap_or_default()),
             controller_settings: controller_settings.collect(),
             quorum,
             answers,
@@ -46,8 +43,8 @@ impl ClusterFacts {
     /// leader has reported.
     pub fn merge_broker_measurements(&mut self, measured_brokers: Brokers) {
         for (id, mut local_facts) in measured_brokers {
-            let mut reported_facts = self.brokers.remove(&id).unwrap_or_default();
-            meter::merge(&mut local_facts, &mut reported_facts);
+            let reported_facts = self.brokers.remove(&id).unwrap_or_default();
+            merge(&mut local_facts, reported_facts);
             self.brokers.insert(id, local_facts);
         }
     }

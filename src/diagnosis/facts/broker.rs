@@ -6,9 +6,10 @@ use std::collections::BTreeMap;
 use kraftd_common::certificate::Validity;
 use kraftd_common::layers::Place;
 use kraftd_common::reason::PortSymptom;
-use kraftd_core::records::readings::{Disk, Progress, Settings, Slowness, Stall};
+use serde::{Deserialize, Serialize};
 
 use super::fact::Fact;
+use super::readings::{Disk, Progress, Settings, Slowness, Stall};
 
 /// How long the brokers must be measured before slow and stuck followers can be detected.
 pub const MEASURING_MS_MIN: u64 = 14_000;
@@ -17,7 +18,7 @@ pub const MEASURING_MS_MIN: u64 = 14_000;
 pub type Brokers = BTreeMap<i32, BrokerFacts>;
 
 /// A config whose effective value at a broker differs from its value in the metadata log.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ConfigDifference {
     /// The topic that has the config. Empty for a broker config.
     pub topic: String,
@@ -38,7 +39,7 @@ pub struct ConfigDifference {
 
 /// The evidence that a broker has taken seconds to respond to a cheap request, while the other
 /// brokers have responded quickly.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SlowResponse {
     /// The broker's response time. If the request timed out, this is the time until the timeout.
     pub response_ms: u64,
@@ -47,7 +48,7 @@ pub struct SlowResponse {
 }
 
 /// The results of querying one broker.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct BrokerFacts {
     /// The broker's disk volumes, the most urgent first. If the facts come from the quorum's
     /// leader, the list has only the most urgent volume and any others that need a warning.
@@ -55,6 +56,8 @@ pub struct BrokerFacts {
     /// The number of the broker's log directories, including failed ones.
     pub directory_count: Option<usize>,
     /// Whether this process could open a new connection to the listener that the user has named.
+    /// The leader does not report this, because it may use another listener than the clients do.
+    #[serde(skip)]
     pub new_connection: Fact<()>,
     /// The validity period of the broker's TLS certificate, on the listener through which the
     /// broker was queried.
@@ -85,7 +88,7 @@ pub struct BrokerFacts {
 }
 
 /// How a broker replicates from the leaders of its partitions.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Replication {
     pub slowness: Option<Slowness>,
     /// The progress of the broker's lagging replicas, and of those that reassignments add to it.

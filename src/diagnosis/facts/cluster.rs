@@ -4,14 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::readings::Disk;
+use crate::facts::readings::Settings;
 use kraftd_common::reason::PortSymptom;
 use kraftd_common::reason::Reason;
 use kraftd_core::controller::configs::unclean::UncleanElections;
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::image::Image;
 use kraftd_core::keys::MIN_ISR;
-use kraftd_core::records::readings::Disk;
-use kraftd_core::records::readings::Settings;
 use kraftd_core::types::Timestamp;
 use kraftd_core::types::report::Refusal;
 

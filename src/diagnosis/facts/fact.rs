@@ -4,9 +4,10 @@
 use std::cmp::Ordering;
 
 use kraftd_common::reason::Reason;
+use serde::{Deserialize, Serialize};
 
 /// A measured value, or the reason why all or some of it is missing.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Fact<T> {
     Known(T),
     /// The value is correct but incomplete, for this reason.
@@ -59,11 +60,6 @@ impl<T> Fact<T> {
         }
     }
 
-    /// Replaces this fact with `other` if `other` is more complete. Resets `other` in either case.
-    pub(super) fn take_if_better(&mut self, other: &mut Self) {
-        self.replace_if_better(std::mem::take(other));
-    }
-
     /// Replaces this fact with `other` if `other` is more complete.
     pub fn replace_if_better(&mut self, other: Self) {
         let completeness = |fact: &Self| match fact {
@@ -78,15 +74,27 @@ impl<T> Fact<T> {
     }
 }
 
+impl<T: Ord> Fact<T> {
+    /// Replaces this fact with `other` if `other` is more complete, or shows a worse state. `T`
+    /// sorts the worst state last.
+    pub(super) fn replace_if_worse(&mut self, other: Self) {
+        if other.value() > self.value() {
+            *self = other;
+        } else {
+            self.replace_if_better(other);
+        }
+    }
+}
+
 impl<T> Fact<Vec<T>> {
     /// Replaces this list with `other` if `other` is longer, or is equally long and more complete.
     /// This is for problems that only a long measurement finds: a shorter list may just come from a
     /// shorter measurement.
-    pub(super) fn take_if_longer(&mut self, other: &mut Self) {
+    pub(super) fn replace_if_longer(&mut self, other: Self) {
         let length = |fact: &Self| fact.value().map_or(0, Vec::len);
-        match length(other).cmp(&length(self)) {
-            Ordering::Greater => *self = std::mem::take(other),
-            Ordering::Equal => self.take_if_better(other),
+        match length(&other).cmp(&length(self)) {
+            Ordering::Greater => *self = other,
+            Ordering::Equal => self.replace_if_better(other),
             Ordering::Less => {}
         }
     }

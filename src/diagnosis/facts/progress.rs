@@ -2,12 +2,12 @@
 //! status page share.
 
 use kraftd_core::image::Image;
-use kraftd_core::records::readings::Progress;
 use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{count, span};
 
 use super::cluster::ClusterFacts;
 use super::meter::FOLLOWER_STUCK_AFTER_MS;
+use super::readings::Progress;
 
 impl ClusterFacts {
     /// The replication progress of broker `id`. If `is_move` is true, it covers the replicas that

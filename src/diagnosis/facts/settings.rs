@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::facts::readings::{Overridden, Setting, Settings};
 use kraftd_common::layers::{Layer, Layers, Place};
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::keys::{self, MIN_ISR};
-use kraftd_core::records::readings::{Overridden, Setting, Settings};
 use kraftd_core::types::NodeId;
 
 pub const AUTHORIZER: &str = "authorizer.class.name";
@@ -171,8 +171,7 @@ fn voter_ids_setting(described_configs: &Layers) -> Option<Setting> {
     })
 }
 
-/// The ids in a broker's `controller.quorum.voters`. `None` if they were not reported, as by kraftd
-/// 0.7.0 and older.
+/// The ids in a broker's `controller.quorum.voters`. `None` if they were not reported.
 pub(crate) fn listed_voters(settings: &Settings) -> Option<BTreeSet<NodeId>> {
     let ids = settings.get(VOTER_IDS_KEY)?.split(',');
     ids.map(|id| id.parse().ok().map(NodeId)).collect()

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use kraftd_common::reason::{CallStep, FailedCall, PortSymptom, Reason, Right};
 use kraftd_core::node::{Connection, Replica, Status};
-use kraftd_core::records::readings::Progress;
 use kraftd_core::types::{Diagnosis, Epoch, Illness};
 
 use super::*;
 use crate::facts::broker::Replication;
 use crate::facts::node::LocalNode;
+use crate::facts::readings::Progress;
 use crate::health::LastApplied;
 use crate::remedies::Action;
 

@@ -92,8 +92,8 @@ fn fenced_broker_is_to_be_started_only_if_its_port_refuses() {
         broker.port_symptom = port;
         broker.measured_for_ms = 1;
         // The fact reaches a command through the leader's report.
-        let reported = report::encode(&cluster.facts.brokers, 90, None);
-        cluster.facts.brokers = report::decode(&reported, 0..0);
+        let reported = report::encode(&cluster.facts.brokers, 90);
+        cluster.facts.brokers = report::decode(&reported);
 
         let found = cluster.finding("broker-down");
         assert!(found.advice.starts_with(advice), "{}", found.advice);

@@ -143,7 +143,7 @@ impl Watch {
                     .handle_outcome(job, outcome, self.cluster.present(self.now));
             }
             let facts = self.meter.facts(self.cluster.present(self.now));
-            self.cluster.facts.brokers = report::decode(&report::encode(&facts, 90, None), 0..0);
+            self.cluster.facts.brokers = report::decode(&report::encode(&facts, 90));
             has_appeared |= self.has_finding();
         }
         has_appeared

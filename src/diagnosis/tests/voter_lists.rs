@@ -90,8 +90,8 @@ fn only_a_missing_voter_of_a_static_quorum_gets_advice() {
 fn advice_names_the_broker_and_the_voter_also_from_a_report() {
     let mut cluster = cluster(11, &[(QUORUM_VOTERS_KEY, SHORT)]);
     cluster.facts.brokers.get_mut(&1).unwrap().measured_for_ms = 1;
-    let bytes = report::encode(&cluster.facts.brokers, 90, None);
-    cluster.facts.brokers = report::decode(&bytes, [1].into_iter());
+    let bytes = report::encode(&cluster.facts.brokers, 90);
+    cluster.facts.brokers = report::decode(&bytes);
 
     let found = cluster.finding(CHECK);
     assert_eq!(found.brokers, [1]);

@@ -202,10 +202,6 @@ impl Duty {
                 continue;
             };
 
-            let own = self.controller.as_ref();
-            let open = own
-                .filter(|own| own.authorizer.is_none())
-                .map(|own| own.node_id);
             let running = running.get_or_insert_with(|| {
                 let plan = MeterOptions {
                     uses_client_listener: self.is_at_entrance,
@@ -227,7 +223,7 @@ impl Duty {
             let (image, offset) = metadata();
             let present = running.present(&image, offset, warn_percent);
             let brokers = running.meter.facts(present);
-            let report = report::encode(&brokers, warn_percent, open);
+            let report = report::encode(&brokers, warn_percent);
             live.set_measured(brokers, report);
         }
     }

@@ -185,11 +185,6 @@ impl Extensions {
             .refuse_other_quorum(state, loss, request, step)
     }
 
-    /// Whether this node's epoch is at least as high as every epoch that it has ever led.
-    pub(super) fn knows_epoch(&self) -> bool {
-        self.recovery.knows_epoch()
-    }
-
     /// Whether this leader avoids leading, and may hand over now.
     pub(super) fn wants_handover(&self, now: Instant) -> bool {
         self.avoidance.wants_handover(now)

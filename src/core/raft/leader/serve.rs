@@ -89,11 +89,7 @@ impl RaftError {
 
 impl FetchRequest {
     /// The checks that a node applies to a fetch in any role, in Kafka's order.
-    pub(in crate::raft) fn validate(
-        &self,
-        config: &RaftConfig,
-        extensions: &Extensions,
-    ) -> Result<(), RaftError> {
+    pub(in crate::raft) fn validate(&self, config: &RaftConfig) -> Result<(), RaftError> {
         config.check_cluster(self.cluster_id.as_deref())?;
 
         let is_valid = self.max_wait_ms >= 0
@@ -101,11 +97,6 @@ impl FetchRequest {
             && (0..=self.current_leader_epoch).contains(&self.last_fetched_epoch);
         if !is_valid {
             return Err(RaftError::Partition(ErrorCode::InvalidRequest));
-        }
-
-        // The sender would rely on an epoch that this node may have lost itself.
-        if self.is_epoch_probe() && !extensions.knows_epoch() {
-            return Err(RaftError::Partition(ErrorCode::BrokerNotAvailable));
         }
         Ok(())
     }
@@ -203,7 +194,7 @@ impl LeaderContext<'_> {
         request: &FetchRequest,
         step: &mut Step,
     ) -> Result<FetchContent, RaftError> {
-        request.validate(self.config, self.extensions)?;
+        request.validate(self.config)?;
         if request.current_leader_epoch > self.epoch.0 {
             self.check_fetch_of_later_epoch(request, step.now.instant);
         }

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_common::certificate::Validity;
 use kraftd_core::image::Broker;
-use kraftd_core::records::readings::Stall;
 use kraftd_core::types::format::{clock, count, examples, form, number, span};
 use kraftd_core::types::{NodeId, PartitionId};
 
@@ -14,6 +13,7 @@ use crate::facts::condition::Condition;
 use crate::facts::fact::Fact;
 use crate::facts::layout::TRANSACTIONS_TOPIC;
 use crate::facts::listed::PartitionName;
+use crate::facts::readings::Stall;
 use crate::facts::settings::OFFSETS_PARTITIONS;
 use crate::facts::subject::Subject;
 use crate::finding::{Finding, Severity};

@@ -5,13 +5,13 @@
 use std::cmp::Reverse;
 
 use kraftd_core::image::{Broker, Image, Partition};
-use kraftd_core::records::readings::{Disk, TopicSize};
 use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{bytes, list, span};
 use kraftd_core::types::report::Volume;
 
 use crate::checks::table::Check;
 use crate::facts::meter::Urgency as _;
+use crate::facts::readings::{Disk, TopicSize};
 use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::finding::{Finding, Severity};

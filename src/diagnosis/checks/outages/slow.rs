@@ -1,11 +1,11 @@
 //! A slow follower that stays in the ISR, and so delays each write with acks=all.
 
-use kraftd_core::records::readings::Slowness;
 use kraftd_core::types::format::list;
 use kraftd_core::types::{NodeId, NoteKind, quote};
 
 use crate::checks::table::Check;
 use crate::facts::meter::job::FOLLOWER_LATE_AFTER_MS;
+use crate::facts::readings::Slowness;
 use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::finding::{Finding, Severity};

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kraftd_core::image::{FoundPartition, Image, PartitionKey};
-use kraftd_core::records::readings::Progress;
 use kraftd_core::types::{BrokerEpoch, Instant, NodeId, Uuid};
 
 use super::job::{Pace, PartitionProbe, QueriedOffsets, Task};
 use crate::facts::layout::THROTTLED_REPLICAS_KEYS;
+use crate::facts::readings::Progress;
 
 /// The most replicas that are measured in one [`ReplicaGroup`].
 const SAMPLED_REPLICAS_MAX: usize = 200;

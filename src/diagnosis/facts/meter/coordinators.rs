@@ -9,20 +9,17 @@ use std::collections::BTreeMap;
 use kraftd_common::pause::Pause;
 use kraftd_common::reason::Reason;
 use kraftd_core::image::FoundPartition;
-use kraftd_core::records::readings::Stall;
 use kraftd_core::types::java_order::string_hash;
 use kraftd_core::types::{ErrorCode, Instant};
 
-use super::gauge::{Gauge, GaugeContext, MeasuringWait, ReportedFact};
+use super::gauge::{Gauge, GaugeContext, MeasuringWait};
 use super::job::{GroupProbe, Outcome, Pace, Task};
 use crate::facts::broker::BrokerFacts;
-use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
 use crate::facts::missing::MissingReasons;
+use crate::facts::readings::Stall;
 use crate::facts::subject::Subject;
 
-/// The name of these facts in the report that the leader sends with its local status.
-const REPORT_PART_NAME: &str = "coordinators";
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const QUERY_INTERVAL_MS: u64 = 30_000;
 /// The interval between queries while a broker returns NOT_COORDINATOR.
@@ -218,25 +215,6 @@ impl Gauge for CoordinatorGauge {
         } else {
             MeasuringWait::No
         }
-    }
-}
-
-impl ReportedFact for CoordinatorGauge {
-    fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
-        let (value, gap) = entry.value_and_gap(&facts.stalled_coordinators);
-        entry.coverage.coordinators = value.cloned().unwrap_or_default();
-        entry.coverage.coordinators_gap = entry.write_gap(REPORT_PART_NAME, gap);
-    }
-
-    fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
-        let gap = entry.read_gap(REPORT_PART_NAME, &entry.coverage.coordinators_gap);
-        facts.stalled_coordinators = Fact::new(entry.coverage.coordinators.clone(), gap);
-    }
-
-    fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
-        local
-            .stalled_coordinators
-            .take_if_longer(&mut reported.stalled_coordinators);
     }
 }
 

@@ -8,23 +8,17 @@ use std::collections::BTreeMap;
 use kraftd_common::directory::Directory;
 use kraftd_common::pause::Pause;
 use kraftd_common::reason::Reason;
-use kraftd_core::records::readings::{Disk, Spare, TopicSize};
 use kraftd_core::types::Instant;
 
-use super::gauge::{Gauge, GaugeContext, MeasuringWait, ReportedFact};
+use super::gauge::{Gauge, GaugeContext, MeasuringWait};
 use super::job::{Outcome, Pace, Task};
 use super::trend::UsageTrend;
 use crate::facts::broker::BrokerFacts;
-use crate::facts::entry::{EntryReader, EntryWriter, add_legacy_gap};
 use crate::facts::fact::Fact;
 use crate::facts::missing::MissingReasons;
+use crate::facts::readings::{Disk, Spare, TopicSize};
 use crate::facts::subject::Subject;
 
-/// The name of these facts in the report that the leader sends with its local status.
-const REPORT_PART_NAME: &str = "disks";
-/// How long a process must have measured to have its own growth rates. Before that, it may have
-/// only one sample of each disk.
-const MEASURING_MS_FOR_RATE_MIN: u64 = 2_000;
 /// A volume below the warning level is still urgent if its long-term growth fills it within this
 /// time.
 const FULL_SOON_MS: u64 = 6 * 3_600_000;
@@ -623,103 +617,6 @@ impl Gauge for DiskGauge {
         } else {
             MeasuringWait::No
         }
-    }
-}
-
-/// `encode` does not write the list of volumes. The quorum leader's report has limited space, so
-/// `report::encode` chooses which volumes to include from all brokers.
-impl ReportedFact for DiskGauge {
-    fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
-        let omission_reason = entry.has_dropped_disks.then_some(&Reason::Cut);
-        entry.coverage.disks_gap = entry.write_gap(
-            REPORT_PART_NAME,
-            omission_reason.or_else(|| facts.disks.gap()),
-        );
-        let directory_count = facts
-            .directory_count
-            .and_then(|directory_count| directory_count.try_into().ok());
-        entry.coverage.directories = directory_count.unwrap_or(0);
-        if !entry.is_over_size_limit {
-            entry
-                .readings
-                .filled
-                .extend(facts.nearly_full_disks.first().cloned());
-            add_legacy_gap(
-                &mut entry.readings.without_disks,
-                entry.broker,
-                facts.disks.gap(),
-            );
-        }
-    }
-
-    fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
-        let disks_of_this_broker = |disks: &[Disk]| {
-            Vec::from_iter(
-                disks
-                    .iter()
-                    .filter(|disk| disk.broker == entry.broker)
-                    .cloned(),
-            )
-        };
-        let disks = disks_of_this_broker(&entry.readings.disks);
-        let gap = entry.read_gap(REPORT_PART_NAME, &entry.coverage.disks_gap);
-        facts.disks = if disks.is_empty() {
-            Fact::Missing(gap.unwrap_or(Reason::Unanswered))
-        } else {
-            Fact::new(disks, gap)
-        };
-
-        let directory_count = entry.coverage.directories.try_into().ok();
-        facts.directory_count = directory_count.filter(|directory_count| *directory_count > 0);
-        facts.nearly_full_disks = disks_of_this_broker(&entry.readings.filled);
-    }
-
-    /// Keeps the local disk usage, which is newer. Takes the growth rates from the quorum leader's
-    /// report if the leader has measured for longer.
-    fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
-        if let (Fact::Known(disks), Some(reported_disks)) =
-            (&mut local.disks, reported.disks.value())
-            && local.measured_for_ms < reported.measured_for_ms
-        {
-            for disk in disks {
-                add_leader_measurements(
-                    disk,
-                    reported_disks,
-                    local.measured_for_ms > MEASURING_MS_FOR_RATE_MIN,
-                );
-            }
-        }
-
-        local.disks.take_if_better(&mut reported.disks);
-        local.directory_count = local.directory_count.or(reported.directory_count);
-        if local.nearly_full_disks.is_empty() {
-            local.nearly_full_disks = std::mem::take(&mut reported.nearly_full_disks);
-        }
-    }
-}
-
-/// Adds the growth rates and topic sizes from the quorum leader's longer measurement to a locally
-/// measured `disk`. `has_local_rate` says whether this process has measured a growth rate itself.
-fn add_leader_measurements(disk: &mut Disk, reported_disks: &[Disk], has_local_rate: bool) {
-    let Some(reported_disk) = reported_disks
-        .iter()
-        .find(|reported_disk| reported_disk.paths == disk.paths)
-    else {
-        return;
-    };
-    disk.lasting_rate = reported_disk.lasting_rate;
-
-    // Prefer the leader's rate, which is averaged over a minute. Keep a local rate that is very
-    // different, because the growth has then just begun or ended, unless the leader saw an urgent
-    // volume that does not grow.
-    let is_urgent_without_growth = reported_disk.rate == 0 && !reported_disk.topics.is_empty();
-    let similar_rates = reported_disk.rate / 2..reported_disk.rate.saturating_mul(3) / 2;
-    if !has_local_rate || is_urgent_without_growth || similar_rates.contains(&disk.rate) {
-        disk.rate = reported_disk.rate;
-    }
-
-    if disk.topics.is_empty() {
-        disk.topics.clone_from(&reported_disk.topics);
     }
 }
 

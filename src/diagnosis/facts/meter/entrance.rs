@@ -6,16 +6,13 @@ use kraftd_common::certificate::{Handshake, Validity};
 use kraftd_common::reason::{CallStep, Reason};
 use kraftd_core::types::{Instant, SecurityProtocol, Timestamp};
 
-use super::gauge::{Gauge, GaugeContext, ReportedFact};
+use super::gauge::{Gauge, GaugeContext};
 use super::job::{Outcome, Task};
 use crate::facts::broker::BrokerFacts;
-use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
 use crate::facts::missing::MissingReasons;
 use crate::facts::subject::Subject;
 
-/// The name of these facts in the report that the leader sends with its local status.
-const REPORT_PART_NAME: &str = "certificate";
 /// The interval between two test connections. It is long because each connection costs the broker a
 /// handshake and an authentication, and the broker logs each failed one.
 const CONNECT_INTERVAL_MS: u64 = 60_000;
@@ -99,41 +96,6 @@ impl Gauge for NewConnectionGauge {
         if self.has_failed {
             self.next_query_at = self.next_query_at.min(time);
         }
-    }
-}
-
-/// The quorum leader reports only the certificate's validity, and not whether it could connect. It
-/// may use another listener than the clients do.
-impl ReportedFact for NewConnectionGauge {
-    fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
-        entry.coverage.certificate_gap = entry.write_gap(REPORT_PART_NAME, facts.certificate.gap());
-        entry.coverage.certificate_end_ms = match facts.certificate.value() {
-            Some(Validity::Ends { at }) => at.0,
-            Some(Validity::Ended) => -1,
-            Some(Validity::Lasts) | None => 0,
-        };
-    }
-
-    fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
-        let gap = entry.read_gap(REPORT_PART_NAME, &entry.coverage.certificate_gap);
-        facts.certificate = match (gap, entry.coverage.certificate_end_ms) {
-            (Some(reason), _) => Fact::Missing(reason),
-            (None, ..0) => Fact::Known(Validity::Ended),
-            (None, 0) => Fact::Known(Validity::Lasts),
-            (None, expiry_ms) => Fact::Known(Validity::Ends {
-                at: Timestamp(expiry_ms),
-            }),
-        };
-    }
-
-    fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
-        if reported.certificate.value() > local.certificate.value() {
-            local.certificate = Fact::default();
-        }
-        local.certificate.take_if_better(&mut reported.certificate);
-        local
-            .new_connection
-            .take_if_better(&mut reported.new_connection);
     }
 }
 

@@ -4,28 +4,17 @@
 use kraftd_common::layers::Question;
 use kraftd_common::reason::{PortSymptom, Reason};
 use kraftd_core::image::{BrokerPhase, ConfigMap};
-use kraftd_core::records::readings::{CutOff, Settings};
 use kraftd_core::types::Instant;
 
-use super::gauge::{Gauge, GaugeContext, MeasuringWait, ReportedFact};
+use super::gauge::{Gauge, GaugeContext, MeasuringWait};
 use super::job::{Outcome, Pace, Task};
 use crate::facts::broker::BrokerFacts;
-use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
 use crate::facts::missing::MissingReasons;
+use crate::facts::readings::{CutOff, Settings};
 use crate::facts::settings::{self, AUTHORIZER, controller_address_config};
 use crate::facts::subject::Subject;
 
-/// The name of these facts in the report that the leader sends with its local status.
-const REPORT_PART_NAME: &str = "settings";
-const PORT_REPORT_PART_NAME: &str = "port";
-/// How the quorum leader's report spells each way in which a connection to a broker's port can
-/// fail. Other processes parse these words, so they must not change.
-const PORT_SYMPTOM_WORDS: [(PortSymptom, &str); 3] = [
-    (PortSymptom::Refuses, "refuses"),
-    (PortSymptom::Silent, "silent"),
-    (PortSymptom::Unreachable, "unreachable"),
-];
 /// The time that a broker gets to apply a config change, or to exit after it was fenced.
 const SETTLE_DELAY_MS: u64 = 2_000;
 /// The interval between two queries grows up to this limit. The queries never stop, because a
@@ -183,73 +172,6 @@ impl Gauge for BrokerConfigGauge {
         } else {
             MeasuringWait::No
         }
-    }
-}
-
-impl ReportedFact for BrokerConfigGauge {
-    fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
-        let (value, gap) = entry.value_and_gap(&facts.settings);
-        entry.coverage.settings = value.cloned().unwrap_or_default();
-        entry.coverage.settings_gap = entry.write_gap(REPORT_PART_NAME, gap);
-        if entry.is_over_size_limit {
-            return;
-        }
-
-        let symptom_and_word = PORT_SYMPTOM_WORDS
-            .iter()
-            .find(|(symptom, _)| Some(*symptom) == facts.port_symptom);
-        if let Some((_, word)) = symptom_and_word {
-            entry.write_part(PORT_REPORT_PART_NAME, None, vec![vec![(*word).to_owned()]]);
-        }
-
-        if facts.has_authorizer == Some(true) {
-            entry.readings.authorizing.push(entry.broker);
-        }
-        if let Some(property) = &facts.controllers_property_if_cut_off {
-            entry.readings.cut_off.push(CutOff {
-                broker: entry.broker,
-                line: property.clone(),
-                ..CutOff::default()
-            });
-        }
-    }
-
-    fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
-        let settings = match entry.read_gap(REPORT_PART_NAME, &entry.coverage.settings_gap) {
-            Some(reason) => Fact::Missing(reason),
-            None => Fact::Known(entry.coverage.settings.clone()),
-        };
-        facts.set_settings(settings);
-        if entry.readings.authorizing.contains(&entry.broker) {
-            facts.has_authorizer = Some(true);
-        }
-
-        let cut_off = entry
-            .readings
-            .cut_off
-            .iter()
-            .find(|cut_off| cut_off.broker == entry.broker);
-        facts.controllers_property_if_cut_off = cut_off.map(|cut_off| cut_off.line.clone());
-
-        let symptoms = entry.read_part(PORT_REPORT_PART_NAME, |words| {
-            let (symptom, _) = PORT_SYMPTOM_WORDS
-                .iter()
-                .find(|(_, word)| words == [*word])?;
-            Some(*symptom)
-        });
-        facts.port_symptom = symptoms
-            .value()
-            .and_then(|symptoms| symptoms.first().copied());
-    }
-
-    fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
-        local.settings.take_if_better(&mut reported.settings);
-        local.has_authorizer = local.has_authorizer.or(reported.has_authorizer);
-        local.controllers_property_if_cut_off = local
-            .controllers_property_if_cut_off
-            .take()
-            .or_else(|| reported.controllers_property_if_cut_off.take());
-        local.port_symptom = local.port_symptom.or(reported.port_symptom);
     }
 }
 

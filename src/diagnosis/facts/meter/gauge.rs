@@ -12,7 +12,6 @@ use kraftd_core::types::{Instant, NodeId, Offset, Uuid};
 
 use super::job::{MeterOptions, Outcome, Task};
 use crate::facts::broker::BrokerFacts;
-use crate::facts::entry::{EntryReader, EntryWriter};
 
 /// The current metadata and time, which the caller passes to each call of the meter.
 #[derive(Clone, Copy)]
@@ -118,17 +117,4 @@ pub(super) trait Gauge {
     fn min_query_spacing_ms(&self) -> u64 {
         0
     }
-}
-
-/// Passes one kind of broker fact through the report in which the quorum leader publishes its
-/// measurements. The leader encodes the fact. Another process decodes it, and merges it with its
-/// own measurement.
-pub(super) trait ReportedFact {
-    fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>);
-
-    fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts);
-
-    /// Updates `local`, which this process has measured, with the fact that the quorum leader has
-    /// reported.
-    fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts);
 }

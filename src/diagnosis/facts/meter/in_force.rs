@@ -17,16 +17,13 @@ use kraftd_core::keys::{self, BROKER, Key, Mode, TOPIC};
 use kraftd_core::types::{ErrorCode, Instant, NodeId};
 
 use super::defaults::{self, TopicDefaults};
-use super::gauge::{Gauge, GaugeContext, MeasuringWait, ReportedFact};
+use super::gauge::{Gauge, GaugeContext, MeasuringWait};
 use super::job::{Outcome, Pace, Task};
 use crate::facts::broker::{BrokerFacts, ConfigDifference};
-use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
 use crate::facts::missing::{MissingReasons, missing_metadata_log};
 use crate::facts::subject::Subject;
 
-/// The name of these facts in the report that the leader sends with its local status.
-const REPORT_PART_NAME: &str = "in-force";
 /// The time that a broker gets to apply a config change. The broker's metadata shows a change
 /// before the change takes effect.
 const SETTLE_DELAY_MS: u64 = 2_000;
@@ -47,20 +44,6 @@ const QUICK_TOPICS_PER_QUERY_MAX: usize = 250;
 /// report.
 const DIFFERENCES_MAX: usize = 20;
 const VALUE_CHARS_MAX: usize = 200;
-/// The levels at which a dynamic config can be set, with their names in the quorum leader's report.
-const CONFIG_SOURCE_NAMES: [(Place, &str); 3] = [
-    (Place::Topic, "topic"),
-    (Place::Broker, "broker"),
-    (Place::Cluster, "cluster"),
-];
-
-fn source_name(place: Place) -> Option<&'static str> {
-    let (_, name) = CONFIG_SOURCE_NAMES
-        .iter()
-        .find(|(source, _)| *source == place)?;
-    Some(name)
-}
-
 impl ConfigDifference {
     fn is_same(&self, other: &Self) -> bool {
         self.key == other.key
@@ -556,62 +539,6 @@ impl Gauge for EffectiveConfigGauge {
 
     fn min_query_spacing_ms(&self) -> u64 {
         QUERY_SPACING_MS
-    }
-}
-
-impl ReportedFact for EffectiveConfigGauge {
-    fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
-        let (value, gap) = entry.value_and_gap(&facts.config_differences);
-        let rows = value.into_iter().flatten().cloned().map(|difference| {
-            let source = difference.source.and_then(source_name).unwrap_or_default();
-            let has_default = difference.fallback_value.is_some();
-            vec![
-                difference.topic,
-                difference.key,
-                difference.effective_value,
-                difference.metadata_value,
-                difference.fallback_value.unwrap_or_default(),
-                difference.first_seen_offset.to_string(),
-                source.to_owned(),
-                has_default.to_string(),
-            ]
-        });
-        entry.write_part(REPORT_PART_NAME, gap, rows.collect());
-    }
-
-    fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
-        facts.config_differences = entry.read_part(REPORT_PART_NAME, |words| {
-            let [topic, key, effective_value, metadata_value, default, offset] =
-                words.first_chunk()?.clone();
-
-            // Release 0.6.0 writes only these six fields. Its `default` is ignored, because it can
-            // be Kafka's default although the broker is configured with another value.
-            let word_at = |position: usize| words.get(position).map(String::as_str);
-            let source = CONFIG_SOURCE_NAMES
-                .iter()
-                .find(|(_, name)| Some(*name) == word_at(6));
-            let has_default = word_at(7) == Some("true");
-
-            Some(ConfigDifference {
-                topic,
-                key,
-                effective_value,
-                metadata_value,
-                fallback_value: has_default.then_some(default),
-                source: source.map(|(place, _)| *place),
-                first_seen_offset: offset.parse().ok()?,
-            })
-        });
-    }
-
-    /// Uses the quorum leader's differences only if the local comparison is incomplete. The local
-    /// result is newer, which matters just after an operator has fixed a config.
-    fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
-        if local.config_differences.gap().is_some() {
-            local
-                .config_differences
-                .take_if_longer(&mut reported.config_differences);
-        }
     }
 }
 

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::facts::readings::Stall;
 use kraftd_common::certificate::Handshake;
 use kraftd_common::directory::Directory;
 use kraftd_common::layers::{Described, Question};
 use kraftd_common::reason::Reason;
 use kraftd_core::controller::safeguards::queried_partition;
 use kraftd_core::image::{FoundPartition, PartitionKey};
-use kraftd_core::records::readings::Stall;
 use kraftd_core::types::log_end::QueriedPartition;
 use kraftd_core::types::{BrokerEpoch, ErrorCode, Uuid};
 

@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use crate::facts::readings::Slowness;
 use kraftd_core::image::Image;
-use kraftd_core::records::readings::Slowness;
 use kraftd_core::types::{Instant, NodeId};
 
 /// The time for which the samples of a follower are kept.

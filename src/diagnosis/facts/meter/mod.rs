@@ -32,14 +32,13 @@ use kraftd_core::types::{BrokerEpoch, Instant, NodeId, Uuid};
 pub(crate) use self::catch_up::FOLLOWER_STUCK_AFTER_MS;
 pub(crate) use self::coordinators::{OFFSETS_TOPIC, PROBE_GROUP_PREFIX};
 pub use self::disks::Urgency;
-use self::gauge::{Gauge, GaugeContext, HighestConfigs, ReportedFact};
+use self::gauge::{Gauge, GaugeContext, HighestConfigs};
 pub use self::gauge::{MeasuringWait, MeterInput};
 use self::job::{Job, MeterOptions, Outcome, Pace};
 use self::replication::ReplicationGauge;
 pub(crate) use self::replication::WARM_UP_MS;
 pub use self::responses::add_slow_responses;
 use super::broker::{BrokerFacts, Brokers};
-use super::entry::{EntryReader, EntryWriter};
 use super::settings::TRANSACTION_MAX_TIMEOUT;
 
 /// The most jobs that run at once, which limits the number of sockets.
@@ -64,24 +63,6 @@ macro_rules! gauges {
             fn all_mut(&mut self) -> [&mut dyn Gauge; GAUGE_COUNT] {
                 [$(&mut self.$name),*]
             }
-        }
-
-        pub(super) fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
-            ReplicationGauge::encode(facts, entry);
-            $(<$gauge>::encode(facts, entry);)*
-        }
-
-        pub(super) fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
-            ReplicationGauge::decode(entry, facts);
-            $(<$gauge>::decode(entry, facts);)*
-        }
-
-        /// Adds the facts that the quorum leader has reported about a broker to the facts that this
-        /// process has measured.
-        pub(super) fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
-            ReplicationGauge::merge(local, reported);
-            $(<$gauge>::merge(local, reported);)*
-            local.measured_for_ms = local.measured_for_ms.max(reported.measured_for_ms);
         }
     };
 }

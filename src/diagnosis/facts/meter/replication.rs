@@ -5,25 +5,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_common::reason::{Reason, Right};
 use kraftd_core::image::Image;
-use kraftd_core::records::readings::{Progress, Slowness};
 use kraftd_core::types::{Instant, Uuid};
 
 use super::catch_up::CatchUpTracker;
-use super::gauge::{GaugeContext, MeasuringWait, MeterInput, ReportedFact};
+use super::gauge::{GaugeContext, MeasuringWait, MeterInput};
 use super::job::{Job, Outcome, Pace, Task};
 use super::lateness::LatenessTracker;
 use super::visits::{BROKERS_FOR_COMPARISON_MIN, LeaderSampler};
 use crate::facts::broker::{BrokerFacts, Replication};
-use crate::facts::entry::{EntryReader, EntryWriter, add_legacy_gap};
 use crate::facts::fact::Fact;
 use crate::facts::missing::{MissingReasons, missing_if};
+use crate::facts::readings::{Progress, Slowness};
 use crate::facts::subject::Subject;
 
 /// A JVM is slow after its start, so a broker is not reported as slow for this long after it has
 /// registered or changed its phase.
 pub(crate) const WARM_UP_MS: u64 = 30_000;
-/// The name of these facts in the report that the leader sends with its local status.
-const REPORT_PART_NAME: &str = "replication";
 
 /// The state of the offset queries to one broker.
 #[derive(Default)]
@@ -165,50 +162,6 @@ impl ReplicationGauge {
             .get(&context.broker)
             .and_then(|state| state.failure.clone());
         facts.replication = Fact::new(replication, failure.or(denial));
-    }
-}
-
-impl ReportedFact for ReplicationGauge {
-    fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
-        let (value, gap) = entry.value_and_gap(&facts.replication);
-        if let Some(replication) = value {
-            entry.readings.slow.extend(replication.slowness.clone());
-            entry
-                .readings
-                .progress
-                .extend_from_slice(&replication.progress);
-        }
-        entry.coverage.offsets_gap = entry.write_gap(REPORT_PART_NAME, gap);
-        add_legacy_gap(&mut entry.readings.without_offsets, entry.broker, gap);
-    }
-
-    fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
-        let progress = entry
-            .readings
-            .progress
-            .iter()
-            .filter(|progress| progress.broker == entry.broker);
-        let replication = Replication {
-            slowness: entry
-                .readings
-                .slow
-                .iter()
-                .find(|slow| slow.broker == entry.broker)
-                .cloned(),
-            progress: progress.cloned().collect(),
-        };
-        facts.replication = Fact::new(
-            replication,
-            entry.read_gap(REPORT_PART_NAME, &entry.coverage.offsets_gap),
-        );
-    }
-
-    fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
-        if reported.is_replication_measured() {
-            local.replication = std::mem::take(&mut reported.replication);
-        } else {
-            local.replication.take_if_better(&mut reported.replication);
-        }
     }
 }
 

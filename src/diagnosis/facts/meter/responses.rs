@@ -6,17 +6,14 @@ use std::collections::{BTreeMap, VecDeque};
 use kraftd_common::reason::Reason;
 use kraftd_core::types::Instant;
 
-use super::gauge::{Gauge, GaugeContext, MeasuringWait, ReportedFact};
+use super::gauge::{Gauge, GaugeContext, MeasuringWait};
 use super::job::{Outcome, Pace, TICK_MS, Task};
 use super::replication::WARM_UP_MS;
 use crate::facts::broker::{BrokerFacts, Brokers, SlowResponse};
-use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
 use crate::facts::missing::MissingReasons;
 use crate::facts::subject::Subject;
 
-/// The name of these facts in the report that the leader sends with its local status.
-const REPORT_PART_NAME: &str = "responses";
 /// A response is slow if it takes at least this long, and at least `SLOWER_THAN_PEERS_FACTOR` times
 /// the median of the other brokers.
 const SLOW_RESPONSE_MS: u64 = 2_000;
@@ -190,47 +187,6 @@ impl Gauge for ResponseTimeGauge {
         } else {
             MeasuringWait::No
         }
-    }
-}
-
-/// The quorum leader reports response times only for slow brokers. Healthy brokers then have
-/// identical entries, which the report stores once.
-impl ReportedFact for ResponseTimeGauge {
-    fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
-        let slow_response = facts.slow_response.value().copied().flatten();
-        let report_row = slow_response.map(|slow| {
-            vec![
-                slow.response_ms.to_string(),
-                slow.peer_median_response_ms.to_string(),
-            ]
-        });
-        entry.write_part(
-            REPORT_PART_NAME,
-            facts.slow_response.gap(),
-            Vec::from_iter(report_row),
-        );
-    }
-
-    fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
-        let slow_responses = entry.read_part(REPORT_PART_NAME, |words| {
-            Some(SlowResponse {
-                response_ms: words.first()?.parse().ok()?,
-                peer_median_response_ms: words.get(1)?.parse().ok()?,
-            })
-        });
-        facts.slow_response = slow_responses.map(|slow_responses| slow_responses.first().copied());
-    }
-
-    /// Keeps the slower of the two results, local or reported. A broker with JVM pauses is slow
-    /// only at times, so a fast response to one process does not refute a slow response to the
-    /// other.
-    fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
-        if local.slow_response.value() < reported.slow_response.value() {
-            local.slow_response = Fact::default();
-        }
-        local
-            .slow_response
-            .take_if_better(&mut reported.slow_response);
     }
 }
 

@@ -7,20 +7,17 @@ use std::collections::BTreeMap;
 use kraftd_common::reason::{Reason, Right};
 use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 use kraftd_core::image::{FoundPartition, PartitionKey, ScanPosition};
-use kraftd_core::records::readings::Stall;
 use kraftd_core::types::{Instant, NodeId};
 
 use super::coordinators::stall_of;
-use super::gauge::{Gauge, GaugeContext, ReportedFact};
+use super::gauge::{Gauge, GaugeContext};
 use super::job::{Outcome, Pace, PartitionProbe, TICK_MS, Task, TransactionOffsets};
 use crate::facts::broker::BrokerFacts;
-use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
 use crate::facts::missing::MissingReasons;
+use crate::facts::readings::Stall;
 use crate::facts::subject::Subject;
 
-/// The name of these facts in the report that the leader sends with its local status.
-const REPORT_PART_NAME: &str = "transactions";
 /// A transaction counts as hanging only this long after its timeout. The coordinator needs that
 /// time: it looks for expired transactions every 10 s, and then writes their abort markers.
 const TIMEOUT_MARGIN_MS: u64 = 30_000;
@@ -251,25 +248,6 @@ impl Gauge for TransactionGauge {
 
     fn min_query_spacing_ms(&self) -> u64 {
         TICK_MS
-    }
-}
-
-impl ReportedFact for TransactionGauge {
-    fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
-        let (value, gap) = entry.value_and_gap(&facts.hanging_transactions);
-        entry.coverage.transactions = value.cloned().unwrap_or_default();
-        entry.coverage.transactions_gap = entry.write_gap(REPORT_PART_NAME, gap);
-    }
-
-    fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
-        let gap = entry.read_gap(REPORT_PART_NAME, &entry.coverage.transactions_gap);
-        facts.hanging_transactions = Fact::new(entry.coverage.transactions.clone(), gap);
-    }
-
-    fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
-        local
-            .hanging_transactions
-            .take_if_longer(&mut reported.hanging_transactions);
     }
 }
 

@@ -19,8 +19,8 @@ fn pausing_broker_is_named_until_it_responds_promptly_again() {
     assert_eq!(watch.cluster.finding("broker-unresponsive").brokers, [2]);
 
     // A command gets the same from the leader's report.
-    let reported = report::encode(&watch.cluster.facts.brokers, 90, None);
-    watch.cluster.facts.brokers = report::decode(&reported, 0..0);
+    let reported = report::encode(&watch.cluster.facts.brokers, 90);
+    watch.cluster.facts.brokers = report::decode(&reported);
     assert_eq!(watch.problems(), ["broker-unresponsive"]);
 
     watch.run(25, &CALM);

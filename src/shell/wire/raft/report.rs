@@ -1,6 +1,5 @@
 //! The refusals, findings and protections in a node's own view.
 
-use kraftd_core::records::readings::Setting;
 use kraftd_core::records::rpc;
 use kraftd_core::types::protection::{Force, Protection, Standing};
 use kraftd_core::types::report::{
@@ -41,11 +40,14 @@ pub(super) fn encode(report: NodeReport) -> rpc::LocalStatus {
             remedy: standing.remedy,
             ..Default::default()
         });
-    let settings = report.settings.into_iter().map(|(key, value)| Setting {
-        key,
-        value,
-        ..Setting::default()
-    });
+    let settings = report
+        .settings
+        .into_iter()
+        .map(|(key, value)| rpc::ViewedSetting {
+            key,
+            value,
+            ..Default::default()
+        });
     rpc::LocalStatus {
         settings: settings.collect(),
         has_brokers: report.brokers.is_some(),

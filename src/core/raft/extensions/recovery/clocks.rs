@@ -50,9 +50,9 @@ impl ClockReports {
         self.reports.clear();
     }
 
-    /// Records the clock of `controller`. An older kraftd reports the time 0, which is ignored.
+    /// Records the clock of `controller`.
     pub(super) fn record(&mut self, controller: NodeId, wall: Timestamp, now: Instant) {
-        if wall != Timestamp(0) && self.reports.len() < REPORTS_MAX {
+        if self.reports.len() < REPORTS_MAX {
             self.reports.insert(controller, (wall, now));
         }
     }

@@ -191,11 +191,6 @@ impl LossRecovery {
         self.evidence().is_some_and(|evidence| evidence.is_unproven)
     }
 
-    /// Whether this node's epoch is at least as high as every epoch that it has ever led.
-    pub(super) fn knows_epoch(&self) -> bool {
-        self.loss == Some(Loss::Vote) || self.vote_floor().is_some()
-    }
-
     /// Whether this node leads, or has had a response from a leader within the fetch timeout.
     pub(super) fn has_live_leader(&self, state: ProtocolState<'_>, now: Instant) -> bool {
         let is_recent = |at| now.since(at) < state.config.fetch_timeout_ms;
