@@ -15,11 +15,11 @@
 
 use anyhow::{Context as _, Result, bail};
 use kafka_protocol::messages as km;
+use kafka_protocol::messages::BrokerHeartbeatRequest;
 use kraftd_core::controller::{
     Context, Request, Settings, SoftState, View, decide, periodic, works,
 };
 use kraftd_core::image::Image;
-use kraftd_core::records::rpc::BrokerHeartbeatRequest;
 use kraftd_core::records::{
     ClearElrRecord, FeatureLevelRecord, PartitionChangeRecord, PartitionRecord, Record,
     RegisterBrokerRecord, SupportedFeature, TopicRecord, VersionedRecord,
@@ -424,12 +424,10 @@ impl Core {
 
     fn beat(&mut self, id: i32, edit: impl FnOnce(&mut BrokerHeartbeatRequest)) -> Result<()> {
         let broker = self.image.broker(NodeId(id)).context("no such broker")?;
-        let mut request = BrokerHeartbeatRequest {
-            broker_id: id,
-            broker_epoch: broker.epoch.0,
-            current_metadata_offset: self.end.0,
-            ..BrokerHeartbeatRequest::default()
-        };
+        let mut request = BrokerHeartbeatRequest::default()
+            .with_broker_id(id.into())
+            .with_broker_epoch(broker.epoch.0)
+            .with_current_metadata_offset(self.end.0);
         edit(&mut request);
         self.submit(1, Request::BrokerHeartbeat(request))
     }

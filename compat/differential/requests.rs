@@ -4,78 +4,25 @@
 use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::{self as m, ApiKey};
 use kafka_protocol::protocol::{Decodable, Encodable};
-use kraftd_core::records::rpc;
 use serde_json::Value;
 
 use super::bindings::Bindings;
 use super::tree;
 
-/// Messages of the wire library.
-pub(super) mod library {
-    use super::*;
-
-    pub(super) fn encode<M: Encodable>(
-        message: &M,
-        out: &mut BytesMut,
-        version: i16,
-    ) -> Result<(), String> {
-        message.encode(out, version).map_err(|e| e.to_string())
+/// Decodes a whole body.
+pub(crate) fn decode<M: Decodable + std::fmt::Debug>(
+    mut body: Bytes,
+    version: i16,
+) -> Result<Value, String> {
+    let message = M::decode(&mut body, version).map_err(|e| e.to_string())?;
+    if body.has_remaining() {
+        return Err(format!("{} bytes left over", body.remaining()));
     }
-
-    pub(crate) fn decode<M: Decodable + std::fmt::Debug>(
-        mut body: Bytes,
-        version: i16,
-    ) -> Result<Value, String> {
-        let message = M::decode(&mut body, version).map_err(|e| e.to_string())?;
-        if body.has_remaining() {
-            return Err(format!("{} bytes left over", body.remaining()));
-        }
-        tree::of(&message)
-    }
-}
-
-/// Messages that the wire library lacks.
-pub(super) mod own {
-    use super::*;
-
-    pub(super) fn encode<M: rpc::Message>(
-        message: &M,
-        out: &mut BytesMut,
-        version: i16,
-    ) -> Result<(), String> {
-        let mut bytes = Vec::new();
-        message
-            .encode(&mut bytes, version)
-            .map_err(|e| e.to_string())?;
-        out.extend_from_slice(&bytes);
-        Ok(())
-    }
-
-    pub(crate) fn decode<M: rpc::Message + std::fmt::Debug>(
-        body: Bytes,
-        version: i16,
-    ) -> Result<Value, String> {
-        let message = M::decode(&body, version).map_err(|e| e.to_string())?;
-        tree::of(&message)
-    }
-}
-
-/// Requests that the wire library lacks in their newest version; the responses have not changed.
-mod mixed {
-    pub(super) use super::own::encode;
-    use super::*;
-
-    pub(super) fn decode<M: Decodable + std::fmt::Debug>(
-        body: Bytes,
-        _version: i16,
-    ) -> Result<Value, String> {
-        library::decode::<M>(body, 0)
-    }
+    tree::of(&message)
 }
 
 macro_rules! requests {
-    ($( $key:literal $name:ident $min:literal-$max:literal $from:ident
-        $request:ty => $response:ty; )*) => {
+    ($( $key:literal $name:ident $min:literal-$max:literal $request:ty => $response:ty; )*) => {
         /// One request.
         #[derive(Debug, Clone, PartialEq)]
         pub(crate) enum Request {
@@ -107,7 +54,7 @@ macro_rules! requests {
             /// Encodes the body; fails if the version lacks one of the fields.
             pub(crate) fn encode(&self, out: &mut BytesMut, version: i16) -> Result<(), String> {
                 match self {
-                    $( Self::$name(request) => $from::encode(request, out, version), )*
+                    $( Self::$name(request) => request.encode(out, version).map_err(|e| e.to_string()), )*
                 }
             }
         }
@@ -119,7 +66,7 @@ macro_rules! requests {
             version: i16,
         ) -> Result<Value, String> {
             match api {
-                $( stringify!($name) => $from::decode::<$response>(body, version), )*
+                $( stringify!($name) => decode::<$response>(body, version), )*
                 _ => Err(format!("{api} is not in the table of requests")),
             }
         }
@@ -135,66 +82,63 @@ macro_rules! requests {
 }
 
 requests! {
-    19 CreateTopics 2-7 library m::CreateTopicsRequest => m::CreateTopicsResponse;
-    20 DeleteTopics 1-6 library m::DeleteTopicsRequest => m::DeleteTopicsResponse;
-    29 DescribeAcls 1-3 library m::DescribeAclsRequest => m::DescribeAclsResponse;
-    30 CreateAcls 1-3 library m::CreateAclsRequest => m::CreateAclsResponse;
-    31 DeleteAcls 1-3 library m::DeleteAclsRequest => m::DeleteAclsResponse;
-    32 DescribeConfigs 1-4 library m::DescribeConfigsRequest => m::DescribeConfigsResponse;
-    33 AlterConfigs 0-2 library m::AlterConfigsRequest => m::AlterConfigsResponse;
-    37 CreatePartitions 0-3 library m::CreatePartitionsRequest => m::CreatePartitionsResponse;
-    38 CreateDelegationToken 1-3 library
+    19 CreateTopics 2-7 m::CreateTopicsRequest => m::CreateTopicsResponse;
+    20 DeleteTopics 1-6 m::DeleteTopicsRequest => m::DeleteTopicsResponse;
+    29 DescribeAcls 1-3 m::DescribeAclsRequest => m::DescribeAclsResponse;
+    30 CreateAcls 1-3 m::CreateAclsRequest => m::CreateAclsResponse;
+    31 DeleteAcls 1-3 m::DeleteAclsRequest => m::DeleteAclsResponse;
+    32 DescribeConfigs 1-4 m::DescribeConfigsRequest => m::DescribeConfigsResponse;
+    33 AlterConfigs 0-2 m::AlterConfigsRequest => m::AlterConfigsResponse;
+    37 CreatePartitions 0-3 m::CreatePartitionsRequest => m::CreatePartitionsResponse;
+    38 CreateDelegationToken 1-3
         m::CreateDelegationTokenRequest => m::CreateDelegationTokenResponse;
-    39 RenewDelegationToken 1-2 library
+    39 RenewDelegationToken 1-2
         m::RenewDelegationTokenRequest => m::RenewDelegationTokenResponse;
-    40 ExpireDelegationToken 1-2 library
+    40 ExpireDelegationToken 1-2
         m::ExpireDelegationTokenRequest => m::ExpireDelegationTokenResponse;
-    41 DescribeDelegationToken 1-3 library
+    41 DescribeDelegationToken 1-3
         m::DescribeDelegationTokenRequest => m::DescribeDelegationTokenResponse;
-    43 ElectLeaders 0-2 library m::ElectLeadersRequest => m::ElectLeadersResponse;
-    44 IncrementalAlterConfigs 0-1 library
+    43 ElectLeaders 0-2 m::ElectLeadersRequest => m::ElectLeadersResponse;
+    44 IncrementalAlterConfigs 0-1
         m::IncrementalAlterConfigsRequest => m::IncrementalAlterConfigsResponse;
-    45 AlterPartitionReassignments 0-1 library
+    45 AlterPartitionReassignments 0-1
         m::AlterPartitionReassignmentsRequest => m::AlterPartitionReassignmentsResponse;
-    46 ListPartitionReassignments 0-0 library
+    46 ListPartitionReassignments 0-0
         m::ListPartitionReassignmentsRequest => m::ListPartitionReassignmentsResponse;
-    49 AlterClientQuotas 0-1 library m::AlterClientQuotasRequest => m::AlterClientQuotasResponse;
-    50 DescribeUserScramCredentials 0-0 library
+    49 AlterClientQuotas 0-1 m::AlterClientQuotasRequest => m::AlterClientQuotasResponse;
+    50 DescribeUserScramCredentials 0-0
         m::DescribeUserScramCredentialsRequest => m::DescribeUserScramCredentialsResponse;
-    51 AlterUserScramCredentials 0-0 library
+    51 AlterUserScramCredentials 0-0
         m::AlterUserScramCredentialsRequest => m::AlterUserScramCredentialsResponse;
-    55 DescribeQuorum 0-2 library m::DescribeQuorumRequest => m::DescribeQuorumResponse;
-    56 AlterPartition 2-3 library m::AlterPartitionRequest => m::AlterPartitionResponse;
-    57 UpdateFeatures 0-2 library m::UpdateFeaturesRequest => m::UpdateFeaturesResponse;
-    58 Envelope 0-0 library m::EnvelopeRequest => m::EnvelopeResponse;
-    60 DescribeCluster 0-2 library m::DescribeClusterRequest => m::DescribeClusterResponse;
-    62 BrokerRegistration 0-4 library
+    55 DescribeQuorum 0-2 m::DescribeQuorumRequest => m::DescribeQuorumResponse;
+    56 AlterPartition 2-3 m::AlterPartitionRequest => m::AlterPartitionResponse;
+    57 UpdateFeatures 0-2 m::UpdateFeaturesRequest => m::UpdateFeaturesResponse;
+    58 Envelope 0-0 m::EnvelopeRequest => m::EnvelopeResponse;
+    60 DescribeCluster 0-2 m::DescribeClusterRequest => m::DescribeClusterResponse;
+    62 BrokerRegistration 0-4
         m::BrokerRegistrationRequest => m::BrokerRegistrationResponse;
-    63 BrokerHeartbeat 0-2 own rpc::BrokerHeartbeatRequest => rpc::BrokerHeartbeatResponse;
-    64 UnregisterBroker 0-0 library m::UnregisterBrokerRequest => m::UnregisterBrokerResponse;
-    67 AllocateProducerIds 0-0 library
+    63 BrokerHeartbeat 0-2 m::BrokerHeartbeatRequest => m::BrokerHeartbeatResponse;
+    64 UnregisterBroker 0-0 m::UnregisterBrokerRequest => m::UnregisterBrokerResponse;
+    67 AllocateProducerIds 0-0
         m::AllocateProducerIdsRequest => m::AllocateProducerIdsResponse;
-    70 ControllerRegistration 0-0 library
+    70 ControllerRegistration 0-0
         m::ControllerRegistrationRequest => m::ControllerRegistrationResponse;
-    73 AssignReplicasToDirs 0-0 library
+    73 AssignReplicasToDirs 0-0
         m::AssignReplicasToDirsRequest => m::AssignReplicasToDirsResponse;
-    80 AddRaftVoter 0-1 mixed rpc::AddRaftVoterRequest => m::AddRaftVoterResponse;
-    81 RemoveRaftVoter 0-0 library m::RemoveRaftVoterRequest => m::RemoveRaftVoterResponse;
-    82 UpdateRaftVoter 0-0 library m::UpdateRaftVoterRequest => m::UpdateRaftVoterResponse;
-    94 UnregisterController 0-0 own
-        rpc::UnregisterControllerRequest => rpc::UnregisterControllerResponse;
+    80 AddRaftVoter 0-1 m::AddRaftVoterRequest => m::AddRaftVoterResponse;
+    81 RemoveRaftVoter 0-0 m::RemoveRaftVoterRequest => m::RemoveRaftVoterResponse;
+    82 UpdateRaftVoter 0-0 m::UpdateRaftVoterRequest => m::UpdateRaftVoterResponse;
+    94 UnregisterController 0-0
+        m::UnregisterControllerRequest => m::UnregisterControllerResponse;
 }
 
 /// The header versions of a request and its response.
 pub(crate) fn headers(key: i16, version: i16) -> (i16, i16) {
-    match ApiKey::try_from(key) {
-        Ok(api) => (
-            api.request_header_version(version),
-            api.response_header_version(version),
-        ),
-        // UnregisterController, which the wire library lacks.
-        Err(()) => (2, 1),
-    }
+    let api = ApiKey::try_from(key).unwrap();
+    (
+        api.request_header_version(version),
+        api.response_header_version(version),
+    )
 }
 
 /// The request with kraftd's ids and epochs.

@@ -12,12 +12,12 @@ use kafka_protocol::messages::create_topics_request::{
 };
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, AlterPartitionRequest, BrokerId, CreateTopicsRequest,
-    ListPartitionReassignmentsRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
+    AlterPartitionReassignmentsRequest, AlterPartitionRequest, BrokerHeartbeatRequest, BrokerId,
+    CreateTopicsRequest, ListPartitionReassignmentsRequest, UnregisterBrokerRequest,
+    UpdateFeaturesRequest,
 };
 use kraftd_core::image::Partition;
 use kraftd_core::records::Record;
-use kraftd_core::records::rpc::BrokerHeartbeatRequest;
 use kraftd_core::types::{NodeId, PartitionId};
 
 use super::generate::{delete, ids, text, topic_name};
@@ -228,13 +228,13 @@ impl Script<'_> {
     }
 
     fn heartbeat(&mut self, broker_id: i32, want_fence: bool) {
-        self.send(BrokerHeartbeatRequest {
-            broker_id,
-            broker_epoch: self.epoch(broker_id),
-            current_metadata_offset: 1 << 40,
-            want_fence,
-            ..Default::default()
-        });
+        self.send(
+            BrokerHeartbeatRequest::default()
+                .with_broker_id(broker_id.into())
+                .with_broker_epoch(self.epoch(broker_id))
+                .with_current_metadata_offset(1 << 40)
+                .with_want_fence(want_fence),
+        );
     }
 
     /// Creates the topic with min.insync.replicas=2. Later requests are about its last partition.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
-use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
+use kafka_protocol::messages::{BrokerHeartbeatRequest, CreateTopicsRequest, TopicName};
 use kraftd_core::controller::brokers::register_controller;
 use kraftd_core::controller::safeguards::CrashSignal;
 use kraftd_core::controller::security::authorize::AuthorizerRules;
@@ -19,7 +19,6 @@ use kraftd_core::node::{
 };
 use kraftd_core::raft::{self, Boot, ControlRecord, PeerRequest, Raft, RaftConfig, VoterNode};
 use kraftd_core::records::Endpoint;
-use kraftd_core::records::rpc::BrokerHeartbeatRequest;
 use kraftd_core::types::log_end::{LogAnswer, LogEnd, LogQuery, Wanted};
 use kraftd_core::types::{
     CallId, Epoch, ErrorCode, Instant, NodeId, Now, Offset, OffsetAndEpoch, PortState, Principal,
@@ -393,12 +392,10 @@ impl Quorum {
     /// The usual heartbeat of a broker that has all metadata.
     pub(crate) fn heartbeat(&mut self, broker_id: i32) -> BrokerHeartbeatRequest {
         let published = self.leader().published();
-        BrokerHeartbeatRequest {
-            broker_id,
-            broker_epoch: published.image.broker(NodeId(broker_id)).unwrap().epoch.0,
-            current_metadata_offset: published.end.0 - 1,
-            ..Default::default()
-        }
+        BrokerHeartbeatRequest::default()
+            .with_broker_id(broker_id.into())
+            .with_broker_epoch(published.image.broker(NodeId(broker_id)).unwrap().epoch.0)
+            .with_current_metadata_offset(published.end.0 - 1)
     }
 
     /// A broker fetches the last batch.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use kafka_protocol::messages as m;
+use kafka_protocol::messages::UnregisterControllerRequest;
 use kafka_protocol::protocol::StrBytes;
 use kraftd_core::controller::brokers::register_controller;
 use kraftd_core::controller::configs::describe;
@@ -12,7 +13,6 @@ use kraftd_core::controller::security::{acls, scram, tokens};
 use kraftd_core::controller::{Reply, Request};
 use kraftd_core::keys::loggers::Loggers;
 use kraftd_core::records::Endpoint;
-use kraftd_core::records::rpc::UnregisterControllerRequest;
 use kraftd_core::types::{NodeId, PartitionId, Uuid, features};
 
 use super::cluster::{ADMIN, FIRST_BROKER, PARTITIONS, directories, topic, user};
@@ -142,10 +142,7 @@ pub(crate) const ROWS: &[Row] = &[
     }),
     row("UnregisterController", |scene| {
         scene.quorum.write(0, new_controller(scene));
-        let request = UnregisterControllerRequest {
-            controller_id: 7,
-            ..Default::default()
-        };
+        let request = UnregisterControllerRequest::default().with_controller_id(7);
         write(scene, 0, Request::UnregisterController(request));
     }),
     row("UpdateFeatures", |scene| {

@@ -4,13 +4,12 @@
 use std::collections::VecDeque;
 
 use kafka_protocol::messages::{
-    self as km, alter_partition_request as altered, assign_replicas_to_dirs_request as assigned,
-    broker_registration_request as registered,
+    self as km, BrokerHeartbeatRequest, alter_partition_request as altered,
+    assign_replicas_to_dirs_request as assigned, broker_registration_request as registered,
 };
 use kraftd_core::controller::safeguards::CrashSignal;
 use kraftd_core::controller::{Reply, Request};
 use kraftd_core::image::{Image, Partition};
-use kraftd_core::records::rpc::BrokerHeartbeatRequest;
 use kraftd_core::types::{NodeId, PortState, Uuid};
 
 use crate::controller::Controller;
@@ -273,14 +272,14 @@ impl Broker {
     }
 
     fn heartbeat(&mut self, controller: &mut Controller<'_>) {
-        let request = Request::BrokerHeartbeat(BrokerHeartbeatRequest {
-            broker_id: self.id,
-            broker_epoch: self.epoch,
-            current_metadata_offset: self.frozen_at.unwrap_or(controller.end - 1),
-            want_fence: self.process == Process::Loading,
-            want_shut_down: self.process == Process::Stopping,
-            ..BrokerHeartbeatRequest::default()
-        });
+        let request = Request::BrokerHeartbeat(
+            BrokerHeartbeatRequest::default()
+                .with_broker_id(self.id.into())
+                .with_broker_epoch(self.epoch)
+                .with_current_metadata_offset(self.frozen_at.unwrap_or(controller.end - 1))
+                .with_want_fence(self.process == Process::Loading)
+                .with_want_shut_down(self.process == Process::Stopping),
+        );
         match controller.call(2, request) {
             Ok(Reply::BrokerHeartbeat(reply)) if reply.should_shut_down => {
                 (self.process, self.has_stopped_cleanly) = (Process::Down, true);

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use kraftd_core::records::batch::{Batch, BatchBuilder, Codec};
-use kraftd_core::records::rpc::{
+use bytes::Bytes;
+use kafka_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
-    Message,
 };
-use kraftd_core::records::text::text;
-use kraftd_core::records::wire::Format;
-use kraftd_core::records::{ControlRecord, RecordFault, VersionedRecord};
+use kafka_protocol::protocol::{Decodable, Encodable, Message as _};
+use kraftd_core::records::batch::{Batch, BatchBuilder, Codec};
+use kraftd_core::records::{ControlRecord, VersionedRecord};
 
 use crate::harness::fixture::{Exchange, batches, exchanges, files, fixtures};
 
@@ -72,14 +71,9 @@ fn java_batches_encoded_again_byte_for_byte() {
     assert_eq!(codecs.len(), 5, "{codecs:?}");
 }
 
-/// Decodes a body, compares it with Java's JSON, and encodes it again.
-fn assert_same<M: Message>(case: &str, version: i16, body: &[u8], json: &str) {
-    let message = M::decode(body, version).expect(case);
-    let format = Format {
-        version,
-        flexible: version >= M::FLEXIBLE_SINCE,
-    };
-    assert_eq!(text(&message.json(format)), json, "{case}");
+/// Decodes a body, and encodes it again.
+fn assert_same<M: Decodable + Encodable>(case: &str, version: i16, body: &[u8]) {
+    let message = M::decode(&mut Bytes::copy_from_slice(body), version).expect(case);
     let mut again = Vec::new();
     message.encode(&mut again, version).expect(case);
     assert_eq!(again, body, "{case}");
@@ -93,30 +87,18 @@ fn exchanges_of(table: &str, api: &str) -> Vec<Exchange> {
 }
 
 #[test]
-fn recorded_requests_and_responses_match_java_json() {
+fn recorded_requests_and_responses_encoded_again_byte_for_byte() {
     for it in exchanges_of("api-versions.tsv", "ApiVersions") {
         // Java responds to an unknown version with version 0.
-        let is_known = it.version <= ApiVersionsRequest::VERSION_MAX;
+        let is_known = it.version <= ApiVersionsRequest::VERSIONS.max;
         let response_version = if is_known { it.version } else { 0 };
         if is_known {
-            let json = &it.request_json;
-            assert_same::<ApiVersionsRequest>(&it.case, it.version, &it.request, json);
-        } else {
-            assert!(matches!(
-                ApiVersionsRequest::decode(&it.request, it.version),
-                Err(RecordFault::UnknownVersion { .. })
-            ));
+            assert_same::<ApiVersionsRequest>(&it.case, it.version, &it.request);
         }
-        let json = &it.response_json;
-        assert_same::<ApiVersionsResponse>(&it.case, response_version, &it.response, json);
+        assert_same::<ApiVersionsResponse>(&it.case, response_version, &it.response);
     }
     for it in exchanges_of("broker-requests.tsv", "BrokerHeartbeat") {
-        let (case, version) = (&it.case, it.version);
-        // The recorded JSON has a placeholder for the broker epoch.
-        let request = BrokerHeartbeatRequest::decode(&it.request, version).unwrap();
-        let epoch = request.broker_epoch.to_string();
-        let json = it.request_json.replace("\"{epoch}\"", &epoch);
-        assert_same::<BrokerHeartbeatRequest>(case, version, &it.request, &json);
-        assert_same::<BrokerHeartbeatResponse>(case, version, &it.response, &it.response_json);
+        assert_same::<BrokerHeartbeatRequest>(&it.case, it.version, &it.request);
+        assert_same::<BrokerHeartbeatResponse>(&it.case, it.version, &it.response);
     }
 }

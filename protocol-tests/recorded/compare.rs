@@ -15,8 +15,7 @@ use bindings::Rules;
 use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::{self as m, ApiKey, RequestHeader};
 use kafka_protocol::protocol::Decodable;
-use kraftd_core::records::rpc::{self, Message as _};
-use requests::{Request, decode_response, headers, library, local, own};
+use requests::{Request, decode, decode_response, headers, local};
 use serde_json::{Value, json};
 
 use crate::harness::requests::response_body;
@@ -94,12 +93,11 @@ impl Sent {
 
     /// The request, if its API has broker epochs or topic ids.
     fn with_ids(&self) -> Option<Request> {
-        let heartbeat = || rpc::BrokerHeartbeatRequest::decode(&self.body, self.version).ok();
         Some(match self.api.as_str() {
             "AllocateProducerIds" => Request::AllocateProducerIds(self.read()?),
             "AlterPartition" => Request::AlterPartition(self.read()?),
             "AssignReplicasToDirs" => Request::AssignReplicasToDirs(self.read()?),
-            "BrokerHeartbeat" => Request::BrokerHeartbeat(heartbeat()?),
+            "BrokerHeartbeat" => Request::BrokerHeartbeat(self.read()?),
             "BrokerRegistration" => Request::BrokerRegistration(self.read()?),
             "DeleteTopics" => Request::DeleteTopics(self.read()?),
             _ => return None,
@@ -111,13 +109,13 @@ impl Sent {
         let (bytes, version) = (body.clone(), self.version);
         let decoded = match self.api.as_str() {
             // Java responds to an unknown version with version 0.
-            "ApiVersions" if version > 5 => own::decode::<rpc::ApiVersionsResponse>(bytes, 0),
-            "ApiVersions" => own::decode::<rpc::ApiVersionsResponse>(bytes, version),
-            "Fetch" => library::decode::<m::FetchResponse>(bytes, version),
-            "FetchSnapshot" => library::decode::<m::FetchSnapshotResponse>(bytes, version),
-            "Vote" => library::decode::<m::VoteResponse>(bytes, version),
-            "BeginQuorumEpoch" => library::decode::<m::BeginQuorumEpochResponse>(bytes, version),
-            "EndQuorumEpoch" => library::decode::<m::EndQuorumEpochResponse>(bytes, version),
+            "ApiVersions" if version > 5 => decode::<m::ApiVersionsResponse>(bytes, 0),
+            "ApiVersions" => decode::<m::ApiVersionsResponse>(bytes, version),
+            "Fetch" => decode::<m::FetchResponse>(bytes, version),
+            "FetchSnapshot" => decode::<m::FetchSnapshotResponse>(bytes, version),
+            "Vote" => decode::<m::VoteResponse>(bytes, version),
+            "BeginQuorumEpoch" => decode::<m::BeginQuorumEpochResponse>(bytes, version),
+            "EndQuorumEpoch" => decode::<m::EndQuorumEpochResponse>(bytes, version),
             api => decode_response(api, bytes, version),
         };
         decoded.unwrap_or_else(|error| json!({"error": error, "bytes": format!("{body:x}")}))

@@ -3,10 +3,10 @@
 
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::{
-    AllocateProducerIdsRequest, BrokerId, BrokerRegistrationRequest, UnregisterBrokerRequest,
+    AllocateProducerIdsRequest, BrokerHeartbeatRequest, BrokerId, BrokerRegistrationRequest,
+    UnregisterBrokerRequest,
 };
 use kraftd_core::image::Broker;
-use kraftd_core::records::rpc::BrokerHeartbeatRequest;
 use kraftd_core::types::NodeId;
 use uuid::Uuid;
 
@@ -42,12 +42,12 @@ impl Generator {
         }
         for broker in FIRST..LAST {
             // The epoch is added later, see `with_epoch`.
-            self.force(BrokerHeartbeatRequest {
-                broker_id: broker,
-                broker_epoch: -1,
-                current_metadata_offset: FAR,
-                ..Default::default()
-            });
+            self.force(
+                BrokerHeartbeatRequest::default()
+                    .with_broker_id(broker.into())
+                    .with_broker_epoch(-1)
+                    .with_current_metadata_offset(FAR),
+            );
         }
     }
 
@@ -184,12 +184,10 @@ impl Generator {
         let broker = self.some_broker();
         let registered = self.registered_at(broker).0;
         let epoch = self.epoch_of(broker);
-        let mut request = BrokerHeartbeatRequest {
-            broker_id: broker,
-            broker_epoch: epoch,
-            current_metadata_offset: FAR,
-            ..Default::default()
-        };
+        let mut request = BrokerHeartbeatRequest::default()
+            .with_broker_id(broker.into())
+            .with_broker_epoch(epoch)
+            .with_current_metadata_offset(FAR);
         let inactive = self
             .image
             .brokers()

@@ -3,9 +3,9 @@
 use kafka_protocol::messages::controller_registration_request as controller;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
-    ControllerRegistrationRequest, DescribeClusterRequest, UpdateFeaturesRequest,
+    ControllerRegistrationRequest, DescribeClusterRequest, UnregisterControllerRequest,
+    UpdateFeaturesRequest,
 };
-use kraftd_core::records::rpc::UnregisterControllerRequest;
 use uuid::Uuid;
 
 use super::{Generator, Request, text};
@@ -79,10 +79,9 @@ impl Generator {
     /// Never the controllers themselves, which would register again.
     pub(super) fn unregister_controller(&mut self) -> Request {
         let controller_id = *self.random.pick(&[3000, 3001, 3002, 2, 99]);
-        Request::UnregisterController(UnregisterControllerRequest {
-            controller_id,
-            ..Default::default()
-        })
+        Request::UnregisterController(
+            UnregisterControllerRequest::default().with_controller_id(controller_id),
+        )
     }
 
     pub(super) fn controller_registration(&mut self) -> Request {

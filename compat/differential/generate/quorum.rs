@@ -4,10 +4,10 @@
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::update_raft_voter_request::{KRaftVersionFeature, Listener};
 use kafka_protocol::messages::{
-    DescribeQuorumRequest, RemoveRaftVoterRequest, UpdateRaftVoterRequest,
+    AddRaftVoterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest, UpdateRaftVoterRequest,
+    add_raft_voter_request::Listener,
 };
 use kafka_protocol::protocol::StrBytes;
-use kraftd_core::records::rpc::{AddRaftVoterRequest, RaftVoterListener};
 
 use super::{Generator, Request, text, topic_name};
 use crate::harness::CLUSTER_ID;
@@ -39,22 +39,22 @@ impl Generator {
 
     /// The existing voter with another directory: the controller would wait for a new one.
     pub(super) fn add_voter(&mut self) -> Request {
-        let listeners = ["CONTROLLER", "OTHER"].map(|name| RaftVoterListener {
-            name: name.into(),
-            host: "localhost".into(),
-            port: 9,
-            ..Default::default()
+        let listeners = ["CONTROLLER", "OTHER"].map(|name| {
+            Listener::default()
+                .with_name(name.into())
+                .with_host("localhost".into())
+                .with_port(9)
         });
         let count = self.random.below(3);
-        Request::AddRaftVoter(AddRaftVoterRequest {
-            cluster_id: self.some_cluster().map(|id| id.to_string()),
-            timeout_ms: 1_000,
-            voter_id: 1,
-            voter_directory_id: self.random.uuid(),
-            listeners: listeners[..count].to_vec(),
-            ack_when_committed: self.random.once_in(2),
-            ..Default::default()
-        })
+        Request::AddRaftVoter(
+            AddRaftVoterRequest::default()
+                .with_cluster_id(self.some_cluster().map(|id| id.to_string()))
+                .with_timeout_ms(1_000)
+                .with_voter_id(1)
+                .with_voter_directory_id(self.random.uuid())
+                .with_listeners(listeners[..count].to_vec())
+                .with_ack_when_committed(self.random.once_in(2)),
+        )
     }
 
     pub(super) fn remove_voter(&mut self) -> Request {

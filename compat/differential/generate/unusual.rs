@@ -12,11 +12,10 @@ use kafka_protocol::messages::controller_registration_request as controller;
 use kafka_protocol::messages::create_topics_request as create;
 use kafka_protocol::messages::incremental_alter_configs_request as incremental;
 use kafka_protocol::messages::{
-    AlterConfigsRequest, AlterPartitionRequest, AlterUserScramCredentialsRequest, BrokerId,
-    BrokerRegistrationRequest, ControllerRegistrationRequest, CreateTopicsRequest,
-    IncrementalAlterConfigsRequest,
+    AlterConfigsRequest, AlterPartitionRequest, AlterUserScramCredentialsRequest,
+    BrokerHeartbeatRequest, BrokerId, BrokerRegistrationRequest, ControllerRegistrationRequest,
+    CreateTopicsRequest, IncrementalAlterConfigsRequest,
 };
-use kraftd_core::records::rpc::BrokerHeartbeatRequest;
 use kraftd_core::types::features::supported_features;
 use kraftd_core::types::{NodeId, PartitionId};
 use uuid::Uuid;
@@ -311,13 +310,13 @@ impl Generator {
 
 /// The epoch is added later, see `with_epoch`.
 fn heartbeat(id: i32, want_fence: bool) -> Request {
-    Request::BrokerHeartbeat(BrokerHeartbeatRequest {
-        broker_id: id,
-        broker_epoch: -1,
-        current_metadata_offset: 1 << 40,
-        want_fence,
-        ..BrokerHeartbeatRequest::default()
-    })
+    Request::BrokerHeartbeat(
+        BrokerHeartbeatRequest::default()
+            .with_broker_id(id.into())
+            .with_broker_epoch(-1)
+            .with_current_metadata_offset(1 << 40)
+            .with_want_fence(want_fence),
+    )
 }
 
 fn unusual_controller(id: i32, unusual: Unusual) -> ControllerRegistrationRequest {

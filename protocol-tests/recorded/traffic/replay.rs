@@ -5,8 +5,8 @@ use std::net::TcpStream;
 
 use bytes::Bytes;
 use kafka_protocol::messages as m;
+use kafka_protocol::messages::BrokerHeartbeatRequest;
 use kafka_protocol::protocol::Decodable;
-use kraftd_core::records::rpc::{BrokerHeartbeatRequest, Message};
 
 use super::allowed::{DIFFERENCES, LEFT_OUT, adjust};
 use super::log::Log;

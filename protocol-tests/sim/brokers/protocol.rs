@@ -1,12 +1,11 @@
 //! The requests of a broker to the controller, and what it does with the replies.
 
 use kafka_protocol::messages::{
-    self as km, alter_partition_request as altered, assign_replicas_to_dirs_request as assigned,
-    broker_registration_request as registered,
+    self as km, BrokerHeartbeatRequest, alter_partition_request as altered,
+    assign_replicas_to_dirs_request as assigned, broker_registration_request as registered,
 };
 use kafka_protocol::protocol::StrBytes;
 use kraftd_core::controller::{Reply, Request, Settings};
-use kraftd_core::records::rpc::BrokerHeartbeatRequest;
 use kraftd_core::types::{ApiError, ErrorCode};
 
 use super::broker::{Broker, Channel, Stage};
@@ -72,15 +71,15 @@ impl Broker {
 
     fn heartbeat(&self) -> Option<Request> {
         let session = self.session.as_ref()?;
-        Some(Request::BrokerHeartbeat(BrokerHeartbeatRequest {
-            broker_id: self.id,
-            broker_epoch: session.epoch,
-            current_metadata_offset: self.metadata.applied.prev().0,
-            want_fence: session.stage == Stage::Starting,
-            want_shut_down: session.stage == Stage::ShuttingDown,
-            offline_log_dirs: self.failed.into_iter().collect(),
-            ..BrokerHeartbeatRequest::default()
-        }))
+        Some(Request::BrokerHeartbeat(
+            BrokerHeartbeatRequest::default()
+                .with_broker_id(self.id.into())
+                .with_broker_epoch(session.epoch)
+                .with_current_metadata_offset(self.metadata.applied.prev().0)
+                .with_want_fence(session.stage == Stage::Starting)
+                .with_want_shut_down(session.stage == Stage::ShuttingDown)
+                .with_offline_log_dirs(self.failed.into_iter().collect()),
+        ))
     }
 
     fn alter_partition(&mut self) -> Option<Request> {

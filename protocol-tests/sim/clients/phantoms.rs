@@ -3,13 +3,13 @@
 //! random requests.
 
 use kafka_protocol::messages::{
-    self as km, alter_partition_request as altered, assign_replicas_to_dirs_request as assigned,
-    broker_registration_request as registered, create_partitions_request as grown,
-    create_topics_request as created, elect_leaders_request::TopicPartitions,
+    self as km, BrokerHeartbeatRequest, alter_partition_request as altered,
+    assign_replicas_to_dirs_request as assigned, broker_registration_request as registered,
+    create_partitions_request as grown, create_topics_request as created,
+    elect_leaders_request::TopicPartitions,
 };
 use kraftd_core::controller::{Request, Settings};
 use kraftd_core::image::{Broker, FoundPartition, Image};
-use kraftd_core::records::rpc::BrokerHeartbeatRequest;
 use kraftd_core::records::{Record, VersionedRecord};
 use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
 use kraftd_core::types::{NodeId, SplitMix, Uuid};
@@ -160,19 +160,17 @@ impl<'a> Phantoms<'a> {
         } else {
             100
         };
-        let request = BrokerHeartbeatRequest {
-            broker_id: id,
-            broker_epoch: self.epoch(id),
-            current_metadata_offset: pick(self.rng, &offsets[usize::from(!broker.fenced)..]),
-            want_fence: self.hits(50),
-            want_shut_down: self.hits(stops),
-            offline_log_dirs: Vec::from_iter(self.hits(80).then(|| self.directory(id))),
-            cordoned_log_dirs: self.hits(100).then(|| {
+        let request = BrokerHeartbeatRequest::default()
+            .with_broker_id(id.into())
+            .with_broker_epoch(self.epoch(id))
+            .with_current_metadata_offset(pick(self.rng, &offsets[usize::from(!broker.fenced)..]))
+            .with_want_fence(self.hits(50))
+            .with_want_shut_down(self.hits(stops))
+            .with_offline_log_dirs(Vec::from_iter(self.hits(80).then(|| self.directory(id))))
+            .with_cordoned_log_dirs(self.hits(100).then(|| {
                 let count = self.rng.below(3) / 2;
                 (0..count).map(|_| self.directory(id)).collect()
-            }),
-            ..BrokerHeartbeatRequest::default()
-        };
+            }));
         Some((2, Request::BrokerHeartbeat(request)))
     }
 

@@ -5,11 +5,10 @@ use bytes::Bytes;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{
-    self as km, alter_user_scram_credentials_request as scram,
+    self as km, UnregisterControllerRequest, alter_user_scram_credentials_request as scram,
     controller_registration_request::Feature,
 };
 use kraftd_core::controller::{Request, Settings};
-use kraftd_core::records::rpc::UnregisterControllerRequest;
 use kraftd_core::types::SplitMix;
 
 use super::admin::text;
@@ -80,10 +79,7 @@ pub(super) fn draw(rng: &mut SplitMix, settings: &Settings) -> (i16, Request) {
             (0, Request::ControllerRegistration(request))
         }
         _ => {
-            let request = UnregisterControllerRequest {
-                controller_id: CONTROLLER,
-                ..UnregisterControllerRequest::default()
-            };
+            let request = UnregisterControllerRequest::default().with_controller_id(CONTROLLER);
             (0, Request::UnregisterController(request))
         }
     }

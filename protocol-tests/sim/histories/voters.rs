@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use kafka_protocol::messages::BrokerHeartbeatRequest;
 use kraftd_core::controller::{Request, Settings};
 use kraftd_core::disk::Command;
 use kraftd_core::image::Image;
 use kraftd_core::node::{self, Answer, Effect, Event, PeerAnswer, ReplayedSnapshot};
 use kraftd_core::raft::{self, CallFault, PeerRequest, RecoveryOptions};
-use kraftd_core::records::rpc::BrokerHeartbeatRequest;
 use kraftd_core::types::{
     CallId, NodeId, Now, Offset, OffsetAndEpoch, SplitMix, Ticket, Timestamp,
 };
@@ -223,12 +223,10 @@ impl Voters {
             };
             match image.broker(NodeId(broker.id)) {
                 Some(known) if known.incarnation == registration.incarnation_id => {
-                    let heartbeat = BrokerHeartbeatRequest {
-                        broker_id: broker.id,
-                        broker_epoch: known.epoch.0,
-                        current_metadata_offset: i64::MAX / 2,
-                        ..BrokerHeartbeatRequest::default()
-                    };
+                    let heartbeat = BrokerHeartbeatRequest::default()
+                        .with_broker_id(broker.id.into())
+                        .with_broker_epoch(known.epoch.0)
+                        .with_current_metadata_offset(i64::MAX / 2);
                     (1, Request::BrokerHeartbeat(heartbeat))
                 }
                 _ => (4, Request::BrokerRegistration(registration)),

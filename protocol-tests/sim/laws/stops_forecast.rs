@@ -7,9 +7,9 @@
 //! A partition whose ISR a replica has yet to leave is checked only for a wrong yes: the order
 //! decides who stays. The questions have no voters and no silent brokers.
 
+use kafka_protocol::messages::BrokerHeartbeatRequest;
 use kraftd_core::controller::{self, Context, Request, Settings, SoftState, View};
 use kraftd_core::image::{FoundPartition, Image, Partition};
-use kraftd_core::records::rpc::BrokerHeartbeatRequest;
 use kraftd_core::types::{NodeId, Now, Offset};
 use kraftd_diagnosis::ClusterFacts;
 use kraftd_diagnosis::stop::{Evidence, Nodes, Question, Reply};
@@ -117,12 +117,12 @@ fn fenced(image: &Image, settings: &Settings, ids: &[i32]) -> Image {
     let mut image = image.clone();
     for id in ids {
         let broker = image.broker(NodeId(*id)).expect("it is registered");
-        let request = Request::BrokerHeartbeat(BrokerHeartbeatRequest {
-            broker_id: *id,
-            broker_epoch: broker.epoch.0,
-            want_fence: true,
-            ..BrokerHeartbeatRequest::default()
-        });
+        let request = Request::BrokerHeartbeat(
+            BrokerHeartbeatRequest::default()
+                .with_broker_id((*id).into())
+                .with_broker_epoch(broker.epoch.0)
+                .with_want_fence(true),
+        );
         let view = View {
             image: &image,
             committed: &image,

@@ -7,11 +7,10 @@ use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionDa
 use kafka_protocol::messages::broker_registration_request::Feature;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use kafka_protocol::messages::{
-    AlterPartitionRequest, BrokerId, BrokerRegistrationRequest, CreateTopicsRequest, TopicName,
-    UnregisterBrokerRequest,
+    AlterPartitionRequest, BrokerHeartbeatRequest, BrokerId, BrokerRegistrationRequest,
+    CreateTopicsRequest, TopicName, UnregisterBrokerRequest,
 };
 use kraftd_core::controller::Request;
-use kraftd_core::records::rpc::BrokerHeartbeatRequest;
 use kraftd_core::types::{NodeId, Ticket};
 
 use super::World;
@@ -125,13 +124,11 @@ impl World {
     }
 
     fn send_heartbeat(&mut self, id: i32, want_fence: bool) -> Ticket {
-        let heartbeat = BrokerHeartbeatRequest {
-            broker_id: id,
-            broker_epoch: self.broker_epoch(id),
-            current_metadata_offset: self.laws.images.end().prev().0,
-            want_fence,
-            ..BrokerHeartbeatRequest::default()
-        };
+        let heartbeat = BrokerHeartbeatRequest::default()
+            .with_broker_id(id.into())
+            .with_broker_epoch(self.broker_epoch(id))
+            .with_current_metadata_offset(self.laws.images.end().prev().0)
+            .with_want_fence(want_fence);
         self.request_at_once(1, Request::BrokerHeartbeat(heartbeat));
         Ticket(self.tickets)
     }

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use kafka_protocol::messages::{self as km, AlterClientQuotasRequest};
-
-use crate::records::rpc::{
-    BrokerHeartbeatRequest, UnregisterControllerRequest, UnregisterControllerResponse,
+use kafka_protocol::messages::{
+    self as km, AlterClientQuotasRequest, BrokerHeartbeatRequest, UnregisterControllerRequest,
+    UnregisterControllerResponse,
 };
 
 macro_rules! requests {

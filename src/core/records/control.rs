@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::fault::RecordFault;
 use super::schema::message;
 use super::text::text;
-use super::wire::{Format, Reader, Wire};
+use super::wire::{Reader, Wire};
 use crate::types::SplitMix;
 
 message! {
@@ -96,14 +96,6 @@ message! {
     }
 }
 
-/// The encoding of every control record's value.
-const fn format(version: i16) -> Format {
-    Format {
-        version,
-        flexible: true,
-    }
-}
-
 macro_rules! controls {
     ($( $type:literal $variant:ident versions 0-$max:literal, #[$doc:meta] )*) => {
         /// One control record. Its version is its first field.
@@ -143,7 +135,7 @@ macro_rules! controls {
                 match self {
                     $( Self::$variant(record) => {
                         check_version(stringify!($variant), record.version, $max)?;
-                        record.put(&mut out, format(record.version))?;
+                        record.put(&mut out, record.version)?;
                     } )*
                 }
                 Ok(out)
@@ -151,12 +143,12 @@ macro_rules! controls {
 
             fn take(type_id: i16, input: &mut Reader<'_>) -> Result<Self, RecordFault> {
                 // The version selects the format and is also the first field.
-                let version = i16::take(&mut input.clone(), format(0));
+                let version = i16::take(&mut input.clone(), 0);
                 match type_id {
                     $( $type => {
                         let version = version?;
                         check_version(stringify!($variant), version, $max)?;
-                        Wire::take(input, format(version)).map(Self::$variant)
+                        Wire::take(input, version).map(Self::$variant)
                     } )*
                     _ => Err(RecordFault::UnknownType(u32::from(type_id.cast_unsigned()))),
                 }
@@ -166,7 +158,7 @@ macro_rules! controls {
             #[must_use]
             pub fn json(&self) -> Value {
                 match self {
-                    $( Self::$variant(record) => record.json(format(record.version)), )*
+                    $( Self::$variant(record) => record.json(record.version), )*
                 }
             }
 
@@ -182,7 +174,7 @@ macro_rules! controls {
                 let mut records = Vec::new();
                 $(
                     for version in 0..=$max {
-                        let mut record = $variant::arbitrary(rng, format(version));
+                        let mut record = $variant::arbitrary(rng, version);
                         record.version = version;
                         records.push(Self::$variant(record));
                     }

@@ -30,10 +30,9 @@ pub enum RecordFault {
     TagNotAscending(u32),
     /// A tag that the structure does not have at this version.
     TagNotInVersion(u32),
-    /// A duplicate tag, or one for a version without tagged fields.
+    /// A duplicate tag.
     TagNotWritable(u32),
-    /// A value that is too long for its length field (32767 bytes for text at versions with short
-    /// lengths, 2 GiB elsewhere).
+    /// A value that is too long for its length field: over 2 GiB.
     TooLong(usize),
     /// The bytes end inside a field.
     Truncated,

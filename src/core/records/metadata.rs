@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use super::fault::RecordFault;
 use super::schema::message;
-use super::wire::{Format, Reader, Wire};
+use super::wire::{Reader, Wire};
 use crate::types::SplitMix;
 
 /// A type of records.
@@ -22,14 +22,6 @@ pub struct RecordType {
     pub name: &'static str,
     /// The highest known version; the lowest is 0.
     pub version_max: i16,
-}
-
-/// The encoding of every metadata record.
-const fn format(version: i16) -> Format {
-    Format {
-        version,
-        flexible: true,
-    }
 }
 
 macro_rules! records {
@@ -67,7 +59,7 @@ macro_rules! records {
             /// If `version` does not support the value of a field.
             pub(super) fn put(&self, out: &mut Vec<u8>, version: i16) -> Result<(), RecordFault> {
                 match self {
-                    $( Self::$variant(record) => record.put(out, format(version)), )*
+                    $( Self::$variant(record) => record.put(out, version), )*
                 }
             }
 
@@ -81,7 +73,7 @@ macro_rules! records {
                 input: &mut Reader<'_>,
             ) -> Result<Self, RecordFault> {
                 match api_key {
-                    $( $key => Wire::take(input, format(version)).map(Self::$variant), )*
+                    $( $key => Wire::take(input, version).map(Self::$variant), )*
                     _ => Err(RecordFault::UnknownType(api_key)),
                 }
             }
@@ -90,7 +82,7 @@ macro_rules! records {
             #[must_use]
             pub fn json(&self, version: i16) -> Value {
                 match self {
-                    $( Self::$variant(record) => record.json(format(version)), )*
+                    $( Self::$variant(record) => record.json(version), )*
                 }
             }
 
@@ -114,7 +106,7 @@ macro_rules! records {
             pub fn arbitrary(rng: &mut SplitMix, index: usize, version: i16) -> Self {
                 let generators = [
                     $( |rng: &mut SplitMix, version: i16|
-                        Self::$variant($name::arbitrary(rng, format(version))), )*
+                        Self::$variant($name::arbitrary(rng, version)), )*
                 ];
                 generators[index % generators.len()](rng, version)
             }

@@ -9,7 +9,6 @@
 //! name: Type, 0-3;                              // versions 0 to 3
 //! name: Option<Vec<i32>>, 2+, tag 6;            // a tagged field (KIP-482)
 //! name: i32, 0+, tag 1, default -2;             // with a default other than the type's own
-//! name: i32, 5+, default -1, ignorable true;    // dropped at older versions
 //! ```
 //!
 //! `Option` is for fields that can be null. Tagged fields with their default are omitted in the
@@ -20,7 +19,7 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::fault::RecordFault;
-use super::wire::{Format, Reader, put_uvarint};
+use super::wire::{Reader, put_uvarint};
 use crate::types::SplitMix;
 
 /// The declaration of a field.
@@ -34,8 +33,6 @@ pub(crate) struct Field {
     pub until: i16,
     /// The tag, for a field of the tagged section.
     pub tag: Option<u32>,
-    /// Whether the value is dropped at versions without the field.
-    pub ignorable: bool,
 }
 
 impl Field {
@@ -49,12 +46,6 @@ impl Field {
     #[must_use]
     pub(crate) const fn in_body(&self, version: i16) -> bool {
         self.tag.is_none() && self.in_version(version)
-    }
-
-    /// Whether a value can be written: only the flexible encoding has tagged fields.
-    #[must_use]
-    pub(crate) const fn has_place(&self, format: Format) -> bool {
-        self.in_version(format.version) && (self.tag.is_none() || format.flexible)
     }
 
     /// The name in JSON: lower camel case.
@@ -101,9 +92,9 @@ impl UnknownTags {
 
     /// Random fields with unused tags.
     #[must_use]
-    pub fn arbitrary(rng: &mut SplitMix, format: Format) -> Self {
+    pub fn arbitrary(rng: &mut SplitMix) -> Self {
         let mut tags = Self::default();
-        if format.flexible && rng.below(4) == 0 {
+        if rng.below(4) == 0 {
             for step in 0..=rng.below(2) as u32 {
                 let data = (0..rng.below(6)).map(|_| rng.next_u64() as u8).collect();
                 tags.0.push((100 + 100 * step, data));
@@ -214,7 +205,7 @@ macro_rules! message {
             $(
                 $(#[$fmeta:meta])*
                 $field:ident : $ty:ty, $since:literal $(- $until:literal)? $(+)?
-                $(, tag $tag:literal)? $(, default $default:expr)? $(, ignorable $ign:literal)? ;
+                $(, tag $tag:literal)? $(, default $default:expr)?;
             )*
         }
     )*) => {$(
@@ -240,41 +231,31 @@ macro_rules! message {
             fn put(
                 &self,
                 out: &mut Vec<u8>,
-                format: $crate::records::wire::Format,
+                version: i16,
             ) -> Result<(), $crate::records::fault::RecordFault> {
                 let unset = Self::default();
                 $({
-                    let field = message!(@field $field $since [$($until)?] [$($tag)?] [$($ign)?]);
-                    if field.in_body(format.version) {
-                        self.$field.put(out, format)?;
-                    } else if !field.has_place(format)
-                        && !field.ignorable
-                        && self.$field != unset.$field
-                    {
+                    let field = message!(@field $field $since [$($until)?] [$($tag)?]);
+                    if field.in_body(version) {
+                        self.$field.put(out, version)?;
+                    } else if !field.in_version(version) && self.$field != unset.$field {
                         return Err($crate::records::fault::RecordFault::FieldNotInVersion {
                             structure: stringify!($name),
                             field: field.name,
-                            version: format.version,
+                            version,
                         });
                     }
                 })*
                 let _ = &unset;
-                if !format.flexible {
-                    return match self.unknown_tags.as_slice().first() {
-                        None => Ok(()),
-                        Some((tag, _)) =>
-                            Err($crate::records::fault::RecordFault::TagNotWritable(*tag)),
-                    };
-                }
                 #[allow(unused_mut, reason = "not every structure has fields")]
                 let mut tags = $crate::records::schema::TagWriter::default();
                 $(
-                    let field = message!(@field $field $since [$($until)?] [$($tag)?] [$($ign)?]);
+                    let field = message!(@field $field $since [$($until)?] [$($tag)?]);
                     if let Some(tag) = field.tag
-                        && field.in_version(format.version)
+                        && field.in_version(version)
                         && self.$field != unset.$field
                     {
-                        tags.add(tag, |out| self.$field.put(out, format))?;
+                        tags.add(tag, |out| self.$field.put(out, version))?;
                     }
                 )*
                 tags.finish(&self.unknown_tags, out)
@@ -282,54 +263,52 @@ macro_rules! message {
 
             fn take(
                 input: &mut $crate::records::wire::Reader<'_>,
-                format: $crate::records::wire::Format,
+                version: i16,
             ) -> Result<Self, $crate::records::fault::RecordFault> {
                 let mut value = Self::default();
                 $({
-                    let field = message!(@field $field $since [$($until)?] [$($tag)?] [$($ign)?]);
-                    if field.in_body(format.version) {
-                        value.$field = $crate::records::wire::Wire::take(input, format)?;
+                    let field = message!(@field $field $since [$($until)?] [$($tag)?]);
+                    if field.in_body(version) {
+                        value.$field = $crate::records::wire::Wire::take(input, version)?;
                     }
                 })*
-                if format.flexible {
-                    let mut unknown = $crate::records::schema::UnknownTags::default();
-                    $crate::records::schema::take_tags(input, &mut unknown, |tag, _input| {
-                        $(
-                            let field =
-                                message!(@field $field $since [$($until)?] [$($tag)?] [$($ign)?]);
-                            if field.tag == Some(tag) {
-                                if !field.in_version(format.version) {
-                                    return Err(
-                                        $crate::records::fault::RecordFault::TagNotInVersion(tag),
-                                    );
-                                }
-                                value.$field = $crate::records::wire::Wire::take(_input, format)?;
-                                return Ok(true);
+
+                let mut unknown = $crate::records::schema::UnknownTags::default();
+                $crate::records::schema::take_tags(input, &mut unknown, |tag, _input| {
+                    $(
+                        let field = message!(@field $field $since [$($until)?] [$($tag)?]);
+                        if field.tag == Some(tag) {
+                            if !field.in_version(version) {
+                                return Err(
+                                    $crate::records::fault::RecordFault::TagNotInVersion(tag),
+                                );
                             }
-                        )*
-                        let _ = tag;
-                        Ok(false)
-                    })?;
-                    value.unknown_tags = unknown;
-                }
+                            value.$field = $crate::records::wire::Wire::take(_input, version)?;
+                            return Ok(true);
+                        }
+                    )*
+                    let _ = tag;
+                    Ok(false)
+                })?;
+                value.unknown_tags = unknown;
                 Ok(value)
             }
 
-            fn json(&self, format: $crate::records::wire::Format) -> serde_json::Value {
+            fn json(&self, version: i16) -> serde_json::Value {
                 #[allow(unused_mut, reason = "not every structure has fields")]
                 let mut map = serde_json::Map::new();
                 let unset = Self::default();
                 $({
-                    let field = message!(@field $field $since [$($until)?] [$($tag)?] [$($ign)?]);
+                    let field = message!(@field $field $since [$($until)?] [$($tag)?]);
                     let shown = match field.tag {
-                        None => field.in_body(format.version),
-                        Some(_) => field.has_place(format) && self.$field != unset.$field,
+                        None => field.in_body(version),
+                        Some(_) => field.in_version(version) && self.$field != unset.$field,
                     };
                     if shown {
-                        map.insert(field.json_name(), self.$field.json(format));
+                        map.insert(field.json_name(), self.$field.json(version));
                     }
                 })*
-                let _ = (unset, format);
+                let _ = (unset, version);
                 serde_json::Value::Object(map)
             }
 
@@ -337,34 +316,27 @@ macro_rules! message {
                 !self.unknown_tags.as_slice().is_empty() $(|| self.$field.has_unknown_tags())*
             }
 
-            fn arbitrary(
-                rng: &mut $crate::types::SplitMix,
-                format: $crate::records::wire::Format,
-            ) -> Self {
+            fn arbitrary(rng: &mut $crate::types::SplitMix, version: i16) -> Self {
                 let mut value = Self::default();
                 $({
-                    let field = message!(@field $field $since [$($until)?] [$($tag)?] [$($ign)?]);
+                    let field = message!(@field $field $since [$($until)?] [$($tag)?]);
                     // Tagged fields have their default in some cases.
-                    if field.has_place(format) && (field.tag.is_none() || rng.below(3) != 0) {
-                        value.$field = $crate::records::wire::Wire::arbitrary(rng, format);
+                    if field.in_version(version) && (field.tag.is_none() || rng.below(3) != 0) {
+                        value.$field = $crate::records::wire::Wire::arbitrary(rng, version);
                     }
                 })*
-                value.unknown_tags =
-                    $crate::records::schema::UnknownTags::arbitrary(rng, format);
+                value.unknown_tags = $crate::records::schema::UnknownTags::arbitrary(rng);
                 value
             }
         }
     )*};
-    (@field
-        $field:ident $since:literal [$($until:literal)?] [$($tag:literal)?] [$($ign:literal)?]
-    ) => {
+    (@field $field:ident $since:literal [$($until:literal)?] [$($tag:literal)?]) => {
         const {
             $crate::records::schema::Field {
                 name: stringify!($field),
                 since: $since,
                 until: message!(@or [$($until)?] i16::MAX),
                 tag: message!(@some [$($tag)?]),
-                ignorable: message!(@or [$($ign)?] false),
             }
         }
     };
@@ -392,8 +364,8 @@ mod tests {
         pub struct Outer {
             /// Only at first.
             old: i8, 0-1;
-            /// Later, and dropped before.
-            new: i8, 2+, ignorable true;
+            /// Only later.
+            new: i8, 2+;
             /// Others.
             inner: Vec<Inner>, 0+;
             /// Its tag is higher than that of the next field.
@@ -403,28 +375,16 @@ mod tests {
         }
     }
 
-    const fn flexible(version: i16) -> Format {
-        Format {
-            version,
-            flexible: true,
-        }
-    }
-
-    const FIXED: Format = Format {
-        version: 0,
-        flexible: false,
-    };
-
-    fn put(message: &Outer, format: Format) -> Result<Vec<u8>, RecordFault> {
+    fn put(message: &Outer, version: i16) -> Result<Vec<u8>, RecordFault> {
         let mut out = Vec::new();
-        message.put(&mut out, format).map(|()| out)
+        message.put(&mut out, version).map(|()| out)
     }
 
     #[test]
     fn unknown_tags_are_kept_in_order() {
         // old 7; one inner with tag 9; tags 1 (unknown), 2, 3 (unknown), 5.
         let bytes = hex("07 02 03 01 09 02 aabb 04 01 00 02 02 02 78 03 01 cc 05 01 04");
-        let message = Outer::take(&mut Reader::new(&bytes), flexible(1)).unwrap();
+        let message = Outer::take(&mut Reader::new(&bytes), 1).unwrap();
         assert_eq!(message.low.as_deref(), Some("x"));
         assert_eq!(message.high, 4);
         assert_eq!(
@@ -435,7 +395,7 @@ mod tests {
             message.inner[0].unknown_tags.as_slice(),
             [(9, Bytes::from_static(&[0xaa, 0xbb]))]
         );
-        assert_eq!(put(&message, flexible(1)).unwrap(), bytes);
+        assert_eq!(put(&message, 1).unwrap(), bytes);
     }
 
     #[test]
@@ -445,7 +405,7 @@ mod tests {
             ("00 01 02 05 01 00 05 01 00", 5),
         ] {
             assert_eq!(
-                Outer::take(&mut Reader::new(&hex(bytes)), flexible(1)),
+                Outer::take(&mut Reader::new(&hex(bytes)), 1),
                 Err(RecordFault::TagNotAscending(tag))
             );
         }
@@ -454,10 +414,7 @@ mod tests {
             ..Default::default()
         };
         message.unknown_tags.push(5, Bytes::new()).unwrap();
-        assert_eq!(
-            put(&message, flexible(1)),
-            Err(RecordFault::TagNotWritable(5))
-        );
+        assert_eq!(put(&message, 1), Err(RecordFault::TagNotWritable(5)));
         assert_eq!(
             message.unknown_tags.push(5, Bytes::new()),
             Err(RecordFault::TagNotAscending(5))
@@ -467,12 +424,12 @@ mod tests {
     #[test]
     fn tagged_field_must_fill_its_length() {
         for bytes in ["00 01 01 05 02 00 00", "00 01 01 05 00"] {
-            assert!(Outer::take(&mut Reader::new(&hex(bytes)), flexible(1)).is_err());
+            assert!(Outer::take(&mut Reader::new(&hex(bytes)), 1).is_err());
         }
     }
 
     #[test]
-    fn field_outside_its_versions_is_rejected_or_dropped() {
+    fn field_outside_its_versions_is_rejected() {
         let fault = |field, version| {
             Err(RecordFault::FieldNotInVersion {
                 structure: "Outer",
@@ -486,37 +443,23 @@ mod tests {
             message
         };
         let old = with(|message| message.old = 1);
-        assert_eq!(put(&old, flexible(1)).unwrap(), hex("01 01 00"));
-        assert_eq!(put(&old, flexible(2)), fault("old", 2));
+        assert_eq!(put(&old, 1).unwrap(), hex("01 01 00"));
+        assert_eq!(put(&old, 2), fault("old", 2));
         let new = with(|message| message.new = 1);
-        assert_eq!(put(&new, flexible(1)).unwrap(), hex("00 01 00"));
-        assert_eq!(put(&new, flexible(2)).unwrap(), hex("01 01 00"));
+        assert_eq!(put(&new, 1), fault("new", 1));
+        assert_eq!(put(&new, 2).unwrap(), hex("01 01 00"));
         let high = with(|message| message.high = 0);
-        assert_eq!(put(&high, flexible(0)), fault("high", 0));
-        assert_eq!(put(&high, flexible(1)).unwrap(), hex("00 01 01 05 01 00"));
-    }
-
-    #[test]
-    fn old_encoding_has_no_tagged_fields() {
-        let mut message = Outer {
-            inner: vec![Inner::default()],
-            ..Default::default()
-        };
-        assert_eq!(put(&message, FIXED).unwrap(), hex("00 00000001 00"));
-        message.unknown_tags.push(9, Bytes::new()).unwrap();
-        assert_eq!(put(&message, FIXED), Err(RecordFault::TagNotWritable(9)));
+        assert_eq!(put(&high, 0), fault("high", 0));
+        assert_eq!(put(&high, 1).unwrap(), hex("00 01 01 05 01 00"));
     }
 
     #[test]
     fn json_omits_only_tagged_defaults() {
         let mut message = Outer::default();
-        assert_eq!(
-            message.json(flexible(1)).to_string(),
-            r#"{"old":0,"inner":[]}"#
-        );
+        assert_eq!(message.json(1).to_string(), r#"{"old":0,"inner":[]}"#);
         message.low = Some(String::new());
         assert_eq!(
-            message.json(flexible(2)).to_string(),
+            message.json(2).to_string(),
             r#"{"new":0,"inner":[],"low":""}"#
         );
     }

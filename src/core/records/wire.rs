@@ -1,8 +1,7 @@
 //! The value types of Kafka's message format: their binary encoding and JSON form.
 //!
-//! There are two encodings (KIP-482). The *flexible* one has unsigned variable-length counts (0 for
-//! null, n + 1 for n) and a section of tagged fields after each structure. The older one has
-//! fixed-width counts (-1 for null). Metadata records are always flexible.
+//! Records use only the *flexible* encoding (KIP-482). It has unsigned variable-length counts (0
+//! for null, n + 1 for n), and a section of tagged fields after each structure.
 
 use base64::Engine as _;
 use bytes::Bytes;
@@ -11,15 +10,6 @@ use uuid::Uuid;
 
 use super::fault::RecordFault;
 use crate::types::{SplitMix, ids};
-
-/// The version of a message and whether that version is flexible.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Format {
-    /// The message's version.
-    pub version: i16,
-    /// Whether the version has the flexible encoding.
-    pub flexible: bool,
-}
 
 /// A cursor over untrusted bytes.
 #[derive(Clone, Copy, Debug)]
@@ -123,20 +113,20 @@ pub trait Wire: Sized {
     /// Appends the value.
     ///
     /// # Errors
-    /// If the format does not support the value.
-    fn put(&self, out: &mut Vec<u8>, format: Format) -> Result<(), RecordFault>;
+    /// If the version does not support the value.
+    fn put(&self, out: &mut Vec<u8>, version: i16) -> Result<(), RecordFault>;
 
     /// Reads a value.
     ///
     /// # Errors
     /// If the bytes are invalid.
-    fn take(input: &mut Reader<'_>, format: Format) -> Result<Self, RecordFault>;
+    fn take(input: &mut Reader<'_>, version: i16) -> Result<Self, RecordFault>;
 
     /// The JSON form that Kafka's tools print.
-    fn json(&self, format: Format) -> Value;
+    fn json(&self, version: i16) -> Value;
 
     /// A random value for tests. Fields that are not in the version have their default.
-    fn arbitrary(rng: &mut SplitMix, format: Format) -> Self;
+    fn arbitrary(rng: &mut SplitMix, version: i16) -> Self;
 
     /// Whether the value or a part of it has tagged fields of a newer release.
     fn has_unknown_tags(&self) -> bool {
@@ -149,21 +139,21 @@ macro_rules! number {
         impl Wire for $ty {
             const BYTES_MIN: usize = size_of::<Self>();
 
-            fn put(&self, out: &mut Vec<u8>, _: Format) -> Result<(), RecordFault> {
+            fn put(&self, out: &mut Vec<u8>, _: i16) -> Result<(), RecordFault> {
                 out.extend_from_slice(&self.to_be_bytes());
                 Ok(())
             }
 
             #[inline(always)]
-            fn take(input: &mut Reader<'_>, _: Format) -> Result<Self, RecordFault> {
+            fn take(input: &mut Reader<'_>, _: i16) -> Result<Self, RecordFault> {
                 input.array().map(Self::from_be_bytes)
             }
 
-            fn json(&self, _: Format) -> Value {
+            fn json(&self, _: i16) -> Value {
                 Value::from(*self)
             }
 
-            fn arbitrary(rng: &mut SplitMix, _: Format) -> Self {
+            fn arbitrary(rng: &mut SplitMix, _: i16) -> Self {
                 // Includes limits and defaults.
                 match rng.below(8) {
                     0 => 0,
@@ -181,21 +171,21 @@ macro_rules! number {
 number!(i8, i16, u16, i32, i64);
 
 impl Wire for bool {
-    fn put(&self, out: &mut Vec<u8>, _: Format) -> Result<(), RecordFault> {
+    fn put(&self, out: &mut Vec<u8>, _: i16) -> Result<(), RecordFault> {
         out.push(u8::from(*self));
         Ok(())
     }
 
     #[inline(always)]
-    fn take(input: &mut Reader<'_>, _: Format) -> Result<Self, RecordFault> {
+    fn take(input: &mut Reader<'_>, _: i16) -> Result<Self, RecordFault> {
         input.array().map(|[byte]| byte != 0)
     }
 
-    fn json(&self, _: Format) -> Value {
+    fn json(&self, _: i16) -> Value {
         Value::Bool(*self)
     }
 
-    fn arbitrary(rng: &mut SplitMix, _: Format) -> Self {
+    fn arbitrary(rng: &mut SplitMix, _: i16) -> Self {
         rng.below(2) == 1
     }
 }
@@ -203,16 +193,16 @@ impl Wire for bool {
 impl Wire for f64 {
     const BYTES_MIN: usize = 8;
 
-    fn put(&self, out: &mut Vec<u8>, _: Format) -> Result<(), RecordFault> {
+    fn put(&self, out: &mut Vec<u8>, _: i16) -> Result<(), RecordFault> {
         out.extend_from_slice(&self.to_be_bytes());
         Ok(())
     }
 
-    fn take(input: &mut Reader<'_>, _: Format) -> Result<Self, RecordFault> {
+    fn take(input: &mut Reader<'_>, _: i16) -> Result<Self, RecordFault> {
         input.array().map(Self::from_be_bytes)
     }
 
-    fn json(&self, _: Format) -> Value {
+    fn json(&self, _: i16) -> Value {
         // JSON has no NaN and no infinity; Java's tools print their names as strings.
         serde_json::Number::from_f64(*self).map_or_else(
             || {
@@ -228,7 +218,7 @@ impl Wire for f64 {
         )
     }
 
-    fn arbitrary(rng: &mut SplitMix, _: Format) -> Self {
+    fn arbitrary(rng: &mut SplitMix, _: i16) -> Self {
         match rng.below(4) {
             0 => 0.0,
             1 => -1.5,
@@ -242,21 +232,21 @@ impl Wire for f64 {
 impl Wire for Uuid {
     const BYTES_MIN: usize = 16;
 
-    fn put(&self, out: &mut Vec<u8>, _: Format) -> Result<(), RecordFault> {
+    fn put(&self, out: &mut Vec<u8>, _: i16) -> Result<(), RecordFault> {
         out.extend_from_slice(self.as_bytes());
         Ok(())
     }
 
     #[inline(always)]
-    fn take(input: &mut Reader<'_>, _: Format) -> Result<Self, RecordFault> {
+    fn take(input: &mut Reader<'_>, _: i16) -> Result<Self, RecordFault> {
         input.array().map(Self::from_bytes)
     }
 
-    fn json(&self, _: Format) -> Value {
+    fn json(&self, _: i16) -> Value {
         Value::String(ids::base64url(*self))
     }
 
-    fn arbitrary(rng: &mut SplitMix, _: Format) -> Self {
+    fn arbitrary(rng: &mut SplitMix, _: i16) -> Self {
         match rng.below(4) {
             0 => Self::nil(),
             1 => ids::DIR_UNASSIGNED,
@@ -267,33 +257,26 @@ impl Wire for Uuid {
 
 /// A type with a length or count before its items; it can also be null.
 pub trait Counted: Sized {
-    /// Whether the older encoding has a length of two bytes, as for text.
-    const SHORT: bool;
-
     /// The number of bytes or elements.
     fn count(&self) -> usize;
 
     /// Appends the items.
     ///
     /// # Errors
-    /// If the format does not support the value.
-    fn put_items(&self, out: &mut Vec<u8>, format: Format) -> Result<(), RecordFault>;
+    /// If the version does not support the value.
+    fn put_items(&self, out: &mut Vec<u8>, version: i16) -> Result<(), RecordFault>;
 
     /// Reads the items.
     ///
     /// # Errors
     /// If the bytes are invalid.
-    fn take_items(
-        count: usize,
-        input: &mut Reader<'_>,
-        format: Format,
-    ) -> Result<Self, RecordFault>;
+    fn take_items(count: usize, input: &mut Reader<'_>, version: i16) -> Result<Self, RecordFault>;
 
     /// The JSON form of a value that is not null.
-    fn json_items(&self, format: Format) -> Value;
+    fn json_items(&self, version: i16) -> Value;
 
     /// A random value that is not null.
-    fn arbitrary_items(rng: &mut SplitMix, format: Format) -> Self;
+    fn arbitrary_items(rng: &mut SplitMix, version: i16) -> Self;
 
     /// See [`Wire::has_unknown_tags`].
     fn items_have_unknown_tags(&self) -> bool {
@@ -304,59 +287,43 @@ pub trait Counted: Sized {
 fn put_counted<T: Counted>(
     value: Option<&T>,
     out: &mut Vec<u8>,
-    format: Format,
+    version: i16,
 ) -> Result<(), RecordFault> {
     let count = value.map(T::count);
     let too_long = RecordFault::TooLong(count.unwrap_or(0));
-    if format.flexible {
-        let coded = count.map_or(Some(0), |n| n.checked_add(1));
-        let coded = coded.filter(|&n| n <= i32::MAX as usize).ok_or(too_long)?;
-        put_uvarint(out, coded as u32);
-    } else if T::SHORT {
-        let coded = count.map_or(Ok(-1), i16::try_from).map_err(|_| too_long)?;
-        out.extend_from_slice(&coded.to_be_bytes());
-    } else {
-        let coded = count.map_or(Ok(-1), i32::try_from).map_err(|_| too_long)?;
-        out.extend_from_slice(&coded.to_be_bytes());
-    }
-    value.map_or(Ok(()), |value| value.put_items(out, format))
+    let coded = count.map_or(Some(0), |n| n.checked_add(1));
+    let coded = coded.filter(|&n| n <= i32::MAX as usize).ok_or(too_long)?;
+    put_uvarint(out, coded as u32);
+
+    value.map_or(Ok(()), |value| value.put_items(out, version))
 }
 
 /// Reads a count; `None` for null.
 #[inline(always)]
-fn take_count<T: Counted>(
-    input: &mut Reader<'_>,
-    format: Format,
-) -> Result<Option<usize>, RecordFault> {
-    let count = if format.flexible {
-        input.uvarint()?.checked_sub(1)
-    } else if T::SHORT {
-        u32::try_from(i16::from_be_bytes(input.array()?)).ok()
-    } else {
-        u32::try_from(i32::from_be_bytes(input.array()?)).ok()
-    };
+fn take_count(input: &mut Reader<'_>) -> Result<Option<usize>, RecordFault> {
+    let count = input.uvarint()?.checked_sub(1);
     Ok(count.map(|count| count as usize))
 }
 
 impl<T: Counted> Wire for T {
-    fn put(&self, out: &mut Vec<u8>, format: Format) -> Result<(), RecordFault> {
-        put_counted(Some(self), out, format)
+    fn put(&self, out: &mut Vec<u8>, version: i16) -> Result<(), RecordFault> {
+        put_counted(Some(self), out, version)
     }
 
     #[inline(always)]
-    fn take(input: &mut Reader<'_>, format: Format) -> Result<Self, RecordFault> {
-        match take_count::<T>(input, format)? {
-            Some(count) => T::take_items(count, input, format),
+    fn take(input: &mut Reader<'_>, version: i16) -> Result<Self, RecordFault> {
+        match take_count(input)? {
+            Some(count) => T::take_items(count, input, version),
             None => Err(RecordFault::NullNotAllowed),
         }
     }
 
-    fn json(&self, format: Format) -> Value {
-        self.json_items(format)
+    fn json(&self, version: i16) -> Value {
+        self.json_items(version)
     }
 
-    fn arbitrary(rng: &mut SplitMix, format: Format) -> Self {
-        Self::arbitrary_items(rng, format)
+    fn arbitrary(rng: &mut SplitMix, version: i16) -> Self {
+        Self::arbitrary_items(rng, version)
     }
 
     fn has_unknown_tags(&self) -> bool {
@@ -365,25 +332,25 @@ impl<T: Counted> Wire for T {
 }
 
 impl<T: Counted> Wire for Option<T> {
-    fn put(&self, out: &mut Vec<u8>, format: Format) -> Result<(), RecordFault> {
-        put_counted(self.as_ref(), out, format)
+    fn put(&self, out: &mut Vec<u8>, version: i16) -> Result<(), RecordFault> {
+        put_counted(self.as_ref(), out, version)
     }
 
     #[inline(always)]
-    fn take(input: &mut Reader<'_>, format: Format) -> Result<Self, RecordFault> {
-        match take_count::<T>(input, format)? {
-            Some(count) => T::take_items(count, input, format).map(Some),
+    fn take(input: &mut Reader<'_>, version: i16) -> Result<Self, RecordFault> {
+        match take_count(input)? {
+            Some(count) => T::take_items(count, input, version).map(Some),
             None => Ok(None),
         }
     }
 
-    fn json(&self, format: Format) -> Value {
+    fn json(&self, version: i16) -> Value {
         self.as_ref()
-            .map_or(Value::Null, |value| value.json_items(format))
+            .map_or(Value::Null, |value| value.json_items(version))
     }
 
-    fn arbitrary(rng: &mut SplitMix, format: Format) -> Self {
-        (rng.below(3) != 0).then(|| T::arbitrary_items(rng, format))
+    fn arbitrary(rng: &mut SplitMix, version: i16) -> Self {
+        (rng.below(3) != 0).then(|| T::arbitrary_items(rng, version))
     }
 
     fn has_unknown_tags(&self) -> bool {
@@ -392,28 +359,26 @@ impl<T: Counted> Wire for Option<T> {
 }
 
 impl Counted for String {
-    const SHORT: bool = true;
-
     fn count(&self) -> usize {
         self.len()
     }
 
-    fn put_items(&self, out: &mut Vec<u8>, _: Format) -> Result<(), RecordFault> {
+    fn put_items(&self, out: &mut Vec<u8>, _: i16) -> Result<(), RecordFault> {
         out.extend_from_slice(self.as_bytes());
         Ok(())
     }
 
-    fn take_items(count: usize, input: &mut Reader<'_>, _: Format) -> Result<Self, RecordFault> {
+    fn take_items(count: usize, input: &mut Reader<'_>, _: i16) -> Result<Self, RecordFault> {
         let bytes = input.bytes(count)?;
         let text = std::str::from_utf8(bytes).map_err(|_| RecordFault::InvalidUtf8)?;
         Ok(text.to_owned())
     }
 
-    fn json_items(&self, _: Format) -> Value {
+    fn json_items(&self, _: i16) -> Value {
         Value::String(self.clone())
     }
 
-    fn arbitrary_items(rng: &mut SplitMix, _: Format) -> Self {
+    fn arbitrary_items(rng: &mut SplitMix, _: i16) -> Self {
         // Some texts are long enough for a length of two bytes.
         let letters = ['a', 'Z', '-', '"', '\\', '\u{1b}', 'é', '漢', '\u{1f980}'];
         let count = if rng.below(16) == 0 {
@@ -428,26 +393,24 @@ impl Counted for String {
 }
 
 impl Counted for Bytes {
-    const SHORT: bool = false;
-
     fn count(&self) -> usize {
         self.len()
     }
 
-    fn put_items(&self, out: &mut Vec<u8>, _: Format) -> Result<(), RecordFault> {
+    fn put_items(&self, out: &mut Vec<u8>, _: i16) -> Result<(), RecordFault> {
         out.extend_from_slice(self);
         Ok(())
     }
 
-    fn take_items(count: usize, input: &mut Reader<'_>, _: Format) -> Result<Self, RecordFault> {
+    fn take_items(count: usize, input: &mut Reader<'_>, _: i16) -> Result<Self, RecordFault> {
         input.bytes(count).map(Self::copy_from_slice)
     }
 
-    fn json_items(&self, _: Format) -> Value {
+    fn json_items(&self, _: i16) -> Value {
         Value::String(base64::engine::general_purpose::STANDARD.encode(self))
     }
 
-    fn arbitrary_items(rng: &mut SplitMix, _: Format) -> Self {
+    fn arbitrary_items(rng: &mut SplitMix, _: i16) -> Self {
         let count = rng.below(20);
         (0..count).map(|_| rng.next_u64() as u8).collect()
     }
@@ -458,8 +421,6 @@ const ELEMENTS_AT_ONCE: usize = 1024;
 
 // Reading is inlined, because passing a `Result` through memory costs more than reading a field.
 impl<T: Wire> Counted for Vec<T> {
-    const SHORT: bool = false;
-
     fn count(&self) -> usize {
         self.len()
     }
@@ -468,32 +429,28 @@ impl<T: Wire> Counted for Vec<T> {
         self.iter().any(T::has_unknown_tags)
     }
 
-    fn put_items(&self, out: &mut Vec<u8>, format: Format) -> Result<(), RecordFault> {
-        self.iter().try_for_each(|item| item.put(out, format))
+    fn put_items(&self, out: &mut Vec<u8>, version: i16) -> Result<(), RecordFault> {
+        self.iter().try_for_each(|item| item.put(out, version))
     }
 
     #[inline(always)]
-    fn take_items(
-        count: usize,
-        input: &mut Reader<'_>,
-        format: Format,
-    ) -> Result<Self, RecordFault> {
+    fn take_items(count: usize, input: &mut Reader<'_>, version: i16) -> Result<Self, RecordFault> {
         if count > input.remaining() / T::BYTES_MIN {
             return Err(RecordFault::CountTooLarge(count as u32));
         }
         let mut items = Self::with_capacity(count.min(ELEMENTS_AT_ONCE));
         for _ in 0..count {
-            items.push(T::take(input, format)?);
+            items.push(T::take(input, version)?);
         }
         Ok(items)
     }
 
-    fn json_items(&self, format: Format) -> Value {
-        self.iter().map(|item| item.json(format)).collect()
+    fn json_items(&self, version: i16) -> Value {
+        self.iter().map(|item| item.json(version)).collect()
     }
 
-    fn arbitrary_items(rng: &mut SplitMix, format: Format) -> Self {
+    fn arbitrary_items(rng: &mut SplitMix, version: i16) -> Self {
         let count = rng.below(5);
-        (0..count).map(|_| T::arbitrary(rng, format)).collect()
+        (0..count).map(|_| T::arbitrary(rng, version)).collect()
     }
 }

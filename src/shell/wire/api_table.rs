@@ -4,18 +4,17 @@
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages as m;
+use kafka_protocol::protocol::Decodable as _;
 use kraftd_core::controller;
 use kraftd_core::controller::configs::quotas::AlterClientQuotas;
 use kraftd_core::controller::security::authorize::Operation;
-use kraftd_core::records::rpc;
 use kraftd_core::types::ApiError;
 
 use super::call::{Call, Local, RequestMeta};
 use super::check::{CheckedBody, ELEMENTS_MAX, Shape, ShapeError, ShapeFault};
 use super::frame::API_VERSIONS_KEY;
 use super::raft::{requests, voters};
-use super::rejections::{self, Decode as _};
-use super::{acls, hosts, shapes};
+use super::{acls, hosts, rejections, shapes};
 
 const ENVELOPE_KEY: i16 = 58;
 /// The most items of a request that are decoded: twice the limit of every rule, so that the rule
@@ -45,8 +44,6 @@ pub(crate) struct Api {
     pub(crate) max: i16,
     /// The lowest version that is served. [`super::old_versions`] has those below `min`.
     pub(crate) served_min: i16,
-    /// The highest version of the response; later versions changed only the request.
-    response_max: i16,
     pub(crate) shape: &'static Shape,
     pub(crate) permission: Permission,
     /// Whether brokers may forward the request in an Envelope.
@@ -59,7 +56,7 @@ pub(crate) struct Api {
     pub(crate) items_max: usize,
     pub(crate) decode: fn(CheckedBody, &RequestMeta<'_>) -> anyhow::Result<Call>,
     /// Decodes the body again and encodes the response that rejects all of it.
-    reject: fn(CheckedBody, i16, i16, &ApiError) -> anyhow::Result<BytesMut>,
+    reject: fn(CheckedBody, i16, &ApiError) -> anyhow::Result<BytesMut>,
 }
 
 impl Api {
@@ -91,11 +88,6 @@ impl Api {
         self
     }
 
-    const fn response_max(mut self, version: i16) -> Self {
-        self.response_max = version;
-        self
-    }
-
     /// Checks a body before it is decoded; `None` when it claims too many items. What follows the
     /// claim is unknown then.
     pub(crate) fn check(
@@ -117,15 +109,15 @@ impl Api {
         version: i16,
         error: &ApiError,
     ) -> anyhow::Result<BytesMut> {
-        let response_version = self.response_version(version);
-        (self.reject)(body, self.codec_version(version), response_version, error)
+        (self.reject)(body, self.codec_version(version), error)
     }
 
     pub(crate) const fn serves(&self, version: i16) -> bool {
         self.served_min <= version && version <= self.max
     }
 
-    /// The version in which a request of `version` is decoded and executed.
+    /// The version in which a request of `version` is decoded and executed, and its response is
+    /// encoded.
     pub(crate) fn codec_version(&self, version: i16) -> i16 {
         version.max(self.min)
     }
@@ -138,10 +130,6 @@ impl Api {
     /// Whether the response header has tagged fields.
     pub(crate) const fn has_flexible_response(&self, version: i16) -> bool {
         self.is_flexible(version) && self.key != API_VERSIONS_KEY
-    }
-
-    pub(crate) fn response_version(&self, version: i16) -> i16 {
-        self.codec_version(version).min(self.response_max)
     }
 
     pub(crate) const fn is_envelope(&self) -> bool {
@@ -183,7 +171,6 @@ macro_rules! api {
             min: $min,
             max: $max,
             served_min: $min,
-            response_max: $max,
             shape: &shapes::$shape,
             permission: $permission,
             is_forwardable: false,
@@ -191,10 +178,10 @@ macro_rules! api {
             describes: false,
             items_max: ITEMS_MAX,
             decode: |body, $meta| {
-                let $request = <$type>::decode_body(body, $meta.version)?;
+                let $request = <$type>::decode(&mut body.into_bytes(), $meta.version)?;
                 $call
             },
-            reject: rejections::reject::<$type, _>,
+            reject: rejections::reject::<$type>,
         }
     };
 }
@@ -241,8 +228,7 @@ pub(crate) static TABLE: &[Api] = &[
     })
     .blocking(),
     local!(17 SaslHandshake 0-1 SASL_HANDSHAKE, Permission::None, m::SaslHandshakeRequest),
-    local!(18 ApiVersions 0-5 API_VERSIONS, Permission::None, rpc::ApiVersionsRequest)
-        .response_max(4),
+    local!(18 ApiVersions 0-5 API_VERSIONS, Permission::None, m::ApiVersionsRequest),
     controller!(19 CreateTopics 2-7 CREATE_TOPICS, PER_RESOURCE, m::CreateTopicsRequest)
         .forwardable()
     .with_versions_of_kafka_3()
@@ -351,8 +337,7 @@ pub(crate) static TABLE: &[Api] = &[
     controller!(62 BrokerRegistration 0-4 BROKER_REGISTRATION, CLUSTER_ACTION,
         m::BrokerRegistrationRequest),
     controller!(63 BrokerHeartbeat 0-2 BROKER_HEARTBEAT, CLUSTER_ACTION,
-        rpc::BrokerHeartbeatRequest)
-    .response_max(1),
+        m::BrokerHeartbeatRequest),
     controller!(64 UnregisterBroker 0-0 UNREGISTER_BROKER, ALTER, m::UnregisterBrokerRequest)
         .forwardable(),
     controller!(67 AllocateProducerIds 0-0 ALLOCATE_PRODUCER_IDS, CLUSTER_ACTION,
@@ -361,11 +346,10 @@ pub(crate) static TABLE: &[Api] = &[
         m::ControllerRegistrationRequest),
     controller!(73 AssignReplicasToDirs 0-0 ASSIGN_REPLICAS_TO_DIRS, CLUSTER_ACTION,
         m::AssignReplicasToDirsRequest),
-    api!(80 AddRaftVoter 0-1 ADD_RAFT_VOTER, ALTER, |request: rpc::AddRaftVoterRequest, meta| {
+    api!(80 AddRaftVoter 0-1 ADD_RAFT_VOTER, ALTER, |request: m::AddRaftVoterRequest, meta| {
         Ok(Call::quorum(voters::add_request(request), meta))
     })
-    .forwardable()
-    .response_max(0),
+    .forwardable(),
     api!(81 RemoveRaftVoter 0-0 REMOVE_RAFT_VOTER, ALTER,
     |request: m::RemoveRaftVoterRequest, meta| {
         Ok(Call::quorum(voters::remove_request(request), meta))
@@ -375,26 +359,9 @@ pub(crate) static TABLE: &[Api] = &[
     |request: m::UpdateRaftVoterRequest, meta| {
         Ok(Call::quorum(voters::update_request(request), meta))
     }),
-    Api {
-        key: 94,
-        name: "UnregisterController",
-        min: 0,
-        max: 0,
-        served_min: 0,
-        response_max: 0,
-        shape: &shapes::UNREGISTER_CONTROLLER,
-        permission: ALTER,
-        is_forwardable: true,
-        blocks_next: false,
-        describes: false,
-        items_max: ITEMS_MAX,
-        decode: |body, meta| {
-            let request = rpc::UnregisterControllerRequest::decode_body(body, meta.version)?;
-            let request = controller::Request::UnregisterController(request);
-            Ok(Call::controller(request, meta))
-        },
-        reject: |_, version, _, error| rejections::reject_unregister_controller(version, error),
-    },
+    controller!(94 UnregisterController 0-0 UNREGISTER_CONTROLLER, ALTER,
+        m::UnregisterControllerRequest)
+    .forwardable(),
 ];
 
 #[cfg(test)]
@@ -403,20 +370,14 @@ mod tests {
 
     use super::*;
 
-    /// Highest versions that `kafka-protocol` 0.18 does not know.
-    const OWN_MAX: [(i16, i16); 3] = [(18, 5), (63, 2), (80, 1)];
-
     #[test]
     fn rows_agree_with_kafka_protocol() {
         assert!(TABLE.is_sorted_by(|a, b| a.key < b.key));
-        // It does not know UnregisterController.
-        for api in TABLE.iter().filter(|api| api.key != 94) {
+        for api in TABLE {
             let key = ApiKey::try_from(api.key).unwrap();
             assert_eq!(format!("{key:?}"), api.name);
             let known = key.valid_versions();
-            let own = OWN_MAX.iter().find(|(key, _)| *key == api.key);
-            let max = own.map_or(known.max, |(_, max)| *max);
-            assert_eq!((api.min, api.max), (known.min, max), "{}", api.name);
+            assert_eq!((api.min, api.max), (known.min, known.max), "{}", api.name);
             for version in known.min..=known.max {
                 let request = key.request_header_version(version) == 2;
                 assert_eq!(api.is_flexible(version), request, "{} v{version}", api.name);

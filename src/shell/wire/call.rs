@@ -9,7 +9,6 @@ use kraftd_core::controller::security::authorize::Requester;
 use kraftd_core::controller::{self, Settings};
 use kraftd_core::node::Request;
 use kraftd_core::raft;
-use kraftd_core::records::rpc::ApiVersionsRequest;
 
 /// The metadata of a request, from its header and its connection.
 #[derive(Debug)]
@@ -32,7 +31,7 @@ impl RequestMeta<'_> {
 /// A request that the listener answers without the core.
 #[derive(Debug)]
 pub(crate) enum Local {
-    ApiVersions(ApiVersionsRequest),
+    ApiVersions(m::ApiVersionsRequest),
     DescribeAcls(m::DescribeAclsRequest),
     DescribeCluster(m::DescribeClusterRequest),
     DescribeConfigs(m::DescribeConfigsRequest),

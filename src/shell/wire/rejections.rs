@@ -7,67 +7,27 @@ use bytes::BytesMut;
 use kafka_protocol::messages as m;
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use kraftd_core::controller::security::tokens;
-use kraftd_core::records::rpc::{self, Message};
 use kraftd_core::types::{ApiError, ErrorCode};
 
 use super::check::CheckedBody;
 
-/// The codec of `kafka-protocol`.
-pub(crate) struct Library;
-/// The codec of `records::rpc`.
-pub(crate) struct Own;
-
-/// A request that can be decoded. Each request has one codec, which the compiler infers.
-pub(crate) trait Decode<Codec>: Sized {
-    fn decode_body(body: CheckedBody, version: i16) -> anyhow::Result<Self>;
-}
-
-impl<M: Decodable> Decode<Library> for M {
-    fn decode_body(body: CheckedBody, version: i16) -> anyhow::Result<Self> {
-        Self::decode(&mut body.into_bytes(), version)
-    }
-}
-
-/// Requests with versions that `kafka-protocol` does not know.
-impl<M: Message> Decode<Own> for M {
-    fn decode_body(body: CheckedBody, version: i16) -> anyhow::Result<Self> {
-        Ok(Self::decode(&body.into_bytes(), version)?)
-    }
-}
-
 /// A request that can be rejected as a whole.
-pub(crate) trait Reject {
+pub(crate) trait Reject: Decodable {
     type Response: Encodable;
     /// The response with `error` for the whole request or for each of its items.
     fn rejected(self, error: &ApiError, version: i16) -> Self::Response;
 }
 
 /// Decodes a request again and encodes its rejection.
-pub(crate) fn reject<R: Reject + Decode<Codec>, Codec>(
+pub(crate) fn reject<R: Reject>(
     body: CheckedBody,
     version: i16,
-    response_version: i16,
     error: &ApiError,
 ) -> anyhow::Result<BytesMut> {
-    let response = R::decode_body(body, version)?.rejected(error, version);
+    let response = R::decode(&mut body.into_bytes(), version)?.rejected(error, version);
     let mut out = BytesMut::new();
-    response.encode(&mut out, response_version)?;
-    Ok(out)
-}
-
-/// `kafka-protocol` does not know this response.
-pub(crate) fn reject_unregister_controller(
-    version: i16,
-    error: &ApiError,
-) -> anyhow::Result<BytesMut> {
-    let response = rpc::UnregisterControllerResponse {
-        error_code: error.code.code(),
-        error_message: error.message.clone(),
-        ..rpc::UnregisterControllerResponse::default()
-    };
-    let mut out = Vec::new();
     response.encode(&mut out, version)?;
-    Ok(BytesMut::from(&out[..]))
+    Ok(out)
 }
 
 /// The message of an error. Its clones share the text, so that one message for each item costs
@@ -93,10 +53,10 @@ macro_rules! top_level {
 top_level! {
     m::AllocateProducerIdsRequest => AllocateProducerIdsResponse;
     m::AlterPartitionRequest => AlterPartitionResponse;
-    rpc::ApiVersionsRequest => ApiVersionsResponse;
+    m::ApiVersionsRequest => ApiVersionsResponse;
     m::AssignReplicasToDirsRequest => AssignReplicasToDirsResponse;
     m::BeginQuorumEpochRequest => BeginQuorumEpochResponse;
-    rpc::BrokerHeartbeatRequest => BrokerHeartbeatResponse;
+    m::BrokerHeartbeatRequest => BrokerHeartbeatResponse;
     m::BrokerRegistrationRequest => BrokerRegistrationResponse;
     m::DescribeDelegationTokenRequest => DescribeDelegationTokenResponse;
     m::EndQuorumEpochRequest => EndQuorumEpochResponse;
@@ -108,7 +68,7 @@ top_level! {
     m::SaslHandshakeRequest => SaslHandshakeResponse;
     m::UpdateRaftVoterRequest => UpdateRaftVoterResponse;
     m::VoteRequest => VoteResponse;
-    rpc::AddRaftVoterRequest => AddRaftVoterResponse with_error_message;
+    m::AddRaftVoterRequest => AddRaftVoterResponse with_error_message;
     m::ControllerRegistrationRequest => ControllerRegistrationResponse with_error_message;
     m::DescribeAclsRequest => DescribeAclsResponse with_error_message;
     m::DescribeClusterRequest => DescribeClusterResponse with_error_message;
@@ -116,6 +76,7 @@ top_level! {
     m::RemoveRaftVoterRequest => RemoveRaftVoterResponse with_error_message;
     m::SaslAuthenticateRequest => SaslAuthenticateResponse with_error_message;
     m::UnregisterBrokerRequest => UnregisterBrokerResponse with_error_message;
+    m::UnregisterControllerRequest => UnregisterControllerResponse with_error_message;
     m::UpdateFeaturesRequest => UpdateFeaturesResponse with_error_message;
 }
 

@@ -7,7 +7,6 @@ use kafka_protocol::protocol::Encodable;
 use kraftd_core::controller::Reply;
 use kraftd_core::node::Answer;
 use kraftd_core::raft::{FetchResponse, Response};
-use kraftd_core::records::rpc::Message;
 
 use super::raft::responses as raft;
 use super::raft::voters;
@@ -87,12 +86,6 @@ fn encode_reply(reply: Reply, version: i16, out: &mut BytesMut) -> anyhow::Resul
         ($($api:ident)*) => {
             match reply {
                 $(Reply::$api(reply) => reply.encode(out, version),)*
-                Reply::UnregisterController(reply) => {
-                    let mut body = Vec::new();
-                    Message::encode(&reply, &mut body, version)?;
-                    out.extend_from_slice(&body);
-                    Ok(())
-                }
             }
         };
     }
@@ -102,7 +95,7 @@ fn encode_reply(reply: Reply, version: i16, out: &mut BytesMut) -> anyhow::Resul
         BrokerRegistration ControllerRegistration CreateAcls CreateDelegationToken CreatePartitions
         CreateTopics DeleteAcls DeleteTopics ElectLeaders ExpireDelegationToken
         IncrementalAlterConfigs ListPartitionReassignments RenewDelegationToken UnregisterBroker
-        UpdateFeatures
+        UnregisterController UpdateFeatures
     )
 }
 

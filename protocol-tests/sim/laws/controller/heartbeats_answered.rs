@@ -13,10 +13,9 @@
 
 use std::collections::BTreeSet;
 
-use kafka_protocol::messages::BrokerHeartbeatResponse;
+use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use kraftd_core::image::{Broker, Image};
 use kraftd_core::records::Record;
-use kraftd_core::records::rpc::BrokerHeartbeatRequest;
 use kraftd_core::types::Uuid;
 
 use super::decision::FirstSession;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use kafka_protocol::messages::BrokerHeartbeatResponse;
+use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 
 use super::handover::{HandoverTask, shutdown_record};
 use super::register_broker::check_epoch;
@@ -15,7 +15,6 @@ use crate::controller::safeguards::{
 };
 use crate::controller::{Decision, Reply, Request, SoftState, View};
 use crate::image::Broker;
-use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::records::{Record, VersionedRecord};
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, Uuid};
 
@@ -36,7 +35,7 @@ impl SoftState {
     #[must_use]
     pub fn rollback_for_request(&self, request: &Request) -> Option<BrokerRollback> {
         let id = match request {
-            Request::BrokerHeartbeat(body) => body.broker_id,
+            Request::BrokerHeartbeat(body) => body.broker_id.0,
             Request::BrokerRegistration(body) => body.broker_id.0,
             Request::UnregisterBroker(body) => body.broker_id.0,
             _ => return None,
@@ -86,7 +85,7 @@ pub(in crate::controller) fn decide(
     soft: &mut SoftState,
     request: BrokerHeartbeatRequest,
 ) -> Result<Decision, ApiError> {
-    let id = NodeId(request.broker_id);
+    let id = NodeId(request.broker_id.0);
     let epoch = BrokerEpoch(request.broker_epoch);
     if view.image.broker(id).is_none() {
         return Err(ApiError::new(
@@ -194,7 +193,7 @@ pub(in crate::controller) fn renew_session(
     soft: &mut SoftState,
     request: &BrokerHeartbeatRequest,
 ) {
-    let id = NodeId(request.broker_id);
+    let id = NodeId(request.broker_id.0);
     let epoch = BrokerEpoch(request.broker_epoch);
     if let Ok(broker) = check_epoch(view, id, epoch) {
         tracing::warn!(

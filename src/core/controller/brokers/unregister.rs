@@ -1,7 +1,10 @@
 //! UnregisterBroker (KIP-631) and UnregisterController (KIP-1312): removes the registration of a
 //! node that does not come back. A node that is still running registers again.
 
-use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
+use kafka_protocol::messages::{
+    UnregisterBrokerRequest, UnregisterBrokerResponse, UnregisterControllerRequest,
+    UnregisterControllerResponse,
+};
 
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::leaders;
@@ -11,7 +14,6 @@ use crate::controller::{
     Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, too_large_error,
 };
 use crate::image::{Broker, ScanPosition};
-use crate::records::rpc::{UnregisterControllerRequest, UnregisterControllerResponse};
 use crate::records::{Record, UnregisterBrokerRecord, UnregisterControllerRecord};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
@@ -194,11 +196,9 @@ pub(in crate::controller) fn controller(
         controller_id: id.0,
         ..UnregisterControllerRecord::default()
     };
-    let reply = UnregisterControllerResponse {
+    let reply = UnregisterControllerResponse::default()
         // Like the Java controller, reply with an empty message instead of null.
-        error_message: Some(String::new()),
-        ..UnregisterControllerResponse::default()
-    };
+        .with_error_message(Some("".into()));
     let records = vec![Record::UnregisterController(record).at(0)];
     Ok(Decision::atomic(
         records,
@@ -221,10 +221,7 @@ mod tests {
     }
 
     fn unregister_controller(id: i32) -> Request {
-        Request::UnregisterController(UnregisterControllerRequest {
-            controller_id: id,
-            ..UnregisterControllerRequest::default()
-        })
+        Request::UnregisterController(UnregisterControllerRequest::default().with_controller_id(id))
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Infers from the records of a decision which request has caused them.
 
 use kafka_protocol::messages as km;
+use kafka_protocol::messages::BrokerHeartbeatRequest;
 use km::{BrokerId, TopicName};
 
 use super::logged::{LoggedRecord, changed_partition};
@@ -11,7 +12,6 @@ use crate::controller::topics::leftovers;
 use crate::controller::{Request, text};
 use crate::image::{Image, Partition, configs};
 use crate::keys::SICK_BROKERS;
-use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::records::{
     BrokerRegistrationChangeRecord, ConfigRecord, PartitionChangeRecord, Record,
     RegisterBrokerRecord, VersionedRecord,
@@ -448,16 +448,16 @@ fn heartbeat_request(image: &Image, change: &BrokerRegistrationChangeRecord) -> 
     let failed_directories = registered_directories
         .filter(|id| !change.log_dirs.is_empty() && !change.log_dirs.contains(id));
 
-    let request = BrokerHeartbeatRequest {
-        broker_id: change.broker_id,
-        broker_epoch: change.broker_epoch,
-        current_metadata_offset: i64::MAX,
-        want_fence: change.fenced == 1 || (change.fenced == 0 && is_fenced),
-        want_shut_down: change.in_controlled_shutdown == 1 || (change.fenced == 1 && is_fenced),
-        offline_log_dirs: failed_directories.collect(),
-        cordoned_log_dirs: None,
-        ..BrokerHeartbeatRequest::default()
-    };
+    let request = BrokerHeartbeatRequest::default()
+        .with_broker_id(change.broker_id.into())
+        .with_broker_epoch(change.broker_epoch)
+        .with_current_metadata_offset(i64::MAX)
+        .with_want_fence(change.fenced == 1 || (change.fenced == 0 && is_fenced))
+        .with_want_shut_down(
+            change.in_controlled_shutdown == 1 || (change.fenced == 1 && is_fenced),
+        )
+        .with_offline_log_dirs(failed_directories.collect())
+        .with_cordoned_log_dirs(None);
     (2, Request::BrokerHeartbeat(request))
 }
 

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use kafka_protocol::messages::BrokerHeartbeatRequest;
+
 use super::crash_detection::ports::PortProber;
 use super::crash_detection::{CrashDetector, CrashSignal};
 use super::demotion::BrokerDemotion;
@@ -21,7 +23,6 @@ use crate::controller::unfinished::{ElectionResults, WorkQueue};
 use crate::controller::{Request, Settings, View};
 use crate::image::{Broker, FoundPartition, Image};
 use crate::records::VersionedRecord;
-use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::types::log_end::{LogAnswer, LogQuery};
 use crate::types::{Instant, NodeId, Uuid};
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use kafka_protocol::messages as km;
+use kafka_protocol::messages::BrokerHeartbeatRequest;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 
 use super::{World, partition, partition_changes, reply};
@@ -12,7 +13,6 @@ use crate::controller::safeguards::DecisionDraft;
 use crate::controller::{RECORDS_PER_OPERATION_MAX, REQUEST_ITEMS_MAX, Request, text};
 use crate::image::ScanPosition;
 use crate::records::PartitionRecord;
-use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::types::{ApiError, ErrorCode, NodeId, Uuid};
 
 fn topic_name(name: &str) -> km::TopicName {
@@ -220,13 +220,11 @@ fn many_failed_directories_remove_only_their_replicas() {
     let mut offline: Vec<Uuid> = (0..1_999).rev().map(dir).collect();
     // Unknown directories are ignored.
     offline.extend((0..1_999).map(|number| Uuid::from_u128(0x9_0000 + number)));
-    let heartbeat = BrokerHeartbeatRequest {
-        broker_id: 1,
-        broker_epoch: world.epoch(1),
-        current_metadata_offset: world.next_offset() - 1,
-        offline_log_dirs: offline,
-        ..BrokerHeartbeatRequest::default()
-    };
+    let heartbeat = BrokerHeartbeatRequest::default()
+        .with_broker_id(1.into())
+        .with_broker_epoch(world.epoch(1))
+        .with_current_metadata_offset(world.next_offset() - 1)
+        .with_offline_log_dirs(offline);
     let decision = world
         .decide(1, Request::BrokerHeartbeat(heartbeat))
         .unwrap();

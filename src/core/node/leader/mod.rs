@@ -667,9 +667,9 @@ fn queue_limit_ms(request: &Request, settings: &Settings) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use kafka_protocol::messages as km;
+    use kafka_protocol::messages::BrokerHeartbeatRequest;
 
     use super::*;
-    use crate::records::rpc::BrokerHeartbeatRequest;
 
     #[test]
     fn request_with_work_waits_at_most_for_its_timeout() {

@@ -95,17 +95,14 @@ fn failed_heartbeat_keeps_the_state_of_the_broker() {
     let (mut bench, epoch) = Bench::with_broker();
     bench.submit_create("t", 3);
     bench.settle();
-    let leaving = BrokerHeartbeatRequest {
-        broker_id: 2,
-        broker_epoch: epoch,
-        current_metadata_offset: bench.published.end.0,
-        want_shut_down: true,
-        ..BrokerHeartbeatRequest::default()
-    };
-    let too_long = BrokerHeartbeatRequest {
-        cordoned_log_dirs: Some(vec![Uuid::from_u128(1); 600_000]),
-        ..leaving.clone()
-    };
+    let leaving = BrokerHeartbeatRequest::default()
+        .with_broker_id(2.into())
+        .with_broker_epoch(epoch)
+        .with_current_metadata_offset(bench.published.end.0)
+        .with_want_shut_down(true);
+    let too_long = leaving
+        .clone()
+        .with_cordoned_log_dirs(Some(vec![Uuid::from_u128(1); 600_000]));
     let refused = bench.submit(2, ControllerRequest::BrokerHeartbeat(too_long));
     bench.settle();
     let error = bench.reply(refused).as_ref().unwrap_err();

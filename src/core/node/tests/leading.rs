@@ -40,13 +40,11 @@ impl Bench {
     }
 
     fn wants_to_shut_down(&mut self, epoch: i64) -> Ticket {
-        let request = BrokerHeartbeatRequest {
-            broker_id: 2,
-            broker_epoch: epoch,
-            current_metadata_offset: self.published.end.0,
-            want_shut_down: true,
-            ..BrokerHeartbeatRequest::default()
-        };
+        let request = BrokerHeartbeatRequest::default()
+            .with_broker_id(2.into())
+            .with_broker_epoch(epoch)
+            .with_current_metadata_offset(self.published.end.0)
+            .with_want_shut_down(true);
         self.submit(1, ControllerRequest::BrokerHeartbeat(request))
     }
 

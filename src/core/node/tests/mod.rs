@@ -27,7 +27,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kafka_protocol::messages::{
-    BrokerId, BrokerRegistrationRequest, ControllerRegistrationRequest, broker_registration_request,
+    BrokerHeartbeatRequest, BrokerId, BrokerRegistrationRequest, ControllerRegistrationRequest,
+    broker_registration_request,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -41,7 +42,6 @@ use crate::raft::{
     self, Boot, FetchRequest, FetchResponse, FetchSnapshotResponse, Input, Output, Peer,
     PeerRequest, QuorumState, Raft, RaftConfig, Request as RaftRequest, RoleName, VoterNode,
 };
-use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::records::{FeatureLevelRecord, Record, VersionedRecord};
 use crate::types::{
     ApiError, CallId, Epoch, ErrorCode, Instant, NodeId, Now, Offset, OffsetAndEpoch, ReplicaKey,
@@ -147,13 +147,13 @@ fn epochs_of(log: &[(Offset, Offset, Bytes)]) -> Vec<(Epoch, Offset)> {
 }
 
 fn heartbeat(id: i32, epoch: i64, offset: i64, fence: bool) -> ControllerRequest {
-    ControllerRequest::BrokerHeartbeat(BrokerHeartbeatRequest {
-        broker_id: id,
-        broker_epoch: epoch,
-        current_metadata_offset: offset,
-        want_fence: fence,
-        ..BrokerHeartbeatRequest::default()
-    })
+    ControllerRequest::BrokerHeartbeat(
+        BrokerHeartbeatRequest::default()
+            .with_broker_id(id.into())
+            .with_broker_epoch(epoch)
+            .with_current_metadata_offset(offset)
+            .with_want_fence(fence),
+    )
 }
 
 fn registration(id: i32, incarnation: u128) -> BrokerRegistrationRequest {

@@ -186,13 +186,11 @@ fn broker_that_leaves_during_the_wait_is_no_longer_awaited() {
         let ticket = bench.forward_new_topic();
         bench.confirm(2);
 
-        let heartbeat = BrokerHeartbeatRequest {
-            broker_id: 3,
-            broker_epoch: epoch,
-            want_fence: !want_shut_down,
-            want_shut_down,
-            ..BrokerHeartbeatRequest::default()
-        };
+        let heartbeat = BrokerHeartbeatRequest::default()
+            .with_broker_id(3.into())
+            .with_broker_epoch(epoch)
+            .with_want_fence(!want_shut_down)
+            .with_want_shut_down(want_shut_down);
         bench.submit(1, ControllerRequest::BrokerHeartbeat(heartbeat));
         bench.settle();
         assert_eq!(bench.wait_for(ticket), APPLY_MS);

@@ -5,13 +5,12 @@
 //! node that it expects (KIP-1242); a controller does not compare them, and only rejects one
 //! without the other.
 
-use kafka_protocol::messages::ApiVersionsResponse;
 use kafka_protocol::messages::api_versions_response::{
     ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
 };
+use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use kafka_protocol::protocol::StrBytes;
 use kraftd_core::controller::Settings;
-use kraftd_core::records::rpc::ApiVersionsRequest;
 use kraftd_core::types::ErrorCode;
 use kraftd_core::types::features::{KRAFT_VERSION, supported_features};
 

@@ -54,7 +54,7 @@ impl Responder {
     }
 
     pub(super) fn respond(&self, response: &impl Encodable) -> Bytes {
-        let version = self.api.response_version(self.version);
+        let version = self.api.codec_version(self.version);
         self.respond_with(|out| response.encode(out, version))
     }
 
@@ -168,7 +168,7 @@ impl Responder {
             }
             Answer::Raft(_) => {}
         }
-        let version = self.api.response_version(self.version);
+        let version = self.api.codec_version(self.version);
         let frame = self.respond_with(|out| responses::encode(answer, version, out));
         ResponseFrame {
             mute_ms,

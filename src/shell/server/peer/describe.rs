@@ -12,7 +12,6 @@ use kraftd_core::raft::{
     CallFault, DescribeQuorumResponse, FetchRequest, FetchResponse, PeerRequest, RaftError,
     Request, Response, VoteResponse,
 };
-use kraftd_core::records::rpc::{self, Message as _};
 use kraftd_core::types::{ErrorCode, NodeId, ReplicaKey, Uuid};
 
 use super::connection::Connection;
@@ -169,13 +168,14 @@ impl Connection {
     pub async fn describe_features(&mut self) -> Result<Features, PeerError> {
         let body = |version, out: &mut BytesMut| apis::encode(&PeerRequest::Versions, version, out);
         let (version, body) = self.send(apis::API_VERSIONS, body).await?;
-        responses::check(&shapes::API_VERSIONS_RESPONSE, version, &body)?;
-        let response = rpc::ApiVersionsResponse::decode(&body, version);
-        let response = response.map_err(|fault| Garbage(fault.to_string()))?;
+        let response: kafka_protocol::messages::ApiVersionsResponse =
+            responses::read(&shapes::API_VERSIONS_RESPONSE, version, body)?;
         let levels = response.finalized_features.into_iter();
         Ok(Features {
             epoch: response.finalized_features_epoch,
-            levels: levels.map(|it| (it.name, it.max_version_level)).collect(),
+            levels: levels
+                .map(|it| (it.name.to_string(), it.max_version_level))
+                .collect(),
         })
     }
 

@@ -1,10 +1,9 @@
 //! Requests that this node sends to other controllers.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::{self as m, ApiKey, BrokerId};
 use kafka_protocol::protocol::{Encodable, StrBytes};
 use kraftd_core::raft::{self, CallFault, PeerRequest, Request};
-use kraftd_core::records::rpc::{self, Message};
 use kraftd_core::types::Uuid;
 use kraftd_core::types::ids::METADATA_TOPIC_ID;
 
@@ -135,7 +134,7 @@ pub(crate) fn encode(
     out: &mut BytesMut,
 ) -> Result<(), CallFault> {
     let request = match request {
-        PeerRequest::Versions => return put_own(&api_versions(), version, out),
+        PeerRequest::Versions => return put(&api_versions(), version, out),
         PeerRequest::Raft(request) => request,
     };
     match request {
@@ -152,7 +151,7 @@ pub(crate) fn encode(
         Request::EndQuorumEpoch(it) => put(&end(it, version), version, out),
         Request::Fetch(it) => put(&fetch(it, version), version, out),
         Request::FetchSnapshot(it) => put(&fetch_snapshot(it, version), version, out),
-        Request::AddVoter(it) => put_own(&add_voter(it, version), version, out),
+        Request::AddVoter(it) => put(&add_voter(it, version), version, out),
         Request::RemoveVoter(it) => put(&remove_voter(it), version, out),
         Request::UpdateVoter(it) => put(&update_voter(it), version, out),
         Request::DescribeQuorum(_) => put(&describe_quorum(), version, out),
@@ -174,14 +173,6 @@ pub(crate) fn put(
     encoded.map_err(|_| CallFault::Unsupported)
 }
 
-fn put_own(message: &impl Message, version: i16, out: &mut BytesMut) -> Result<(), CallFault> {
-    let mut body = Vec::new();
-    let encoded = message.encode(&mut body, version);
-    encoded.map_err(|_| CallFault::Unsupported)?;
-    out.put_slice(&body);
-    Ok(())
-}
-
 /// Appends the body of [`IDENTIFY`].
 pub(crate) fn identify(
     cluster_id: &str,
@@ -189,20 +180,16 @@ pub(crate) fn identify(
     version: i16,
     out: &mut BytesMut,
 ) -> Result<(), CallFault> {
-    let request = rpc::ApiVersionsRequest {
-        cluster_id: Some(cluster_id.to_owned()),
-        node_id,
-        ..api_versions()
-    };
-    put_own(&request, version, out)
+    let request = api_versions()
+        .with_cluster_id(Some(text(cluster_id)))
+        .with_node_id(node_id);
+    put(&request, version, out)
 }
 
-fn api_versions() -> rpc::ApiVersionsRequest {
-    rpc::ApiVersionsRequest {
-        client_software_name: "kraftd".to_owned(),
-        client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
-        ..Default::default()
-    }
+fn api_versions() -> m::ApiVersionsRequest {
+    m::ApiVersionsRequest::default()
+        .with_client_software_name("kraftd".into())
+        .with_client_software_version(env!("CARGO_PKG_VERSION").into())
 }
 
 fn describe_quorum() -> m::DescribeQuorumRequest {
@@ -356,24 +343,20 @@ fn fetch_snapshot(request: &raft::FetchSnapshotRequest, version: i16) -> m::Fetc
 }
 
 /// Builds an AddRaftVoter request. Below version 1 the response always waits for the commit.
-fn add_voter(request: &raft::AddVoterRequest, version: i16) -> rpc::AddRaftVoterRequest {
-    let listeners = request.endpoints.iter();
-    rpc::AddRaftVoterRequest {
-        cluster_id: request.cluster_id.clone(),
-        timeout_ms: request.timeout_ms,
-        voter_id: request.voter.id.0,
-        voter_directory_id: request.voter.directory,
-        listeners: listeners
-            .map(|(name, host, port)| rpc::RaftVoterListener {
-                name: name.clone(),
-                host: host.clone(),
-                port: *port,
-                ..Default::default()
-            })
-            .collect(),
-        ack_when_committed: version < 1 || request.ack_when_committed,
-        ..Default::default()
-    }
+fn add_voter(request: &raft::AddVoterRequest, version: i16) -> m::AddRaftVoterRequest {
+    let listeners = request.endpoints.iter().map(|(name, host, port)| {
+        m::add_raft_voter_request::Listener::default()
+            .with_name(text(name))
+            .with_host(text(host))
+            .with_port(*port)
+    });
+    m::AddRaftVoterRequest::default()
+        .with_cluster_id(cluster(request.cluster_id.as_ref()))
+        .with_timeout_ms(request.timeout_ms)
+        .with_voter_id(request.voter.id.0)
+        .with_voter_directory_id(request.voter.directory)
+        .with_listeners(listeners.collect())
+        .with_ack_when_committed(version < 1 || request.ack_when_committed)
 }
 
 fn remove_voter(request: &raft::RemoveVoterRequest) -> m::RemoveRaftVoterRequest {

@@ -7,7 +7,6 @@ use kafka_protocol::messages::{self as m, BrokerId};
 use kafka_protocol::protocol::Decodable;
 use kraftd_core::node::PeerAnswer;
 use kraftd_core::raft::{self, LeaderHint, RaftError, Response};
-use kraftd_core::records::rpc::{self, Message};
 use kraftd_core::types::features::KRAFT_VERSION;
 use kraftd_core::types::ids::{METADATA_TOPIC, METADATA_TOPIC_ID};
 use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
@@ -122,9 +121,8 @@ pub(crate) fn api_versions(version: i16, body: &[u8]) -> Result<Versions, Garbag
     // The response to an unsupported version has version 0.
     let unsupported = body.starts_with(&ErrorCode::UnsupportedVersion.code().to_be_bytes());
     let version = if unsupported { 0 } else { version };
-    check(&shapes::API_VERSIONS_RESPONSE, version, body)?;
-    let response = rpc::ApiVersionsResponse::decode(body, version)
-        .map_err(|fault| Garbage(fault.to_string()))?;
+    let body = Bytes::copy_from_slice(body);
+    let response: m::ApiVersionsResponse = read(&shapes::API_VERSIONS_RESPONSE, version, body)?;
     if unsupported {
         let own = response
             .api_keys
@@ -139,7 +137,7 @@ pub(crate) fn api_versions(version: i16, body: &[u8]) -> Result<Versions, Garbag
     let kraft = response
         .supported_features
         .iter()
-        .find(|feature| feature.name == KRAFT_VERSION)
+        .find(|feature| feature.name.as_str() == KRAFT_VERSION)
         .and_then(|feature| {
             let min = u16::try_from(feature.min_version).ok()?;
             let max = u16::try_from(feature.max_version).ok()?;

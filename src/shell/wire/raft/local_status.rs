@@ -10,7 +10,7 @@ use kraftd_core::raft::{
     LeaderHint, LeaderNote, LocalStatus, LossSeverity, ProvenLoss, RoleName, VoterView,
 };
 use kraftd_core::records::rpc;
-use kraftd_core::records::wire::{Format, Reader, Wire as _};
+use kraftd_core::records::wire::{Reader, Wire as _};
 use kraftd_core::types::{
     BrokerNote, Epoch, NodeId, NoteKind, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid,
 };
@@ -22,10 +22,8 @@ pub(super) const TAG: i32 = 0x6b72;
 /// The largest encoded status. It is enough for 200 voters with the longest host names, with all
 /// notes and refusals.
 const BYTES_MAX: usize = 128 * 1024;
-const FORMAT: Format = Format {
-    version: 0,
-    flexible: true,
-};
+/// kraftd's messages grow only by tagged fields, so they have one version.
+const VERSION: i16 = 0;
 
 /// Tagged fields that have kraftd's tag with an empty value.
 pub(super) fn mark() -> BTreeMap<i32, Bytes> {
@@ -68,7 +66,7 @@ pub(super) fn note_to_fields(note: &LeaderNote) -> BTreeMap<i32, Bytes> {
     };
 
     let mut out = Vec::new();
-    if *note != LeaderNote::default() && message.put(&mut out, FORMAT).is_ok() {
+    if *note != LeaderNote::default() && message.put(&mut out, VERSION).is_ok() {
         [(TAG, out.into())].into()
     } else {
         BTreeMap::new()
@@ -76,7 +74,7 @@ pub(super) fn note_to_fields(note: &LeaderNote) -> BTreeMap<i32, Bytes> {
 }
 
 pub(super) fn note_from_fields(fields: &BTreeMap<i32, Bytes>) -> LeaderNote {
-    let take = |bytes: &Bytes| rpc::LeaderNote::take(&mut Reader::new(bytes), FORMAT).ok();
+    let take = |bytes: &Bytes| rpc::LeaderNote::take(&mut Reader::new(bytes), VERSION).ok();
     let Some(message) = fields.get(&TAG).and_then(take) else {
         return LeaderNote::default();
     };
@@ -167,11 +165,11 @@ fn encode(view: &LocalStatus) -> Option<Bytes> {
         ..report::encode(view.report.clone())
     };
     let mut out = Vec::new();
-    message.put(&mut out, FORMAT).ok()?;
+    message.put(&mut out, VERSION).ok()?;
     // A reader would drop the whole view.
     if out.len() > BYTES_MAX {
         (out, message.readings) = Default::default();
-        message.put(&mut out, FORMAT).ok()?;
+        message.put(&mut out, VERSION).ok()?;
     }
     Some(out.into())
 }
@@ -180,7 +178,7 @@ fn encode(view: &LocalStatus) -> Option<Bytes> {
 /// same tag.
 pub(super) fn decode(bytes: &[u8]) -> Option<LocalStatus> {
     let mut reader = Reader::new(bytes.get(..BYTES_MAX).unwrap_or(bytes));
-    let message = rpc::LocalStatus::take(&mut reader, FORMAT).ok()?;
+    let message = rpc::LocalStatus::take(&mut reader, VERSION).ok()?;
     let report = report::decode(&message);
     let members = conflict::decode_members(&message);
 
@@ -252,8 +250,8 @@ pub(super) mod tests {
 
     pub(crate) fn random_view(seed: u64) -> Vec<u8> {
         let mut bytes = Vec::new();
-        let message = rpc::LocalStatus::arbitrary(&mut SplitMix::new(seed), FORMAT);
-        message.put(&mut bytes, FORMAT).unwrap();
+        let message = rpc::LocalStatus::arbitrary(&mut SplitMix::new(seed), VERSION);
+        message.put(&mut bytes, VERSION).unwrap();
         bytes
     }
 

@@ -2,7 +2,6 @@
 
 use kafka_protocol::messages::{self as m, BrokerId};
 use kraftd_core::raft;
-use kraftd_core::records::rpc;
 use kraftd_core::types::{NodeId, ReplicaKey, Uuid};
 
 use super::text;
@@ -15,13 +14,15 @@ const fn key(id: i32, directory: Uuid) -> ReplicaKey {
 }
 
 /// Converts an AddRaftVoter request. Below version 1 the response always waits for the commit.
-pub(crate) fn add_request(request: rpc::AddRaftVoterRequest) -> raft::Request {
+pub(crate) fn add_request(request: m::AddRaftVoterRequest) -> raft::Request {
     let listeners = request.listeners.into_iter();
     raft::Request::AddVoter(raft::AddVoterRequest {
-        cluster_id: request.cluster_id,
+        cluster_id: request.cluster_id.map(|id| id.to_string()),
         timeout_ms: request.timeout_ms,
         voter: key(request.voter_id, request.voter_directory_id),
-        endpoints: listeners.map(|it| (it.name, it.host, it.port)).collect(),
+        endpoints: listeners
+            .map(|it| (it.name.to_string(), it.host.to_string(), it.port))
+            .collect(),
         ack_when_committed: request.ack_when_committed,
     })
 }

@@ -331,11 +331,11 @@ fn each_objection_counts_until_the_last_probe_is_answered() {
         (
             "heartbeat under overload",
             |world| {
-                let request = Request::BrokerHeartbeat(BrokerHeartbeatRequest {
-                    broker_id: 2,
-                    broker_epoch: world.epoch(2),
-                    ..BrokerHeartbeatRequest::default()
-                });
+                let request = Request::BrokerHeartbeat(
+                    BrokerHeartbeatRequest::default()
+                        .with_broker_id(2.into())
+                        .with_broker_epoch(world.epoch(2)),
+                );
                 world.rule(|view, soft| {
                     crate::controller::on_rejected_for_overload(view, soft, &request)
                 });

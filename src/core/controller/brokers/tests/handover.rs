@@ -178,11 +178,11 @@ fn rejected_heartbeat_cancels_fencing() {
     let mut world = large();
     world.expire_1();
     assert_eq!(world.next_step().len(), CHANGES_PER_STEP);
-    let request = Request::BrokerHeartbeat(BrokerHeartbeatRequest {
-        broker_id: 1,
-        broker_epoch: world.epoch(1),
-        ..BrokerHeartbeatRequest::default()
-    });
+    let request = Request::BrokerHeartbeat(
+        BrokerHeartbeatRequest::default()
+            .with_broker_id(1.into())
+            .with_broker_epoch(world.epoch(1)),
+    );
     world.rule(|view, soft| crate::controller::on_rejected_for_overload(view, soft, &request));
     assert!(world.steps().is_empty());
 }
@@ -510,12 +510,10 @@ fn with_tasks() -> World {
 fn unwritten_decision_restores_the_soft_state() {
     let mut world = with_tasks();
     let heartbeat = |world: &World, id, edit: &dyn Fn(&mut BrokerHeartbeatRequest)| {
-        let mut request = BrokerHeartbeatRequest {
-            broker_id: id,
-            broker_epoch: world.epoch(id),
-            current_metadata_offset: world.next_offset() - 1,
-            ..BrokerHeartbeatRequest::default()
-        };
+        let mut request = BrokerHeartbeatRequest::default()
+            .with_broker_id(id.into())
+            .with_broker_epoch(world.epoch(id))
+            .with_current_metadata_offset(world.next_offset() - 1);
         edit(&mut request);
         (2, Request::BrokerHeartbeat(request))
     };

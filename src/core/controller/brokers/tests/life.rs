@@ -236,11 +236,11 @@ fn rejected_heartbeat_renews_the_session() {
     let mut world = World::with_brokers(&[1]);
     world.beats(&[1]);
     assert!(world.pass_until(8_000).is_empty());
-    let request = Request::BrokerHeartbeat(BrokerHeartbeatRequest {
-        broker_id: 1,
-        broker_epoch: world.epoch(1),
-        ..BrokerHeartbeatRequest::default()
-    });
+    let request = Request::BrokerHeartbeat(
+        BrokerHeartbeatRequest::default()
+            .with_broker_id(1.into())
+            .with_broker_epoch(world.epoch(1)),
+    );
     world.rule(|view, soft| crate::controller::on_rejected_for_overload(view, soft, &request));
     assert!(world.pass_until(16_000).is_empty());
     assert_eq!(world.pass_until(19_000), ["change v0 of 1, fenced"]);

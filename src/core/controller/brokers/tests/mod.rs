@@ -10,14 +10,14 @@ mod life;
 mod second_process;
 
 use kafka_protocol::messages::{
-    BrokerRegistrationRequest, ControllerRegistrationRequest, broker_registration_request,
+    BrokerHeartbeatRequest, BrokerRegistrationRequest, ControllerRegistrationRequest,
+    broker_registration_request,
 };
 use kafka_protocol::protocol::StrBytes;
 
 use crate::controller::tests::{World, dir, partition, partition_changes, reply, summary};
 use crate::controller::topics::new_partitions::{check_assignment, place};
 use crate::controller::{Decision, Request, periodic};
-use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::records::{PartitionRecord, Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, NodeId, Uuid};
 
@@ -39,12 +39,10 @@ impl World {
         edit: impl FnOnce(&mut BrokerHeartbeatRequest),
     ) -> Result<Decision, ApiError> {
         let broker = self.image.broker(NodeId(id));
-        let mut request = BrokerHeartbeatRequest {
-            broker_id: id,
-            broker_epoch: broker.map_or(-1, |broker| broker.epoch.0),
-            current_metadata_offset: self.next_offset() - 1,
-            ..BrokerHeartbeatRequest::default()
-        };
+        let mut request = BrokerHeartbeatRequest::default()
+            .with_broker_id(id.into())
+            .with_broker_epoch(broker.map_or(-1, |broker| broker.epoch.0))
+            .with_current_metadata_offset(self.next_offset() - 1);
         edit(&mut request);
         self.take(2, Request::BrokerHeartbeat(request))
     }

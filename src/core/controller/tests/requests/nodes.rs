@@ -3,10 +3,10 @@
 use kafka_protocol::messages as km;
 use kafka_protocol::messages::broker_registration_request as broker;
 use kafka_protocol::messages::controller_registration_request as controller;
+use kafka_protocol::messages::{BrokerHeartbeatRequest, UnregisterControllerRequest};
 use kafka_protocol::protocol::StrBytes;
 
 use super::{Request, Requests};
-use crate::records::rpc::{BrokerHeartbeatRequest, UnregisterControllerRequest};
 use crate::types::{NodeId, Uuid};
 
 impl Requests {
@@ -21,19 +21,17 @@ impl Requests {
     pub(super) fn heartbeat(&mut self) -> (i16, Request) {
         let id = self.node();
         let far = i64::MAX;
-        let request = BrokerHeartbeatRequest {
-            broker_id: id,
-            broker_epoch: self.epoch(id),
-            current_metadata_offset: self.pick(&[far, far, far, 0, -1, i64::MIN]),
-            want_fence: self.once_in(20),
-            want_shut_down: self.once_in(25),
-            offline_log_dirs: match self.below(12) {
+        let request = BrokerHeartbeatRequest::default()
+            .with_broker_id(id.into())
+            .with_broker_epoch(self.epoch(id))
+            .with_current_metadata_offset(self.pick(&[far, far, far, 0, -1, i64::MIN]))
+            .with_want_fence(self.once_in(20))
+            .with_want_shut_down(self.once_in(25))
+            .with_offline_log_dirs(match self.below(12) {
                 0 => self.some(Self::directory),
                 _ => Vec::new(),
-            },
-            cordoned_log_dirs: self.once_in(12).then(|| self.some(Self::directory)),
-            ..BrokerHeartbeatRequest::default()
-        };
+            })
+            .with_cordoned_log_dirs(self.once_in(12).then(|| self.some(Self::directory)));
         (2, Request::BrokerHeartbeat(request))
     }
 
@@ -141,10 +139,7 @@ impl Requests {
     }
 
     pub(super) fn unregister_controller(&mut self) -> (i16, Request) {
-        let request = UnregisterControllerRequest {
-            controller_id: self.node(),
-            ..UnregisterControllerRequest::default()
-        };
+        let request = UnregisterControllerRequest::default().with_controller_id(self.node());
         (0, Request::UnregisterController(request))
     }
 }

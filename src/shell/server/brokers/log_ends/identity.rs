@@ -6,7 +6,6 @@
 use bytes::BytesMut;
 use kraftd_core::image::Broker;
 use kraftd_core::records::Endpoint;
-use kraftd_core::records::rpc::{self, Message as _};
 use kraftd_core::types::cleanup::{BROKER_KEYS, Cleanup};
 use kraftd_core::types::log_end::{QueryFailure, Responder};
 use kraftd_core::types::{ErrorCode, NodeId};
@@ -128,9 +127,8 @@ async fn identify(connection: &mut Connection, to: &Recipient) -> Result<ErrorCo
     let body =
         |version, out: &mut BytesMut| apis::identify(&to.cluster_id, to.broker.0, version, out);
     let (version, body) = connection.send(apis::IDENTIFY, body).await?;
-    responses::check(&shapes::API_VERSIONS_RESPONSE, version, &body)?;
-    let response = rpc::ApiVersionsResponse::decode(&body, version);
-    let response = response.map_err(|fault| Garbage(fault.to_string()))?;
+    let response: kafka_protocol::messages::ApiVersionsResponse =
+        responses::read(&shapes::API_VERSIONS_RESPONSE, version, body)?;
     Ok(ErrorCode::of(response.error_code))
 }
 

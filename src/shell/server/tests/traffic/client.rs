@@ -39,9 +39,7 @@ pub(super) fn peer_request(key: ApiKey, version: i16, body: &mut Bytes) -> Optio
             let request = decode!(EndQuorumEpochRequest);
             requests::end_quorum_epoch(request, version, cluster).unwrap()
         }
-        ApiKey::AddRaftVoter => {
-            voters::add_request(rpc::AddRaftVoterRequest::decode(body, version).unwrap())
-        }
+        ApiKey::AddRaftVoter => voters::add_request(decode!(AddRaftVoterRequest)),
         ApiKey::RemoveRaftVoter => voters::remove_request(decode!(RemoveRaftVoterRequest)),
         ApiKey::UpdateRaftVoter => voters::update_request(decode!(UpdateRaftVoterRequest)),
         _ => return None,

@@ -13,7 +13,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::{self as m, ApiKey, EnvelopeRequest};
 use kafka_protocol::protocol::Decodable;
-use kraftd_core::records::rpc::{self, Message};
 
 use self::recording::{Frame, RELEASES, frames};
 use crate::server::dispatch::tests::{harness, recorded_image};

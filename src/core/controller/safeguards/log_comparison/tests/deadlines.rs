@@ -1,12 +1,13 @@
 //! The rows of the wait, with the default times.
 
+use kafka_protocol::messages::BrokerHeartbeatRequest;
+
 use super::{Brokers, answering, offline};
 use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::tests::{World, partition};
 use crate::controller::{Request, periodic};
 use crate::keys::{BROKER, COMPARE_MS, MIN_ISR};
 use crate::records::comparison::{Comparison, Doubt};
-use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::types::log_end::{LogAnswer, QueryFailure};
 use crate::types::{NodeId, NoteKind, Uuid};
 
@@ -26,12 +27,10 @@ pub(super) fn after_power_cut() -> World {
 impl World {
     pub(super) fn ready(&mut self, ids: &[i32]) {
         for &broker_id in ids {
-            let heartbeat = BrokerHeartbeatRequest {
-                broker_id,
-                broker_epoch: self.epoch(broker_id),
-                current_metadata_offset: i64::MAX,
-                ..Default::default()
-            };
+            let heartbeat = BrokerHeartbeatRequest::default()
+                .with_broker_id(broker_id.into())
+                .with_broker_epoch(self.epoch(broker_id))
+                .with_current_metadata_offset(i64::MAX);
             self.take(2, Request::BrokerHeartbeat(heartbeat)).unwrap();
         }
     }

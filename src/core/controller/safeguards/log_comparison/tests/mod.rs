@@ -7,14 +7,15 @@ mod late_hosts;
 mod steps;
 
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
-use kafka_protocol::messages::{ElectLeadersRequest, TopicName, UnregisterBrokerRequest};
+use kafka_protocol::messages::{
+    BrokerHeartbeatRequest, ElectLeadersRequest, TopicName, UnregisterBrokerRequest,
+};
 
 use crate::controller::brokers::unregister;
 use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::tests::{World, dir, partition, reply};
 use crate::controller::{Request, periodic};
 use crate::keys::{BROKER, BROKER_CLIENT_LISTENER, COMPARE_MS};
-use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::records::{Record, RemoveTopicRecord};
 use crate::types::log_end::{
     BatchSpan, Details, FoundBatch, LogAnswer, LogEnd, LogQuery, LogSize, NoLogEnd,
@@ -358,11 +359,9 @@ fn heartbeats_test_the_login_until_it_works() {
         (answering, None),
         (rejecting, None),
     ] {
-        let heartbeat = BrokerHeartbeatRequest {
-            broker_id: 1,
-            broker_epoch: world.epoch(1),
-            ..Default::default()
-        };
+        let heartbeat = BrokerHeartbeatRequest::default()
+            .with_broker_id(1.into())
+            .with_broker_epoch(world.epoch(1));
         world.now_ms += 40_000;
         world.take(2, Request::BrokerHeartbeat(heartbeat)).unwrap();
         world.advance(brokers);

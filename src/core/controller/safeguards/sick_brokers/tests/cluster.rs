@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 
 use kafka_protocol::messages::alter_partition_request::{PartitionData, TopicData};
-use kafka_protocol::messages::{AlterPartitionRequest, BrokerId};
+use kafka_protocol::messages::{AlterPartitionRequest, BrokerHeartbeatRequest, BrokerId};
 
 use crate::controller::configs::own;
 use crate::controller::tests::{World, dir, partition};
 use crate::controller::{Request, periodic};
 use crate::image::Partition;
 use crate::keys::{BROKER, SICK_ACTION, SICK_BROKERS, TOPIC};
-use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::types::log_end::{LogAnswer, LogEnd, LogQuery, Wanted};
 use crate::types::{Illness, NodeId, PartitionId, Uuid};
 
@@ -206,12 +205,10 @@ impl Cluster {
             self.applied[id] = self.world.next_offset() - 1;
         }
         if fault != Fault::Pause && self.world.now_ms % 2_000 == (id as u64 - 1) * STEP_MS {
-            let request = BrokerHeartbeatRequest {
-                broker_id: id as i32,
-                broker_epoch: self.world.epoch(id as i32),
-                current_metadata_offset: self.applied[id],
-                ..Default::default()
-            };
+            let request = BrokerHeartbeatRequest::default()
+                .with_broker_id((id as i32).into())
+                .with_broker_epoch(self.world.epoch(id as i32))
+                .with_current_metadata_offset(self.applied[id]);
             self.world
                 .take(1, Request::BrokerHeartbeat(request))
                 .unwrap();
