@@ -193,9 +193,8 @@ fn advice_for_process_state(subject: &Subject<'_>, id: i32) -> String {
 
 /// Explains to the user why starting the broker may not bring it back, if kraftd knows a reason.
 fn obstacle_to_start(subject: &Subject<'_>, id: i32) -> Option<String> {
-    let quorum = subject.quorum();
     let node = NodeId(id);
-    if quorum.refused_nodes.contains(&node) || quorum.has_note(node, NoteKind::Refused) {
+    if subject.quorum().refused_nodes.contains(&node) {
         return Some(
             "The controller has refused this broker's process; another finding says \
              why."

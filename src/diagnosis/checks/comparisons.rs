@@ -40,7 +40,8 @@ pub(super) fn advice_for_loading_broker(
 }
 
 /// Returns text to append to the advice, which names the brokers that a replica comparison waits
-/// for. Empty if the controller names no broker, as in kraftd 0.4.0.
+/// for. Empty if the controller names no broker: it checks only one partition for each awaited
+/// broker, and that partition's wait may just have ended.
 pub(super) fn describe_awaited_brokers(subject: &Subject<'_>) -> String {
     let is_active = |id: &NodeId| subject.image().broker(*id).is_some_and(Broker::is_active);
     let awaited_brokers = subject.notes(NoteKind::Awaited).map(|noted| noted.broker);

@@ -187,26 +187,20 @@ pub fn finding_from_report(id: NodeId, reported: &OwnFinding) -> Finding {
     }
 }
 
-/// Converts the active controller's note about a delayed broker shutdown or a refused broker
-/// registration into a finding. The note becomes the finding's text.
+/// Converts the active controller's note about a delayed broker shutdown into a finding. The note
+/// becomes the finding's text.
 pub fn finding_from_note(note: &BrokerNote) -> Option<Finding> {
-    let (check, advice) = match note.kind() {
-        NoteKind::Delayed => (
-            Check::ShutdownHeld,
-            "The broker keeps serving clients meanwhile. To accept the outage and let all waiting \
-             brokers shut down, set kraftd.shutdown.guard.ms=0 with kafka-configs.sh --entity-type \
-             brokers --entity-default.",
-        ),
-        NoteKind::Refused => (
-            Check::RegistrationRefused,
-            "A process with this node.id keeps trying to register, and exits after a minute. \
-             Correct its config or its Kafka version; if two processes have the id, stop one.",
-        ),
-        _ => return None,
-    };
+    if note.kind() != NoteKind::Delayed {
+        return None;
+    }
+
+    let text = note.note.to_string();
+    let advice = "The broker keeps serving clients meanwhile. To accept the outage and let all \
+                  waiting brokers shut down, set kraftd.shutdown.guard.ms=0 with kafka-configs.sh \
+                  --entity-type brokers --entity-default.";
     Some(Finding {
         brokers: vec![note.broker.0],
-        ..Finding::new(check, Severity::Degraded, note.note.to_string(), advice)
+        ..Finding::new(Check::ShutdownHeld, Severity::Degraded, text, advice)
     })
 }
 

@@ -3,9 +3,8 @@
 
 use std::fmt;
 
-use kraftd_core::keys::{PROTECTIONS, TRUSTED_DISKS};
+use kraftd_core::keys::PROTECTIONS;
 use kraftd_core::types::format::list;
-use kraftd_core::types::protection::{Force, Protection};
 use kraftd_core::types::quote;
 
 use crate::facts::subject::Subject;
@@ -21,16 +20,7 @@ impl ProtectionsOff {
     /// Returns `None` if the protections are enabled, as they are by default.
     pub(crate) fn of(subject: &Subject<'_>) -> Option<Self> {
         let policy = subject.safeguard_policy();
-        let quorum = subject.quorum();
-
-        // An active controller of release 0.5.0 ignores the config that turns the protections off.
-        // It then reports the protection against replaced disks as on or off, instead of as unused.
-        let reported_state = quorum
-            .leader
-            .and_then(|id| quorum.protection_state_at(id, Protection::ReplacedDisks));
-        let is_opt_out_ignored = policy.is_off_by_opt_out(TRUSTED_DISKS)
-            && matches!(reported_state, Some(Force::On | Force::Off));
-        if policy.protections_enabled() || is_opt_out_ignored {
+        if policy.protections_enabled() {
             return None;
         }
 

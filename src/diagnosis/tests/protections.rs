@@ -252,13 +252,6 @@ fn java_mode_is_no_finding_unless_the_voters_differ() {
 fn mode_line_names_the_keys_that_override_the_mode() {
     let line = |cluster: Cluster| cluster.verdict(Scope::Cluster).mode_line();
     assert_eq!(line(Cluster::new("--")), None);
-    let mut older_leader = opted_out(&[]);
-    let quorum = &mut older_leader.facts.quorum;
-    quorum.leader = Some(NodeId(11));
-    quorum
-        .protections
-        .insert(NodeId(11), standings(&Cluster::new("--"), None).into());
-    assert_eq!(line(older_leader), None);
     assert_eq!(
         line(opted_out(&[(CRASH_DETECTION, "true"), (COMPARE_MS, "0")])).unwrap(),
         "Mode: protections off (kraftd.protections.enable=false), except for \
