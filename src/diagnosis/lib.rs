@@ -111,9 +111,9 @@
 //! | rule | file | function |
 //! |---|---|---|
 //! | the order of all rules | `stop/mod.rs` | `answer_for` |
-//! | which other brokers count as down | `stop/mod.rs` | `silent_and_unseen_brokers` |
+//! | which other brokers count as down | `forecast.rs` | `silent_and_unseen_brokers` |
 //! | a node must prove that it is alive | `stop/proof.rs` | `mark_unproven_nodes` |
-//! | whether an outage is avoidable | `stop/forecast.rs` | `add` |
+//! | whether an outage is avoidable | `forecast.rs` | `add` |
 //! | no: a second process would get the id | `stop/text.rs` | `second_process_objection` |
 //! | no: a leaving broker has replicas | `stop/text.rs` | `remaining_replicas_objection` |
 //! | no: a leaving node is a voter | `stop/text.rs` | `remaining_voters_objection` |
@@ -194,6 +194,7 @@ pub mod elect;
 mod entry;
 pub mod facts;
 mod finding;
+mod forecast;
 pub mod health;
 pub mod json;
 mod json_stream;

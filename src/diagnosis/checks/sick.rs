@@ -17,8 +17,8 @@ use crate::facts::listed::PartitionList;
 use crate::facts::subject::{Subject, brokers_have};
 use crate::facts::survey::{Cause, ListsByCondition, Scope};
 use crate::finding::{Effect, Finding, Severity};
+use crate::forecast::StopCost;
 use crate::remedies::{Action, Remedy};
-use crate::stop::StopCost;
 
 /// Reports the brokers that are diagnosed as sick, the brokers that the controller still lists as
 /// sick without a current diagnosis, and stalled replication that has no diagnosis yet.

@@ -35,7 +35,6 @@
 //!   replaces a yes by "unknown" if it has to check the brokers itself, but cannot. It also treats
 //!   a broker whose listeners refuse connections as possibly dead, and applies the rules again.
 
-mod forecast;
 mod limits;
 mod proof;
 mod question;
@@ -46,13 +45,12 @@ use std::collections::BTreeSet;
 
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
-use kraftd_core::image::{BrokerPhase, Image};
+use kraftd_core::image::BrokerPhase;
 use kraftd_core::types::format::list;
 use kraftd_core::types::silence::STOP_EVIDENCE_MS;
 use kraftd_core::types::{NodeId, NoteKind, Offset, quote};
 use serde_json::{Value, json};
 
-use self::forecast::{BrokerStates, Forecast, OUTCOMES};
 pub use self::proof::LivenessProof;
 pub use self::question::{Evidence, Nodes, Question, Reply};
 pub use self::text::fault_tolerance_sentence;
@@ -60,7 +58,8 @@ use self::text::{Objection, SuspicionWording};
 pub use self::waves::restart_waves;
 use super::facts::listed::{LISTED_MAX, partition_names_json};
 use super::facts::quorum::QuorumView;
-use super::facts::subject::Subject;
+pub use crate::forecast::silent_and_unseen_brokers;
+use crate::forecast::{BrokerStates, Forecast, OUTCOMES};
 use crate::json_stream::Json;
 
 /// The answer of `can-stop`, with its reasons and the effects of the stop.
@@ -85,44 +84,6 @@ pub struct Answer {
     /// The brokers and voters that must return or catch up before the stop.
     awaited_nodes: BTreeSet<i32>,
     forecast: Forecast,
-}
-
-/// The side effects of stopping a sick broker, as `can-stop` would forecast them.
-pub(super) struct StopCost {
-    /// Whether the stop would cause an outage or risk data in a partition that is not exempt
-    /// because of the broker's sickness.
-    pub(super) harms_working_partitions: bool,
-    /// The advice to run `kraftd elect`, if partitions need it after the stop.
-    pub(super) election_advice: Option<String>,
-}
-
-impl StopCost {
-    pub(super) fn of_broker(subject: &Subject<'_>, id: i32) -> Self {
-        let nodes = BTreeSet::from([id]);
-        let (silent_brokers, _) =
-            silent_and_unseen_brokers(subject.image(), subject.quorum(), &nodes);
-        let sick_diagnoses = Vec::from_iter(subject.quorum().diagnoses().into_values());
-        let states = BrokerStates {
-            silent: &silent_brokers,
-            starting: &BTreeSet::new(),
-            sick_diagnoses: &sick_diagnoses,
-        };
-        let min_isr_defaults = &subject.counts.default_min_isr;
-        let forecast = Forecast::new(
-            subject.facts,
-            subject.election_rules(),
-            min_isr_defaults,
-            &nodes,
-            states,
-            0,
-        );
-
-        let outage_count = forecast.avoidable_outage_count + forecast.unavoidable_outages.count;
-        Self {
-            harms_working_partitions: outage_count > 0 || forecast.always_risks_data,
-            election_advice: text::election_advice(&forecast),
-        }
-    }
 }
 
 impl Question<'_> {
@@ -324,49 +285,6 @@ impl Question<'_> {
             }
         }
     }
-}
-
-/// Finds the active brokers outside `nodes` on which a stop cannot rely. Returns two sets:
-///
-/// * The *silent* brokers count as down. They are sick, have stopped fetching metadata, or wait for
-///   the shutdown guard to let them stop.
-/// * The *unseen* brokers probably run, but no recent fetch or heartbeat proves it.
-pub fn silent_and_unseen_brokers(
-    image: &Image,
-    quorum: &QuorumView,
-    nodes: &BTreeSet<i32>,
-) -> (BTreeSet<i32>, BTreeSet<i32>) {
-    let mut silent_brokers = BTreeSet::new();
-    let mut unseen_brokers = BTreeSet::new();
-
-    // Without a report from the quorum's leader, the answer is unknown anyway.
-    if quorum.leader.is_none() {
-        return (silent_brokers, unseen_brokers);
-    }
-
-    let sick_brokers = quorum.sick_broker_ids(image);
-    let brokers = image.brokers().values();
-    let other_brokers =
-        brokers.filter(|broker| broker.is_active() && !nodes.contains(&broker.id.0));
-    for id in other_brokers.map(|broker| broker.id) {
-        // `has_stopped_fetching` is `None` if the quorum's leader reports no fetch by this broker.
-        let has_stopped_fetching = if quorum.has_voter(id) {
-            Some(!quorum.is_reliable_voter(id))
-        } else {
-            let fetch_age_ms = quorum.fetch_ages_ms.get(&id);
-            fetch_age_ms.map(|age_ms| *age_ms > STOP_EVIDENCE_MS)
-        };
-        let waits_to_stop = quorum.has_note(id, NoteKind::Delayed);
-        let is_unproven =
-            quorum.unproven_nodes.contains(&id) || quorum.has_note(id, NoteKind::Absent);
-
-        if has_stopped_fetching == Some(true) || waits_to_stop || sick_brokers.contains(&id.0) {
-            silent_brokers.insert(id.0);
-        } else if has_stopped_fetching.is_none() || is_unproven {
-            unseen_brokers.insert(id.0);
-        }
-    }
-    (silent_brokers, unseen_brokers)
 }
 
 /// Three groups of other brokers that may have failed, or soon will: the `unseen_brokers`, which

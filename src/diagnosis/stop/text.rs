@@ -9,7 +9,6 @@ use kraftd_core::image::BrokerPhase;
 use kraftd_core::types::format::{EXAMPLES_MAX, count, examples, form, list, number};
 use kraftd_core::types::{Diagnosis, Illness, NodeId, NoteKind, majority};
 
-use super::forecast::{Forecast, OUTCOMES};
 use super::question::{Evidence, Question, Reply};
 use crate::checks::outages::imminent_failures;
 use crate::checks::second_process;
@@ -23,6 +22,7 @@ use crate::facts::progress;
 use crate::facts::quorum::QuorumView;
 use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::{Finding, Severity};
+use crate::forecast::{Forecast, OUTCOMES, election_advice};
 
 const UNAVOIDABLE_HINT: &str = "To accept that, pass --allow-unavoidable.";
 
@@ -526,17 +526,6 @@ fn sick_broker_line(diagnosis: &Diagnosis) -> String {
         ", so stopping it is the fix"
     };
     format!("Broker {id} is {illness}{fix_remark}.{signal_advice}")
-}
-
-/// The advice to run `kraftd elect`, if the stop of a sick leader leaves partitions offline.
-pub(super) fn election_advice(forecast: &Forecast) -> Option<String> {
-    (forecast.unclean_election_count > 0).then(|| {
-        format!(
-            "After the stop, run `kraftd elect` with --execute for {} without another eligible \
-         replica; messages that the elected replica lacks are lost.",
-            count(forecast.unclean_election_count, "partition")
-        )
-    })
 }
 
 /// Warns of what else can fail while `nodes` are down. These risks are too distant to change the

@@ -9,8 +9,8 @@ use crate::facts::readings::Slowness;
 use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::finding::{Finding, Severity};
+use crate::forecast::StopCost;
 use crate::remedies::Action;
-use crate::stop::StopCost;
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let replications = subject.facts.replications();

@@ -1,5 +1,6 @@
 //! The effects of a stop on all partitions. The controller's own rule, [`StopForecast::effect`],
-//! computes the effect on each partition; this module adds them up.
+//! computes the effect on each partition; this module adds them up. Both `can-stop` and the checks
+//! that advise a stop use it.
 
 use std::collections::BTreeSet;
 
@@ -10,12 +11,16 @@ use kraftd_core::controller::partitions::rules::ElectionRules;
 use kraftd_core::controller::partitions::stop::{
     ForecastState, StopEffect, StopForecast, StopOutcome,
 };
-use kraftd_core::image::{FoundPartition, TopicRef};
-use kraftd_core::types::Diagnosis;
+use kraftd_core::image::{FoundPartition, Image, TopicRef};
+use kraftd_core::types::format::count;
+use kraftd_core::types::silence::STOP_EVIDENCE_MS;
+use kraftd_core::types::{Diagnosis, NoteKind};
 
 use crate::facts::by_shape::ShapeCache;
 use crate::facts::cluster::ClusterFacts;
 use crate::facts::listed::PartitionList;
+use crate::facts::quorum::QuorumView;
+use crate::facts::subject::Subject;
 
 /// Every [`StopOutcome`] with its JSON key, in the order of the enum: the worst outcome first.
 pub(super) const OUTCOMES: [(StopOutcome, &str); 5] = [
@@ -221,4 +226,96 @@ impl PartitionImpact {
             effect,
         }
     }
+}
+
+/// The side effects of stopping a sick broker, as `can-stop` would forecast them.
+pub(super) struct StopCost {
+    /// Whether the stop would cause an outage or risk data in a partition that is not exempt
+    /// because of the broker's sickness.
+    pub(super) harms_working_partitions: bool,
+    /// The advice to run `kraftd elect`, if partitions need it after the stop.
+    pub(super) election_advice: Option<String>,
+}
+
+impl StopCost {
+    pub(super) fn of_broker(subject: &Subject<'_>, id: i32) -> Self {
+        let nodes = BTreeSet::from([id]);
+        let (silent_brokers, _) =
+            silent_and_unseen_brokers(subject.image(), subject.quorum(), &nodes);
+        let sick_diagnoses = Vec::from_iter(subject.quorum().diagnoses().into_values());
+        let states = BrokerStates {
+            silent: &silent_brokers,
+            starting: &BTreeSet::new(),
+            sick_diagnoses: &sick_diagnoses,
+        };
+        let min_isr_defaults = &subject.counts.default_min_isr;
+        let forecast = Forecast::new(
+            subject.facts,
+            subject.election_rules(),
+            min_isr_defaults,
+            &nodes,
+            states,
+            0,
+        );
+
+        let outage_count = forecast.avoidable_outage_count + forecast.unavoidable_outages.count;
+        Self {
+            harms_working_partitions: outage_count > 0 || forecast.always_risks_data,
+            election_advice: election_advice(&forecast),
+        }
+    }
+}
+
+/// The advice to run `kraftd elect`, if the stop of a sick leader leaves partitions offline.
+pub(super) fn election_advice(forecast: &Forecast) -> Option<String> {
+    (forecast.unclean_election_count > 0).then(|| {
+        format!(
+            "After the stop, run `kraftd elect` with --execute for {} without another eligible \
+         replica; messages that the elected replica lacks are lost.",
+            count(forecast.unclean_election_count, "partition")
+        )
+    })
+}
+
+/// Finds the active brokers outside `nodes` on which a stop cannot rely. Returns two sets:
+///
+/// * The *silent* brokers count as down. They are sick, have stopped fetching metadata, or wait for
+///   the shutdown guard to let them stop.
+/// * The *unseen* brokers probably run, but no recent fetch or heartbeat proves it.
+pub fn silent_and_unseen_brokers(
+    image: &Image,
+    quorum: &QuorumView,
+    nodes: &BTreeSet<i32>,
+) -> (BTreeSet<i32>, BTreeSet<i32>) {
+    let mut silent_brokers = BTreeSet::new();
+    let mut unseen_brokers = BTreeSet::new();
+
+    // Without a report from the quorum's leader, the answer is unknown anyway.
+    if quorum.leader.is_none() {
+        return (silent_brokers, unseen_brokers);
+    }
+
+    let sick_brokers = quorum.sick_broker_ids(image);
+    let brokers = image.brokers().values();
+    let other_brokers =
+        brokers.filter(|broker| broker.is_active() && !nodes.contains(&broker.id.0));
+    for id in other_brokers.map(|broker| broker.id) {
+        // `has_stopped_fetching` is `None` if the quorum's leader reports no fetch by this broker.
+        let has_stopped_fetching = if quorum.has_voter(id) {
+            Some(!quorum.is_reliable_voter(id))
+        } else {
+            let fetch_age_ms = quorum.fetch_ages_ms.get(&id);
+            fetch_age_ms.map(|age_ms| *age_ms > STOP_EVIDENCE_MS)
+        };
+        let waits_to_stop = quorum.has_note(id, NoteKind::Delayed);
+        let is_unproven =
+            quorum.unproven_nodes.contains(&id) || quorum.has_note(id, NoteKind::Absent);
+
+        if has_stopped_fetching == Some(true) || waits_to_stop || sick_brokers.contains(&id.0) {
+            silent_brokers.insert(id.0);
+        } else if has_stopped_fetching.is_none() || is_unproven {
+            unseen_brokers.insert(id.0);
+        }
+    }
+    (silent_brokers, unseen_brokers)
 }
