@@ -234,7 +234,7 @@ mod tests {
         ] {
             let finding = Finding {
                 brokers: vec![1, 2],
-                ..Finding::new(Check::DiskFilling, severity, "", "")
+                ..Finding::with_severity(Check::DiskFilling, severity, "", "")
             };
             assert_eq!(
                 text.parse::<Acceptance>().unwrap().accepts(&finding, noon),

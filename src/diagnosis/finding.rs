@@ -107,7 +107,18 @@ impl Effect {
 }
 
 impl Finding {
-    pub(super) fn new(
+    /// Creates a finding for something less than an outage. Its severity is `Advice` if the check
+    /// only gives advice, else `Degraded`.
+    pub(super) fn new(check: Check, text: impl Into<String>, advice: impl Into<String>) -> Self {
+        let severity = if check.is_advice() {
+            Severity::Advice
+        } else {
+            Severity::Degraded
+        };
+        Self::with_severity(check, severity, text, advice)
+    }
+
+    pub(super) fn with_severity(
         check: Check,
         severity: Severity,
         text: impl Into<String>,
@@ -143,22 +154,6 @@ impl Finding {
                 count(total, noun)
             );
         }
-    }
-
-    /// Creates a finding with the severity `Advice`, for a check that only gives advice.
-    pub(super) fn advice(check: Check, text: String, advice: &str) -> Self {
-        Self::new(check, Severity::Advice, text, advice)
-    }
-
-    /// Creates a finding for something less than an outage. Its severity is `Advice` if the check
-    /// only gives advice, else `Degraded`.
-    pub(super) fn degraded_or_advice(check: Check, text: String, advice: &str) -> Self {
-        let severity = if check.is_advice() {
-            Severity::Advice
-        } else {
-            Severity::Degraded
-        };
-        Self::new(check, severity, text, advice)
     }
 
     /// The shell commands of the finding's remedies.

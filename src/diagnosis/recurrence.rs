@@ -123,7 +123,7 @@ fn finding_for_absent_problem(past_problem: &PastProblem, now: Timestamp) -> Opt
         brokers: past_problem.brokers.clone(),
         controller: past_problem.controller,
         topics: past_problem.topics.clone(),
-        ..Finding::new(
+        ..Finding::with_severity(
             Check::from_name(past_problem.check)?,
             severity,
             text,

@@ -11,7 +11,7 @@ use kraftd_core::types::shell::word;
 use super::table::Check;
 use crate::access::{describe_acl, lacks_principal_type};
 use crate::facts::subject::Subject;
-use crate::finding::{Finding, Severity};
+use crate::finding::Finding;
 
 pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
     let acls = subject.image().acls().in_order();
@@ -41,7 +41,7 @@ pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
 
     Some(Finding {
         topics,
-        ..Finding::new(Check::AclInvalid, Severity::Degraded, text, advice)
+        ..Finding::new(Check::AclInvalid, text, advice)
     })
 }
 

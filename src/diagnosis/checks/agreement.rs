@@ -14,7 +14,7 @@ use crate::facts::quorum::MetadataReplica;
 use crate::facts::settings::{AUTHORIZER, SHARED_CONFIGS};
 use crate::facts::subject::Subject;
 use crate::facts::subject::brokers_have;
-use crate::finding::{Finding, Severity};
+use crate::finding::Finding;
 
 /// A replica counts as running if its last fetch is at most this old. A running replica fetches at
 /// least every 500 ms.
@@ -96,7 +96,7 @@ fn authorizer_finding(subject: &Subject<'_>) -> Option<Finding> {
     );
     let advice = "Check that the brokers have an authorizer, or pass --bootstrap-server so that \
         kraftd checks it.";
-    Some(Finding::advice(Check::SettingDiffers, text, advice))
+    Some(Finding::new(Check::SettingDiffers, text, advice))
 }
 
 /// Reports that the nodes have different values for the config `key`. `consequence` describes the
@@ -136,7 +136,7 @@ fn config_difference_finding(
         "{consequence} Set the same value in server.properties on all nodes, and restart the \
          changed nodes one at a time."
     );
-    Some(Finding::advice(Check::SettingDiffers, text, &advice))
+    Some(Finding::new(Check::SettingDiffers, text, advice))
 }
 
 /// The finding for the few brokers that have an authorizer in a cluster without ACLs. Copying their
@@ -154,7 +154,7 @@ fn unexpected_authorizer_finding(brokers: &[i32]) -> Finding {
     );
     Finding {
         brokers: brokers.to_vec(),
-        ..Finding::new(Check::AuthorizerMissing, Severity::Degraded, text, advice)
+        ..Finding::new(Check::AuthorizerMissing, text, advice)
     }
 }
 
@@ -185,7 +185,7 @@ fn missing_authorizer_finding(brokers: &[i32], controllers: &[i32]) -> Option<Fi
     Some(Finding {
         brokers: brokers.to_vec(),
         controller: controllers.first().copied(),
-        ..Finding::new(Check::AuthorizerMissing, Severity::Degraded, text, advice)
+        ..Finding::new(Check::AuthorizerMissing, text, advice)
     })
 }
 
@@ -218,6 +218,6 @@ pub fn duplicate_node_id_finding(
                   reassign its replicas first.";
     Some(Finding {
         controller: Some(id.0),
-        ..Finding::new(Check::SharedId, Severity::Degraded, text, advice)
+        ..Finding::new(Check::SharedId, text, advice)
     })
 }

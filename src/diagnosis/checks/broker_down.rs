@@ -13,7 +13,7 @@ use crate::facts::since::Since;
 use crate::facts::subject::Subject;
 use crate::facts::survey::ListsByCondition;
 use crate::facts::timeline::BrokerEvent;
-use crate::finding::{Finding, Severity};
+use crate::finding::Finding;
 use crate::plan::check_drain;
 use crate::remedies::premise::Premise;
 use crate::remedies::{Action, Remedy};
@@ -41,7 +41,7 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) 
     let finding = if may_be_retired && load.is_none() {
         Finding {
             remedies: vec![Action::UnregisterBroker(id).into()],
-            ..Finding::advice(Check::GhostBroker, text, RETIRED_BROKER_ADVICE)
+            ..Finding::new(Check::GhostBroker, text, RETIRED_BROKER_ADVICE)
         }
     } else {
         // The broker of a combined node has its own advice, after some minutes.
@@ -136,7 +136,7 @@ fn outage_finding(subject: &Subject<'_>, id: i32, text: String) -> Finding {
     };
     Finding {
         remedies: actions.into_iter().map(Remedy::from).collect(),
-        ..Finding::new(check, Severity::Degraded, text, advice)
+        ..Finding::new(check, text, advice)
     }
 }
 

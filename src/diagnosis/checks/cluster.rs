@@ -100,7 +100,7 @@ fn missing_rack_finding(subject: &Subject<'_>) -> Option<Finding> {
     let advice = "Set broker.rack on every broker, and restart the changed ones.";
     Some(Finding {
         brokers,
-        ..Finding::advice(Check::RackMissing, text, advice)
+        ..Finding::new(Check::RackMissing, text, advice)
     })
 }
 
@@ -141,7 +141,7 @@ fn missing_listener_finding(subject: &Subject<'_>) -> Option<Finding> {
                   in listeners and advertised.listeners.";
     Some(Finding {
         brokers,
-        ..Finding::advice(Check::ListenerMissing, text, advice)
+        ..Finding::new(Check::ListenerMissing, text, advice)
     })
 }
 
@@ -171,7 +171,7 @@ fn shared_address_finding(subject: &Subject<'_>) -> Option<Finding> {
     let advice = "Give each broker its own address in advertised.listeners, and restart it.";
     Some(Finding {
         brokers,
-        ..Finding::advice(Check::ListenerShared, text, advice)
+        ..Finding::new(Check::ListenerShared, text, advice)
     })
 }
 
@@ -227,7 +227,7 @@ fn skew_finding(subject: &Subject<'_>, skew_check: &SkewCheck) -> Option<Finding
     );
     Some(Finding {
         brokers: vec![fullest_broker.id, emptiest_broker.id],
-        ..Finding::advice(skew_check.check, text, skew_check.advice)
+        ..Finding::new(skew_check.check, text, skew_check.advice)
     })
 }
 
@@ -286,7 +286,7 @@ fn leaders_not_preferred_finding(subject: &Subject<'_>) -> Option<Finding> {
     Some(Finding {
         brokers: ready_brokers.iter().map(|(id, _)| **id).collect(),
         remedies,
-        ..Finding::advice(Check::LeadersNotPreferred, text, &advice)
+        ..Finding::new(Check::LeadersNotPreferred, text, advice)
     })
 }
 
@@ -298,7 +298,7 @@ fn few_voters_finding(subject: &Subject<'_>) -> Option<Finding> {
     );
     let advice = "Run three controllers, and add the new ones as voters.";
     let has_too_few_voters = matches!(voter_count, 1 | 2) && subject.image().brokers().len() > 1;
-    has_too_few_voters.then(|| Finding::advice(Check::FewVoters, text, advice))
+    has_too_few_voters.then(|| Finding::new(Check::FewVoters, text, advice))
 }
 
 /// Reports a dynamic config that turns off the shutdown guard, which delays unsafe broker
@@ -311,7 +311,7 @@ fn shutdown_guard_off_finding(subject: &Subject<'_>) -> Option<Finding> {
                   static config applies again:";
     (own::stored_default(subject.image(), SHUTDOWN_GUARD)? == "0").then(|| Finding {
         remedies: vec![Action::DeleteConfigs(resource, vec![SHUTDOWN_GUARD.to_owned()]).into()],
-        ..Finding::advice(Check::GuardOff, text, advice)
+        ..Finding::new(Check::GuardOff, text, advice)
     })
 }
 
@@ -331,7 +331,7 @@ fn cordoned_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
     let advice = "Unless you are about to retire these directories, remove cordoned.log.dirs.";
     Some(Finding {
         brokers,
-        ..Finding::advice(Check::BrokerCordoned, text, advice)
+        ..Finding::new(Check::BrokerCordoned, text, advice)
     })
 }
 
@@ -343,7 +343,7 @@ fn zk_migration_finding(subject: &Subject<'_>) -> Option<Finding> {
     };
     let text = format!("The migration from ZooKeeper {state}.");
     let advice = "Finish it with Java controllers of Kafka 3.9.";
-    Some(Finding::advice(Check::MigrationUnfinished, text, advice))
+    Some(Finding::new(Check::MigrationUnfinished, text, advice))
 }
 
 /// Reports the internal topics that were deleted in the last 24 hours. Brokers create such a topic
@@ -381,7 +381,7 @@ fn deleted_internal_topic_findings(subject: &Subject<'_>) -> impl Iterator<Item 
         Some(Finding {
             since: Some(since),
             topics: vec![name.into()],
-            ..Finding::advice(Check::InternalTopicDeleted, text, &advice)
+            ..Finding::new(Check::InternalTopicDeleted, text, advice)
         })
     })
 }
@@ -409,7 +409,7 @@ fn restart_loop_findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding>
             ends_with_since: true,
             brokers: vec![id],
             remedies: vec![Action::Inspect(id).into()],
-            ..Finding::advice(Check::BrokerRestarting, text, advice)
+            ..Finding::new(Check::BrokerRestarting, text, advice)
         })
     })
 }
@@ -479,7 +479,7 @@ fn flapping_findings(subject: &Subject<'_>) -> Vec<Finding> {
             since: Some(since),
             ends_with_since: true,
             brokers: vec![common_leader.unwrap_or(id)],
-            ..Finding::advice(Check::Flapping, text, advice)
+            ..Finding::new(Check::Flapping, text, advice)
         }
     });
     findings.collect()

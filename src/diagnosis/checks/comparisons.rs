@@ -146,7 +146,7 @@ fn ended_comparisons_finding(subject: &Subject<'_>, doubt: Option<Doubt>) -> Opt
 
     let finding = Finding {
         partitions,
-        ..Finding::advice(check, text, &advice)
+        ..Finding::new(check, text, advice)
     };
     Some(with_election_topics(subject, &elections, finding))
 }
@@ -189,6 +189,6 @@ fn transactions_at_risk_finding(subject: &Subject<'_>) -> Option<Finding> {
         since: Some(Since::exactly(time)),
         ends_with_since: true,
         topics: vec![topic.shared_name()],
-        ..Finding::advice(Check::TransactionsAtRisk, text, advice)
+        ..Finding::new(Check::TransactionsAtRisk, text, advice)
     })
 }

@@ -9,7 +9,7 @@ use kraftd_core::types::{Illness, NodeId, SecurityProtocol, quote};
 use super::table::Check;
 use crate::facts::settings::{HEARTBEAT_INTERVAL_KEY, SESSION_TIMEOUT_KEY, replication_listener};
 use crate::facts::subject::{Subject, brokers_have};
-use crate::finding::{Finding, Severity};
+use crate::finding::Finding;
 use crate::remedies::Action;
 
 pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
@@ -27,7 +27,7 @@ fn degraded_finding(check: Check, brokers: Vec<i32>, text: String, advice: &str)
     Finding {
         remedies: Vec::from_iter(brokers.first().map(|id| Action::Inspect(*id).into())),
         brokers,
-        ..Finding::new(check, Severity::Degraded, text, advice)
+        ..Finding::new(check, text, advice)
     }
 }
 

@@ -12,7 +12,7 @@ use crate::facts::cluster::ClusterFacts;
 use crate::facts::settings::QUORUM_VOTERS_KEY;
 use crate::facts::since::Since;
 use crate::facts::subject::Subject;
-use crate::finding::{Finding, Severity};
+use crate::finding::Finding;
 use crate::remedies::Action;
 
 impl ClusterFacts {
@@ -120,6 +120,6 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32) -> Option<Finding> {
         ends_with_since: true,
         brokers: vec![id],
         remedies: vec![Action::Inspect(id).into()],
-        ..Finding::new(Check::BrokerCutOff, Severity::Degraded, text, advice)
+        ..Finding::new(Check::BrokerCutOff, text, advice)
     })
 }

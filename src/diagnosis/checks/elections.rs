@@ -103,7 +103,7 @@ pub(super) fn unclean_elections_finding(subject: &Subject<'_>) -> Option<Finding
 
     let finding = Finding {
         ends_with_since,
-        ..Finding::advice(Check::RecentUncleanElection, text, &advice)
+        ..Finding::new(Check::RecentUncleanElection, text, advice)
     };
     Some(with_election_topics(subject, &elections, finding))
 }
@@ -148,7 +148,7 @@ pub(super) fn emptied_partitions_finding(subject: &Subject<'_>) -> Option<Findin
          keep the old volume, which has the only copy, and tell the owners of the topics.{}",
         effect_on_applications(&elections)
     );
-    let finding = Finding::advice(Check::PartitionEmptied, text, &advice);
+    let finding = Finding::new(Check::PartitionEmptied, text, advice);
     Some(with_election_topics(subject, &elections, finding))
 }
 
@@ -190,6 +190,6 @@ pub(super) fn rescued_partitions_finding(subject: &Subject<'_>) -> Option<Findin
         rescue.choice.broker
     );
 
-    let finding = Finding::advice(Check::RecentRescue, text, &advice);
+    let finding = Finding::new(Check::RecentRescue, text, advice);
     Some(with_election_topics(subject, &elections, finding))
 }

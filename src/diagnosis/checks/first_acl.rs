@@ -32,6 +32,6 @@ pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
                   with that principal.";
     Some(Finding {
         brokers,
-        ..Finding::advice(Check::SuperUserMissing, text, advice)
+        ..Finding::new(Check::SuperUserMissing, text, advice)
     })
 }

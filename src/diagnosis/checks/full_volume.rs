@@ -9,7 +9,7 @@ use crate::facts::meter::disks::FULL_PERCENT;
 use crate::facts::readings::Disk;
 use crate::facts::source::SourceKind;
 use crate::facts::subject::Subject;
-use crate::finding::{Finding, Severity};
+use crate::finding::Finding;
 
 /// A volume with at least this many free bytes is not reported, however full it is in percent. The
 /// value is the default size of a log segment.
@@ -45,11 +45,6 @@ pub fn full_volume_finding(Volume { total, free }: Volume) -> Option<Finding> {
         bytes(free),
         bytes(total)
     );
-    let finding = Finding::new(
-        Check::DiskFilling,
-        Severity::Degraded,
-        text,
-        FULL_VOLUME_ADVICE,
-    );
+    let finding = Finding::new(Check::DiskFilling, text, FULL_VOLUME_ADVICE);
     Some(finding)
 }

@@ -59,12 +59,7 @@ pub fn halted_voter_finding(
         topic_count.map(|topic_count| format!(" with {}", count(topic_count, "topic")));
     let topics_text = topics_text.unwrap_or_default();
     let text = format!("{conflict}. Voter {id} no longer votes, and keeps its log{topics_text}.");
-    Some(Finding::new(
-        Check::TwoHistories,
-        Severity::Degraded,
-        text,
-        advice,
-    ))
+    Some(Finding::new(Check::TwoHistories, text, advice))
 }
 
 /// Builds the finding for a quorum that has halted because of conflicting metadata logs. It has one
@@ -111,6 +106,6 @@ pub fn halted_quorum_finding(
         remedies: choices
             .map(|choice| Action::KeepHistory(choice).into())
             .collect(),
-        ..Finding::new(Check::TwoHistories, Severity::Critical, text, &advice)
+        ..Finding::with_severity(Check::TwoHistories, Severity::Critical, text, advice)
     }
 }

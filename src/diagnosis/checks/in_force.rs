@@ -215,7 +215,7 @@ fn topic_finding(image: &Image, topic: &str, differences: &[(i32, &ConfigDiffere
         brokers,
         topics: vec![topic.into()],
         remedies,
-        ..Finding::degraded_or_advice(Check::SettingDiverged, text, &advice)
+        ..Finding::new(Check::SettingDiverged, text, advice)
     }
 }
 
@@ -309,7 +309,7 @@ fn broker_finding(
     Finding {
         brokers: vec![id],
         remedies,
-        ..Finding::degraded_or_advice(Check::SettingDiverged, text, &advice)
+        ..Finding::new(Check::SettingDiverged, text, advice)
     }
 }
 

@@ -18,7 +18,7 @@ use crate::facts::settings::{
 };
 use crate::facts::subject::{Subject, brokers_have};
 use crate::facts::survey::Scope;
-use crate::finding::{Finding, Severity};
+use crate::finding::Finding;
 use crate::remedies::{Action, FEWER_REPLICAS_WARNING};
 
 const SHARE_GROUP_STATE_TOPIC: &str = "__share_group_state";
@@ -103,7 +103,7 @@ fn uncreatable_topic_finding(
 
     // If the user asked about one topic or broker, omit a finding that is only advice.
     let is_in_scope = !check.is_advice() || subject.scope == Scope::Cluster;
-    is_in_scope.then(|| Finding::degraded_or_advice(check, text, &advice))
+    is_in_scope.then(|| Finding::new(check, text, advice))
 }
 
 /// A broker config with a harmful value, from `server.properties` or from the metadata.
@@ -218,7 +218,7 @@ fn size_limit_finding(subject: &Subject<'_>) -> Option<Finding> {
     Some(Finding {
         brokers: config.brokers,
         remedies: Vec::from_iter(removal.map(Into::into)),
-        ..Finding::new(Check::SizeLimit, Severity::Degraded, text, advice)
+        ..Finding::new(Check::SizeLimit, text, advice)
     })
 }
 
@@ -241,6 +241,6 @@ fn refused_segment_size_finding(subject: &Subject<'_>) -> Option<Finding> {
     };
     (subject.scope == Scope::Cluster).then(|| Finding {
         brokers: config.brokers,
-        ..Finding::advice(Check::UpgradeRefused, text, advice)
+        ..Finding::new(Check::UpgradeRefused, text, advice)
     })
 }

@@ -105,7 +105,7 @@ fn unreachable_finding(
             .map(|id| Action::Inspect(*id).into())
             .collect(),
         brokers,
-        ..Finding::new(Check::ListenerUnreachable, severity, text, advice)
+        ..Finding::with_severity(Check::ListenerUnreachable, severity, text, advice)
     }
 }
 

@@ -78,7 +78,7 @@ fn reassignment_finding(
         topics: partition_list.topics().cloned().collect(),
         partitions: partition_list.names().collect(),
         brokers: Vec::from_iter(brokers),
-        ..Finding::advice(check, text, advice)
+        ..Finding::new(check, text, advice)
     })
 }
 
@@ -309,7 +309,7 @@ pub(super) fn leftover_throttle_finding(
     let mut finding = Finding {
         brokers,
         remedies,
-        ..Finding::advice(Check::BrokerThrottle, text, advice)
+        ..Finding::new(Check::BrokerThrottle, text, advice)
     };
     finding.admit_partial_commands(subject.examples_max(), throttled_count, "running broker");
     Some(finding)

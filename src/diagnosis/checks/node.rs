@@ -109,13 +109,8 @@ pub fn findings(node: &LocalNode, now: Timestamp) -> Vec<Finding> {
 
 fn unknown_fields_finding(status: &Status) -> Option<Finding> {
     status.keeps_unknown_fields.then(|| {
-        let text = UNKNOWN_FIELDS_PROBLEM.to_owned();
-        Finding::new(
-            Check::Incomplete,
-            Severity::Degraded,
-            text,
-            UNKNOWN_FIELDS_ADVICE,
-        )
+        let text = UNKNOWN_FIELDS_PROBLEM;
+        Finding::new(Check::Incomplete, text, UNKNOWN_FIELDS_ADVICE)
     })
 }
 
@@ -136,7 +131,7 @@ fn certificate_findings(
         };
         let text = format!("The certificate of listener {listener} {state}.");
         let advice = "Replace its keystore; this node reloads the file.";
-        Finding::new(Check::Certificate, severity, text, advice)
+        Finding::with_severity(Check::Certificate, severity, text, advice)
     })
 }
 
@@ -183,7 +178,7 @@ pub fn finding_from_report(id: NodeId, reported: &OwnFinding) -> Finding {
     let text = format!("Controller {id} reports: {}", reported.text);
     Finding {
         controller: Some(id.0),
-        ..Finding::new(check, severity, text, &reported.advice)
+        ..Finding::with_severity(check, severity, text, &reported.advice)
     }
 }
 
@@ -200,7 +195,7 @@ pub fn finding_from_note(note: &BrokerNote) -> Option<Finding> {
                   --entity-type brokers --entity-default.";
     Some(Finding {
         brokers: vec![note.broker.0],
-        ..Finding::new(Check::ShutdownHeld, Severity::Degraded, text, advice)
+        ..Finding::new(Check::ShutdownHeld, text, advice)
     })
 }
 
@@ -225,7 +220,7 @@ fn describe_proven_losses(proofs: &[ProvenLoss]) -> Option<String> {
 fn local_metadata_findings(status: &Status, applied: LastApplied, now: Timestamp) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut add_finding = |check, severity, text: String, advice: &str| {
-        findings.push(Finding::new(check, severity, text, advice));
+        findings.push(Finding::with_severity(check, severity, text, advice));
     };
 
     // At most one of these branches explains why the metadata is not current. If `source` is set,

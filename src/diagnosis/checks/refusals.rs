@@ -11,7 +11,7 @@ use kraftd_core::types::{NodeId, Principal, Timestamp};
 use super::table::Check;
 use crate::facts::quorum::QuorumView;
 use crate::facts::since::Since;
-use crate::finding::{Finding, Severity};
+use crate::finding::Finding;
 
 /// Returns one finding for each series of equal refused attempts. A client that several controllers
 /// refuse for the same reason gets one finding.
@@ -95,7 +95,7 @@ fn finding(
             "{refusers} {} refusing {client}: {reason}.",
             form(controller_count, "keeps", "keep")
         );
-        Finding::new(check, Severity::Degraded, text, advice)
+        Finding::new(check, text, advice)
     } else {
         let attempts = count(refusal.count, noun);
         let last_time = clock(refusal.last, now);
@@ -108,7 +108,7 @@ fn finding(
         } else {
             format!("{refusers} refused {attempts} {source}, the last at {last_time}: {reason}.")
         };
-        Finding::advice(Check::ClientRefused, text, advice)
+        Finding::new(Check::ClientRefused, text, advice)
     };
 
     // A node that fetches counts as a broker unless it is a voter.

@@ -16,7 +16,7 @@ use kraftd_core::types::{BrokerNote, NoteKind, quote};
 use super::table::Check;
 use crate::facts::counts::BrokerLoad;
 use crate::facts::subject::{Subject, brokers_have};
-use crate::finding::{Finding, Severity};
+use crate::finding::Finding;
 use crate::remedies::Action;
 
 /// `partition-limit` is reported once usage reaches this percentage of a configured limit.
@@ -141,7 +141,7 @@ fn replaced_disks_finding(subject: &Subject<'_>) -> Option<Finding> {
     );
     Some(Finding {
         brokers,
-        ..Finding::new(Check::DiskReplaced, Severity::Degraded, text, advice)
+        ..Finding::new(Check::DiskReplaced, text, advice)
     })
 }
 
@@ -181,7 +181,7 @@ fn missing_directory_ids_finding(subject: &Subject<'_>) -> Option<Finding> {
     };
     Some(Finding {
         brokers,
-        ..Finding::advice(Check::DiskHoldBlind, text, advice)
+        ..Finding::new(Check::DiskHoldBlind, text, advice)
     })
 }
 
@@ -202,7 +202,7 @@ fn trusted_disks_finding(subject: &Subject<'_>) -> Option<Finding> {
     Some(with_config_removal(
         subject,
         TRUSTED_DISKS,
-        Finding::advice(Check::DisksTrusted, text, advice),
+        Finding::new(Check::DisksTrusted, text, advice),
     ))
 }
 
@@ -233,7 +233,7 @@ fn demoted_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
         DEMOTED,
         Finding {
             brokers,
-            ..Finding::advice(Check::BrokerDemoted, text, &advice)
+            ..Finding::new(Check::BrokerDemoted, text, advice)
         },
     ))
 }
@@ -252,7 +252,7 @@ fn unused_patterns_finding(subject: &Subject<'_>) -> Option<Finding> {
     let text = format!("No topic matches this part of {PROTECTED_TOPICS}: {unused_patterns}.");
     let advice = "Use comma-separated regular expressions that match whole topic names, as in \
         prod-.*,orders.";
-    (!patterns.is_empty()).then(|| Finding::advice(Check::ProtectionUnused, text, advice))
+    (!patterns.is_empty()).then(|| Finding::new(Check::ProtectionUnused, text, advice))
 }
 
 /// Reports that `count` is near or above the limit in the config `key`. `usage` describes the count
@@ -268,7 +268,7 @@ fn near_limit_finding(
     let advice = "The controller refuses partitions beyond the limit. Delete topics, add brokers, \
          or raise the limit.";
     (count * 100 >= limit.saturating_mul(LIMIT_WARN_PERCENT))
-        .then(|| Finding::advice(Check::PartitionLimit, text, advice))
+        .then(|| Finding::new(Check::PartitionLimit, text, advice))
 }
 
 fn partition_limit_finding(subject: &Subject<'_>) -> Option<Finding> {
@@ -317,7 +317,7 @@ fn ignored_by_java_finding(subject: &Subject<'_>) -> Option<Finding> {
     );
     let advice = "These configs take effect only while the active controller is kraftd.";
     (!keys.is_empty() && !java_voters.is_empty())
-        .then(|| Finding::advice(Check::IgnoredByJava, text, advice))
+        .then(|| Finding::new(Check::IgnoredByJava, text, advice))
 }
 
 /// Returns two texts for the user: why the controller cannot query a broker, and the fix. `detail`
@@ -405,7 +405,7 @@ fn query_failure_findings(subject: &Subject<'_>) -> Vec<Finding> {
         );
         Some(Finding {
             brokers,
-            ..Finding::advice(Check::ComparisonBlind, text, &advice)
+            ..Finding::new(Check::ComparisonBlind, text, advice)
         })
     };
 
@@ -441,6 +441,6 @@ fn crash_detection_finding(subject: &Subject<'_>) -> Option<Finding> {
     );
     Some(Finding {
         brokers,
-        ..Finding::advice(Check::CrashDetectionBlind, text, &advice)
+        ..Finding::new(Check::CrashDetectionBlind, text, advice)
     })
 }

@@ -7,7 +7,7 @@ use kraftd_core::types::{BrokerNote, NoteKind, quote};
 use super::table::{Check, CheckTrait};
 use crate::facts::quorum::QuorumView;
 use crate::facts::subject::Subject;
-use crate::finding::{Finding, Severity};
+use crate::finding::Finding;
 
 /// Whether the refused process may be the one with the broker's data. That happens if a process
 /// with an empty disk has won the id after a crash of the broker.
@@ -42,7 +42,7 @@ pub(crate) fn finding(image: &Image, note: &BrokerNote) -> Finding {
     );
     Finding {
         brokers: vec![id.0],
-        ..Finding::new(Check::SecondProcess, Severity::Degraded, text, advice)
+        ..Finding::new(Check::SecondProcess, text, advice)
     }
 }
 

@@ -183,7 +183,7 @@ fn override_finding(config_override: &Override, brokers: Vec<i32>, all_in_sync: 
     Finding {
         brokers,
         remedies: Vec::from_iter(action.map(Into::into)),
-        ..Finding::advice(check, text, advice)
+        ..Finding::new(check, text, advice)
     }
 }
 
@@ -316,7 +316,7 @@ fn invalid_value_finding(image: &Image) -> Option<Finding> {
     );
     let advice = "The static config or Kafka's default applies instead, such as a retention of 7 \
                   days. Set a valid value with kafka-configs.sh.";
-    (!invalid_configs.is_empty()).then(|| Finding::advice(Check::SettingInvalid, text, advice))
+    (!invalid_configs.is_empty()).then(|| Finding::new(Check::SettingInvalid, text, advice))
 }
 
 /// Reports the read-only configs that are set dynamically.
@@ -334,7 +334,7 @@ fn read_only_config_finding(image: &Image) -> Option<Finding> {
                   kafka-configs.sh of Kafka 3.9, change any other config instead, which also \
                   removes this one. The config works only in server.properties, where a shorter \
                   retention would delete messages.";
-    (!read_only_configs.is_empty()).then(|| Finding::advice(Check::SettingNotDynamic, text, advice))
+    (!read_only_configs.is_empty()).then(|| Finding::new(Check::SettingNotDynamic, text, advice))
 }
 
 /// Reports the cluster-wide `kraftd.*` configs that keep `kafka-configs.sh` of Kafka 3.9 from
@@ -373,7 +373,7 @@ fn configs_tool_blocked_finding(image: &Image) -> Option<Finding> {
     }
     Some(Finding {
         remedies,
-        ..Finding::advice(Check::ConfigsToolBlocked, text, &advice)
+        ..Finding::new(Check::ConfigsToolBlocked, text, advice)
     })
 }
 

@@ -73,7 +73,7 @@ fn undiagnosed_stall_finding(
          again, and do not stop any other broker.";
     Some(Finding {
         brokers,
-        ..Finding::new(Check::BrokerSick, Severity::Unknown, text, advice)
+        ..Finding::with_severity(Check::BrokerSick, Severity::Unknown, text, advice)
     })
 }
 
@@ -166,7 +166,7 @@ fn diagnosis_finding(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Finding {
         topics: topics.into_iter().cloned().collect(),
         effects,
         remedies,
-        ..Finding::new(
+        ..Finding::with_severity(
             Check::BrokerSick,
             severity,
             describe_illness(diagnosis, is_active),
@@ -451,6 +451,6 @@ fn probation_finding(subject: &Subject<'_>, id: i32) -> Finding {
     Finding {
         brokers: vec![id],
         remedies: vec![Action::Inspect(id).into(), removal.into()],
-        ..Finding::new(Check::BrokerSick, Severity::Degraded, text, advice)
+        ..Finding::new(Check::BrokerSick, text, advice)
     }
 }

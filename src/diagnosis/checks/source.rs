@@ -11,12 +11,8 @@ use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::finding::{Finding, Severity};
 
-fn unknown_severity_finding(
-    check: Check,
-    text: impl Into<String>,
-    advice: impl Into<String>,
-) -> Finding {
-    Finding::new(check, Severity::Unknown, text, advice)
+fn unknown_severity_finding(check: Check, text: impl Into<String>, advice: &str) -> Finding {
+    Finding::with_severity(check, Severity::Unknown, text, advice)
 }
 
 pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
@@ -32,7 +28,7 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         let text = format!("The cluster is newer than this release of kraftd: {level}.");
         let advice = "Upgrade kraftd. Until then, the diagnostic commands assume the rules of the \
                       known releases, and a kraftd controller cannot join.";
-        Finding::advice(Check::NewerKafka, text, advice)
+        Finding::new(Check::NewerKafka, text, advice)
     }));
 
     match &source.kind {
@@ -72,7 +68,7 @@ fn no_registered_broker_finding(subject: &Subject<'_>) -> Option<Finding> {
         let advice = "Start the brokers. If they are running, their logs say why they cannot \
                       register: compare their cluster id, their controller.quorum.* addresses and \
                       their controller listener with those of the controllers.";
-        Finding::new(Check::NoBrokerRegistered, Severity::Degraded, text, advice)
+        Finding::new(Check::NoBrokerRegistered, text, advice)
     })
 }
 
@@ -107,9 +103,9 @@ fn broker_view_findings(subject: &Subject<'_>, view: &BrokerView) -> Vec<Finding
         .as_ref()
         .is_some_and(|failure| failure.kind == FailureKind::TooNew);
     if is_log_too_new && source.unknown_feature_level.is_none() {
-        findings.push(Finding::advice(
+        findings.push(Finding::new(
             Check::NewerKafka,
-            "The metadata log has records that this release cannot read.".to_owned(),
+            "The metadata log has records that this release cannot read.",
             "Upgrade kraftd. Until then, commands such as `kraftd status` show only what the \
              brokers report.",
         ));
@@ -141,11 +137,8 @@ pub fn finding_for_read_failure(failure: &Failure) -> Option<Finding> {
     };
 
     let text = format!("{cause}, so brokers and partitions are unknown.");
-    Some(unknown_severity_finding(
-        check,
-        text,
-        format!("{}.{advice}", failure.text.trim_end_matches('.')),
-    ))
+    let advice = format!("{}.{advice}", failure.text.trim_end_matches('.'));
+    Some(unknown_severity_finding(check, text, &advice))
 }
 
 /// Reports a quorum leader that has committed nothing since its election. Every new leader briefly
@@ -165,7 +158,7 @@ fn no_first_commit_finding(subject: &Subject<'_>) -> Option<Finding> {
     let advice = "A majority of the voters must fetch its log. Start any missing voter, and \
                   check the logs and the connections of those that lag.";
     (has_log_fetch_failed && report.high_watermark < 0)
-        .then(|| Finding::new(Check::CommitsStalled, Severity::Critical, text, advice))
+        .then(|| Finding::with_severity(Check::CommitsStalled, Severity::Critical, text, advice))
 }
 
 /// Reports a broker with metadata that the quorum lacks. If the controllers restart with empty
@@ -180,7 +173,7 @@ fn lost_metadata_finding(view: &BrokerView) -> Option<Finding> {
                   docs/guide/emergencies.md#lost-majority: each broker has a copy of the log. To \
                   give that metadata up instead, see docs/recovery.md#after-a-loss.";
     view.is_ahead
-        .then(|| Finding::new(Check::MetadataLost, Severity::Critical, text, advice))
+        .then(|| Finding::with_severity(Check::MetadataLost, Severity::Critical, text, advice))
 }
 
 /// Reports that no broker responded to the last attempt to refresh the metadata.
@@ -193,7 +186,7 @@ fn no_broker_finding(view: &BrokerView) -> Option<Finding> {
     let text = format!("No broker responds, so this is only the last known state. {error}.");
     let advice = "Unless that error names the cause, check that the brokers are running, and that \
                   this machine can reach them.";
-    Some(Finding::new(
+    Some(Finding::with_severity(
         Check::NoBroker,
         Severity::Critical,
         text,
@@ -218,5 +211,10 @@ fn isolated_broker_finding(subject: &Subject<'_>, view: &BrokerView) -> Option<F
         .quorum()
         .leader
         .map_or(Severity::Critical, |_| Severity::Degraded);
-    Some(Finding::new(Check::Unreachable, severity, text, advice))
+    Some(Finding::with_severity(
+        Check::Unreachable,
+        severity,
+        text,
+        advice,
+    ))
 }

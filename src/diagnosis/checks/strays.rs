@@ -84,6 +84,6 @@ pub fn findings(strays: &[Stray], image: Option<&Image>, examples_max: usize) ->
             "The directory has {count_text}: {names}. {}",
             kind.explanation()
         );
-        Finding::advice(Check::StrayPartitions, text, STRAY_ADVICE)
+        Finding::new(Check::StrayPartitions, text, STRAY_ADVICE)
     }))
 }

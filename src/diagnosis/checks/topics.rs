@@ -276,7 +276,7 @@ fn finding_for_weakness(
         remedies: actions.map(Into::into).collect(),
         topics,
         partitions,
-        ..Finding::degraded_or_advice(check, text, &advice)
+        ..Finding::new(check, text, advice)
     };
     if topic_count > subject.examples_max() {
         finding.admit_partial_commands(finding.remedies.len(), topic_count, "topic");
@@ -298,7 +298,7 @@ fn assumed_min_isr_finding(subject: &Subject<'_>, survey: &PartitionSurvey) -> O
          without their own value. If the brokers' server.properties has a higher value, more \
          partitions may reject acks=all."
     );
-    Some(Finding::advice(
+    Some(Finding::new(
         Check::MinIsrAssumed,
         text,
         ASSUMED_MIN_ISR_ADVICE,

@@ -239,7 +239,7 @@ fn finding_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByConditi
             .into_iter()
             .map(Remedy::from)
             .collect(),
-        ..Finding::new(check, Severity::Degraded, text, advice)
+        ..Finding::new(check, text, advice)
     }
 }
 
@@ -519,7 +519,7 @@ fn silent_broker_findings(subject: &Subject<'_>) -> Vec<Finding> {
             ends_with_since: true,
             brokers: vec![id.0],
             remedies: vec![Action::Inspect(id.0).into()],
-            ..Finding::new(Check::BrokerSilent, Severity::Degraded, text, advice)
+            ..Finding::new(Check::BrokerSilent, text, advice)
         }
     });
     findings.collect()
@@ -558,6 +558,6 @@ fn unconfirmed_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
     let advice = "Try again in a few seconds: a broker that has died will be fenced by then.";
     Some(Finding {
         brokers,
-        ..Finding::new(Check::BrokerUnconfirmed, Severity::Unknown, text, advice)
+        ..Finding::with_severity(Check::BrokerUnconfirmed, Severity::Unknown, text, advice)
     })
 }

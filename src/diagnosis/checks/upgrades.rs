@@ -86,7 +86,7 @@ fn static_min_isr_finding(subject: &Subject<'_>) -> Option<Finding> {
     );
     Some(Finding {
         remedies: Vec::from_iter(all_brokers_agree.then(|| action.into())),
-        ..Finding::advice(Check::MinIsrInFiles, text, advice)
+        ..Finding::new(Check::MinIsrInFiles, text, advice)
     })
 }
 
@@ -211,11 +211,11 @@ fn available_upgrade_finding(
     let mut brokers = subject.image().brokers().values();
     if !brokers.all(|broker| broker.is_active()) {
         let advice = with_unsupported_level_warning("Wait until all brokers are running.", level);
-        return Finding::advice(check, text, &advice);
+        return Finding::new(check, text, advice);
     }
     Finding {
         remedies: vec![Action::UpgradeFeature(METADATA_VERSION, level).into()],
-        ..Finding::advice(check, text, &with_unsupported_level_warning(advice, level))
+        ..Finding::new(check, text, with_unsupported_level_warning(advice, level))
     }
 }
 
@@ -245,10 +245,10 @@ fn blocked_upgrade_finding(
     let older_brokers = older_nodes.filter(|node| node.is_broker());
     Finding {
         brokers: older_brokers.map(|node| node.id.0).collect(),
-        ..Finding::advice(
+        ..Finding::new(
             Check::UpgradeBlocked,
             text,
-            &with_unsupported_level_warning(advice, level),
+            with_unsupported_level_warning(advice, level),
         )
     }
 }
@@ -323,6 +323,6 @@ fn features_behind_finding(
         remedies: safe_upgrades
             .map(|&(name, level)| Action::UpgradeFeature(name, level).into())
             .collect(),
-        ..Finding::advice(Check::FeaturesBehind, text, &advice)
+        ..Finding::new(Check::FeaturesBehind, text, advice)
     })
 }

@@ -58,6 +58,6 @@ pub(crate) fn finding(subject: &Subject<'_>) -> Option<Finding> {
     );
     Some(Finding {
         brokers,
-        ..Finding::advice(Check::VoterListIncomplete, text, &advice)
+        ..Finding::new(Check::VoterListIncomplete, text, advice)
     })
 }

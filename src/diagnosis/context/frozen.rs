@@ -114,7 +114,7 @@ fn lost_broker_finding(
         brokers: vec![id],
         topics: topics.into_iter().cloned().collect(),
         effects,
-        ..Finding::new(Check::BrokerDown, severity, text, next_step)
+        ..Finding::with_severity(Check::BrokerDown, severity, text, next_step)
     }
 }
 

@@ -269,5 +269,5 @@ pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
     let more_suffix = if gaps.len() > 1 { ", and more" } else { "" };
     let text = format!("Not protected: {}{more_suffix}.", gaps.first()?.headline());
     let advice = "`kraftd protections` shows the reasons and the fixes.";
-    Some(Finding::advice(Check::ProtectionOff, text, advice))
+    Some(Finding::new(Check::ProtectionOff, text, advice))
 }

@@ -43,11 +43,11 @@ fn combined_node_leads_with_its_broker_and_keeps_the_warning_for_its_voter() {
     let voter = Finding {
         controller: Some(3),
         warning: Some("Read its log first."),
-        ..Finding::new(Check::Unreachable, Severity::Critical, "", "")
+        ..Finding::with_severity(Check::Unreachable, Severity::Critical, "", "")
     };
     let broker = Finding {
         brokers: vec![3],
-        ..Finding::new(Check::BrokerDown, Severity::Degraded, "", "")
+        ..Finding::new(Check::BrokerDown, "", "")
     };
 
     let entries = entry::group_by_node([&voter, &broker].into_iter());
@@ -154,7 +154,7 @@ fn warning_of_a_lagging_voter_stays_beside_a_more_specific_finding() {
     let mut findings = checks::quorum::compare_controllers(&quorum, None);
     findings.push(Finding {
         brokers: vec![3],
-        ..Finding::new(Check::BrokerDown, Severity::Degraded, "", "")
+        ..Finding::new(Check::BrokerDown, "", "")
     });
 
     let entries = entry::group_by_node(findings.iter());
@@ -167,7 +167,7 @@ fn warning_of_a_lagging_voter_stays_beside_a_more_specific_finding() {
 fn lead_is_present_then_of_a_broker_then_specific_then_with_effects() {
     let of_broker = |check| Finding {
         brokers: vec![3],
-        ..Finding::new(check, Severity::Degraded, "", "")
+        ..Finding::new(check, "", "")
     };
     let mut cluster = Cluster::new("---");
     cluster.topic("t", &[&[1, 3]]);
@@ -181,7 +181,7 @@ fn lead_is_present_then_of_a_broker_then_specific_then_with_effects() {
         },
         Finding {
             controller: Some(3),
-            ..Finding::new(Check::SlowDisk, Severity::Degraded, "", "")
+            ..Finding::new(Check::SlowDisk, "", "")
         },
         of_broker(Check::BrokerSilent),
         of_broker(Check::DiskFilling),

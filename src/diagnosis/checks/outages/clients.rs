@@ -58,7 +58,7 @@ pub(super) fn broker_certificate_findings(subject: &Subject<'_>) -> Vec<Finding>
                       config: a restarted broker could not replicate.";
         Some(Finding {
             brokers,
-            ..Finding::new(Check::BrokerCertificate, severity, text, advice)
+            ..Finding::with_severity(Check::BrokerCertificate, severity, text, advice)
         })
     }))
 }
@@ -126,7 +126,7 @@ fn grown_offsets_topic_finding(
                   If all brokers have restarted since, search this broker's log for \"Failed to \
                   load\".";
     (first_stall.index >= configured_count)
-        .then(|| Finding::degraded_or_advice(Check::SettingConflict, text, advice))
+        .then(|| Finding::new(Check::SettingConflict, text, advice))
 }
 
 /// Reports the group coordinators that have not loaded their partitions.
@@ -151,7 +151,7 @@ pub(super) fn coordinator_findings(subject: &Subject<'_>) -> Vec<Finding> {
                           partition count of that topic.";
             Finding {
                 remedies: vec![Action::Inspect(id).into()],
-                ..Finding::new(Check::CoordinatorFailed, Severity::Critical, text, advice)
+                ..Finding::with_severity(Check::CoordinatorFailed, Severity::Critical, text, advice)
             }
         },
     )
@@ -191,7 +191,7 @@ pub(super) fn hanging_transaction_findings(subject: &Subject<'_>) -> Vec<Finding
                 span(first_stall.ms.unsigned_abs()),
                 count(first_stall.blocked, "message")
             );
-            Finding::new(Check::TransactionHanging, Severity::Critical, text, advice)
+            Finding::with_severity(Check::TransactionHanging, Severity::Critical, text, advice)
         },
     );
 

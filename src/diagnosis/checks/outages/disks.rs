@@ -121,7 +121,7 @@ fn finding(subject: &Subject<'_>, disk: &Disk, warn_percent: i64) -> Finding {
             .iter()
             .map(|topic| topic.name.as_str().into())
             .collect(),
-        ..Finding::new(check, severity, text, advice.join(" "))
+        ..Finding::with_severity(check, severity, text, advice.join(" "))
     }
 }
 
@@ -288,7 +288,7 @@ pub(super) fn controller_disk_findings(subject: &Subject<'_>) -> Vec<Finding> {
                       log, or move other files away. Delete nothing in __cluster_metadata-0.";
         (percent >= warn_percent && free < CONTROLLER_FREE_BYTES_MIN).then(|| Finding {
             controller: Some(id.0),
-            ..Finding::new(Check::ControllerDisk, Severity::Degraded, text, advice)
+            ..Finding::new(Check::ControllerDisk, text, advice)
         })
     }))
 }

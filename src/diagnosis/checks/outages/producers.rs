@@ -4,7 +4,7 @@ use kraftd_core::types::format::{duration, examples, form, number};
 
 use crate::checks::table::Check;
 use crate::facts::subject::Subject;
-use crate::finding::{Finding, Severity};
+use crate::finding::Finding;
 
 /// Reports that new producer ids are being allocated at a sustained rate that reaches the
 /// configured warning rate.
@@ -25,6 +25,6 @@ pub(crate) fn producer_flood_finding(subject: &Subject<'_>) -> Option<Finding> {
                   make it reuse one producer.";
     Some(Finding {
         brokers: rate.brokers,
-        ..Finding::new(Check::ProducerFlood, Severity::Degraded, text, advice)
+        ..Finding::new(Check::ProducerFlood, text, advice)
     })
 }

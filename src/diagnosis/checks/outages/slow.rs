@@ -8,7 +8,7 @@ use crate::facts::meter::job::FOLLOWER_LATE_AFTER_MS;
 use crate::facts::readings::Slowness;
 use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
-use crate::finding::{Finding, Severity};
+use crate::finding::Finding;
 use crate::forecast::StopCost;
 use crate::remedies::Action;
 
@@ -42,10 +42,10 @@ fn finding(subject: &Subject<'_>, slowness: &Slowness) -> Option<Finding> {
                 "Writes with acks=all wait for broker {id}, whose rack {} seems distant.",
                 quote(rack)
             );
-            Finding::advice(
+            Finding::new(
                 Check::RackDistant,
                 text,
-                &format!("{evidence} If the rack is not far away, check its network."),
+                format!("{evidence} If the rack is not far away, check its network."),
             )
         }
         _ => {
@@ -57,7 +57,7 @@ fn finding(subject: &Subject<'_>, slowness: &Slowness) -> Option<Finding> {
             );
             Finding {
                 remedies: vec![action.into()],
-                ..Finding::new(Check::BrokerSlow, Severity::Degraded, text, advice)
+                ..Finding::new(Check::BrokerSlow, text, advice)
             }
         }
     };

@@ -37,6 +37,6 @@ fn finding(id: i32, slow_response: SlowResponse) -> Finding {
     Finding {
         brokers: vec![id],
         remedies: vec![Action::Inspect(id).into()],
-        ..Finding::degraded_or_advice(Check::BrokerUnresponsive, text, UNRESPONSIVE_BROKER_ADVICE)
+        ..Finding::new(Check::BrokerUnresponsive, text, UNRESPONSIVE_BROKER_ADVICE)
     }
 }

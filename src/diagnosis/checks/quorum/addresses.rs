@@ -24,7 +24,7 @@ fn outdated_address_finding(answer: &Answer) -> Finding {
     let text = format!("No controller listens at {address}, and no voter has that address.");
     let advice = "If that controller was removed, take its address out of --bootstrap-controller, \
                   or out of the saved connection profile.";
-    Finding::degraded_or_advice(Check::GhostRegistration, text, advice)
+    Finding::new(Check::GhostRegistration, text, advice)
 }
 
 /// Reports the failed queries and foreign clusters at addresses that belong to no known controller.
@@ -48,7 +48,7 @@ pub(super) fn other_address_findings(quorum: &Quorum<'_>) -> Vec<Finding> {
         let address = &answer.address;
         Some(match &answer.view {
             Err(_) if is_outdated_address(quorum, answer) => outdated_address_finding(answer),
-            Err(_) => Finding::degraded_or_advice(
+            Err(_) => Finding::new(
                 Check::Unreachable,
                 format!(
                     "Cannot query a controller at {address}: {}.",
@@ -56,7 +56,7 @@ pub(super) fn other_address_findings(quorum: &Quorum<'_>) -> Vec<Finding> {
                 ),
                 &advice,
             ),
-            Ok(view) => Finding::degraded_or_advice(
+            Ok(view) => Finding::new(
                 Check::OtherCluster,
                 format!(
                     "{address} belongs to cluster {}.",

@@ -40,7 +40,7 @@ pub(super) fn conflicting_logs_finding(quorum: &Quorum<'_>) -> Option<Finding> {
         let advice = "The quorum has continued without it. Restart it with the --keep-history of \
                       the other voters, or stop it and move its __cluster_metadata-0 away. The \
                       metadata that only this node has is then lost.";
-        Finding::degraded_or_advice(Check::TwoHistories, text, advice)
+        Finding::new(Check::TwoHistories, text, advice)
     } else {
         histories::halted_quorum_finding(conflict, |id| {
             let status = statuses().find(|status| status.key.id == id)?;
@@ -64,9 +64,9 @@ pub(super) fn missing_leader_finding(quorum: &Quorum<'_>) -> Option<Finding> {
         .most_current_view()
         .filter(|view| view.leader_response.is_none())?;
     if most_current_view.denied_operations.contains(&"DESCRIBE") {
-        let text = "The controllers deny DescribeQuorum.".to_owned();
+        let text = "The controllers deny DescribeQuorum.";
         let advice = "Use --command-config with a principal that has DESCRIBE on the cluster.";
-        return Some(Finding::degraded_or_advice(Check::Denied, text, advice));
+        return Some(Finding::new(Check::Denied, text, advice));
     }
 
     if quorum.is_outside_network {
@@ -92,7 +92,7 @@ pub(super) fn first_election_finding(quorum: &Quorum<'_>) -> Finding {
     };
     let advice = "In a new cluster, start the other voters. In an existing cluster, start them \
                   with their original metadata directories; do not format them.";
-    Finding::degraded_or_advice(Check::NoLeader, text, advice)
+    Finding::new(Check::NoLeader, text, advice)
 }
 
 /// The finding for a running node that has no leader, but expects one within seconds.
@@ -108,7 +108,7 @@ pub(super) fn handover_finding(status: &Status) -> Finding {
                   other voter now.";
     Finding {
         since: Some(Since::exactly(status.leader_since)),
-        ..Finding::degraded_or_advice(Check::NoLeader, text.to_owned(), advice)
+        ..Finding::new(Check::NoLeader, text, advice)
     }
 }
 
@@ -184,7 +184,7 @@ pub(super) fn leaderless_quorum_finding(quorum: &Quorum<'_>) -> Finding {
     } else {
         "An election may be under way. If this lasts, the logs of the voters say why."
     };
-    Finding::degraded_or_advice(Check::NoLeader, text, advice)
+    Finding::new(Check::NoLeader, text, advice)
 }
 
 /// Reports that the responding controllers cannot reach enough voters for an election. The evidence
@@ -213,7 +213,7 @@ fn unreachable_majority_finding(
     let advice = "Start any missing voter with its original metadata directory. If the voter is \
                   running, check that it listens at that address, then check the network and the \
                   credentials.";
-    Some(Finding::degraded_or_advice(Check::NoLeader, text, advice))
+    Some(Finding::new(Check::NoLeader, text, advice))
 }
 
 /// Builds the finding for a command that runs behind a port-forward and has not reached the leader.
@@ -245,7 +245,7 @@ fn leader_out_of_reach_finding(quorum: &Quorum<'_>, most_current_view: &VoterFac
             "The leader cannot be reached from here.".to_owned(),
         ),
     };
-    Finding::degraded_or_advice(check, text, advice)
+    Finding::new(check, text, advice)
 }
 
 /// Reports that the quorum cannot commit: the leader's disk write is overdue, and the other voters
@@ -269,5 +269,5 @@ pub(super) fn leader_disk_stall_finding(quorum: &Quorum<'_>) -> Option<Finding> 
     let text = format!("The quorum cannot commit without its leader. {disk_sentence}");
     let advice = "Check that disk, and start any missing voter.";
     (fetching_count < majority(quorum.voters.len()))
-        .then(|| Finding::degraded_or_advice(Check::CommitsStalled, text, advice))
+        .then(|| Finding::new(Check::CommitsStalled, text, advice))
 }

@@ -94,11 +94,7 @@ pub(super) fn wrong_address_finding(
         "Make it listen at the recorded address, or fix the network, its host name or the \
          credentials. If that address is wrong, {correction}."
     );
-    Some(Finding::degraded_or_advice(
-        Check::UnreachableEndpoint,
-        text,
-        &advice,
-    ))
+    Some(Finding::new(Check::UnreachableEndpoint, text, advice))
 }
 
 /// Reports a controller that this process cannot query, if the other controllers have no contact
@@ -122,7 +118,7 @@ pub(super) fn reported_silence_finding(
         Some(silence) => format!("A controller has had no contact with voter {id} for {silence}."),
         None => format!("Voter {id} has not fetched from this leader."),
     };
-    Some(Finding::degraded_or_advice(
+    Some(Finding::new(
         Check::Unreachable,
         text,
         advice_for_port(None),
@@ -222,11 +218,7 @@ pub(super) fn unreachable_member_finding(
             ""
         };
         let advice = format!("{advice}{combined_node_advice}");
-        return Some(Finding::degraded_or_advice(
-            Check::UnreachableEndpoint,
-            text,
-            &advice,
-        ));
+        return Some(Finding::new(Check::UnreachableEndpoint, text, advice));
     }
 
     if member.voter.is_none() && !quorum.voters.is_empty() {
@@ -241,16 +233,12 @@ pub(super) fn unreachable_member_finding(
     };
     let text = format!("{noun} {id} {failure_text}.{silence_text}");
     if let Some(advice) = advice_for_wrong_process(quorum, member) {
-        return Some(Finding::degraded_or_advice(
-            Check::Unreachable,
-            text,
-            advice,
-        ));
+        return Some(Finding::new(Check::Unreachable, text, advice));
     }
 
     Some(Finding {
         controller: Some(id.0),
-        ..Finding::degraded_or_advice(
+        ..Finding::new(
             Check::Unreachable,
             text,
             advice_for_port(port_symptom(member)),
@@ -305,11 +293,7 @@ pub(super) fn wrong_advertised_address_finding(
         format!("Node {id} is running, but not at its advertised address {address}: {error}.");
     let advice = "Other nodes use that address when this node is the active controller. Correct \
                   its advertised.listeners and restart it.";
-    Some(Finding::degraded_or_advice(
-        Check::UnreachableEndpoint,
-        text,
-        advice,
-    ))
+    Some(Finding::new(Check::UnreachableEndpoint, text, advice))
 }
 
 /// Builds the finding for a stopped controller that is registered, but is not a voter.
@@ -317,7 +301,7 @@ fn leftover_registration_finding(quorum: &Quorum<'_>, id: NodeId, text: String) 
     let advice = "Its registration blocks upgrades to feature levels that this controller does not \
                   support. The registration cannot be removed below metadata.version 4.4-IV2. \
                   Before an upgrade, start a controller of the new release with this node.id once.";
-    let mut finding = Finding::degraded_or_advice(Check::GhostRegistration, text, advice);
+    let mut finding = Finding::new(Check::GhostRegistration, text, advice);
 
     if quorum
         .most_current_view()

@@ -14,7 +14,6 @@ use crate::checks::histories::{self, DISCARD_ADVICE, KEEP_ADVICE};
 use crate::facts::members::{Controller, Quorum};
 use crate::facts::phase::NodePhase;
 use crate::facts::voter::VoterFacts;
-use crate::finding::Severity;
 use crate::remedies::Action;
 use crate::{Check, Finding, health};
 
@@ -84,10 +83,10 @@ fn not_following_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option
     let advice = format!("{KEEP_OTHER_VOTERS_WARNING} This takes a few seconds.");
     Some(Finding {
         warning: Some(KEEP_OTHER_VOTERS_WARNING),
-        ..Finding::degraded_or_advice(
+        ..Finding::new(
             Check::NotReady,
             format!("{noun} {} {state}.", member.id),
-            &advice,
+            advice,
         )
     })
 }
@@ -125,7 +124,7 @@ fn held_voter_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Fi
     let advice = format!("{KEEP_OTHER_VOTERS_WARNING} {KEEP_ADVICE} {DISCARD_ADVICE}");
     Some(Finding {
         warning: Some(KEEP_OTHER_VOTERS_WARNING),
-        ..Finding::new(Check::Lag, Severity::Degraded, text, &advice)
+        ..Finding::new(Check::Lag, text, advice)
     })
 }
 
@@ -149,11 +148,7 @@ fn not_voting_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Fi
         "A static quorum has only the voters of controller.quorum.voters: see \
          docs/guide/voters.md#grow-a-static-quorum. If it should not vote, stop it."
     };
-    Some(Finding::degraded_or_advice(
-        Check::ControllerNotVoting,
-        text,
-        advice,
-    ))
+    Some(Finding::new(Check::ControllerNotVoting, text, advice))
 }
 
 /// Reports a second process that fetches with the node id of this voter.
@@ -210,11 +205,7 @@ pub(super) fn other_directory_finding(
     if is_standalone {
         let advice = "Start it with the voter's original directory. If that is lost, follow the \
             advice for `stale-voter-set`.";
-        return Some(Finding::degraded_or_advice(
-            Check::OtherDirectory,
-            text,
-            advice,
-        ));
+        return Some(Finding::new(Check::OtherDirectory, text, advice));
     }
 
     // Suggest replacing the voter only if there is a leader, which proves that the voter set is
@@ -222,25 +213,21 @@ pub(super) fn other_directory_finding(
     if quorum.leader().is_none() {
         let advice = "Start it with the voter's original directory. Only a quorum with a leader \
             can replace a voter.";
-        return Some(Finding::degraded_or_advice(
-            Check::OtherDirectory,
-            text,
-            advice,
-        ));
+        return Some(Finding::new(Check::OtherDirectory, text, advice));
     }
 
     let advice = "Start it with the voter's original directory. If that is lost, replace the voter \
                   while the quorum has a leader:";
     Some(Finding {
         remedies: vec![Action::ReplaceVoter(address_for_kafka_tools(quorum), voter).into()],
-        ..Finding::degraded_or_advice(Check::OtherDirectory, text, advice)
+        ..Finding::new(Check::OtherDirectory, text, advice)
     })
 }
 
 fn slow_disk_finding(member: &Controller<'_>) -> Option<Finding> {
     let overdue_ms = member.view?.local_status.as_ref()?.disk_overdue_ms?;
     let text = health::slow_disk_sentence(format_args!("node {}", member.id), overdue_ms);
-    Some(Finding::degraded_or_advice(
+    Some(Finding::new(
         Check::SlowDisk,
         text,
         health::CHECK_DISK_ADVICE,
@@ -257,7 +244,7 @@ pub(super) fn recovering_finding(member: &Controller<'_>) -> Option<Finding> {
     let advice = "Keep all other voters running. Its log shows what it is waiting for.";
     status
         .is_recovering
-        .then(|| Finding::degraded_or_advice(Check::Recovering, text, advice))
+        .then(|| Finding::new(Check::Recovering, text, advice))
 }
 
 /// Reports a controller that disagrees with the quorum's leader about the leader or the epoch.
@@ -278,8 +265,7 @@ fn other_leader_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<
     let advice = "This is normal during an election. If it lasts, check the network between both \
                   nodes, that both list the same voters, and that only one node was formatted with \
                   --standalone.";
-    (member_state != quorum_state)
-        .then(|| Finding::degraded_or_advice(Check::OtherLeader, text, advice))
+    (member_state != quorum_state).then(|| Finding::new(Check::OtherLeader, text, advice))
 }
 
 /// Reports a running voter that is behind the leader.
@@ -320,7 +306,7 @@ fn lag_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
     let text = format!("Voter {} {state}.", member.id);
     Some(Finding {
         warning: Some(KEEP_OTHER_VOTERS_WARNING),
-        ..Finding::degraded_or_advice(Check::Lag, text, &advice)
+        ..Finding::new(Check::Lag, text, advice)
     })
 }
 
@@ -368,11 +354,7 @@ fn stale_voter_set_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Opti
          controller.quorum.bootstrap.servers. If the leader was formatted with --standalone by \
          mistake, stop the leader instead. `kraftd diff DIR DIR` shows which log has the topics."
     };
-    Some(Finding::degraded_or_advice(
-        Check::StaleVoterSet,
-        text,
-        advice,
-    ))
+    Some(Finding::new(Check::StaleVoterSet, text, advice))
 }
 
 /// Formats the ids of the voters, each with its directory id if it has one.
@@ -420,8 +402,7 @@ fn differing_topics_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Opt
     let advice = "A failover can change the topics of the cluster. Do not restart any broker or \
                   wipe any directory: the majority may have the wrong metadata. `kraftd diff DIR \
                   DIR` compares the metadata of two voters, or that of a voter and a broker.";
-    (differing_ids.len() > agreeing_count)
-        .then(|| Finding::degraded_or_advice(Check::OtherMetadata, text, advice))
+    (differing_ids.len() > agreeing_count).then(|| Finding::new(Check::OtherMetadata, text, advice))
 }
 
 /// Reports a running voter that gets no response from another running voter. Without this check,
@@ -460,6 +441,6 @@ fn broken_link_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<F
                   host names, firewalls, certificates and credentials.";
     Some(Finding {
         controller: Some(suspect_id.0),
-        ..Finding::degraded_or_advice(Check::BrokenLink, text, advice)
+        ..Finding::new(Check::BrokenLink, text, advice)
     })
 }
