@@ -1,15 +1,17 @@
 //! A finding: one problem or risk in a cluster, with its effects and its remedies.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kraftd_core::types::Timestamp;
 use kraftd_core::types::format::{count, number};
+use kraftd_core::types::{NodeId, Timestamp};
 
 use super::checks::table::Check;
 use super::facts::condition::Condition;
 use super::facts::listed::{PartitionList, PartitionName};
 use super::facts::since::Since;
-use super::remedies::{self, Bootstrap, Remedy};
+use super::facts::subject::brokers_have;
+use super::remedies::{self, Action, Bootstrap, Remedy};
 
 /// How serious a finding or a verdict is. The worst severity sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -92,6 +94,20 @@ pub struct Effect {
 }
 
 impl Effect {
+    /// Returns `None` if there are no `partitions`.
+    pub(crate) fn new(
+        condition: Condition,
+        partitions: PartitionList,
+        count_text: String,
+    ) -> Option<Self> {
+        (partitions.count > 0).then(|| Self {
+            condition,
+            text: format!("{count_text}: {}.", partitions.examples()),
+            count_text,
+            partitions,
+        })
+    }
+
     /// Appends to `text` and `count_text` which applications fail, if some of the partitions belong
     /// to a coordinator's internal topic.
     #[must_use]
@@ -141,6 +157,46 @@ impl Finding {
             topics: Vec::new(),
             partitions: Vec::new(),
         }
+    }
+
+    /// Creates a finding whose text is "Broker 1 has" or "Brokers 1, 2 have", followed by
+    /// `statement`. Returns `None` if there are no `brokers`.
+    pub(super) fn for_brokers(
+        check: Check,
+        brokers: Vec<i32>,
+        statement: &str,
+        advice: impl Into<String>,
+    ) -> Option<Self> {
+        let text = format!("{} {statement}", brokers_have(&brokers));
+        (!brokers.is_empty()).then(|| Self::new(check, text, advice).about_brokers(brokers))
+    }
+
+    #[must_use]
+    pub(super) fn about_brokers(self, brokers: Vec<i32>) -> Self {
+        Self { brokers, ..self }
+    }
+
+    #[must_use]
+    pub(super) fn about_controller(mut self, id: NodeId) -> Self {
+        self.controller = Some(id.0);
+        self
+    }
+
+    /// Adds a remedy for each of the `actions`.
+    #[must_use]
+    pub(super) fn suggesting(mut self, actions: impl IntoIterator<Item = Action>) -> Self {
+        self.remedies.extend(actions.into_iter().map(Remedy::from));
+        self
+    }
+
+    /// Sets the effects and their topics, and raises the severity to that of the worst effect.
+    pub(super) fn set_effects(&mut self, effects: Vec<Effect>) {
+        let severities = effects.iter().map(|effect| Severity::of(effect.condition));
+        self.severity = severities.fold(self.severity, Severity::min);
+
+        let topics = effects.iter().flat_map(|effect| effect.partitions.topics());
+        self.topics = BTreeSet::from_iter(topics).into_iter().cloned().collect();
+        self.effects = effects;
     }
 
     /// Says in the advice that the commands are only the first `covered` of `total` things.

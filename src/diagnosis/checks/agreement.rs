@@ -216,8 +216,5 @@ pub fn duplicate_node_id_finding(
     let advice = "Keep the voter running. Brokers and controllers need different ids: replace the \
                   other process with one that has an unused id. If that process is a broker, \
                   reassign its replicas first.";
-    Some(Finding {
-        controller: Some(id.0),
-        ..Finding::new(Check::SharedId, text, advice)
-    })
+    Some(Finding::new(Check::SharedId, text, advice).about_controller(id))
 }

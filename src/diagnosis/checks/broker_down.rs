@@ -15,8 +15,8 @@ use crate::facts::survey::ListsByCondition;
 use crate::facts::timeline::BrokerEvent;
 use crate::finding::Finding;
 use crate::plan::check_drain;
+use crate::remedies::Action;
 use crate::remedies::premise::Premise;
-use crate::remedies::{Action, Remedy};
 
 /// If the controller of a combined node has run without its broker for this long, the advice
 /// suggests that the broker role was removed from `process.roles`. A shorter time can be an
@@ -39,14 +39,11 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) 
     let may_be_retired = subject.may_be_retired(id) && !subject.refutes(Premise::IsDown(id));
     let load = subject.counts.brokers.get(&id);
     let finding = if may_be_retired && load.is_none() {
-        Finding {
-            remedies: vec![Action::UnregisterBroker(id).into()],
-            ..Finding::new(Check::GhostBroker, text, RETIRED_BROKER_ADVICE)
-        }
+        Finding::new(Check::GhostBroker, text, RETIRED_BROKER_ADVICE)
+            .suggesting([Action::UnregisterBroker(id)])
     } else {
         // The broker of a combined node has its own advice, after some minutes.
-        let mut voters = subject.quorum().voters.iter();
-        let is_voter = voters.any(|voter| voter.key.id.0 == id);
+        let is_voter = subject.quorum().has_voter(NodeId(id));
 
         let mut finding = outage_finding(subject, id, text);
         if load.is_some_and(|load| load.leaving_count == load.replica_count()) {
@@ -134,10 +131,7 @@ fn outage_finding(subject: &Subject<'_>, id: i32, text: String) -> Finding {
         Some(_) => Check::BrokerDown,
         None => Check::BrokerUnregistered,
     };
-    Finding {
-        remedies: actions.into_iter().map(Remedy::from).collect(),
-        ..Finding::new(check, text, advice)
-    }
+    Finding::new(check, text, advice).suggesting(actions)
 }
 
 /// Returns the advice that fits what is known of the broker's process. The advice is to start the
@@ -235,13 +229,8 @@ fn runs_only_as_controller(subject: &Subject<'_>, id: i32) -> bool {
 
 /// Finds another active broker that advertises one of the addresses of broker `node`.
 fn broker_with_same_address(subject: &Subject<'_>, node: NodeId) -> Option<NodeId> {
-    let image = subject.image();
-    let endpoints = &image.broker(node)?.endpoints;
-
-    let mut other_brokers = image
-        .brokers()
-        .values()
-        .filter(|other| other.id != node && other.is_active());
+    let endpoints = &subject.image().broker(node)?.endpoints;
+    let mut other_brokers = subject.active_brokers().filter(|other| other.id != node);
     let successor = other_brokers.find(|other| {
         other.endpoints.iter().any(|other_endpoint| {
             endpoints.iter().any(|endpoint| {

@@ -9,6 +9,7 @@ use kraftd_core::node::Replica;
 use kraftd_core::types::format::{age_ms, clock, count, examples, form, number};
 use kraftd_core::types::{PartitionId, quote};
 
+use super::conflicts::rarest_gap;
 use super::elections::{self, LOSS_REPORT_WINDOW_MS};
 use super::table::Check;
 use crate::applications;
@@ -16,7 +17,7 @@ use crate::facts::counts::BrokerLoad;
 use crate::facts::layout::INTERNAL_TOPICS;
 use crate::facts::needs::Need;
 use crate::facts::since::Since;
-use crate::facts::subject::{Subject, brokers_have};
+use crate::facts::subject::Subject;
 use crate::finding::Finding;
 use crate::remedies::Action;
 
@@ -92,65 +93,40 @@ fn missing_rack_finding(subject: &Subject<'_>) -> Option<Finding> {
         .clone()
         .filter(|broker| broker.rack.is_none());
     let brokers = Vec::from_iter(rackless_brokers.map(|broker| broker.id.0));
-    if brokers.is_empty() || brokers.len() == described_brokers.count() {
+    if brokers.len() == described_brokers.count() {
         return None;
     }
 
-    let text = format!("{} no rack, unlike the others.", brokers_have(&brokers));
+    let statement = "no rack, unlike the others.";
     let advice = "Set broker.rack on every broker, and restart the changed ones.";
-    Some(Finding {
-        brokers,
-        ..Finding::new(Check::RackMissing, text, advice)
-    })
+    Finding::for_brokers(Check::RackMissing, brokers, statement, advice)
 }
 
 /// Reports a listener that some active brokers lack. If there are several, picks the listener that
 /// the fewest brokers lack. Its clients get no leader for the partitions of these brokers.
 fn missing_listener_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let active_brokers = subject
-        .image()
-        .brokers()
-        .values()
-        .filter(|broker| broker.is_active());
-    let endpoints = active_brokers.clone().flat_map(|broker| &broker.endpoints);
+    let active_brokers = subject.active_brokers();
+    let endpoints = active_brokers.flat_map(|broker| &broker.endpoints);
     let listener_names = BTreeSet::from_iter(endpoints.map(|endpoint| &endpoint.name));
+    let (name, brokers) = rarest_gap(subject, listener_names, |broker, name| {
+        let mut endpoints = broker.endpoints.iter();
+        endpoints.any(|endpoint| endpoint.name == *name)
+    })?;
 
-    let lacking_brokers_by_listener = listener_names.into_iter().map(|name| {
-        let lacking_brokers = active_brokers.clone().filter(|broker| {
-            broker
-                .endpoints
-                .iter()
-                .all(|endpoint| endpoint.name != *name)
-        });
-        (
-            name,
-            Vec::from_iter(lacking_brokers.map(|broker| broker.id.0)),
-        )
-    });
-    let (name, brokers) = lacking_brokers_by_listener
-        .filter(|(_, brokers)| !brokers.is_empty())
-        .min_by_key(|(_, brokers)| brokers.len())?;
-
-    let text_start = brokers_have(&brokers);
-    let name = quote(name);
-    let text = format!(
-        "{text_start} no listener {name}, so clients of that listener cannot reach the \
-        partitions led there."
+    let statement = format!(
+        "no listener {}, so clients of that listener cannot reach the partitions led there.",
+        quote(name)
     );
     let advice = "Unless the listener is being added or removed, give all brokers the same names \
                   in listeners and advertised.listeners.";
-    Some(Finding {
-        brokers,
-        ..Finding::new(Check::ListenerMissing, text, advice)
-    })
+    Finding::for_brokers(Check::ListenerMissing, brokers, &statement, advice)
 }
 
 /// Reports active brokers that advertise the same address. The cause is a copied
 /// `server.properties`, or `localhost` on several machines.
 fn shared_address_finding(subject: &Subject<'_>) -> Option<Finding> {
     let mut brokers_by_address = BTreeMap::<_, BTreeSet<i32>>::new();
-    let registered_brokers = subject.image().brokers().values();
-    for broker in registered_brokers.filter(|broker| broker.is_active()) {
+    for broker in subject.active_brokers() {
         for endpoint in &broker.endpoints {
             brokers_by_address
                 .entry((&endpoint.host, endpoint.port))
@@ -169,10 +145,7 @@ fn shared_address_finding(subject: &Subject<'_>) -> Option<Finding> {
         quote(&Replica::address(host, port))
     );
     let advice = "Give each broker its own address in advertised.listeners, and restart it.";
-    Some(Finding {
-        brokers,
-        ..Finding::new(Check::ListenerShared, text, advice)
-    })
+    Some(Finding::new(Check::ListenerShared, text, advice).about_brokers(brokers))
 }
 
 /// The number of replicas or preferred leaders on one broker. Values sort by that number first.
@@ -262,32 +235,24 @@ fn leaders_not_preferred_finding(subject: &Subject<'_>) -> Option<Finding> {
 
     // A preferred leader election covers all partitions, including those whose preferred replica is
     // on a sick broker. Do not suggest the election in that case.
-    let has_displaced_leaders = |id: &i32| {
-        subject
-            .counts
-            .brokers
-            .get(id)
-            .is_some_and(|load| load.displaced_leader_count > 0)
+    let has_displaced_leaders = |id: &&i32| {
+        let load = subject.counts.brokers.get(id);
+        load.is_some_and(|load| load.displaced_leader_count > 0)
     };
-    let (last_sentence, remedies) = match sick_brokers.iter().copied().find(has_displaced_leaders) {
-        Some(id) => (
-            format!("A preferred leader election now could make the sick broker {id} a leader."),
-            Vec::new(),
-        ),
-        None => (
-            "To do it now:".to_owned(),
-            vec![Action::ElectPreferred.into()],
-        ),
+    let sick_id = sick_brokers.iter().find(has_displaced_leaders);
+    let last_sentence = match sick_id {
+        Some(id) => {
+            format!("A preferred leader election now could make the sick broker {id} a leader.")
+        }
+        None => "To do it now:".to_owned(),
     };
     let advice = format!(
         "By default, the controller elects preferred leaders every 5 minutes. {last_sentence}"
     );
 
-    Some(Finding {
-        brokers: ready_brokers.iter().map(|(id, _)| **id).collect(),
-        remedies,
-        ..Finding::new(Check::LeadersNotPreferred, text, advice)
-    })
+    let brokers = ready_brokers.iter().map(|(id, _)| **id).collect();
+    let finding = Finding::new(Check::LeadersNotPreferred, text, advice).about_brokers(brokers);
+    Some(finding.suggesting(sick_id.is_none().then_some(Action::ElectPreferred)))
 }
 
 fn few_voters_finding(subject: &Subject<'_>) -> Option<Finding> {
@@ -304,35 +269,23 @@ fn few_voters_finding(subject: &Subject<'_>) -> Option<Finding> {
 /// Reports a dynamic config that turns off the shutdown guard, which delays unsafe broker
 /// shutdowns. Operators set the config to stop the whole cluster, and it stays set afterwards.
 fn shutdown_guard_off_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let resource = own::resource_for_default(subject.image(), SHUTDOWN_GUARD);
     let text =
         format!("A cluster-wide dynamic config turns the shutdown guard off: {SHUTDOWN_GUARD}=0.");
     let advice = "After the maintenance, remove the dynamic config so that the controllers' \
                   static config applies again:";
-    (own::stored_default(subject.image(), SHUTDOWN_GUARD)? == "0").then(|| Finding {
-        remedies: vec![Action::DeleteConfigs(resource, vec![SHUTDOWN_GUARD.to_owned()]).into()],
-        ..Finding::new(Check::GuardOff, text, advice)
-    })
+    let removal = Action::delete_default(subject.image(), SHUTDOWN_GUARD);
+    (own::stored_default(subject.image(), SHUTDOWN_GUARD)? == "0")
+        .then(|| Finding::new(Check::GuardOff, text, advice).suggesting([removal]))
 }
 
 fn cordoned_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
     let registered_brokers = subject.image().brokers().values();
-    let brokers = Vec::from_iter(
-        registered_brokers
-            .filter(|broker| !broker.has_uncordoned_dir())
-            .map(|broker| broker.id.0),
-    );
-    if brokers.is_empty() {
-        return None;
-    }
+    let cordoned_brokers = registered_brokers.filter(|broker| !broker.has_uncordoned_dir());
+    let brokers = Vec::from_iter(cordoned_brokers.map(|broker| broker.id.0));
 
-    let text_start = brokers_have(&brokers);
-    let text = format!("{text_start} only cordoned log directories, which get no new replicas.");
+    let statement = "only cordoned log directories, which get no new replicas.";
     let advice = "Unless you are about to retire these directories, remove cordoned.log.dirs.";
-    Some(Finding {
-        brokers,
-        ..Finding::new(Check::BrokerCordoned, text, advice)
-    })
+    Finding::for_brokers(Check::BrokerCordoned, brokers, statement, advice)
 }
 
 fn zk_migration_finding(subject: &Subject<'_>) -> Option<Finding> {
@@ -462,11 +415,8 @@ fn flapping_findings(subject: &Subject<'_>) -> Vec<Finding> {
     }
 
     let findings = followers.into_iter().map(|follower| {
-        let FlappingFollower {
-            id,
-            isr_exit_count: isr_exits,
-            since,
-        } = follower;
+        let FlappingFollower { id, since, .. } = follower;
+        let isr_exits = follower.isr_exit_count;
         let since_text = Since::to_message_suffix(Some(since), subject.now);
         let text = match common_leader {
             Some(leader) => {

@@ -8,7 +8,7 @@ use kraftd_core::types::{Illness, NodeId, SecurityProtocol, quote};
 
 use super::table::Check;
 use crate::facts::settings::{HEARTBEAT_INTERVAL_KEY, SESSION_TIMEOUT_KEY, replication_listener};
-use crate::facts::subject::{Subject, brokers_have};
+use crate::facts::subject::Subject;
 use crate::finding::Finding;
 use crate::remedies::Action;
 
@@ -18,17 +18,15 @@ pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let findings = [heartbeat_interval_finding(subject), replication_finding]
         .into_iter()
         .flatten();
-    findings.filter(|finding| subject.scope_involves_any(&finding.brokers))
+    findings
+        .filter(|finding| subject.scope_involves_any(&finding.brokers))
+        .map(with_inspection)
 }
 
-/// Creates a finding of severity Degraded about these brokers. Its remedy is to inspect the first
-/// broker.
-fn degraded_finding(check: Check, brokers: Vec<i32>, text: String, advice: &str) -> Finding {
-    Finding {
-        remedies: Vec::from_iter(brokers.first().map(|id| Action::Inspect(*id).into())),
-        brokers,
-        ..Finding::new(check, text, advice)
-    }
+/// Suggests an inspection of the finding's first broker.
+fn with_inspection(finding: Finding) -> Finding {
+    let inspection = finding.brokers.first().copied().map(Action::Inspect);
+    finding.suggesting(inspection)
 }
 
 /// The numeric value of the config `key` at each broker that has reported it, including fenced
@@ -44,30 +42,21 @@ pub(super) fn numeric_config_by_broker<'a>(
 /// Reports the brokers whose heartbeat interval is not shorter than the active controller's session
 /// timeout.
 fn heartbeat_interval_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let leader_configs = subject
-        .facts
-        .controller_settings
-        .get(&subject.quorum().leader?.0)?;
+    let leader_configs = subject.active_controller_configs()?;
     let session_ms: usize = leader_configs.get(SESSION_TIMEOUT_KEY)?.parse().ok()?;
     let too_long_intervals = numeric_config_by_broker(subject, HEARTBEAT_INTERVAL_KEY)
         .filter(|(_, interval)| *interval >= session_ms);
     let (brokers, intervals): (Vec<_>, Vec<_>) = too_long_intervals.unzip();
 
-    let text = format!(
-        "{} {HEARTBEAT_INTERVAL_KEY}={}, but the controller fences a broker after \
+    let statement = format!(
+        "{HEARTBEAT_INTERVAL_KEY}={}, but the controller fences a broker after \
          {SESSION_TIMEOUT_KEY}={session_ms}.",
-        brokers_have(&brokers),
         intervals.first()?
     );
     let advice = "A session must last for several heartbeats. Lower broker.heartbeat.interval.ms \
                   on the brokers (default 2000) or raise broker.session.timeout.ms on the \
                   controllers (default 9000), and restart the changed nodes one at a time.";
-    Some(degraded_finding(
-        Check::SettingConflict,
-        brokers,
-        text,
-        advice,
-    ))
+    Finding::for_brokers(Check::SettingConflict, brokers, &statement, advice)
 }
 
 fn find_endpoint<'a>(broker: &'a Broker, name: &str) -> Option<&'a Endpoint> {
@@ -100,49 +89,41 @@ fn describe_listener(endpoint: &Endpoint) -> String {
     )
 }
 
+/// Finds the listener that the fewest active brokers lack, among the `listeners` that any lacks.
+/// Returns it with the ids of those brokers.
+pub(super) fn rarest_gap<T: Copy>(
+    subject: &Subject<'_>,
+    listeners: impl IntoIterator<Item = T>,
+    has_listener: impl Fn(&Broker, T) -> bool,
+) -> Option<(T, Vec<i32>)> {
+    let gaps = listeners.into_iter().map(|listener| {
+        let brokers = subject.active_brokers();
+        let lacking_brokers = brokers.filter(|broker| !has_listener(broker, listener));
+        let ids = Vec::from_iter(lacking_brokers.map(|broker| broker.id.0));
+        (listener, ids)
+    });
+    gaps.filter(|(_, ids)| !ids.is_empty())
+        .min_by_key(|(_, ids)| ids.len())
+}
+
 /// Reports the smallest group of brokers that lack a listener over which other brokers replicate.
 fn inter_broker_listener_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let active_brokers = subject
-        .image()
-        .brokers()
-        .values()
-        .filter(|broker| broker.is_active());
-    let used_endpoints = active_brokers
-        .clone()
-        .filter_map(|broker| subject.replication_endpoint(broker.id.0));
+    let brokers = subject.active_brokers();
+    let used_endpoints = brokers.filter_map(|broker| subject.replication_endpoint(broker.id.0));
     let used_endpoints = BTreeMap::from_iter(
         used_endpoints.map(|endpoint| ((&endpoint.name, endpoint.security_protocol), endpoint)),
     );
+    let has_endpoint = |broker: &Broker, required: &Endpoint| {
+        find_endpoint(broker, &required.name)
+            .is_some_and(|endpoint| endpoint.security_protocol == required.security_protocol)
+    };
+    let (endpoint, brokers) = rarest_gap(subject, used_endpoints.into_values(), has_endpoint)?;
 
-    let lacking_brokers_by_endpoint = used_endpoints.into_values().map(|required_endpoint| {
-        let has_same_protocol =
-            |endpoint: &Endpoint| endpoint.security_protocol == required_endpoint.security_protocol;
-        let brokers = active_brokers.clone().filter(|broker| {
-            !find_endpoint(broker, &required_endpoint.name).is_some_and(has_same_protocol)
-        });
-        (
-            required_endpoint,
-            Vec::from_iter(brokers.map(|broker| broker.id.0)),
-        )
-    });
-    let lacking_brokers_by_endpoint =
-        lacking_brokers_by_endpoint.filter(|(_, brokers)| !brokers.is_empty());
-    let (required_endpoint, brokers) =
-        lacking_brokers_by_endpoint.min_by_key(|(_, brokers)| brokers.len())?;
-
-    let text = format!(
-        "{} no listener {}, which other brokers use for replication.",
-        brokers_have(&brokers),
-        describe_listener(required_endpoint)
-    );
+    let listener = describe_listener(endpoint);
+    let statement = format!("no listener {listener}, which other brokers use for replication.");
     let advice = "Compare inter.broker.listener.name, advertised.listeners and \
                   listener.security.protocol.map of all brokers, and restart the changed ones.";
-    Some(degraded_finding(
-        Check::SettingConflict,
-        brokers,
-        text,
-        advice,
-    ))
+    Finding::for_brokers(Check::SettingConflict, brokers, &statement, advice)
 }
 
 /// Reports that no active broker replicates. Disks do not all fail together, so the cause is
@@ -159,8 +140,7 @@ fn replication_broken_finding(subject: &Subject<'_>) -> Option<Finding> {
         is_stuck || stalls_for_unknown_reason
     };
 
-    let active_brokers = image.brokers().values().filter(|broker| broker.is_active());
-    let brokers = Vec::from_iter(active_brokers.map(|broker| broker.id.0));
+    let brokers = Vec::from_iter(subject.active_brokers().map(|broker| broker.id.0));
 
     // One hung or unreachable broker is a better explanation than a shared cause.
     let has_hung_or_unreachable_broker = diagnoses
@@ -184,11 +164,6 @@ fn replication_broken_finding(subject: &Subject<'_>) -> Option<Finding> {
             .as_deref()
             .unwrap_or("of inter.broker.listener.name")
     );
-    let text = "Replication is stalled on every broker.".to_owned();
-    Some(degraded_finding(
-        Check::ReplicationBroken,
-        brokers,
-        text,
-        &advice,
-    ))
+    let text = "Replication is stalled on every broker.";
+    Some(Finding::new(Check::ReplicationBroken, text, advice).about_brokers(brokers))
 }

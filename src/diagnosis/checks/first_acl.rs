@@ -7,7 +7,7 @@ use kraftd_core::types::NoteKind;
 use kraftd_core::types::format::examples;
 
 use super::table::Check;
-use crate::facts::subject::{Subject, brokers_have};
+use crate::facts::subject::Subject;
 use crate::finding::Finding;
 use crate::protections::rights::has_no_acl;
 
@@ -20,18 +20,14 @@ pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
     }
 
     let principals = BTreeSet::from_iter(notes.map(|note| note.note.to_string()));
-    let text = format!(
-        "{} access to the controller only through allow.everyone.if.no.acl.found=true, so the \
-         first ACL on the cluster locks out {}.",
-        brokers_have(&brokers),
+    let statement = format!(
+        "access to the controller only through allow.everyone.if.no.acl.found=true, so the first \
+         ACL on the cluster locks out {}.",
         examples(&Vec::from_iter(&principals), principals.len())
     );
     let advice = "Before you add such an ACL, put the principals of all brokers and controllers \
                   into super.users of every node, and restart the nodes one at a time. Every \
                   unauthenticated client is User:ANONYMOUS, so first give credentials to any node \
                   with that principal.";
-    Some(Finding {
-        brokers,
-        ..Finding::new(Check::SuperUserMissing, text, advice)
-    })
+    Finding::for_brokers(Check::SuperUserMissing, brokers, &statement, advice)
 }

@@ -102,10 +102,6 @@ pub fn halted_quorum_finding(
     let choices = conflict.choices().into_iter();
     let choices = choices.filter(|choice| conflict.kept.is_none_or(|id| id == choice.node));
     let text = format!("{conflict}. {first_side_text} {second_side_text}");
-    Finding {
-        remedies: choices
-            .map(|choice| Action::KeepHistory(choice).into())
-            .collect(),
-        ..Finding::with_severity(Check::TwoHistories, Severity::Critical, text, advice)
-    }
+    Finding::with_severity(Check::TwoHistories, Severity::Critical, text, advice)
+        .suggesting(choices.map(Action::KeepHistory))
 }

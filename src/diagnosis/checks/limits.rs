@@ -239,8 +239,6 @@ fn refused_segment_size_finding(subject: &Subject<'_>) -> Option<Finding> {
         Some(_) => "An upgraded broker ignores the value. Set at least 1048576 before the upgrade.",
         None => "An upgraded broker does not start. Set at least 1048576 in server.properties.",
     };
-    (subject.scope == Scope::Cluster).then(|| Finding {
-        brokers: config.brokers,
-        ..Finding::new(Check::UpgradeRefused, text, advice)
-    })
+    (subject.scope == Scope::Cluster)
+        .then(|| Finding::new(Check::UpgradeRefused, text, advice).about_brokers(config.brokers))
 }

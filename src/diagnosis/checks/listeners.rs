@@ -2,7 +2,7 @@
 //! is checked: a firewall may rightly block this process from the others. Without that flag, the
 //! facts come from a probe of the listeners that answer on at least one broker.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use kraftd_common::reason::{CallStep, Reason};
 use kraftd_core::types::format::{EXAMPLES_MAX, examples, form};
@@ -24,14 +24,9 @@ pub(crate) fn add_findings(
     acceptance: &Acceptance,
     findings: &mut Vec<Finding>,
 ) {
-    let active_brokers = subject
-        .image()
-        .brokers()
-        .values()
-        .filter(|broker| broker.is_active());
     let mut failures_by_step = BTreeMap::<Option<CallStep>, Vec<(i32, &Reason)>>::new();
     let mut reaches_any_broker = false;
-    for id in active_brokers.map(|broker| broker.id.0) {
+    for id in subject.active_brokers().map(|broker| broker.id.0) {
         let Some(broker) = subject.facts.brokers.get(&id) else {
             continue;
         };
@@ -75,13 +70,7 @@ fn unreachable_finding(
     reaches_any_broker: bool,
 ) -> Finding {
     let (brokers, reasons): (Vec<_>, Vec<_>) = failures.into_iter().unzip();
-    let leads_partitions = |id| {
-        subject
-            .counts
-            .brokers
-            .get(id)
-            .is_some_and(|load| load.leader_count > 0)
-    };
+    let leads_partitions = |id: &i32| subject.leader_count(*id) > 0;
     let is_address_failure = matches!(
         step,
         Some(CallStep::Name | CallStep::Connect | CallStep::Identity)
@@ -98,15 +87,11 @@ fn unreachable_finding(
     };
 
     let text = describe_failure(&brokers, reasons[0]);
-    let brokers_to_inspect = BTreeSet::from_iter(brokers.iter().take(EXAMPLES_MAX));
-    Finding {
-        remedies: brokers_to_inspect
-            .into_iter()
-            .map(|id| Action::Inspect(*id).into())
-            .collect(),
-        brokers,
-        ..Finding::with_severity(Check::ListenerUnreachable, severity, text, advice)
-    }
+    // The brokers are in the order of their ids.
+    let brokers_to_inspect = brokers.iter().copied().take(EXAMPLES_MAX);
+    Finding::with_severity(Check::ListenerUnreachable, severity, text, advice)
+        .suggesting(brokers_to_inspect.map(Action::Inspect))
+        .about_brokers(brokers)
 }
 
 /// Describes for the user why clients cannot use these brokers. `reason` is the failure of the

@@ -99,12 +99,8 @@ fn running_reassignments_finding(
     let brokers_to_inspect = BTreeSet::from_iter(targets_and_leaders.filter(|id| *id >= 0))
         .into_iter()
         .take(EXAMPLES_MAX);
-    Some(Finding {
-        remedies: brokers_to_inspect
-            .map(|id| Action::Inspect(id).into())
-            .collect(),
-        ..reassignment_finding(subject, reassigning, check, &detail, &advice)?
-    })
+    let finding = reassignment_finding(subject, reassigning, check, &detail, &advice)?;
+    Some(finding.suggesting(brokers_to_inspect.map(Action::Inspect)))
 }
 
 /// The lowest replication throttle that applies to these reassignments, in bytes/s.

@@ -5,7 +5,7 @@ use kraftd_core::controller::configs::own;
 use kraftd_core::controller::levels::metadata_version;
 use kraftd_core::controller::partitions::rules::ElectionRules;
 use kraftd_core::controller::safeguards::{self, BrokerList, SafeguardPolicy};
-use kraftd_core::image::FoundPartition;
+use kraftd_core::image::Broker;
 use kraftd_core::keys::{
     BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, BROKER_PARTITIONS_MAX, COMPARE_MS,
     CRASH_DETECTION, DEMOTED, PARTITIONS_MAX, PROTECTED_TOPICS, SICK_ACTION, TRUSTED_DISKS,
@@ -15,9 +15,11 @@ use kraftd_core::types::{BrokerNote, NoteKind, quote};
 
 use super::table::Check;
 use crate::facts::counts::BrokerLoad;
-use crate::facts::subject::{Subject, brokers_have};
+use crate::facts::settings::ControllerSettings;
+use crate::facts::subject::Subject;
 use crate::finding::Finding;
 use crate::remedies::Action;
+use crate::remedies::candidates::is_leader_candidate;
 
 /// `partition-limit` is reported once usage reaches this percentage of a configured limit.
 const LIMIT_WARN_PERCENT: usize = 90;
@@ -54,6 +56,25 @@ impl<'a> Subject<'a> {
             .filter(move |note| note.kind() == kind)
     }
 
+    /// The brokers that are neither fenced nor shutting down, in the order of their ids.
+    pub(super) fn active_brokers(&self) -> impl Iterator<Item = &'a Broker> + use<'a> {
+        let brokers = self.image().brokers().values();
+        brokers
+            .map(|broker| &**broker)
+            .filter(|broker| broker.is_active())
+    }
+
+    /// The number of partitions that broker `id` leads.
+    pub(super) fn leader_count(&self, id: i32) -> usize {
+        let load = self.counts.brokers.get(&id);
+        load.map_or(0, |load| load.leader_count)
+    }
+
+    /// The static config of the active controller, if it is known.
+    pub(super) fn active_controller_configs(&self) -> Option<&'a ControllerSettings> {
+        self.facts.controller_settings.get(&self.quorum().leader?.0)
+    }
+
     /// Whether the controller is configured to move leadership off sick brokers.
     pub(crate) fn has_sick_broker_failover(&self) -> bool {
         self.safeguard_policy().sick_action() == safeguards::SickBrokerAction::Failover
@@ -88,15 +109,8 @@ pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
 /// Sets the finding's remedy to a command that deletes the config `key`, if that config is set
 /// dynamically.
 fn with_config_removal(subject: &Subject<'_>, key: &str, finding: Finding) -> Finding {
-    let removal = Action::DeleteConfigs(
-        own::resource_for_default(subject.image(), key),
-        vec![key.to_owned()],
-    );
     let is_dynamic = own::stored_default(subject.image(), key).is_some();
-    Finding {
-        remedies: Vec::from_iter(is_dynamic.then(|| removal.into())),
-        ..finding
-    }
+    finding.suggesting(is_dynamic.then(|| Action::delete_default(subject.image(), key)))
 }
 
 /// Reports the brokers whose replica would be elected leader of an offline partition if it were not
@@ -104,29 +118,18 @@ fn with_config_removal(subject: &Subject<'_>, key: &str, finding: Finding) -> Fi
 fn replaced_disks_finding(subject: &Subject<'_>) -> Option<Finding> {
     let image = subject.image();
     let has_replica_kept_from_leading = |id: &i32| {
-        image.partitions_without_leader().any(
-            |FoundPartition {
-                 state: partition, ..
-             }| {
-                let candidate_sets = [partition.isr(), partition.elr(), partition.last_known_elr()];
-                // A reassignment can leave a former replica among the eligible ones.
-                partition.replicas().contains(id)
-                    && candidate_sets.iter().any(|set| set.contains(id))
-                    && !image.has_online_replica(partition, *id)
-            },
-        )
+        image.partitions_without_leader().any(|partition| {
+            // A reassignment can leave a former replica among the eligible ones.
+            partition.state.replicas().contains(id)
+                && is_leader_candidate(partition.state, *id)
+                && !image.has_online_replica(partition.state, *id)
+        })
     };
     let new_disk_brokers = subject.notes(NoteKind::NewDisk).map(|note| note.broker.0);
     let brokers = Vec::from_iter(new_disk_brokers.filter(has_replica_kept_from_leading));
-    if brokers.is_empty() {
-        return None;
-    }
 
-    let text_start = brokers_have(&brokers);
-    let text = format!(
-        "{text_start} a new disk. The replicas on it are not elected, because an empty leader \
-         would make the other replicas truncate their messages."
-    );
+    let statement = "a new disk. The replicas on it are not elected, because an empty leader \
+                     would make the other replicas truncate their messages.";
 
     let comparisons = subject
         .notes(NoteKind::ComparedOnHold)
@@ -139,10 +142,7 @@ fn replaced_disks_finding(subject: &Subject<'_>) -> Option<Finding> {
          new disk is a copy of the old one, or you keep both, see \
          docs/guide/emergencies.md#a-disk-was-replaced."
     );
-    Some(Finding {
-        brokers,
-        ..Finding::new(Check::DiskReplaced, text, advice)
-    })
+    Finding::for_brokers(Check::DiskReplaced, brokers, statement, advice)
 }
 
 /// Reports brokers on which the controller may not recognize a replaced disk, because some replicas
@@ -165,24 +165,15 @@ fn missing_directory_ids_finding(subject: &Subject<'_>) -> Option<Finding> {
             && load.is_some_and(BrokerLoad::has_replicas_without_directory)
     });
     let brokers = Vec::from_iter(unprotected_brokers.map(|broker| broker.id.0));
-    if brokers.is_empty() {
-        return None;
-    }
 
-    let text_start = brokers_have(&brokers);
-    let text = format!(
-        "{text_start} replicas without a directory id, so a replica on an empty disk could become \
-         leader and erase the other replicas."
-    );
+    let statement = "replicas without a directory id, so a replica on an empty disk could become \
+                     leader and erase the other replicas.";
     let advice = if metadata_version(image).directory_assignment() {
         "Restart these brokers, one at a time: a broker reports its directories when it starts."
     } else {
         "Upgrade metadata.version to 3.7-IV2 or newer."
     };
-    Some(Finding {
-        brokers,
-        ..Finding::new(Check::DiskHoldBlind, text, advice)
-    })
+    Finding::for_brokers(Check::DiskHoldBlind, brokers, statement, advice)
 }
 
 fn trusted_disks_finding(subject: &Subject<'_>) -> Option<Finding> {
@@ -199,27 +190,17 @@ fn trusted_disks_finding(subject: &Subject<'_>) -> Option<Finding> {
         quote(value)
     );
     let advice = "Once the replicas on the copied disks lead their partitions, remove the config:";
-    Some(with_config_removal(
-        subject,
-        TRUSTED_DISKS,
-        Finding::new(Check::DisksTrusted, text, advice),
-    ))
+    let finding = Finding::new(Check::DisksTrusted, text, advice);
+    Some(with_config_removal(subject, TRUSTED_DISKS, finding))
 }
 
 fn demoted_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
     let brokers = Vec::from_iter(subject.demoted_brokers().ids());
-    if brokers.is_empty() {
-        return None;
-    }
-
-    let text_start = brokers_have(&brokers);
-    let loads = brokers
-        .iter()
-        .filter_map(|id| subject.counts.brokers.get(id));
-    let text = match loads.map(|load| load.leader_count).sum::<usize>() {
-        0 => format!("{text_start} been demoted."),
+    let leader_counts = brokers.iter().map(|id| subject.leader_count(*id));
+    let statement = match leader_counts.sum::<usize>() {
+        0 => "been demoted.".to_owned(),
         remaining_leaders => format!(
-            "{text_start} been demoted, but {} of the partition leaders are still there.",
+            "been demoted, but {} of the partition leaders are still there.",
             number(remaining_leaders)
         ),
     };
@@ -228,14 +209,8 @@ fn demoted_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
          the config {DEMOTED}."
     );
 
-    Some(with_config_removal(
-        subject,
-        DEMOTED,
-        Finding {
-            brokers,
-            ..Finding::new(Check::BrokerDemoted, text, advice)
-        },
-    ))
+    let finding = Finding::for_brokers(Check::BrokerDemoted, brokers, &statement, advice)?;
+    Some(with_config_removal(subject, DEMOTED, finding))
 }
 
 /// Reports the patterns of protected topics that match no topic. A pattern such as `prod-*` is
@@ -273,12 +248,8 @@ fn near_limit_finding(
 
 fn partition_limit_finding(subject: &Subject<'_>) -> Option<Finding> {
     let count = subject.image().partition_count();
-    near_limit_finding(
-        subject,
-        PARTITIONS_MAX,
-        count,
-        format!("The cluster has {} partitions", number(count)),
-    )
+    let usage = format!("The cluster has {} partitions", number(count));
+    near_limit_finding(subject, PARTITIONS_MAX, count, usage)
 }
 
 /// Reports the broker with the most replicas if it is near the per-broker partition limit.
@@ -286,16 +257,9 @@ fn replica_limit_finding(subject: &Subject<'_>) -> Option<Finding> {
     let loads = subject.counts.brokers.iter();
     let (count, id) = loads.map(|(id, load)| (load.replica_count(), *id)).max()?;
 
-    let finding = near_limit_finding(
-        subject,
-        BROKER_PARTITIONS_MAX,
-        count,
-        format!("Broker {id} has {} replicas", number(count)),
-    )?;
-    Some(Finding {
-        brokers: vec![id],
-        ..finding
-    })
+    let usage = format!("Broker {id} has {} replicas", number(count));
+    let finding = near_limit_finding(subject, BROKER_PARTITIONS_MAX, count, usage)?;
+    Some(finding.about_brokers(vec![id]))
 }
 
 /// Reports the configured safeguards that a Java voter would ignore as the active controller.
@@ -393,20 +357,15 @@ fn query_failure_findings(subject: &Subject<'_>) -> Vec<Finding> {
         }
 
         let brokers = Vec::from_iter(subject.notes(kind).map(|note| note.broker.0));
-        let text = format!(
-            "{} {cause}, so an election after a crash can erase messages of the most complete \
-             replica.",
-            brokers_have(&brokers)
+        let statement = format!(
+            "{cause}, so an election after a crash can erase messages of the most complete replica."
         );
         let advice = format!(
             "{fix}; see docs/protection-rules.md#access-to-the-brokers. A controller reads \
              kraftd.broker.client.* and the client config only at startup. {COMPARE_MS}=0 turns \
              these queries off."
         );
-        Some(Finding {
-            brokers,
-            ..Finding::new(Check::ComparisonBlind, text, advice)
-        })
+        Finding::for_brokers(Check::ComparisonBlind, brokers, &statement, advice)
     };
 
     let kinds = [
@@ -425,22 +384,14 @@ fn query_failure_findings(subject: &Subject<'_>) -> Vec<Finding> {
 fn crash_detection_finding(subject: &Subject<'_>) -> Option<Finding> {
     let notes = subject.notes(NoteKind::Unwatched);
     let brokers = Vec::from_iter(notes.clone().map(|note| note.broker.0));
-    if brokers.is_empty() {
-        return None;
-    }
-
-    let text_start = brokers_have(&brokers);
     let addresses = examples(&Vec::from_iter(notes.map(|note| &note.note)), brokers.len());
-    let text = format!(
-        "{text_start} no listener that the controller can reach ({addresses}), so a crash is \
-         noticed only after the session timeout."
+    let statement = format!(
+        "no listener that the controller can reach ({addresses}), so a crash is noticed only after \
+         the session timeout."
     );
     let advice = format!(
         "Let the controllers connect to one advertised listener of each broker, or set \
          {CRASH_DETECTION}=false."
     );
-    Some(Finding {
-        brokers,
-        ..Finding::new(Check::CrashDetectionBlind, text, advice)
-    })
+    Finding::for_brokers(Check::CrashDetectionBlind, brokers, &statement, advice)
 }

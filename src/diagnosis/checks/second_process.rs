@@ -40,10 +40,7 @@ pub(crate) fn finding(image: &Image, note: &BrokerNote) -> Finding {
          the directories of that process: if it has run as broker {id} before, they may hold the \
          only copy of some messages. This finding stays for half a minute after its last attempt."
     );
-    Finding {
-        brokers: vec![id.0],
-        ..Finding::new(Check::SecondProcess, text, advice)
-    }
+    Finding::new(Check::SecondProcess, text, advice).about_brokers(vec![id.0])
 }
 
 /// Adds a finding for each second process with a broker's id. Unless that process may have the

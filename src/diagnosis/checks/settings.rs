@@ -128,13 +128,9 @@ fn overrides(settings: &Settings, active_controller: Option<&ControllerSettings>
 /// Reports the properties in the brokers' `server.properties` that have no effect, because a
 /// different value applies. Brokers with the same override share a finding.
 fn overridden_config_findings(subject: &Subject<'_>) -> Vec<Finding> {
-    let facts = subject.facts;
-    let active_controller = facts
-        .quorum
-        .leader
-        .and_then(|id| facts.controller_settings.get(&id.0));
+    let active_controller = subject.active_controller_configs();
     let mut brokers_by_override = BTreeMap::<_, BTreeSet<i32>>::new();
-    for (id, settings) in facts.broker_settings(subject.image()) {
+    for (id, settings) in subject.facts.broker_settings(subject.image()) {
         for config_override in overrides(settings, active_controller) {
             if config_override.static_property.normalized_value()
                 != config_override.effective_property.normalized_value()
@@ -180,11 +176,9 @@ fn override_finding(config_override: &Override, brokers: Vec<i32>, all_in_sync: 
     );
 
     let (advice, action) = advice_for_override(config_override, all_in_sync);
-    Finding {
-        brokers,
-        remedies: Vec::from_iter(action.map(Into::into)),
-        ..Finding::new(check, text, advice)
-    }
+    Finding::new(check, text, advice)
+        .about_brokers(brokers)
+        .suggesting(action)
 }
 
 /// Whether this broker config decides which messages are deleted.
@@ -356,25 +350,17 @@ fn configs_tool_blocked_finding(image: &Image) -> Option<Finding> {
     let movable_configs = hidden_configs.iter().filter(|(key, value)| {
         own::uses_placeholder_broker(image, key) && why_unreadable(image, key, value).is_none()
     });
-    let remedies = Vec::from_iter(movable_configs.map(|&(key, value)| {
-        Action::SetConfig(
-            own::PLACEHOLDER_BROKER.clone(),
-            key.to_owned(),
-            value.to_owned(),
-        )
-        .into()
+    let actions = Vec::from_iter(movable_configs.map(|&(key, value)| {
+        Action::SetConfig(own::PLACEHOLDER_BROKER.clone(), key.into(), value.into())
     }));
     let mut advice = "Put these configs into the controllers' server.properties, restart the \
                       controllers, and remove all of the dynamic values with one --delete-config."
         .to_owned();
-    if !remedies.is_empty() {
+    if !actions.is_empty() {
         advice += " Or set each config again while the active controller is kraftd, which stores \
             it where brokers do not see it:";
     }
-    Some(Finding {
-        remedies,
-        ..Finding::new(Check::ConfigsToolBlocked, text, advice)
-    })
+    Some(Finding::new(Check::ConfigsToolBlocked, text, advice).suggesting(actions))
 }
 
 #[cfg(test)]

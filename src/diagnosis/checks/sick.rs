@@ -1,15 +1,14 @@
 //! Reports sick brokers, which send heartbeats but do not work, for example because a disk hangs.
 //! Each finding has the evidence, the affected partitions and the fix.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use kraftd_core::controller::configs::own;
 use kraftd_core::controller::partitions::stop::blocks_writes;
 use kraftd_core::image::{Broker, FoundPartition, Partition};
 use kraftd_core::keys::{SICK_ACTION, SICK_BROKERS};
 use kraftd_core::node::Replica;
 use kraftd_core::types::format::{count, examples, form};
-use kraftd_core::types::{Diagnosis, Illness, NodeId};
+use kraftd_core::types::{Diagnosis, Illness};
 
 use super::table::Check;
 use crate::facts::condition::Condition;
@@ -60,7 +59,7 @@ fn undiagnosed_stall_finding(
         .value()
         .filter(|sampling| sampling.has_sampling_ended)?;
     let ids = ended_sampling.brokers.iter().copied();
-    let brokers = Vec::from_iter(ids.filter(|id| is_broker_active(subject, NodeId(*id))));
+    let brokers = Vec::from_iter(ids.filter(|id| subject.image().is_active(*id)));
     if !diagnoses.is_empty() || brokers.is_empty() || !subject.scope_involves_any(&brokers) {
         return None;
     }
@@ -127,14 +126,10 @@ pub(super) fn explains_cause(
     }
 }
 
-fn is_broker_active(subject: &Subject<'_>, id: NodeId) -> bool {
-    subject.image().broker(id).is_some_and(Broker::is_active)
-}
-
 /// Builds the finding for a broker with a diagnosis.
 fn diagnosis_finding(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Finding {
     let effects = effects_on_partitions(subject, diagnosis);
-    let is_active = is_broker_active(subject, diagnosis.broker);
+    let is_active = subject.image().is_active(diagnosis.broker.0);
 
     // A hung or unreachable broker affects all of its partitions. With any other diagnosis, the
     // listed partitions may still work, so they raise the severity only if a partition's ISR
@@ -160,18 +155,15 @@ fn diagnosis_finding(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Finding {
         advice += &describe_failover_state(subject, diagnosis.broker.0);
     }
 
-    let topics = BTreeSet::from_iter(effects.iter().flat_map(|effect| effect.partitions.topics()));
+    let text = describe_illness(diagnosis, is_active);
+    let mut finding = Finding::new(Check::BrokerSick, text, advice);
+    finding.set_effects(effects);
     Finding {
+        // Unproven effects must not raise the severity.
+        severity,
         brokers: vec![diagnosis.broker.0],
-        topics: topics.into_iter().cloned().collect(),
-        effects,
         remedies,
-        ..Finding::with_severity(
-            Check::BrokerSick,
-            severity,
-            describe_illness(diagnosis, is_active),
-            advice,
-        )
+        ..finding
     }
 }
 
@@ -225,7 +217,7 @@ fn describe_illness(diagnosis: &Diagnosis, is_active: bool) -> String {
 /// blocked partitions still have a full ISR, because a hung leader never shrinks an ISR.
 fn effects_on_partitions(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Vec<Effect> {
     let id = diagnosis.broker.0;
-    let is_relevant = |state: Partition<'_>| {
+    let is_relevant = |FoundPartition { state, .. }: &FoundPartition<'_>| {
         state.has_replica(id)
             && !matches!(subject.scope, Scope::Broker(only) if !state.replicas().contains(&only))
     };
@@ -242,12 +234,8 @@ fn effects_on_partitions(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Vec<Ef
     let mut under_replicated_partitions = PartitionList::default();
     for topic in topics {
         let min_isr = subject.counts.default_min_isr.with_config(topic.config());
-        for (index, state) in topic.partitions().filter(|(_, state)| is_relevant(*state)) {
-            let partition = FoundPartition {
-                topic,
-                index,
-                state,
-            };
+        for partition in topic.found_partitions().filter(is_relevant) {
+            let state = partition.state;
             if blocks_writes(diagnosis, state, min_isr) {
                 blocked_partitions.add(subject.list_length_max(), partition);
             } else if explains_shrunk_isr(state)
@@ -281,31 +269,22 @@ fn effects_on_partitions(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Vec<Ef
         form(under_replicated_partitions.count, "is", "are")
     );
 
-    let possible_effects = [
-        (Condition::UnderMinIsr, blocked_partitions, blocked_text),
-        (
+    let effects = [
+        Effect::new(Condition::UnderMinIsr, blocked_partitions, blocked_text),
+        Effect::new(
             Condition::UnderReplicated,
             under_replicated_partitions,
             under_replicated_text,
         ),
     ];
-    let nonempty_effects = possible_effects
-        .into_iter()
-        .filter(|(_, partitions, _)| partitions.count > 0);
-    Vec::from_iter(nonempty_effects.map(|(condition, partitions, count_text)| {
-        let effect = Effect {
-            condition,
-            text: format!("{count_text}: {}.", partitions.examples()),
-            count_text,
-            partitions,
-        };
-        // Unless the broker is hung or unreachable, the partitions may still take writes.
-        if diagnosis.illness.is_grave() {
-            effect.with_applications()
-        } else {
-            effect
-        }
-    }))
+    let effects = effects.into_iter().flatten();
+
+    // Unless the broker is hung or unreachable, the partitions may still take writes.
+    if diagnosis.illness.is_grave() {
+        effects.map(Effect::with_applications).collect()
+    } else {
+        effects.collect()
+    }
 }
 
 /// Returns the advice to repair a sick broker, with its remedies. Advises stopping the broker only
@@ -319,7 +298,7 @@ fn advice_and_remedies(
     let with_inspection = |advice| (advice, vec![Action::Inspect(id).into()]);
 
     let repair_advice = match diagnosis.illness {
-        Illness::Hung if !is_broker_active(subject, diagnosis.broker) => {
+        Illness::Hung if !subject.image().is_active(diagnosis.broker.0) => {
             return with_inspection(format!(
                 "Repair the disk of broker {id}. Once the disk works, a fenced broker returns by \
                  itself. A restart may need SIGKILL."
@@ -422,12 +401,7 @@ fn describe_failover_state(subject: &Subject<'_>, id: i32) -> String {
 /// Builds the finding for a broker that has no current diagnosis, but stays listed as sick until it
 /// passes its probation, in which it leads one partition as a test.
 fn probation_finding(subject: &Subject<'_>, id: i32) -> Finding {
-    let leadership_sentence = match subject
-        .counts
-        .brokers
-        .get(&id)
-        .map_or(0, |load| load.leader_count)
-    {
+    let leadership_sentence = match subject.leader_count(id) {
         0 => String::new(),
         leader_count => format!(
             " It leads {}, as a test of its health (probation) or because no other replica can \
@@ -446,11 +420,8 @@ fn probation_finding(subject: &Subject<'_>, id: i32) -> Finding {
          {SICK_BROKERS}:"
     );
 
-    let resource = own::resource_for_default(subject.image(), SICK_BROKERS);
-    let removal = Action::DeleteConfigs(resource, vec![SICK_BROKERS.to_owned()]);
-    Finding {
-        brokers: vec![id],
-        remedies: vec![Action::Inspect(id).into(), removal.into()],
-        ..Finding::new(Check::BrokerSick, text, advice)
-    }
+    let removal = Action::delete_default(subject.image(), SICK_BROKERS);
+    Finding::new(Check::BrokerSick, text, advice)
+        .about_brokers(vec![id])
+        .suggesting([Action::Inspect(id), removal])
 }

@@ -24,10 +24,10 @@ use crate::facts::since::Since;
 use crate::facts::subject::Subject;
 use crate::facts::survey::{Cause, ListsByCondition, PartitionSurvey, Scope};
 use crate::finding::{Effect, Finding, Severity};
+use crate::remedies::Action;
 use crate::remedies::candidates::is_being_compared;
 use crate::remedies::explain::{earliest_onset, isr_shortage_text, would_lead_with_empty_replica};
 use crate::remedies::premise::Premise;
-use crate::remedies::{Action, Remedy};
 
 /// Returns one finding for each cause of unhealthy partitions, and the findings for brokers that
 /// are sick or have stopped fetching metadata.
@@ -235,11 +235,7 @@ fn finding_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByConditi
         since,
         ends_with_since: true,
         brokers: Vec::from_iter(broker),
-        remedies: actions_for_cause(subject, cause, lists)
-            .into_iter()
-            .map(Remedy::from)
-            .collect(),
-        ..Finding::new(check, text, advice)
+        ..Finding::new(check, text, advice).suggesting(actions_for_cause(subject, cause, lists))
     }
 }
 
@@ -440,6 +436,7 @@ fn describe_common_isr_shortage(subject: &Subject<'_>, partition_list: &Partitio
 /// Adds the affected partitions and their topics to the finding. Raises the finding's severity to
 /// match the worst condition among those partitions, such as offline.
 fn add_affected_partitions(subject: &Subject<'_>, finding: &mut Finding, lists: &ListsByCondition) {
+    let mut effects = Vec::new();
     for (condition, partition_list) in Condition::ALL.into_iter().zip(lists) {
         let partition_count = partition_list.count;
         if partition_count == 0 {
@@ -452,11 +449,7 @@ fn add_affected_partitions(subject: &Subject<'_>, finding: &mut Finding, lists: 
             let verb = form(partition_count, "rejects", "reject");
             format!("{} {verb} acks=all", count(partition_count, "partition"))
         } else {
-            let more_prefix = if finding.effects.is_empty() {
-                ""
-            } else {
-                "more "
-            };
+            let more_prefix = if effects.is_empty() { "" } else { "more " };
             let noun = form(partition_count, "partition is", "partitions are");
             format!(
                 "{} {more_prefix}{noun} {}",
@@ -465,27 +458,21 @@ fn add_affected_partitions(subject: &Subject<'_>, finding: &mut Finding, lists: 
             )
         };
 
-        finding.severity = finding.severity.min(Severity::of(condition));
         let effect = Effect {
             condition,
             partitions: partition_list.clone(),
             text: format!("{count_text}: {}{detail}.", partition_list.examples()),
             count_text,
         };
-        finding.effects.push(effect.with_applications());
+        effects.push(effect.with_applications());
     }
+    finding.set_effects(effects);
 
     // Following the advice for an offline partition can lead to an unclean election. For the topic
     // of a group or transaction coordinator, say what such an election can lose.
     for (topic, _) in lists[Condition::Offline as usize].coordinator_topics() {
         finding.advice += &format!(" {}", topic.election_warning());
     }
-
-    let topic_names = lists.iter().flat_map(PartitionList::topics);
-    finding.topics = BTreeSet::from_iter(topic_names)
-        .into_iter()
-        .cloned()
-        .collect();
 
     let first_offline = lists[Condition::Offline as usize].names().next();
     if let (Some(name), Scope::Cluster | Scope::Broker(_)) = (first_offline, subject.scope) {

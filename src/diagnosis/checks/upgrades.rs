@@ -84,10 +84,10 @@ fn static_min_isr_finding(subject: &Subject<'_>) -> Option<Finding> {
         MIN_ISR.into(),
         value.to_string(),
     );
-    Some(Finding {
-        remedies: Vec::from_iter(all_brokers_agree.then(|| action.into())),
-        ..Finding::new(Check::MinIsrInFiles, text, advice)
-    })
+    Some(
+        Finding::new(Check::MinIsrInFiles, text, advice)
+            .suggesting(all_brokers_agree.then_some(action)),
+    )
 }
 
 /// The highest `metadata.version` that a registered broker or controller supports.
@@ -213,10 +213,8 @@ fn available_upgrade_finding(
         let advice = with_unsupported_level_warning("Wait until all brokers are running.", level);
         return Finding::new(check, text, advice);
     }
-    Finding {
-        remedies: vec![Action::UpgradeFeature(METADATA_VERSION, level).into()],
-        ..Finding::new(check, text, with_unsupported_level_warning(advice, level))
-    }
+    Finding::new(check, text, with_unsupported_level_warning(advice, level))
+        .suggesting([Action::UpgradeFeature(METADATA_VERSION, level)])
 }
 
 /// The finding for a `level` of `metadata.version` that a broker supports, but other nodes do not.
@@ -242,15 +240,10 @@ fn blocked_upgrade_finding(
     );
 
     let advice = "Upgrade these nodes, or unregister those that were retired.";
+    let advice = with_unsupported_level_warning(advice, level);
     let older_brokers = older_nodes.filter(|node| node.is_broker());
-    Finding {
-        brokers: older_brokers.map(|node| node.id.0).collect(),
-        ..Finding::new(
-            Check::UpgradeBlocked,
-            text,
-            with_unsupported_level_warning(advice, level),
-        )
-    }
+    let brokers = older_brokers.map(|node| node.id.0).collect();
+    Finding::new(Check::UpgradeBlocked, text, advice).about_brokers(brokers)
 }
 
 /// Reports the features that are below their default for the `current_version` `metadata.version`,
@@ -319,10 +312,6 @@ fn features_behind_finding(
     let safe_upgrades = lagging_features
         .iter()
         .filter(|(name, _)| can_upgrade && !is_risky(*name));
-    Some(Finding {
-        remedies: safe_upgrades
-            .map(|&(name, level)| Action::UpgradeFeature(name, level).into())
-            .collect(),
-        ..Finding::new(Check::FeaturesBehind, text, advice)
-    })
+    let actions = safe_upgrades.map(|&(name, level)| Action::UpgradeFeature(name, level));
+    Some(Finding::new(Check::FeaturesBehind, text, advice).suggesting(actions))
 }

@@ -15,7 +15,7 @@ use super::table::Check;
 use crate::facts::quorum::QuorumView;
 use crate::facts::readings::Settings;
 use crate::facts::settings::{QUORUM_VOTERS_KEY, listed_voters};
-use crate::facts::subject::{Subject, brokers_have};
+use crate::facts::subject::Subject;
 use crate::finding::Finding;
 
 /// The voters to which a broker with these configs cannot send heartbeats.
@@ -41,14 +41,9 @@ pub(crate) fn finding(subject: &Subject<'_>) -> Option<Finding> {
             all_missing_voters.extend(missing_ids);
         }
     }
-    if brokers.is_empty() {
-        return None;
-    }
-
-    let text = format!(
-        "{} an incomplete {QUORUM_VOTERS_KEY}, without {} {}. A broker is fenced, and cannot \
-         start, while a voter that it does not list leads the quorum.",
-        brokers_have(&brokers),
+    let statement = format!(
+        "an incomplete {QUORUM_VOTERS_KEY}, without {} {}. A broker is fenced, and cannot start, \
+         while a voter that it does not list leads the quorum.",
         form(all_missing_voters.len(), "voter", "voters"),
         list(&all_missing_voters)
     );
@@ -56,8 +51,5 @@ pub(crate) fn finding(subject: &Subject<'_>) -> Option<Finding> {
         "Copy {QUORUM_VOTERS_KEY} from a controller's server.properties to these brokers, and \
          restart them one at a time. Do that before you restart a controller."
     );
-    Some(Finding {
-        brokers,
-        ..Finding::new(Check::VoterListIncomplete, text, advice)
-    })
+    Finding::for_brokers(Check::VoterListIncomplete, brokers, &statement, advice)
 }

@@ -2,7 +2,7 @@
 //! partitions, and stays in their ISRs. So dead brokers can be found only by connecting to their
 //! ports.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use kraftd_common::reason::{FailedCall, PortSymptom, Reason};
 use kraftd_core::types::format::{count, form};
@@ -13,7 +13,7 @@ use crate::facts::condition::Condition;
 use crate::facts::listed::PartitionList;
 use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
-use crate::finding::{Effect, Finding, Severity};
+use crate::finding::{Effect, Finding};
 use crate::remedies::explain::Explanation;
 use crate::remedies::{Action, MayLose, Remedy};
 
@@ -105,17 +105,9 @@ fn lost_broker_finding(
         call.address
     );
 
-    let effects = effects_on_partitions(subject, lost_brokers, id);
-    let severities = effects.iter().map(|effect| Severity::of(effect.condition));
-    let severity = severities.fold(Severity::Degraded, Severity::min);
-    let topics = BTreeSet::from_iter(effects.iter().flat_map(|effect| effect.partitions.topics()));
-
-    Finding {
-        brokers: vec![id],
-        topics: topics.into_iter().cloned().collect(),
-        effects,
-        ..Finding::with_severity(Check::BrokerDown, severity, text, next_step)
-    }
+    let mut finding = Finding::new(Check::BrokerDown, text, next_step).about_brokers(vec![id]);
+    finding.set_effects(effects_on_partitions(subject, lost_brokers, id));
+    finding
 }
 
 /// Lists the partitions that fail because the unfenced broker `id` is down: the partitions that it
@@ -142,36 +134,21 @@ fn effects_on_partitions(
         }
     }
 
-    let have_verb = form(leaderless_partitions.count, "has", "have");
-    let take_verb = form(blocked_partitions.count, "takes", "take");
-    let possible_effects = [
-        (
-            Condition::Offline,
-            leaderless_partitions,
-            format!("{have_verb} no working leader"),
-        ),
-        (
-            Condition::UnderMinIsr,
-            blocked_partitions,
-            format!("{take_verb} no acks=all writes while this follower is down"),
-        ),
+    let leaderless_text = format!(
+        "{} {} no working leader",
+        count(leaderless_partitions.count, "partition"),
+        form(leaderless_partitions.count, "has", "have")
+    );
+    let blocked_text = format!(
+        "{} {} no acks=all writes while this follower is down",
+        count(blocked_partitions.count, "partition"),
+        form(blocked_partitions.count, "takes", "take")
+    );
+    let effects = [
+        Effect::new(Condition::Offline, leaderless_partitions, leaderless_text),
+        Effect::new(Condition::UnderMinIsr, blocked_partitions, blocked_text),
     ];
-
-    let nonempty_effects = possible_effects
-        .into_iter()
-        .filter(|(_, partitions, _)| partitions.count > 0);
-    Vec::from_iter(
-        nonempty_effects.map(|(condition, partitions, effect_text)| {
-            let count_text = format!("{} {effect_text}", count(partitions.count, "partition"));
-            let effect = Effect {
-                condition,
-                text: format!("{count_text}: {}.", partitions.examples()),
-                count_text,
-                partitions,
-            };
-            effect.with_applications()
-        }),
-    )
+    Vec::from_iter(effects.into_iter().flatten().map(Effect::with_applications))
 }
 
 /// Whether the remedy works only through a decision of the active controller.

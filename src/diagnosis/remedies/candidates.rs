@@ -3,7 +3,7 @@
 use kraftd_core::controller::partitions::election::Election;
 use kraftd_core::controller::partitions::partition_change::PartitionChangeBuilder;
 use kraftd_core::controller::partitions::rules::ElectionRules;
-use kraftd_core::image::{FoundPartition, Image};
+use kraftd_core::image::{FoundPartition, Image, Partition};
 use kraftd_core::records::Record;
 use kraftd_core::types::{Note, NoteKind};
 
@@ -39,6 +39,18 @@ pub(crate) fn elected_leader(
 /// into its new directory yet.
 pub(crate) fn is_new_replica(image: &Image, partition: FoundPartition<'_>, id: i32) -> bool {
     partition.state.adding().contains(&id) || image.is_blank(partition, id)
+}
+
+/// Whether broker `id` is in the ISR, the ELR or the last known ELR of the partition.
+pub(crate) fn is_leader_candidate(partition: Partition<'_>, id: i32) -> bool {
+    let candidate_lists = [partition.isr(), partition.elr(), partition.last_known_elr()];
+    candidate_lists.iter().any(|brokers| brokers.contains(&id))
+}
+
+/// Whether the configs of the topic, the cluster or the controller enable unclean elections.
+pub(super) fn allows_unclean(subject: &Subject<'_>, partition: FoundPartition<'_>) -> bool {
+    let unclean_elections = subject.facts.unclean_elections(subject.image());
+    unclean_elections.allows_unclean(partition.topic.config())
 }
 
 /// Guesses from the metadata which of `replicas` has the best log: the replica that left the ISR
@@ -87,7 +99,6 @@ pub(crate) fn reported_log_ends<'a>(
 /// Whether the controller is comparing the logs of the partition's replicas, after which it will
 /// elect a leader by itself.
 pub(crate) fn is_being_compared(subject: &Subject<'_>, partition: FoundPartition<'_>) -> bool {
-    let image = subject.image();
     let rules = subject.election_rules();
 
     // The controller's note about a comparison names a broker and just one of the affected
@@ -98,10 +109,7 @@ pub(crate) fn is_being_compared(subject: &Subject<'_>, partition: FoundPartition
         && notes.any(|note| {
             elected_leader(hypothetical_change(rules, partition), Election::Online).is_some()
                 || (rules.image.may_lead(partition.state, note.broker.0)
-                    && subject
-                        .facts
-                        .unclean_elections(image)
-                        .allows_unclean(partition.topic.config()))
+                    && allows_unclean(subject, partition))
                 || reported_log_ends(subject, partition, NoteKind::Comparing).is_some()
         })
 }

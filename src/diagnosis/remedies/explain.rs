@@ -11,8 +11,8 @@ use kraftd_core::types::format::age_ms;
 use kraftd_core::types::{NodeId, NoteKind};
 
 use super::candidates::{
-    elected_leader, guess_best_replica, hypothetical_change, is_being_compared, is_new_replica,
-    reported_log_ends,
+    allows_unclean, elected_leader, guess_best_replica, hypothetical_change, is_being_compared,
+    is_leader_candidate, is_new_replica, reported_log_ends,
 };
 use super::premise::Premise;
 use crate::facts::condition::Condition;
@@ -107,10 +107,7 @@ fn controller_action_text(subject: &Subject<'_>, partition: FoundPartition<'_>) 
     let text = if is_being_compared(subject, partition) {
         " The controller is comparing its replicas.".to_owned()
     } else if let Some(id) = unclean_winner
-        && subject
-            .facts
-            .unclean_elections(subject.image())
-            .allows_unclean(partition.topic.config())
+        && allows_unclean(subject, partition)
     {
         let compares_logs =
             !subject.quorum().is_led_by_java() && subject.safeguard_policy().compare_ms() != 0;
@@ -240,12 +237,9 @@ pub(crate) fn would_lead_with_empty_replica(
     partition: Partition<'_>,
     id: i32,
 ) -> bool {
-    let leader_candidate_lists = [partition.isr(), partition.elr(), partition.last_known_elr()];
     partition.leader() < 0
         && partition.replicas().len() > 1
-        && leader_candidate_lists
-            .iter()
-            .any(|brokers| brokers.contains(&id))
+        && is_leader_candidate(partition, id)
         && subject.is_starting(id)
         && !subject.image().has_online_replica(partition, id)
 }

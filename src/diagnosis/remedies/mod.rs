@@ -13,7 +13,8 @@ mod shared;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kraftd_core::image::{Acl, ConfigResource, FoundPartition, QuotaEntity};
+use kraftd_core::controller::configs::own;
+use kraftd_core::image::{Acl, ConfigResource, FoundPartition, Image, QuotaEntity};
 use kraftd_core::types::conflict::Choice;
 use kraftd_core::types::{NodeId, ReplicaKey};
 
@@ -158,6 +159,11 @@ action_names! {
 }
 
 impl Action {
+    /// Deletes the cluster-wide dynamic value of the kraftd-specific config `key`.
+    pub(crate) fn delete_default(image: &Image, key: &str) -> Self {
+        Self::DeleteConfigs(own::resource_for_default(image, key), vec![key.to_owned()])
+    }
+
     /// The throttle for reassignments of these partitions to these target replicas, if one of their
     /// brokers is down. `kafka-reassign-partitions.sh --throttle` would wait for that broker.
     pub(crate) fn throttle_if_broker_is_down<'a>(

@@ -149,10 +149,8 @@ pub(super) fn coordinator_findings(subject: &Subject<'_>) -> Vec<Finding> {
                           broker's log says why: search for \"Failed to load\". If there is no \
                           such line, compare offsets.topic.num.partitions on all brokers with the \
                           partition count of that topic.";
-            Finding {
-                remedies: vec![Action::Inspect(id).into()],
-                ..Finding::with_severity(Check::CoordinatorFailed, Severity::Critical, text, advice)
-            }
+            Finding::with_severity(Check::CoordinatorFailed, Severity::Critical, text, advice)
+                .suggesting([Action::Inspect(id)])
         },
     )
 }

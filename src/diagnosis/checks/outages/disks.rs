@@ -286,9 +286,6 @@ pub(super) fn controller_disk_findings(subject: &Subject<'_>) -> Vec<Finding> {
         );
         let advice = "A controller stops if it cannot write. Enlarge the volume of its metadata \
                       log, or move other files away. Delete nothing in __cluster_metadata-0.";
-        (percent >= warn_percent && free < CONTROLLER_FREE_BYTES_MIN).then(|| Finding {
-            controller: Some(id.0),
-            ..Finding::new(Check::ControllerDisk, text, advice)
-        })
+        (percent >= warn_percent && free < CONTROLLER_FREE_BYTES_MIN).then(|| Finding::new(Check::ControllerDisk, text, advice).about_controller(id))
     }))
 }

@@ -23,8 +23,5 @@ pub(crate) fn producer_flood_finding(subject: &Subject<'_>) -> Option<Finding> {
     let advice = "Brokers keep the state of each producer for a day, which can fill their heaps. \
                   Find the application that creates a producer for each message, and stop it or \
                   make it reuse one producer.";
-    Some(Finding {
-        brokers: rate.brokers,
-        ..Finding::new(Check::ProducerFlood, text, advice)
-    })
+    Some(Finding::new(Check::ProducerFlood, text, advice).about_brokers(rate.brokers))
 }

@@ -55,10 +55,7 @@ fn finding(subject: &Subject<'_>, slowness: &Slowness) -> Option<Finding> {
                 "{evidence} {next_step} Check its disk, its CPU and its network. Do not demote it: \
                  as a follower of more partitions, it would delay more writes."
             );
-            Finding {
-                remedies: vec![action.into()],
-                ..Finding::new(Check::BrokerSlow, text, advice)
-            }
+            Finding::new(Check::BrokerSlow, text, advice).suggesting([action])
         }
     };
     finding.brokers = vec![id];

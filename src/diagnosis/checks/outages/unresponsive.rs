@@ -34,9 +34,7 @@ fn finding(id: i32, slow_response: SlowResponse) -> Finding {
         span(slow_response.response_ms),
         span(slow_response.peer_median_response_ms)
     );
-    Finding {
-        brokers: vec![id],
-        remedies: vec![Action::Inspect(id).into()],
-        ..Finding::new(Check::BrokerUnresponsive, text, UNRESPONSIVE_BROKER_ADVICE)
-    }
+    Finding::new(Check::BrokerUnresponsive, text, UNRESPONSIVE_BROKER_ADVICE)
+        .about_brokers(vec![id])
+        .suggesting([Action::Inspect(id)])
 }

@@ -51,10 +51,7 @@ pub(super) fn conflicting_logs_finding(quorum: &Quorum<'_>) -> Option<Finding> {
         })
     };
 
-    Some(Finding {
-        controller: Some(halted_id.0),
-        ..conflict_finding
-    })
+    Some(conflict_finding.about_controller(halted_id))
 }
 
 /// Reports that no controller responded as leader. Used by commands, which have only the

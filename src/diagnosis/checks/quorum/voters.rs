@@ -439,8 +439,5 @@ fn broken_link_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<F
     );
     let advice = "The log of the voter that gets no response has the address and the error: check \
                   host names, firewalls, certificates and credentials.";
-    Some(Finding {
-        controller: Some(suspect_id.0),
-        ..Finding::new(Check::BrokenLink, text, advice)
-    })
+    Some(Finding::new(Check::BrokenLink, text, advice).about_controller(suspect_id))
 }
