@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 
 use kraftd_common::reason::Reason;
-use kraftd_core::types::format::{count, examples, form, list};
+use kraftd_core::types::format::{count, list};
 
 use super::acceptance::Acceptance;
 use super::blind_spots;
@@ -23,6 +23,7 @@ use super::protections::mode::ProtectionsOff;
 use super::recurrence;
 use super::remedies::explain::explain_topic;
 use super::verdict::Verdict;
+use super::wording::noun_with_names;
 
 /// Diagnoses a cluster. The commands, the status page and the metrics all get their verdict from
 /// this function.
@@ -283,17 +284,12 @@ fn missing_fact_lines(subject: &Subject<'_>, gaps: &[Gap]) -> Vec<String> {
             titles => list(titles),
         };
 
-        let format_nodes = |noun, ids: &[i32]| {
-            format!(
-                " at {noun}{} {}",
-                form(ids.len(), "", "s"),
-                examples(ids, ids.len())
-            )
-        };
         let place = match place {
             AffectedNodes::Cluster => String::new(),
-            AffectedNodes::Brokers(ids) => format_nodes("broker", ids),
-            AffectedNodes::Controllers(ids) => format_nodes("controller", ids),
+            AffectedNodes::Brokers(ids) => format!(" at {}", noun_with_names("broker", ids)),
+            AffectedNodes::Controllers(ids) => {
+                format!(" at {}", noun_with_names("controller", ids))
+            }
         };
         lines.push(match reason {
             Reason::NotAsked => {

@@ -206,6 +206,7 @@ pub mod stop;
 #[cfg(test)]
 mod tests;
 mod verdict;
+mod wording;
 
 pub use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 

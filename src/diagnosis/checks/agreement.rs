@@ -15,6 +15,7 @@ use crate::facts::settings::{AUTHORIZER, SHARED_CONFIGS};
 use crate::facts::subject::Subject;
 use crate::facts::subject::brokers_have;
 use crate::finding::Finding;
+use crate::wording::noun_with_names;
 
 /// A replica counts as running if its last fetch is at most this old. A running replica fetches at
 /// least every 500 ms.
@@ -168,10 +169,9 @@ fn missing_authorizer_finding(brokers: &[i32], controllers: &[i32]) -> Option<Fi
             brokers_have(brokers)
         ),
         (total, _) => format!(
-            "{} {} {} no authorizer, unlike other nodes. While such a controller is active, any \
-             user can delete topics, and no ACL can change.",
-            form(total, "Controller", "Controllers"),
-            examples(controllers, total),
+            "{} {} no authorizer, unlike other nodes. While such a controller is active, any user \
+             can delete topics, and no ACL can change.",
+            noun_with_names("Controller", controllers),
             form(total, "has", "have")
         ),
     };

@@ -4,7 +4,7 @@
 use kraftd_core::image::Broker;
 use kraftd_core::keys::COMPARE_MS;
 use kraftd_core::records::comparison::Doubt;
-use kraftd_core::types::format::{age_ms, clock, count, examples, form};
+use kraftd_core::types::format::{age_ms, clock, count, examples};
 use kraftd_core::types::{NodeId, NoteKind, PartitionId};
 
 use super::elections::{
@@ -17,6 +17,7 @@ use crate::facts::since::Since;
 use crate::facts::subject::Subject;
 use crate::finding::Finding;
 use crate::remedies::Action;
+use crate::wording::noun_with_names;
 
 /// Returns the advice for a `broker-down` finding if that broker is still starting, and a leader
 /// election waits for its start to finish.
@@ -43,7 +44,7 @@ pub(super) fn advice_for_loading_broker(
 /// for. Empty if the controller names no broker: it checks only one partition for each awaited
 /// broker, and that partition's wait may just have ended.
 pub(super) fn describe_awaited_brokers(subject: &Subject<'_>) -> String {
-    let is_active = |id: &NodeId| subject.image().broker(*id).is_some_and(Broker::is_active);
+    let is_active = |id: &NodeId| subject.image().is_active(id.0);
     let awaited_brokers = subject.notes(NoteKind::Awaited).map(|noted| noted.broker);
     let (running_brokers, inactive_brokers): (Vec<_>, Vec<_>) =
         awaited_brokers.partition(is_active);
@@ -55,10 +56,7 @@ pub(super) fn describe_awaited_brokers(subject: &Subject<'_>) -> String {
     .into_iter();
     let groups = groups
         .filter(|(_, ids)| !ids.is_empty())
-        .map(|(event, ids)| {
-            let noun = form(ids.len(), "broker", "brokers");
-            format!("for {event} {noun} {}", examples(&ids, ids.len()))
-        });
+        .map(|(event, ids)| format!("for {event} {}", noun_with_names("broker", ids)));
     let wait_description = Vec::from_iter(groups).join(", and ");
     if wait_description.is_empty() {
         return String::new();

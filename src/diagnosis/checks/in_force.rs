@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd_common::layers::Place;
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::image::{ConfigResource, Image};
-use kraftd_core::types::format::{EXAMPLES_MAX, examples, form};
+use kraftd_core::types::format::{EXAMPLES_MAX, form};
 use kraftd_core::types::{NodeId, quote};
 
 use super::table::Check;
@@ -18,6 +18,7 @@ use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::finding::Finding;
 use crate::remedies::{Action, Remedy, retention};
+use crate::wording::noun_with_names;
 
 /// The thread-count configs. A broker rejects a dynamic change that more than doubles or halves one
 /// of them.
@@ -43,8 +44,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut differences_by_topic = BTreeMap::<_, Vec<_>>::new();
     for (&id, facts) in &subject.facts.brokers {
-        let registration = subject.image().broker(NodeId(id));
-        if !registration.is_some_and(|broker| broker.is_active()) {
+        if !subject.image().is_active(id) {
             continue;
         }
 
@@ -150,9 +150,8 @@ fn topic_finding(image: &Image, topic: &str, differences: &[(i32, &ConfigDiffere
     );
     let example_differences = Vec::from_iter(examples_by_key.into_values());
     let text = format!(
-        "{} {} {} configs to topic {} that differ from the metadata: {}.",
-        form(brokers.len(), "Broker", "Brokers"),
-        examples(&brokers, brokers.len()),
+        "{} {} configs to topic {} that differ from the metadata: {}.",
+        noun_with_names("Broker", &brokers),
         form(brokers.len(), "applies", "apply"),
         quote(topic),
         describe_differences(&example_differences)

@@ -10,7 +10,9 @@ use kraftd_core::types::quote;
 
 use super::conflicts::numeric_config_by_broker;
 use super::table::Check;
-use crate::facts::layout::{TRANSACTIONS_TOPIC, is_obsolete_config_value, is_too_small};
+use crate::facts::layout::{
+    SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, is_obsolete_config_value, is_too_small,
+};
 use crate::facts::meter::OFFSETS_TOPIC;
 use crate::facts::settings::{
     BROKER_SIZE_LIMIT_KEYS, OFFSETS_REPLICATION_FACTOR_KEY, SHARE_STATE_REPLICATION_FACTOR_KEY,
@@ -21,7 +23,6 @@ use crate::facts::survey::Scope;
 use crate::finding::Finding;
 use crate::remedies::{Action, FEWER_REPLICAS_WARNING};
 
-const SHARE_GROUP_STATE_TOPIC: &str = "__share_group_state";
 const SHARE_VERSION: &str = "share.version";
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
@@ -48,7 +49,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
             subject,
             check,
             "share group",
-            SHARE_GROUP_STATE_TOPIC,
+            SHARE_STATE_TOPIC,
             SHARE_STATE_REPLICATION_FACTOR_KEY,
         )
     } else {

@@ -5,13 +5,14 @@
 use std::collections::BTreeMap;
 
 use kraftd_common::reason::{CallStep, Reason};
-use kraftd_core::types::format::{EXAMPLES_MAX, examples, form};
+use kraftd_core::types::format::{EXAMPLES_MAX, form};
 
 use super::table::Check;
 use crate::acceptance::Acceptance;
 use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::{Finding, Severity};
 use crate::remedies::Action;
+use crate::wording::noun_with_names;
 
 const TUNNEL_ADVICE: &str = "That is normal behind a tunnel or a port-forward. Otherwise the \
     addresses are wrong, and clients fail too: correct advertised.listeners, and restart the \
@@ -97,14 +98,12 @@ fn unreachable_finding(
 /// Describes for the user why clients cannot use these brokers. `reason` is the failure of the
 /// first broker.
 fn describe_failure(brokers: &[i32], reason: &Reason) -> String {
-    let broker_count = brokers.len();
-    let broker_names = examples(brokers, broker_count);
     match reason {
         Reason::Failed(call) => format!(
-            "Clients on this machine cannot use {} {broker_names} at {} {}: {}.",
-            form(broker_count, "broker", "brokers"),
+            "Clients on this machine cannot use {} at {} {}: {}.",
+            noun_with_names("broker", brokers),
             form(
-                broker_count,
+                brokers.len(),
                 "its advertised address",
                 "their advertised addresses, such as"
             ),

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use kraftd_core::controller::configs::releases::has_kafka_3;
 use kraftd_core::image::{ConfigResource, FoundPartition, Partition, configs};
-use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{EXAMPLES_MAX, count, form, number};
 
 use super::table::Check;
@@ -260,13 +259,7 @@ pub(super) fn leftover_throttle_finding(
         has_cluster_default |= id.is_none();
 
         // kafka-configs.sh would wait for a broker that is not running.
-        let is_active = |id| {
-            subject
-                .image()
-                .broker(NodeId(id))
-                .is_some_and(|broker| broker.is_active())
-        };
-        if id.is_none_or(is_active) {
+        if id.is_none_or(|id| subject.image().is_active(id)) {
             let resource = ConfigResource {
                 kind: configs::BROKER,
                 name: name.to_owned(),

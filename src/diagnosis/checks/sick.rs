@@ -7,7 +7,7 @@ use kraftd_core::controller::partitions::stop::blocks_writes;
 use kraftd_core::image::{Broker, FoundPartition, Partition};
 use kraftd_core::keys::{SICK_ACTION, SICK_BROKERS};
 use kraftd_core::node::Replica;
-use kraftd_core::types::format::{count, examples, form};
+use kraftd_core::types::format::{count, form};
 use kraftd_core::types::{Diagnosis, Illness};
 
 use super::table::Check;
@@ -18,6 +18,7 @@ use crate::facts::survey::{Cause, ListsByCondition, Scope};
 use crate::finding::{Effect, Finding, Severity};
 use crate::forecast::StopCost;
 use crate::remedies::{Action, Remedy};
+use crate::wording::noun_with_names;
 
 /// Reports the brokers that are diagnosed as sick, the brokers that the controller still lists as
 /// sick without a current diagnosis, and stalled replication that has no diagnosis yet.
@@ -171,11 +172,7 @@ fn diagnosis_finding(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Finding {
 fn describe_illness(diagnosis: &Diagnosis, is_active: bool) -> String {
     let id = diagnosis.broker;
     let peer_count = diagnosis.peers.len();
-    let peer_names = format!(
-        "{} {}",
-        form(peer_count, "broker", "brokers"),
-        examples(&diagnosis.peers, peer_count)
-    );
+    let peer_names = noun_with_names("broker", &diagnosis.peers);
 
     let illness_text = match diagnosis.illness {
         Illness::Hung if !is_active || peer_count == 0 => {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_core::image::{ConfigMap, FoundPartition, Image, Partition, configs};
-use kraftd_core::types::format::{count, examples, form, number};
+use kraftd_core::types::format::{count, number};
 use kraftd_core::types::{Diagnosis, Illness, PartitionId};
 
 use crate::checks::table::{Check, CheckTrait};
@@ -15,6 +15,7 @@ use crate::facts::listed::{PartitionList, PartitionName};
 use crate::facts::subject::Subject;
 use crate::finding::Finding;
 use crate::remedies::{Action, Remedy};
+use crate::wording::noun_with_names;
 
 /// A new replica that has not grown for this long is assumed to receive nothing, and so to cause no
 /// load. The limit is generous because one fetch can take many seconds over a saturated link.
@@ -252,12 +253,9 @@ fn involved_brokers(
 /// leader.
 fn reword_unreachable_leader_finding(finding: &mut Finding, diagnosis: &Diagnosis) {
     let id = diagnosis.broker;
-    let follower_count = diagnosis.peers.len();
-    finding.text = format!(
-        "New messages of broker {id} do not reach its followers in time ({} {}).",
-        form(follower_count, "broker", "brokers"),
-        examples(&diagnosis.peers, follower_count)
-    );
+    let followers = noun_with_names("broker", &diagnosis.peers);
+    finding.text =
+        format!("New messages of broker {id} do not reach its followers in time ({followers}).");
     finding.advice = format!(
         "Check the connections from the other brokers to the advertised.listeners of broker {id}."
     );
@@ -267,14 +265,10 @@ fn reword_unreachable_leader_finding(finding: &mut Finding, diagnosis: &Diagnosi
 /// Rewords the finding of a stalled follower. Its usual text says that the broker replicates
 /// nothing, but the broker may be receiving the reassignment's copy all the time.
 fn reword_stalled_follower_finding(finding: &mut Finding, diagnosis: &Diagnosis) {
-    let leader_count = diagnosis.peers.len();
-    if leader_count > 0 {
-        finding.text = format!(
-            "Broker {} does not get the new messages of {} {} in time.",
-            diagnosis.broker,
-            form(leader_count, "broker", "brokers"),
-            examples(&diagnosis.peers, leader_count)
-        );
+    if !diagnosis.peers.is_empty() {
+        let id = diagnosis.broker;
+        let leaders = noun_with_names("broker", &diagnosis.peers);
+        finding.text = format!("Broker {id} does not get the new messages of {leaders} in time.");
     }
 }
 

@@ -17,7 +17,7 @@ use foldhash::fast::FixedState;
 use indexmap::IndexSet;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::safeguards::SafeguardPolicy;
-use kraftd_core::image::{Broker, FoundPartition, Image, Partition};
+use kraftd_core::image::{Broker, FoundPartition, Image, Partition, TopicRef};
 use kraftd_core::types::NodeId;
 use smallvec::SmallVec;
 
@@ -65,15 +65,7 @@ impl<'a> Plan<'a> {
         let topics = image
             .topics()
             .filter(|topic| (request.includes_topic)(topic.name()));
-        let partitions = topics.flat_map(|topic| {
-            let partitions = topic.partitions();
-            partitions.map(move |(index, state)| FoundPartition {
-                topic,
-                index,
-                state,
-            })
-        });
-        let partitions: Vec<FoundPartition<'a>> = partitions.collect();
+        let partitions = Vec::from_iter(topics.flat_map(TopicRef::found_partitions));
 
         // Build the planner's model of the brokers and partitions as they are now.
         let leaving_ids = match request.goal {
@@ -120,8 +112,7 @@ impl<'a> Plan<'a> {
                     let partition = partitions[index].state;
                     let is_in_sync =
                         partition.isr().contains(&id) && !request.silent_brokers.contains(&id);
-                    let is_active = image.broker(NodeId(id)).is_some_and(Broker::is_active);
-                    u8::from(is_active)
+                    u8::from(image.is_active(id))
                         + u8::from(is_in_sync)
                         + 3 * u8::from(partition.leader() == id)
                 })

@@ -1,8 +1,7 @@
 //! What the operator asks `kraftd plan` for, and the parts of the resulting plan.
 
 use kraftd_common::{Failure, FailureKind};
-use kraftd_core::image::{Broker, FoundPartition, Image};
-use kraftd_core::types::NodeId;
+use kraftd_core::image::{FoundPartition, Image};
 use kraftd_core::types::format::count;
 use smallvec::SmallVec;
 
@@ -56,19 +55,14 @@ impl Reassignment<'_> {
     /// Fails if a replica on an active broker is out of sync, because it may be the target of a
     /// reassignment.
     pub fn check_not_reassigning(&self, image: &Image) -> Result<(), Failure> {
-        let FoundPartition {
-            topic,
-            index,
-            state,
-        } = self.partition;
-        let is_active = |id: i32| image.broker(NodeId(id)).is_some_and(Broker::is_active);
-        let is_catching_up = |id: &i32| is_active(*id) && !state.isr().contains(id);
+        let state = self.partition.state;
+        let is_catching_up = |id: &i32| image.is_active(*id) && !state.isr().contains(id);
 
         if state.replicas().iter().any(is_catching_up) {
             return Err(FailureKind::Invalid.with(format!(
                 "A reassignment may be moving {}. Wait until its replicas are in sync, or try \
                  again with DESCRIBE on the cluster while there is an active controller.",
-                PartitionName::of(topic, index)
+                PartitionName::of(self.partition.topic, self.partition.index)
             )));
         }
         Ok(())

@@ -12,7 +12,6 @@ use kraftd_core::keys::{
     BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, COMPARE_MS, CRASH_DETECTION, PROTECTED_TOPICS,
     PROTECTIONS, SHUTDOWN_GUARD, SICK_ACTION, TRUSTED_DISKS,
 };
-use kraftd_core::types::format::{examples, form};
 use kraftd_core::types::ids::DIR_MIGRATING;
 use kraftd_core::types::log_end::QueryFailure;
 use kraftd_core::types::protection::{Force, Obstacle, Protection, Standing, Trial};
@@ -25,6 +24,7 @@ use super::slices::for_each_slice;
 use crate::Check;
 use crate::facts::meter::PROBE_GROUP_PREFIX;
 use crate::facts::subject;
+use crate::wording::noun_with_names;
 
 /// The brokers with a replica that has no directory id, so that the controller could not notice a
 /// new disk. A broker with exactly one log directory needs no such ids. This reads all partitions.
@@ -222,11 +222,7 @@ impl ProtectionEvidence<'_> {
             return None;
         }
 
-        let names = examples(&Vec::from_iter(&topics), topics.len());
-        let reason = format!(
-            "READ on the {} {names}",
-            form(topics.len(), "topic", "topics")
-        );
+        let reason = format!("READ on the {}", noun_with_names("topic", &topics));
         let remedy = self.acl_remedy(|advisor| advisor.remedy_for_topics(Operation::Read, &topics));
         Some(Limitation { reason, remedy })
     }
@@ -250,10 +246,9 @@ impl ProtectionEvidence<'_> {
         }
 
         let reason = format!(
-            "the check {} lacks DESCRIBE_CONFIGS on the {} {}",
+            "the check {} lacks DESCRIBE_CONFIGS on the {}",
             Check::SettingDiverged,
-            form(topics.len(), "topic", "topics"),
-            examples(&Vec::from_iter(&topics), topics.len())
+            noun_with_names("topic", &topics)
         );
         let remedy = self
             .acl_remedy(|advisor| advisor.remedy_for_topics(Operation::DescribeConfigs, &topics));

@@ -10,7 +10,7 @@ use kraftd_core::controller::security::authorize::{
 };
 use kraftd_core::image::{Acl, ConfigResource, QuotaEntity, configs};
 use kraftd_core::types::shell::{CommandLine, replace_voter_commands};
-use kraftd_core::types::{NodeId, OneLine, PartitionId};
+use kraftd_core::types::{OneLine, PartitionId};
 use serde_json::{Value, json};
 
 use super::{Action, Bootstrap, BrokerThrottle, Remedy};
@@ -275,11 +275,7 @@ impl Bootstrap<'_> {
             _ => return Ok(Vec::new()),
         };
 
-        let is_running = |id: &i32| {
-            image
-                .broker(NodeId(*id))
-                .is_some_and(|broker| broker.is_active())
-        };
+        let is_running = |id: &i32| image.is_active(*id);
         let targets = Vec::from_iter(reassignments.iter().filter_map(|(name, replicas)| {
             let topic = image.topic_by_name(&name.topic)?;
             let partition = topic.partition(PartitionId(name.index))?;

@@ -149,13 +149,9 @@ pub fn onset(
     partition: FoundPartition<'_>,
     condition: Condition,
 ) -> (Option<Since>, Option<String>) {
-    let FoundPartition {
-        topic,
-        index,
-        state,
-    } = partition;
+    let FoundPartition { topic, state, .. } = partition;
     let timeline = subject.timeline;
-    let partition_key = (topic.id(), index.0);
+    let partition_key = (topic.id(), partition.index.0);
     let old_replica_count = state.replicas().len().saturating_sub(state.adding().len());
     let min_isr = subject
         .counts
@@ -537,15 +533,10 @@ pub(crate) fn explain_topic(subject: &Subject<'_>) -> Vec<Explanation> {
             .iter()
             .position(|condition| condition.applies(state, min_isr))
     };
-    let ranked_partitions = topic.partitions().filter_map(|(index, state)| {
-        let partition = FoundPartition {
-            topic,
-            index,
-            state,
-        };
-        Some((rank_of(state)?, partition))
-    });
-    let mut ranked_partitions = Vec::from_iter(ranked_partitions);
+    let partitions = topic.found_partitions();
+    let mut ranked_partitions = Vec::from_iter(
+        partitions.filter_map(|partition| Some((rank_of(partition.state)?, partition))),
+    );
     ranked_partitions.sort_by_key(|(rank, _)| *rank);
 
     let worst_partitions = ranked_partitions

@@ -49,17 +49,13 @@ pub(super) fn unanswered_brokers(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) 
     let Some(broker_view) = evidence.facts.source.broker_view() else {
         return Vec::new();
     };
-    let is_active = |id| {
-        let broker = evidence.image.broker(NodeId(id));
-        broker.is_some_and(|broker| broker.is_active())
-    };
 
     broker_view
         .hidden_topic_counts
         .iter()
         .filter(|(_, hidden_count)| hidden_count.gap().is_some())
         .map(|(id, _)| *id)
-        .filter(|id| is_active(*id) && !nodes.contains(id))
+        .filter(|id| evidence.image.is_active(*id) && !nodes.contains(id))
         .collect()
 }
 

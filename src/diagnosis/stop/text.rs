@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd_common::reason::Reason;
 use kraftd_core::controller::partitions::stop::StopOutcome;
 use kraftd_core::image::BrokerPhase;
-use kraftd_core::types::format::{EXAMPLES_MAX, count, examples, form, list, number};
+use kraftd_core::types::format::{EXAMPLES_MAX, count, form, list, number};
 use kraftd_core::types::{Diagnosis, Illness, NodeId, NoteKind, majority};
 
 use super::question::{Evidence, Question, Reply};
@@ -23,6 +23,7 @@ use crate::facts::quorum::QuorumView;
 use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::{Finding, Severity};
 use crate::forecast::{Forecast, OUTCOMES, election_advice};
+use crate::wording::noun_with_names;
 
 const UNAVOIDABLE_HINT: &str = "To accept that, pass --allow-unavoidable.";
 
@@ -44,12 +45,6 @@ impl Objection {
             lines,
         }
     }
-}
-
-/// Formats the ids after the singular or plural of the noun: `broker 1` or `brokers 1, 2`.
-fn noun_with_ids(noun: &str, ids: &BTreeSet<i32>) -> String {
-    let names = examples(&Vec::from_iter(ids), ids.len());
-    format!("{noun}{} {names}", form(ids.len(), "", "s"))
 }
 
 /// For each of the [`OUTCOMES`], a sentence such as "2 partitions would go offline: a-0, a-1.",
@@ -309,7 +304,7 @@ pub(super) fn remaining_voters_objection(
     let mut lines = vec![
         format!(
             "The quorum still has {}.",
-            noun_with_ids("voter", &leaving_voters)
+            noun_with_names("voter", &leaving_voters)
         ),
         "Run `kafka-metadata-quorum.sh remove-controller` first; a static quorum must become \
          dynamic before that."
@@ -364,7 +359,7 @@ pub(super) fn quorum_objection(
     if !unready_voters.is_empty() {
         lines.push(format!(
             "Wait for {}; see `kraftd quorum`.",
-            noun_with_ids("voter", &unready_voters)
+            noun_with_names("voter", &unready_voters)
         ));
     }
     let is_final = is_unavoidable && !allows_unavoidable;
@@ -465,7 +460,7 @@ pub(super) fn approval_lines(
     };
     let mut headline = format!(
         "The cluster can let {} {verb}",
-        noun_with_ids("node", nodes)
+        noun_with_names("node", nodes)
     );
     if forecast.leader_change_count > 0 {
         headline += &format!(

@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_common::certificate::Validity;
-use kraftd_core::image::Broker;
-use kraftd_core::types::format::{clock, count, examples, form, number, span};
-use kraftd_core::types::{NodeId, PartitionId};
+use kraftd_core::types::PartitionId;
+use kraftd_core::types::format::{clock, count, examples, number, span};
 
 use crate::checks::table::Check;
 use crate::facts::broker::BrokerFacts;
@@ -18,16 +17,14 @@ use crate::facts::settings::OFFSETS_PARTITIONS;
 use crate::facts::subject::Subject;
 use crate::finding::{Finding, Severity};
 use crate::remedies::Action;
+use crate::wording::noun_with_names;
 
 /// Reports the active brokers whose certificate expires soon or has expired. Brokers with the same
 /// expiry, which often share one certificate, get one finding together.
 pub(super) fn broker_certificate_findings(subject: &Subject<'_>) -> Vec<Finding> {
     let mut brokers_by_validity = BTreeMap::<Validity, Vec<i32>>::new();
     for (id, broker) in &subject.facts.brokers {
-        let is_active = subject
-            .image()
-            .broker(NodeId(*id))
-            .is_some_and(Broker::is_active);
+        let is_active = subject.image().is_active(*id);
         if is_active && let Some(validity) = broker.certificate.value() {
             brokers_by_validity.entry(*validity).or_default().push(*id);
         }
@@ -49,9 +46,8 @@ pub(super) fn broker_certificate_findings(subject: &Subject<'_>) -> Vec<Finding>
             ),
         };
 
-        let noun = form(brokers.len(), "broker", "brokers");
-        let names = examples(&brokers, brokers.len());
-        let text = format!("The certificate of {noun} {names} {state}.");
+        let names = noun_with_names("broker", &brokers);
+        let text = format!("The certificate of {names} {state}.");
         let advice = "Renew the keystore of each listener; kraftd has checked only one. Open \
                       connections keep working, so do not restart clients. If the inter-broker \
                       listener has an expired certificate, update its keystore as a dynamic \

@@ -4,8 +4,7 @@
 
 use std::cmp::Reverse;
 
-use kraftd_core::image::{Broker, Image, Partition};
-use kraftd_core::types::NodeId;
+use kraftd_core::image::Partition;
 use kraftd_core::types::format::{bytes, list, span};
 use kraftd_core::types::report::Volume;
 
@@ -39,15 +38,9 @@ const OTHER_FILES_ADVICE: &str = "Look for the other files on the volume, but do
 /// Reports the disks of the active brokers that are full or filling, the fullest first.
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let warn_percent = subject.safeguard_policy().disk_warn_percent();
-    let notable_disks = subject.facts.disks().filter(move |disk| {
-        disk.is_notable(warn_percent)
-            && subject
-                .image()
-                .broker(NodeId(disk.broker))
-                .is_some_and(Broker::is_active)
-    });
-
-    let mut notable_disks = Vec::from_iter(notable_disks);
+    let mut notable_disks = Vec::from_iter(subject.facts.disks());
+    notable_disks
+        .retain(|disk| disk.is_notable(warn_percent) && subject.image().is_active(disk.broker));
     notable_disks.sort_by_key(|disk| Reverse(disk.percent()));
     notable_disks
         .into_iter()
@@ -105,7 +98,7 @@ fn finding(subject: &Subject<'_>, disk: &Disk, warn_percent: i64) -> Finding {
             "The growth is not confirmed: it may stop, or retention may free the space.".to_owned(),
         );
     }
-    advice.extend(advice_for_freeing_space(subject.image(), disk, &topics));
+    advice.extend(advice_for_freeing_space(subject, disk, &topics));
 
     // An alert names the finding's first topic as the cause. So list no topics if the disk is being
     // filled by a move between log directories, or by files that are not replicas.
@@ -206,7 +199,11 @@ fn describe_usage(disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
 
 /// Returns the advice on how to get more space, one sentence for each option, the cheapest first.
 /// No option loses messages.
-fn advice_for_freeing_space(image: &Image, disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
+fn advice_for_freeing_space(
+    subject: &Subject<'_>,
+    disk: &Disk,
+    topics: &[&TopicSize],
+) -> Vec<String> {
     let broker = disk.broker;
     let mut remedies = Vec::new();
     if !disk.copies.is_empty() {
@@ -216,11 +213,8 @@ fn advice_for_freeing_space(image: &Image, disk: &Disk, topics: &[&TopicSize]) -
         remedies.push(OTHER_FILES_ADVICE.to_owned());
     }
 
-    let active_broker_count = image
-        .brokers()
-        .values()
-        .filter(|registration| registration.is_active())
-        .count();
+    let image = subject.image();
+    let active_broker_count = subject.active_brokers().count();
     let mut can_reassign = false;
     for topic in topics
         .iter()

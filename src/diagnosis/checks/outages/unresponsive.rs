@@ -22,9 +22,7 @@ pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
 
 /// Whether the broker is inactive or sick, and so has another finding that says more.
 fn is_inactive_or_sick(subject: &Subject<'_>, id: i32) -> bool {
-    let registration = subject.image().broker(NodeId(id));
-    let is_active = registration.is_some_and(|broker| broker.is_active());
-    !is_active || subject.quorum().has_note(NodeId(id), NoteKind::Sick)
+    !subject.image().is_active(id) || subject.quorum().has_note(NodeId(id), NoteKind::Sick)
 }
 
 fn finding(id: i32, slow_response: SlowResponse) -> Finding {

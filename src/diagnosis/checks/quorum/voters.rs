@@ -1,7 +1,7 @@
 //! The findings about individual controllers, each with its remedy.
 
 use kraftd_core::raft::VoterView;
-use kraftd_core::types::format::span;
+use kraftd_core::types::format::{list, span};
 use kraftd_core::types::ids::base64url;
 use kraftd_core::types::{ReplicaKey, counted};
 
@@ -359,14 +359,13 @@ fn stale_voter_set_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Opti
 
 /// Formats the ids of the voters, each with its directory id if it has one.
 fn format_voters(voters: &[VoterView]) -> String {
-    let names = voters.iter().map(|voter| {
+    list(voters.iter().map(|voter| {
         if voter.key.directory.is_nil() {
             voter.key.id.to_string()
         } else {
             format!("{} ({})", voter.key.id, base64url(voter.key.directory))
         }
-    });
-    names.collect::<Vec<_>>().join(", ")
+    }))
 }
 
 /// Reports a voter whose topics differ from another controller's at the same metadata offset, if
