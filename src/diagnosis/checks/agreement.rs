@@ -5,21 +5,15 @@ use std::collections::BTreeMap;
 
 use kraftd_core::keys::MIN_ISR;
 use kraftd_core::types::format::{examples, form};
-use kraftd_core::types::ids::base64url;
 use kraftd_core::types::quote;
 
 use super::table::Check;
 use crate::facts::cluster::ClusterFacts;
-use crate::facts::quorum::MetadataReplica;
 use crate::facts::settings::{AUTHORIZER, SHARED_CONFIGS};
 use crate::facts::subject::Subject;
 use crate::facts::subject::brokers_have;
 use crate::finding::Finding;
 use crate::wording::noun_with_names;
-
-/// A replica counts as running if its last fetch is at most this old. A running replica fetches at
-/// least every 500 ms.
-const RUNNING_FETCH_AGE_MS_MAX: u64 = 1_500;
 
 /// Node ids, grouped by role.
 #[derive(Default)]
@@ -187,34 +181,4 @@ fn missing_authorizer_finding(brokers: &[i32], controllers: &[i32]) -> Option<Fi
         controller: controllers.first().copied(),
         ..Finding::new(Check::AuthorizerMissing, text, advice)
     })
-}
-
-/// Reports that a voter is fetching, and so is another process with the same node id.
-pub fn duplicate_node_id_finding(
-    voter: &MetadataReplica,
-    observers: &[MetadataReplica],
-) -> Option<Finding> {
-    let is_fetching = |member: &MetadataReplica| {
-        member
-            .fetch_age_ms
-            .is_some_and(|ms| ms <= RUNNING_FETCH_AGE_MS_MAX)
-    };
-    if !is_fetching(voter) {
-        return None;
-    }
-
-    let id = voter.key.id;
-    let duplicate_observer = observers
-        .iter()
-        .find(|other| other.key.id == id && !voter.key.names(other.key) && is_fetching(other))?;
-
-    let text = format!(
-        "Two processes have node.id {id}: the voter, and a broker or another controller with \
-         directory id {}.",
-        base64url(duplicate_observer.key.directory)
-    );
-    let advice = "Keep the voter running. Brokers and controllers need different ids: replace the \
-                  other process with one that has an unused id. If that process is a broker, \
-                  reassign its replicas first.";
-    Some(Finding::new(Check::SharedId, text, advice).about_controller(id))
 }

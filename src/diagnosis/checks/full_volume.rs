@@ -29,22 +29,27 @@ pub(super) fn source_directory_finding(subject: &Subject<'_>) -> Option<Finding>
 }
 
 /// Reports a full volume. Returns `None` if the volume has enough space.
-pub fn full_volume_finding(Volume { total, free }: Volume) -> Option<Finding> {
-    let disk = Disk {
-        total,
-        free,
-        ..Disk::default()
-    };
-    if disk.percent() < FULL_PERCENT || free >= FREE_BYTES_MIN {
+pub fn full_volume_finding(volume: Volume) -> Option<Finding> {
+    let disk = disk_of(volume);
+    if disk.percent() < FULL_PERCENT || disk.free >= FREE_BYTES_MIN {
         return None;
     }
 
-    let text = format!(
-        "The volume of this log directory is {} % full: {} of {} are free.",
-        disk.percent(),
-        bytes(free),
-        bytes(total)
-    );
-    let finding = Finding::new(Check::DiskFilling, text, FULL_VOLUME_ADVICE);
-    Some(finding)
+    let fill = describe_fill(&disk);
+    let text = format!("The volume of this log directory is {fill}.");
+    Some(Finding::new(Check::DiskFilling, text, FULL_VOLUME_ADVICE))
+}
+
+pub(super) fn disk_of(Volume { total, free }: Volume) -> Disk {
+    Disk {
+        total,
+        free,
+        ..Disk::default()
+    }
+}
+
+/// Text such as `90 % full: 1.0 GB of 10.0 GB are free`.
+pub(super) fn describe_fill(disk: &Disk) -> String {
+    let [free, total] = [disk.free, disk.total].map(bytes);
+    format!("{} % full: {free} of {total} are free", disk.percent())
 }

@@ -109,10 +109,9 @@ fn uncreatable_topic_finding(
 
 /// A broker config with a harmful value, from `server.properties` or from the metadata.
 struct HarmfulConfig {
-    /// Who has the config, as the start of a sentence, such as `Broker 1 has`.
+    /// Who has the config, as the start of a sentence, such as `Broker 1 has log.segment.bytes=1`.
     text_start: String,
     key: String,
-    value: String,
     /// The brokers that have the config. Empty for a cluster-wide default.
     brokers: Vec<i32>,
     /// The resource of a dynamic config. `None` for a static one.
@@ -151,9 +150,8 @@ fn first_dynamic_config(image: &Image, is_wrong: fn(&str, &str) -> bool) -> Opti
             brokers_have(&brokers)
         };
         Some(HarmfulConfig {
-            text_start: owner,
+            text_start: format!("{owner} {key}={}", quote(value)),
             key: key.to_owned(),
-            value: quote(value),
             brokers,
             dynamic_resource: Some(ConfigResource {
                 kind: BROKER,
@@ -183,9 +181,8 @@ fn first_static_config(
     let ((key, value), ids) = brokers_by_property.pop_first()?;
     let brokers = Vec::from_iter(ids);
     Some(HarmfulConfig {
-        text_start: brokers_have(&brokers),
+        text_start: format!("{} {key}={}", brokers_have(&brokers), quote(value)),
         key: key.clone(),
-        value: quote(value),
         brokers,
         dynamic_resource: None,
     })
@@ -197,13 +194,7 @@ fn size_limit_finding(subject: &Subject<'_>) -> Option<Finding> {
         BROKER_SIZE_LIMIT_KEYS.contains(&key) && is_too_small(value)
     })?;
 
-    let HarmfulConfig {
-        text_start: owner,
-        key,
-        value,
-        ..
-    } = &config;
-    let text = format!("{owner} {key}={value}, which rejects almost every write.");
+    let text = format!("{}, which rejects almost every write.", config.text_start);
     let fix = match config.dynamic_resource {
         Some(_) => "Set a larger value, or remove this one:",
         None => "Correct server.properties, and restart the broker.",
@@ -216,11 +207,8 @@ fn size_limit_finding(subject: &Subject<'_>) -> Option<Finding> {
     let removal = config
         .dynamic_resource
         .map(|resource| Action::DeleteConfigs(resource, vec![config.key]));
-    Some(Finding {
-        brokers: config.brokers,
-        remedies: Vec::from_iter(removal.map(Into::into)),
-        ..Finding::new(Check::SizeLimit, text, advice)
-    })
+    let finding = Finding::new(Check::SizeLimit, text, advice).about_brokers(config.brokers);
+    Some(finding.suggesting(removal))
 }
 
 /// Reports a segment size that Kafka 3.9 accepts, but Kafka 4.4 refuses.
@@ -229,13 +217,7 @@ fn refused_segment_size_finding(subject: &Subject<'_>) -> Option<Finding> {
         is_obsolete_config_value(BROKER, key, value)
     })?;
 
-    let HarmfulConfig {
-        text_start: owner,
-        key,
-        value,
-        ..
-    } = &config;
-    let text = format!("{owner} {key}={value}, which Kafka 4.4 refuses.");
+    let text = format!("{}, which Kafka 4.4 refuses.", config.text_start);
     let advice = match config.dynamic_resource {
         Some(_) => "An upgraded broker ignores the value. Set at least 1048576 before the upgrade.",
         None => "An upgraded broker does not start. Set at least 1048576 in server.properties.",

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use kraftd_core::controller::configs::releases::has_kafka_3;
-use kraftd_core::image::{ConfigResource, FoundPartition, Partition, configs};
+use kraftd_core::image::{ConfigResource, FoundPartition, configs};
 use kraftd_core::types::format::{EXAMPLES_MAX, count, form, number};
 
 use super::table::Check;
@@ -19,6 +19,7 @@ use crate::facts::subject::{Subject, brokers_have};
 use crate::facts::survey::{ListsByCondition, PartitionSurvey};
 use crate::finding::Finding;
 use crate::remedies::Action;
+use crate::remedies::candidates::has_original_replica_in_sync;
 use crate::remedies::explain::earliest_onset;
 
 /// Reports stuck and running reassignments, and throttles that no reassignment needs.
@@ -180,10 +181,6 @@ fn progress_advice(
 fn stuck_reassignments_finding(subject: &Subject<'_>, stuck: &PartitionList) -> Option<Finding> {
     // A cancellation deletes the new replicas. If no original replica is in sync, the controller
     // refuses the cancellation, or holds an unclean election if the topic allows that.
-    let has_original_replica_in_sync = |state: Partition<'_>| {
-        let mut isr = state.isr().iter();
-        isr.any(|id| !state.adding().contains(id))
-    };
     let partitions = stuck.names().zip(subject.partitions(stuck));
     let cancellable_reassignments = partitions
         .filter(|(_, partition)| has_original_replica_in_sync(partition.state))

@@ -186,9 +186,7 @@ fn finding_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByConditi
                 "If the broker has just restarted, wait. Otherwise check the log and the disk of \
                  broker {id}. The cause can also be a leader that it cannot reach (broker ids: \
                  {}).",
-                list(example_brokers_except(subject, lists, id, |state| vec![
-                    state.leader()
-                ]))
+                list(example_leaders_except(subject, lists, id))
             ),
         ),
         Cause::NoFollowerInSync(id) => (
@@ -285,9 +283,7 @@ fn add_follower_progress(
     }));
 
     if !measurements.is_empty() && measurements.iter().all(|progress| progress.is_stuck) {
-        let leaders = list(example_brokers_except(subject, lists, -1, |state| {
-            vec![state.leader()]
-        }));
+        let leaders = list(example_leaders_except(subject, lists, -1));
         finding.advice = format!(
             "Look for ReplicaFetcher errors in the follower's log. Check its disk, and its \
              connections to the leaders ({leaders}): their advertised.listeners, the certificates \
@@ -319,10 +315,7 @@ fn add_follower_progress(
 fn actions_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByCondition) -> Vec<Action> {
     let (id, peers) = match cause {
         Cause::DirectoryOffline(id) => return vec![Action::RepairDirectory(id)],
-        Cause::Lagging(id) => (
-            id,
-            example_brokers_except(subject, lists, id, |state| vec![state.leader()]),
-        ),
+        Cause::Lagging(id) => (id, example_leaders_except(subject, lists, id)),
         Cause::NoFollowerInSync(id) => (
             id,
             example_brokers_except(subject, lists, id, |state| state.replicas().to_vec()),
@@ -356,6 +349,10 @@ fn example_brokers_except(
         .filter(|id| *id != excluded_id)
         .take(EXAMPLES_MAX)
         .collect()
+}
+
+fn example_leaders_except(subject: &Subject<'_>, lists: &ListsByCondition, id: i32) -> Vec<i32> {
+    example_brokers_except(subject, lists, id, |state| vec![state.leader()])
 }
 
 /// Advises to remove a replication throttle that a finished reassignment has left behind. Such a

@@ -42,17 +42,19 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
         .chain(feature_level_findings(subject))
 }
 
+/// Whether the metadata has no cluster-wide default for `min.insync.replicas`.
+fn lacks_default_min_isr(subject: &Subject<'_>) -> bool {
+    let defaults = &subject.counts.default_min_isr;
+    defaults.assumed_static_value().is_some()
+}
+
 /// Reports a `min.insync.replicas` that is set only in the brokers' static config. That value is
 /// lost when eligible leader replicas are turned on: the controller then stores its own
 /// `min.insync.replicas` as the cluster-wide default, and removes the per-broker values.
 fn static_min_isr_finding(subject: &Subject<'_>) -> Option<Finding> {
     let image = subject.image();
     let would_be_replaced = image.features().level(ELR_VERSION) == 0
-        && subject
-            .counts
-            .default_min_isr
-            .assumed_static_value()
-            .is_some()
+        && lacks_default_min_isr(subject)
         && image.topic_count() > 0;
     let value = subject.facts.highest_broker_min_isr(image)?;
     if !would_be_replaced || value <= 1 {
@@ -291,14 +293,7 @@ fn features_behind_finding(
     // Enabling eligible leader replicas is risky while the cluster has no default
     // `min.insync.replicas`. The controller would store its own value as that default, which
     // overrides the brokers' static config.
-    let is_risky = |name| {
-        name == ELR_VERSION
-            && subject
-                .counts
-                .default_min_isr
-                .assumed_static_value()
-                .is_some()
-    };
+    let is_risky = |name| name == ELR_VERSION && lacks_default_min_isr(subject);
     let mut advice = "Upgrade the features that you want while all nodes are running.".to_owned();
     if lagging_features.iter().any(|(name, _)| is_risky(*name)) {
         advice += &format!(

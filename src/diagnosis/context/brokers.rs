@@ -38,7 +38,7 @@ impl BrokerContext {
             _ => NodePhase::Down,
         };
 
-        let is_clean_start = last_start_kind(subject, id) == Some(StartKind::Clean);
+        let is_clean_start = has_started_cleanly(subject, id);
         let is_planned = match phase {
             NodePhase::Starting => is_clean_start,
             NodePhase::Running => is_clean_start && has_changed_within(CATCH_UP_GRACE_MS),
@@ -50,35 +50,22 @@ impl BrokerContext {
     }
 }
 
-/// What preceded the start of a broker.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum StartKind {
-    /// The broker's first start, or one after a controlled shutdown.
-    Clean,
-    /// The broker's previous process ended without a controlled shutdown.
-    AfterFailure,
-}
+/// Whether the broker's last start was its first one, or followed a controlled shutdown. False if
+/// the broker has been fenced since.
+fn has_started_cleanly(subject: &Subject<'_>, id: i32) -> bool {
+    use BrokerEvent::{BeganShutdown, LostDirectory, Registered, ShutDown, Unfenced, Unregistered};
 
-/// Classifies the broker's last start by the event before its registration. Returns `None` if the
-/// broker has been fenced since.
-fn last_start_kind(subject: &Subject<'_>, id: i32) -> Option<StartKind> {
-    let history = subject.timeline.broker(id)?;
-    let events_newest_first = history.events.iter().rev().map(|(_, event)| *event);
-    let mut events = events_newest_first.filter(|event| *event != BrokerEvent::LostDirectory);
+    let history = subject.timeline.broker(id).into_iter();
+    let events_newest_first = history.flat_map(|history| history.events.iter().rev());
+    let mut events = events_newest_first
+        .map(|(_, event)| *event)
+        .filter(|event| *event != LostDirectory)
+        .peekable();
 
-    let registration = match events.next()? {
-        BrokerEvent::Unfenced => events.next()?,
-        event => event,
-    };
-    if registration != BrokerEvent::Registered {
-        return None;
-    }
-
-    Some(match events.next() {
-        None
-        | Some(BrokerEvent::BeganShutdown | BrokerEvent::ShutDown | BrokerEvent::Unregistered) => {
-            StartKind::Clean
-        }
-        Some(_) => StartKind::AfterFailure,
-    })
+    events.next_if_eq(&Unfenced);
+    events.next() == Some(Registered)
+        && matches!(
+            events.next(),
+            None | Some(BeganShutdown | ShutDown | Unregistered)
+        )
 }

@@ -94,24 +94,16 @@ impl OperationContext {
             // This broker is already reported as down because of the failed connection. Do not also
             // report the failure as a misconfigured listener.
             if self.lost_brokers.contains_key(id) {
-                valid_facts
-                    .to_mut()
-                    .brokers
-                    .entry(*id)
-                    .or_default()
-                    .new_connection = Fact::default();
+                let broker = valid_facts.to_mut().brokers.entry(*id).or_default();
+                broker.new_connection = Fact::default();
             }
 
             // Without an active controller, do not blame a broker for failing to reach it.
             if self.quorum_phase == QuorumPhase::Leaderless
                 && broker_facts.controllers_property_if_cut_off.is_some()
             {
-                valid_facts
-                    .to_mut()
-                    .brokers
-                    .entry(*id)
-                    .or_default()
-                    .controllers_property_if_cut_off = None;
+                let broker = valid_facts.to_mut().brokers.entry(*id).or_default();
+                broker.controllers_property_if_cut_off = None;
             }
         }
         valid_facts

@@ -14,6 +14,7 @@ use crate::facts::layout::{THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS, throttle
 use crate::facts::listed::{PartitionList, PartitionName};
 use crate::facts::subject::Subject;
 use crate::finding::Finding;
+use crate::remedies::candidates::has_original_replica_in_sync;
 use crate::remedies::{Action, Remedy};
 use crate::wording::noun_with_names;
 
@@ -290,22 +291,15 @@ fn add_load_as_cause(
 
     let mut reassignments_to_throttle = Vec::new();
     let mut reassignments_to_cancel = Vec::new();
-    for FoundPartition {
-        topic,
-        index,
-        state: partition,
-    } in subject.partitions(&load.partitions)
-    {
-        let name = PartitionName::of(topic, index);
+    for found in subject.partitions(&load.partitions) {
+        let name = PartitionName::of(found.topic, found.index);
+        let partition = found.state;
 
         let mut target_replicas = partition.replicas().to_vec();
         target_replicas.retain(|id| !partition.removing().contains(id));
         reassignments_to_throttle.push((name.clone(), target_replicas));
 
-        // A cancellation deletes the new replicas, so suggest it only if an original replica is in
-        // sync.
-        let mut isr_members = partition.isr().iter();
-        if isr_members.any(|id| !partition.adding().contains(id)) {
+        if has_original_replica_in_sync(partition) {
             reassignments_to_cancel.push((name, partition.replicas().to_vec()));
         }
     }

@@ -47,6 +47,13 @@ pub(crate) fn is_leader_candidate(partition: Partition<'_>, id: i32) -> bool {
     candidate_lists.iter().any(|brokers| brokers.contains(&id))
 }
 
+/// Whether a reassignment can be cancelled safely: the cancellation deletes the new replicas, so an
+/// original replica must be in sync.
+pub(crate) fn has_original_replica_in_sync(partition: Partition<'_>) -> bool {
+    let mut isr = partition.isr().iter();
+    isr.any(|id| !partition.adding().contains(id))
+}
+
 /// Whether the configs of the topic, the cluster or the controller enable unclean elections.
 pub(super) fn allows_unclean(subject: &Subject<'_>, partition: FoundPartition<'_>) -> bool {
     let unclean_elections = subject.facts.unclean_elections(subject.image());

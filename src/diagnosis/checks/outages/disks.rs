@@ -6,8 +6,8 @@ use std::cmp::Reverse;
 
 use kraftd_core::image::Partition;
 use kraftd_core::types::format::{bytes, list, span};
-use kraftd_core::types::report::Volume;
 
+use crate::checks::full_volume::{describe_fill, disk_of};
 use crate::checks::table::Check;
 use crate::facts::meter::Urgency as _;
 use crate::facts::readings::{Disk, TopicSize};
@@ -80,12 +80,10 @@ fn finding(subject: &Subject<'_>, disk: &Disk, warn_percent: i64) -> Finding {
     let forecast =
         full_in_ms.map(|ms| format!(" {forecast_assumption}, it will be full in {}.", span(ms)));
     let text = format!(
-        "The disk of broker {} with {} is {} % full: {} of {} are free.{}",
+        "The disk of broker {} with {} is {}.{}",
         disk.broker,
         list(&disk.paths),
-        disk.percent(),
-        bytes(disk.free),
-        bytes(disk.total),
+        describe_fill(disk),
         forecast.unwrap_or_default()
     );
 
@@ -267,19 +265,15 @@ fn advice_for_freeing_space(
 /// Reports the kraftd controllers whose volume is nearly full.
 pub(super) fn controller_disk_findings(subject: &Subject<'_>) -> Vec<Finding> {
     let warn_percent = subject.safeguard_policy().disk_warn_percent();
-    Vec::from_iter(subject.facts.controllers().local_statuses().filter_map(|status| {
-        let id = status.key.id;
-        let Volume { total, free } = status.report.volume?;
-        let disk = Disk { total, free, ..Disk::default() };
-        let percent = disk.percent();
+    let advice = "A controller stops if it cannot write. Enlarge the volume of its metadata log, \
+                  or move other files away. Delete nothing in __cluster_metadata-0.";
 
-        let text = format!(
-            "The disk of controller {id} is {percent} % full: {} of {} are free.",
-            bytes(free),
-            bytes(total)
-        );
-        let advice = "A controller stops if it cannot write. Enlarge the volume of its metadata \
-                      log, or move other files away. Delete nothing in __cluster_metadata-0.";
-        (percent >= warn_percent && free < CONTROLLER_FREE_BYTES_MIN).then(|| Finding::new(Check::ControllerDisk, text, advice).about_controller(id))
+    let quorum = subject.facts.controllers();
+    Vec::from_iter(quorum.local_statuses().filter_map(|status| {
+        let id = status.key.id;
+        let disk = disk_of(status.report.volume?);
+        let text = format!("The disk of controller {id} is {}.", describe_fill(&disk));
+        (disk.percent() >= warn_percent && disk.free < CONTROLLER_FREE_BYTES_MIN)
+            .then(|| Finding::new(Check::ControllerDisk, text, advice).about_controller(id))
     }))
 }

@@ -2,12 +2,10 @@
 
 mod clients;
 mod disks;
-mod forecasts;
 mod producers;
 mod slow;
 pub(super) mod unresponsive;
 
-pub(crate) use self::forecasts::imminent_failures;
 pub(super) use self::producers::producer_flood_finding;
 use super::full_volume;
 use crate::facts::subject::Subject;
@@ -20,4 +18,12 @@ pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
         .chain(producer_flood_finding(subject))
         .chain(clients::coordinator_findings(subject))
         .chain(clients::hanging_transaction_findings(subject))
+}
+
+/// Reports imminent failures: filling disks and expiring certificates. These rules need no survey
+/// of all partitions, so `kraftd can-stop` runs them too.
+pub(crate) fn imminent_failures(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
+    disks::findings(subject)
+        .chain(disks::controller_disk_findings(subject))
+        .chain(clients::broker_certificate_findings(subject))
 }

@@ -8,6 +8,7 @@ use kraftd_core::types::features::METADATA_VERSION;
 use kraftd_core::types::format::span;
 
 use crate::facts::members::{Controller, Quorum};
+use crate::facts::quorum::MetadataReplica;
 use crate::remedies::Action;
 use crate::{Check, Finding};
 
@@ -41,13 +42,17 @@ pub(super) fn address_for_kafka_tools(quorum: &Quorum<'_>) -> String {
         .unwrap_or_default()
 }
 
+/// Whether the leader has had a fetch from this replica so recently that it must be running.
+pub(super) fn is_fetching(replica: &MetadataReplica) -> bool {
+    let fetch_age_ms = replica.fetch_age_ms;
+    fetch_age_ms.is_some_and(|ms| ms <= RUNNING_FETCH_AGE_MS_MAX)
+}
+
 /// Whether a controller is running: it has responded, or this process cannot query it but it has
 /// recently fetched from the leader.
 pub(super) fn is_running(quorum: &Quorum<'_>, member: &Controller<'_>) -> bool {
-    let fetch_age_ms = member.progress.and_then(|progress| progress.fetch_age_ms);
-    member.view.is_some()
-        || ((quorum.is_outside_network || member.error.is_none())
-            && fetch_age_ms.is_some_and(|ms| ms <= RUNNING_FETCH_AGE_MS_MAX))
+    let cannot_query = quorum.is_outside_network || member.error.is_none();
+    member.view.is_some() || (cannot_query && member.progress.as_ref().is_some_and(is_fetching))
 }
 
 /// Whether all other responding controllers that list voter `id` have had no response from it for
@@ -204,8 +209,7 @@ pub(super) fn unreachable_member_finding(
 
     // If the node responds at another address or has fetched recently, it has either just stopped
     // or has a wrong address.
-    let fetch_age_ms = member.progress.and_then(|progress| progress.fetch_age_ms);
-    if member.view.is_some() || fetch_age_ms.is_some_and(|ms| ms <= RUNNING_FETCH_AGE_MS_MAX) {
+    if member.view.is_some() || member.progress.as_ref().is_some_and(is_fetching) {
         let text = format!("Node {id} was running a moment ago, but {failure_text}.");
         let advice = "If it has stopped, start it. If it is running and the other controllers \
                       cannot connect either, correct its advertised.listeners (or \

@@ -6,10 +6,10 @@ use kraftd_core::types::ids::base64url;
 use kraftd_core::types::{ReplicaKey, counted};
 
 use super::reachability::{
-    TOLERATED_DELAY_MS, address_for_kafka_tools, is_running, is_silent, reported_silence_finding,
-    unreachable_member_finding, wrong_address_finding, wrong_advertised_address_finding,
+    TOLERATED_DELAY_MS, address_for_kafka_tools, is_fetching, is_running, is_silent,
+    reported_silence_finding, unreachable_member_finding, wrong_address_finding,
+    wrong_advertised_address_finding,
 };
-use crate::checks::agreement;
 use crate::checks::histories::{self, DISCARD_ADVICE, KEEP_ADVICE};
 use crate::facts::members::{Controller, Quorum};
 use crate::facts::phase::NodePhase;
@@ -19,6 +19,14 @@ use crate::{Check, Finding, health};
 
 /// The warning for a voter that lags, starts or stops: the quorum may have no other voter to spare.
 const KEEP_OTHER_VOTERS_WARNING: &str = "Stop no other voter now.";
+
+/// Creates a finding whose advice starts with [`KEEP_OTHER_VOTERS_WARNING`].
+fn finding_with_warning(check: Check, text: String, advice: &str) -> Finding {
+    Finding {
+        warning: Some(KEEP_OTHER_VOTERS_WARNING),
+        ..Finding::new(check, text, format!("{KEEP_OTHER_VOTERS_WARNING} {advice}"))
+    }
+}
 
 /// Returns all findings about one controller.
 pub(super) fn member_findings(
@@ -80,15 +88,9 @@ fn not_following_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option
     };
 
     let noun = member.voter.map_or("Controller", |_| "Voter");
-    let advice = format!("{KEEP_OTHER_VOTERS_WARNING} This takes a few seconds.");
-    Some(Finding {
-        warning: Some(KEEP_OTHER_VOTERS_WARNING),
-        ..Finding::new(
-            Check::NotReady,
-            format!("{noun} {} {state}.", member.id),
-            advice,
-        )
-    })
+    let text = format!("{noun} {} {state}.", member.id);
+    let advice = "This takes a few seconds.";
+    Some(finding_with_warning(Check::NotReady, text, advice))
 }
 
 /// Whether the member is running, but another voter has not reconnected to it yet.
@@ -121,11 +123,8 @@ fn held_voter_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Fi
          that it keeps them.",
         member.id
     );
-    let advice = format!("{KEEP_OTHER_VOTERS_WARNING} {KEEP_ADVICE} {DISCARD_ADVICE}");
-    Some(Finding {
-        warning: Some(KEEP_OTHER_VOTERS_WARNING),
-        ..Finding::new(Check::Lag, text, advice)
-    })
+    let advice = format!("{KEEP_ADVICE} {DISCARD_ADVICE}");
+    Some(finding_with_warning(Check::Lag, text, &advice))
 }
 
 /// Reports a controller that has responded, but that the leader does not list as a voter. A
@@ -161,7 +160,22 @@ fn shared_id_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Fin
     if status.is_some_and(|status| !voter.names(status.key)) {
         return None;
     }
-    agreement::duplicate_node_id_finding(&member.progress?, &quorum.observers)
+    let progress = member.progress.filter(is_fetching)?;
+    let id = progress.key.id;
+    let duplicate_observer = quorum
+        .observers
+        .iter()
+        .find(|other| other.key.id == id && !progress.key.names(other.key) && is_fetching(other))?;
+
+    let text = format!(
+        "Two processes have node.id {id}: the voter, and a broker or another controller with \
+         directory id {}.",
+        base64url(duplicate_observer.key.directory)
+    );
+    let advice = "Keep the voter running. Brokers and controllers need different ids: replace the \
+                  other process with one that has an unused id. If that process is a broker, \
+                  reassign its replicas first.";
+    Some(Finding::new(Check::SharedId, text, advice).about_controller(id))
 }
 
 /// Reports a node that has the id of a voter but another directory id, and so does not vote.
@@ -218,10 +232,8 @@ pub(super) fn other_directory_finding(
 
     let advice = "Start it with the voter's original directory. If that is lost, replace the voter \
                   while the quorum has a leader:";
-    Some(Finding {
-        remedies: vec![Action::ReplaceVoter(address_for_kafka_tools(quorum), voter).into()],
-        ..Finding::new(Check::OtherDirectory, text, advice)
-    })
+    let replacement = Action::ReplaceVoter(address_for_kafka_tools(quorum), voter);
+    Some(Finding::new(Check::OtherDirectory, text, advice).suggesting([replacement]))
 }
 
 fn slow_disk_finding(member: &Controller<'_>) -> Option<Finding> {
@@ -299,15 +311,10 @@ fn lag_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
         _ => return None,
     };
 
-    let advice = format!(
-        "{KEEP_OTHER_VOTERS_WARNING} If the lag does not shrink, check the log of this node, its \
-         disk, and its connection to the leader."
-    );
     let text = format!("Voter {} {state}.", member.id);
-    Some(Finding {
-        warning: Some(KEEP_OTHER_VOTERS_WARNING),
-        ..Finding::new(Check::Lag, text, advice)
-    })
+    let advice = "If the lag does not shrink, check the log of this node, its disk, and its \
+                  connection to the leader.";
+    Some(finding_with_warning(Check::Lag, text, advice))
 }
 
 /// Reports a controller whose voter set differs from the quorum's.
@@ -371,13 +378,8 @@ fn format_voters(voters: &[VoterView]) -> String {
 /// Reports a voter whose topics differ from another controller's at the same metadata offset, if
 /// more controllers disagree with the voter than agree with it.
 fn differing_topics_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
-    let digest = member
-        .voter
-        .and(member.view)?
-        .local_status
-        .as_ref()?
-        .report
-        .topics?;
+    let status = member.voter.and(member.view)?.local_status.as_ref()?;
+    let digest = status.report.topics?;
     let other_statuses = quorum
         .local_statuses()
         .filter(|view| view.key.id != member.id);
