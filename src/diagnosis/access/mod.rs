@@ -151,10 +151,21 @@ impl Answer {
 
         let reason =
             format!("Unknown: {node} has no authorizer, and allows each request that it handles.");
+        self.mark_unknown(reason);
+    }
+
+    /// Changes the decision to "unknown" for this `reason`, and keeps the old reason as a note.
+    fn mark_unknown(&mut self, reason: String) {
         let reason_from_acls = std::mem::replace(&mut self.reason, reason);
         self.notes
             .insert(0, format!("Otherwise: {reason_from_acls}"));
         self.allowed = None;
+    }
+
+    /// Marks that a client also needs a permission that the question does not cover.
+    fn mark_partial(&mut self, explanation: &str) {
+        self.is_partial = true;
+        self.notes.insert(0, format!("Partial: {explanation}"));
     }
 
     /// Maps a decision to a number that is higher for a more permissive decision: denied is 0,
@@ -281,10 +292,6 @@ pub fn describe_acl(acl: &Acl) -> String {
     .to_string()
 }
 
-/// The authorizer's decisions in the best and in the worst case, over all IP addresses that the
-/// client may have. The two are equal if the client's address is known.
-type DecisionRange<'a> = [Reason<'a>; 2];
-
 /// Whether the ACL's principal lacks a type such as `User:`, which old releases accepted.
 pub(crate) fn lacks_principal_type(acl: &Acl) -> bool {
     !acl.principal.contains(':')
@@ -306,11 +313,6 @@ fn why_never_matches(acl: &Acl, name: &str) -> Option<&'static str> {
     let explanation = "* is a wildcard only as a whole literal name";
     name.starts_with(before_star.trim_end_matches('.'))
         .then_some(explanation)
-}
-
-/// Whether the operation is allowed, or `None` if that depends on the client's address.
-fn allowed_for_all_addresses([best_case, worst_case]: DecisionRange<'_>) -> Option<bool> {
-    (best_case.allows() == worst_case.allows()).then_some(best_case.allows())
 }
 
 impl Question<'_> {
@@ -475,26 +477,22 @@ impl Question<'_> {
 
         let own_doubt = acl_doubt.or(default_doubt);
         if let Some(doubt) = evidence.unreliable_reason.or(own_doubt.as_deref()) {
-            let reason = format!("Unknown: {}.", doubt.trim_end_matches('.'));
-            let reason_from_acls = std::mem::replace(&mut answer.reason, reason);
-            answer
-                .notes
-                .insert(0, format!("Otherwise: {reason_from_acls}"));
-            answer.allowed = None;
+            answer.mark_unknown(format!("Unknown: {}.", doubt.trim_end_matches('.')));
         }
         answer
     }
 
     /// Runs the authorizer for the most and the least favourable IP address that the client may
-    /// have.
+    /// have. Returns whether the operation is allowed, which is `None` if that depends on the
+    /// address, and the reason to cite.
     fn decide_for_addresses<'a>(
         &self,
         rules: &AuthorizerRules,
         principal: &Principal,
         resource_acls: &[&'a Acl],
-    ) -> DecisionRange<'a> {
+    ) -> (Option<bool>, Reason<'a>) {
         let host = self.host.map(Host::new);
-        [true, false].map(|is_best_case| {
+        let [best_case, worst_case] = [true, false].map(|is_best_case| {
             decide(
                 rules,
                 resource_acls.iter().copied(),
@@ -508,7 +506,15 @@ impl Question<'_> {
                     None => acl.host == WILDCARD || (acl.permission_type == ALLOW) == is_best_case,
                 },
             )
-        })
+        });
+
+        // If access is allowed, cite the reason that holds even for the least favourable address.
+        // Otherwise cite the reason for the most favourable address.
+        match (best_case.allows(), worst_case.allows()) {
+            (true, true) => (Some(true), worst_case),
+            (false, false) => (Some(false), best_case),
+            _ => (None, best_case),
+        }
     }
 
     /// Computes the answer for one principal. `resource_acls` are the ACLs that match the resource.
@@ -520,22 +526,14 @@ impl Question<'_> {
         resource_acls: &[&Acl],
         evidence: Evidence<'_>,
     ) -> Answer {
-        let decisions @ [best_case, worst_case] =
-            self.decide_for_addresses(rules, principal, resource_acls);
+        let (allowed, deciding_reason) = self.decide_for_addresses(rules, principal, resource_acls);
         let mut answer = Answer {
-            allowed: allowed_for_all_addresses(decisions),
+            allowed,
             ..Answer::default()
         };
         let principal_name = quote(&principal.to_string());
         let operation = operation_name(self.operation.code());
 
-        // If access is allowed, cite the reason that holds even for the least favourable address.
-        // Otherwise cite the reason for the most favourable address.
-        let deciding_reason = if answer.allowed == Some(true) {
-            worst_case
-        } else {
-            best_case
-        };
         let mut cite = |acl: &Acl| cite_acl(acl, evidence, &mut answer.acls);
 
         let mut record_grant = |grant: Grant| answer.grant.insert(grant).line("Allowed");
@@ -672,14 +670,7 @@ impl Question<'_> {
                 continue;
             };
             let acls = [&principal_acls[..], &wildcard_acls].concat();
-            let decisions @ [best_case, worst_case] =
-                self.decide_for_addresses(rules, &principal, &acls);
-            let allowed = allowed_for_all_addresses(decisions);
-            let deciding_reason = if allowed == Some(true) {
-                worst_case
-            } else {
-                best_case
-            };
+            let (allowed, deciding_reason) = self.decide_for_addresses(rules, &principal, &acls);
             let reason = match deciding_reason {
                 Reason::SuperUser => "a super user".to_owned(),
                 Reason::MatchingAcl(acl) => describe_acl(acl),

@@ -4,10 +4,7 @@
 use kraftd_core::controller::security::authorize::{matches_operation, matches_principal};
 use kraftd_core::image::Acl;
 
-use super::{
-    ALLOW, Answer, Evidence, Operation, PREFIXED_PATTERN_TYPE, Question, Resource,
-    allowed_for_all_addresses,
-};
+use super::{ALLOW, Answer, Evidence, Operation, PREFIXED_PATTERN_TYPE, Question, Resource};
 
 const ANY_TOPIC_RULE_TEXT: &str = "WRITE on any topic is enough for an idempotent producer.";
 
@@ -76,10 +73,7 @@ impl Question<'_> {
         } else {
             " This principal has no such ACL at all."
         };
-        answer.is_partial = true;
-        answer
-            .notes
-            .insert(0, format!("Partial: {requirement}.{warning}"));
+        answer.mark_partial(&format!("{requirement}.{warning}"));
     }
 
     /// Extends the answer for IDEMPOTENT_WRITE on the cluster with its alternative. Since Kafka
@@ -90,10 +84,7 @@ impl Question<'_> {
         evidence: Evidence<'_>,
     ) -> Answer {
         let Some(principal) = &self.principal else {
-            cluster_answer.is_partial = true;
-            cluster_answer
-                .notes
-                .insert(0, format!("Partial: {ANY_TOPIC_RULE_TEXT}"));
+            cluster_answer.mark_partial(ANY_TOPIC_RULE_TEXT);
             return cluster_answer;
         };
 
@@ -119,9 +110,9 @@ impl Question<'_> {
             .chain(topic_names)
             .max_by_key(|name| {
                 let matching_acls = Vec::from_iter(evidence.acls.matching(resource_type, name));
-                Answer::permissiveness(allowed_for_all_addresses(
-                    write_question.decide_for_addresses(&rules, principal, &matching_acls),
-                ))
+                let (allowed, _) =
+                    write_question.decide_for_addresses(&rules, principal, &matching_acls);
+                Answer::permissiveness(allowed)
             });
         let best_topic = best_topic.unwrap_or_default();
 

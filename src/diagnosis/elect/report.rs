@@ -13,6 +13,7 @@ use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
 use serde_json::{Value, json};
 
 use super::case::{Obstacle, Outcome, PartitionElection, Replica};
+use super::guards::OverridableObstacle;
 use super::steps::RestoreResult;
 use crate::applications::CoordinatorTopic;
 use crate::json_stream::Json;
@@ -526,48 +527,36 @@ impl Report {
                 }),
         );
 
-        lines.extend(self.override_warnings());
-        lines.extend(self.coordinator_topic_lines());
+        lines.extend(self.warning_lines(
+            |election| election.overridable_obstacles.iter().copied(),
+            OverridableObstacle::sentence,
+        ));
+        lines.extend(self.warning_lines(
+            PartitionElection::coordinator_topic,
+            CoordinatorTopic::election_warning,
+        ));
         lines.extend(self.restore_lines());
         lines
     }
 
-    /// A warning for each obstacle that a flag can override. The warnings cover all partitions,
-    /// including those whose details are not shown.
-    fn override_warnings(&self) -> Vec<String> {
-        let mut partitions_by_guard = BTreeMap::<_, Vec<_>>::new();
+    /// One warning for each risk that `risks_of` finds in any election, such as an obstacle that a
+    /// flag can override. The warnings also cover the partitions whose details are not shown.
+    fn warning_lines<'a, Risk: Ord, Risks: IntoIterator<Item = Risk>>(
+        &'a self,
+        risks_of: impl Fn(&'a PartitionElection) -> Risks,
+        describe: fn(Risk) -> String,
+    ) -> Vec<String> {
+        let mut partitions_by_risk = BTreeMap::<_, Vec<_>>::new();
         for election in &self.elections {
-            for guard in &election.overridable_obstacles {
-                partitions_by_guard
-                    .entry(*guard)
-                    .or_default()
-                    .push(&election.partition);
+            for risk in risks_of(election) {
+                let partitions = partitions_by_risk.entry(risk).or_default();
+                partitions.push(&election.partition);
             }
         }
 
-        let lines = partitions_by_guard.into_iter().map(|(guard, names)| {
+        let lines = partitions_by_risk.into_iter().map(|(risk, names)| {
             let names = examples(&names, names.len());
-            format!("Warning for {names}: {}", guard.sentence())
-        });
-        lines.collect()
-    }
-
-    /// A warning for each coordinator topic, such as `__consumer_offsets`, that has an offline
-    /// partition. It is given even if the details of that partition are not shown.
-    fn coordinator_topic_lines(&self) -> Vec<String> {
-        let mut partitions_by_topic = BTreeMap::<_, Vec<_>>::new();
-        for election in &self.elections {
-            if let Some(topic) = election.coordinator_topic() {
-                partitions_by_topic
-                    .entry(topic)
-                    .or_default()
-                    .push(&election.partition);
-            }
-        }
-
-        let lines = partitions_by_topic.into_iter().map(|(topic, names)| {
-            let names = examples(&names, names.len());
-            format!("Warning for {names}: {}", topic.election_warning())
+            format!("Warning for {names}: {}", describe(risk))
         });
         lines.collect()
     }

@@ -61,11 +61,10 @@ const SAME_MODE_REMEDY: &str = "Give all voters the same release and the same \
 /// Why a protection is not on, and how to turn it on.
 struct UnmetCondition {
     force: Force,
-    reason: String,
-    remedy: String,
+    limitation: Limitation,
 }
 
-/// What a protection does not cover, although it is on. This is advice, and changes no exit code.
+/// What a protection lacks or does not cover, and the fix.
 #[derive(Default)]
 struct Limitation {
     reason: String,
@@ -94,11 +93,11 @@ fn unmet_condition(
     reason: impl Into<String>,
     remedy: impl Into<String>,
 ) -> CheckResult {
-    Err(UnmetCondition {
-        force,
+    let limitation = Limitation {
         reason: reason.into(),
         remedy: remedy.into(),
-    })
+    };
+    Err(UnmetCondition { force, limitation })
 }
 
 /// Returns `Ok` if the operator has enabled an optional protection. `config_hint` tells the user
@@ -144,36 +143,31 @@ impl ProtectionEvidence<'_> {
     }
 
     fn standing(&self, protection: Protection) -> Standing {
-        let make_standing = |force, reason, remedy| Standing {
-            protection,
-            force,
-            reason,
-            remedy,
-        };
-
-        match self.check(protection) {
-            Ok(()) => {
-                let limitation = self.limitation(protection).unwrap_or_default();
-                make_standing(Force::On, limitation.reason, limitation.remedy)
-            }
+        let (force, limitation) = match self.check(protection) {
+            Ok(()) => (Force::On, self.limitation(protection).unwrap_or_default()),
             Err(_) if self.is_opted_out(protection) => {
                 let reason = format!("{PROTECTIONS}=false");
-                make_standing(Force::Unused, reason, SAME_MODE_REMEDY.to_owned())
+                let remedy = SAME_MODE_REMEDY.to_owned();
+                (Force::Unused, Limitation { reason, remedy })
             }
             // This protection needs the most permissions. It names all that are missing, so that
             // the operator can add the ACLs in one round.
-            Err(UnmetCondition {
-                force: Force::Off,
-                reason,
-                remedy,
-            }) if protection == Protection::OutageReport => {
-                let all = self.with_missing_permissions(Limitation { reason, remedy });
-                make_standing(Force::Off, all.reason, all.remedy)
+            Err(unmet) if unmet.force == Force::Off && protection == Protection::OutageReport => {
+                (Force::Off, self.with_missing_permissions(unmet.limitation))
             }
-            Err(shortfall) => make_standing(shortfall.force, shortfall.reason, shortfall.remedy),
+            Err(unmet) => (unmet.force, unmet.limitation),
+        };
+
+        Standing {
+            protection,
+            force,
+            reason: limitation.reason,
+            remedy: limitation.remedy,
         }
     }
 
+    /// What a protection does not cover, although it is on. This is advice, and changes no exit
+    /// code.
     fn limitation(&self, protection: Protection) -> Option<Limitation> {
         match protection {
             Protection::CrashDetection => self.exemption.map(|exemption| Limitation {
@@ -315,16 +309,10 @@ impl ProtectionEvidence<'_> {
 
                 // A check that lacks its permission misses the outages that it looks for. The
                 // caller adds these permissions to the reason.
-                if self
-                    .topic_config_limitation()
-                    .or_else(|| self.probe_group_limitation())
-                    .is_some()
+                if self.topic_config_limitation().is_some()
+                    || self.probe_group_limitation().is_some()
                 {
-                    return Err(UnmetCondition {
-                        force: Force::Off,
-                        reason: String::new(),
-                        remedy: String::new(),
-                    });
+                    return unmet_condition(Force::Off, "", "");
                 }
                 Ok(())
             }

@@ -1,5 +1,6 @@
 //! Turns remedies into command lines for Kafka's tools and for kraftd.
 
+use std::borrow::Borrow;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
@@ -73,20 +74,8 @@ impl Remedy {
                 return Ok(vec![plan.into_file(PLAN_FILE), bootstrap.execute_plan()?]);
             }
             Action::Abandon(partition, replicas) => {
-                let write_file =
-                    CommandLine::write_file(PLAN_FILE, &reassignment_json([(partition, replicas)]));
-                let execute_command = bootstrap.execute_plan()?;
-                let elect_command = bootstrap.elect_unclean(partition)?;
-
-                // The election does not complete the reassignment; only the next change of the
-                // partition does. So the reassignment is executed a second time, after the
-                // election.
-                return Ok(vec![
-                    write_file,
-                    execute_command,
-                    elect_command,
-                    bootstrap.execute_plan()?,
-                ]);
+                let election = bootstrap.elect_unclean(partition)?;
+                return bootstrap.abandon(&[(partition, replicas.clone())], election);
             }
             Action::CompareReplicas => bootstrap.broker_command("kraftd elect", &[])?,
             Action::ElectUnclean(partition, _) => bootstrap.elect_best(partition)?,
@@ -98,14 +87,8 @@ impl Remedy {
                 return bootstrap.cancel_reassignments(reassignments);
             }
             Action::ThrottleReassignments(reassignments, rate) => {
-                let targets = reassignments
-                    .iter()
-                    .map(|(name, replicas)| (name, replicas));
-                let write_file = CommandLine::write_file(PLAN_FILE, &reassignment_json(targets));
-                return Ok(vec![
-                    write_file,
-                    bootstrap.execute_plan()?.option("--throttle", rate),
-                ]);
+                let execution = bootstrap.execute_plan()?.option("--throttle", rate);
+                return Ok(vec![write_targets(PLAN_FILE, reassignments), execution]);
             }
             Action::ThrottleBrokers(throttle) => return Ok(bootstrap.set_throttle(throttle)),
             Action::CreateTopic {
@@ -165,14 +148,14 @@ impl Remedy {
     }
 }
 
-/// The content of the JSON file that `kafka-reassign-partitions.sh` reads.
-fn reassignment_json<'a>(
-    targets: impl IntoIterator<Item = (&'a PartitionName, &'a Vec<i32>)>,
-) -> String {
-    let partitions = targets.into_iter().map(|(name, replicas)| {
+/// The command that writes the JSON file that `kafka-reassign-partitions.sh` reads.
+fn write_targets(file: &str, targets: &[(impl Borrow<PartitionName>, Vec<i32>)]) -> CommandLine {
+    let partitions = targets.iter().map(|(name, replicas)| {
+        let name = name.borrow();
         json!({"topic": *name.topic, "partition": name.index, "replicas": replicas})
     });
-    json!({"version": 1, "partitions": Value::from_iter(partitions)}).to_string()
+    let content = json!({"version": 1, "partitions": Value::from_iter(partitions)});
+    CommandLine::write_file(file, &content.to_string())
 }
 
 /// An entity type of `kafka-configs.sh`, and the entity's name. `None` means `--entity-default`.
@@ -250,8 +233,7 @@ impl Bootstrap<'_> {
                 1 => format!("{CANCEL_FILE_STEM}.json"),
                 _ => format!("{CANCEL_FILE_STEM}-{number}.json"),
             };
-            let json = reassignment_json(part.iter().map(|(name, replicas)| (name, replicas)));
-            commands.push(CommandLine::write_file(&file, &json));
+            commands.push(write_targets(&file, part));
 
             // Without `--preserve-throttles`, the tool waits for a broker that is down.
             let arguments = ["--cancel", "--reassignment-json-file", &file];
@@ -288,15 +270,8 @@ impl Bootstrap<'_> {
             return Ok(Vec::new());
         }
 
-        let plan = reassignment_json(
-            targets
-                .iter()
-                .map(|(name, old_replicas)| (*name, old_replicas)),
-        );
-        Ok(vec![
-            CommandLine::write_file(PLAN_FILE, &plan),
-            self.execute_plan()?,
-        ])
+        let write_file = write_targets(PLAN_FILE, &targets);
+        Ok(vec![write_file, self.execute_plan()?])
     }
 
     /// The commands of [`Action::Abandon`] for several partitions at once. The election tool reads
@@ -304,24 +279,26 @@ impl Bootstrap<'_> {
     pub(super) fn abandon_all(
         self,
         reassignments: &[(&PartitionName, Vec<i32>)],
-    ) -> Result<[CommandLine; 4]> {
-        let targets = reassignments
-            .iter()
-            .map(|(name, replicas)| (*name, replicas));
-        let write_file = CommandLine::write_file(PLAN_FILE, &reassignment_json(targets));
-        let elect_command = self.broker_command(
-            ELECTION_TOOL,
-            &[
-                "--election-type",
-                "unclean",
-                "--path-to-json-file",
-                PLAN_FILE,
-            ],
-        )?;
-        Ok([
-            write_file,
+    ) -> Result<Vec<CommandLine>> {
+        let election = self.broker_command(ELECTION_TOOL, &["--election-type", "unclean"])?;
+        self.abandon(
+            reassignments,
+            election.option("--path-to-json-file", PLAN_FILE),
+        )
+    }
+
+    /// The commands that reassign offline partitions to new replicas, and run the `election`.
+    fn abandon(
+        self,
+        targets: &[(&PartitionName, Vec<i32>)],
+        election: CommandLine,
+    ) -> Result<Vec<CommandLine>> {
+        // The election does not complete the reassignment; only the next change of the partition
+        // does. So the reassignment is executed a second time, after the election.
+        Ok(vec![
+            write_targets(PLAN_FILE, targets),
             self.execute_plan()?,
-            elect_command,
+            election,
             self.execute_plan()?,
         ])
     }

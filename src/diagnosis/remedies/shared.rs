@@ -87,7 +87,7 @@ impl<'a> SharedRemedy<'a> {
         let mut lines = Vec::new();
         for batch in self.partitions.chunks(PARTITIONS_PER_COMMAND) {
             let commands = bootstrap.abandon_all(batch).ok()?;
-            lines.extend(commands.map(|command| command.to_string()));
+            lines.extend(commands.iter().map(ToString::to_string));
         }
         Some(lines.join(" && "))
     }

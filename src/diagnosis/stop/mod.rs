@@ -63,6 +63,7 @@ use crate::forecast::{BrokerStates, Forecast, OUTCOMES};
 use crate::json_stream::Json;
 
 /// The answer of `can-stop`, with its reasons and the effects of the stop.
+#[derive(Default)]
 pub struct Answer {
     pub reply: Reply,
     /// Whether waiting cannot turn the answer into a yes.
@@ -353,15 +354,8 @@ impl Answer {
     pub fn unknown(lines: Vec<String>) -> Self {
         Self {
             reply: Reply::Unknown,
-            is_final: false,
-            is_stuck: false,
-            awaits_broker_configs: false,
             lines,
-            offset: None,
-            nodes: BTreeSet::new(),
-            silent_brokers: BTreeSet::new(),
-            awaited_nodes: BTreeSet::new(),
-            forecast: Forecast::default(),
+            ..Self::default()
         }
     }
 

@@ -11,10 +11,11 @@ use crate::facts::survey::Scope;
 use crate::facts::timeline::Timeline;
 
 /// Whether the nodes can stop. `Unknown` means that the facts do not suffice to say.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Reply {
     Yes,
     No,
+    #[default]
     Unknown,
 }
 
