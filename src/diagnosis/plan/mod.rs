@@ -190,9 +190,8 @@ fn load_changes(
 ) -> Vec<LoadChange> {
     let mut received_bytes = BTreeMap::<i32, i64>::new();
     for reassignment in moves {
-        let is_new = |id: &&i32| !reassignment.partition.state.has_replica(**id);
-        for id in reassignment.replicas.iter().filter(is_new) {
-            let broker_bytes = received_bytes.entry(*id).or_default();
+        for id in reassignment.new_replicas() {
+            let broker_bytes = received_bytes.entry(id).or_default();
             *broker_bytes = broker_bytes
                 .saturating_add(space.partition_bytes(reassignment.partition).unwrap_or(0));
         }
@@ -243,28 +242,15 @@ pub(super) fn check_drain(
         .any(|assignment| assignment.is_changed);
     match partitions.first().zip(placement.assignments.first()) {
         Some((first_partition, assignment)) if !has_any_move => {
-            let lacks_brokers = assignment.replicas.len() > count_usable_brokers(&placement);
-            let reason_index = failure_reason_index(
-                *first_partition,
-                assignment,
-                &placement.brokers,
-                lacks_brokers,
-            );
+            let wanted_count = assignment.replicas.len();
+            let reason_index =
+                failure_reason_index(*first_partition, assignment, &placement, wanted_count);
             let reason = FAILURE_REASONS[reason_index];
             let partition = PartitionName::of(first_partition.topic, first_partition.index);
             Err(FailureKind::Invalid.with(format!("{partition} {reason}.")))
         }
         _ => Ok(()),
     }
-}
-
-/// The number of brokers that may get replicas.
-fn count_usable_brokers(placement: &Placement) -> usize {
-    placement
-        .brokers
-        .iter()
-        .filter(|broker| broker.is_usable)
-        .count()
 }
 
 /// The assignment of a partition before the plan. For a partition that is being reassigned, this is
@@ -390,18 +376,18 @@ const FAILURE_REASONS: [&str; 5] = [
 fn failure_reason_index(
     partition: FoundPartition<'_>,
     assignment: &Assignment,
-    brokers: &[PlannedBroker],
-    lacks_brokers: bool,
+    placement: &Placement,
+    wanted_replica_count: usize,
 ) -> usize {
     let has_excluded_broker = assignment
         .replicas
         .iter()
-        .any(|broker| brokers[*broker].is_excluded());
+        .any(|broker| placement.brokers[*broker].is_excluded());
     let conditions = [
         partition.state.leader() < 0,
         partition.state.reassigning(),
         has_excluded_broker,
-        lacks_brokers,
+        wanted_replica_count > placement.usable_broker_count(),
     ];
     conditions
         .iter()
@@ -417,7 +403,6 @@ fn failure_messages(
     goal: Goal<'_>,
 ) -> Vec<String> {
     let brokers = &placement.brokers;
-    let usable_broker_count = count_usable_brokers(placement);
     let mut partitions_by_reason = <[PartitionList; 5]>::default();
     let mut unfinished_partitions = PartitionList::default();
     for (partition, assignment) in partitions.iter().zip(&placement.assignments) {
@@ -428,12 +413,8 @@ fn failure_messages(
         };
         let has_leaving_broker = replicas.iter().any(|broker| brokers[*broker].is_leaving);
         if has_leaving_broker || replicas.len() != wanted_count {
-            let reason_index = failure_reason_index(
-                *partition,
-                assignment,
-                brokers,
-                wanted_count > usable_broker_count,
-            );
+            let reason_index =
+                failure_reason_index(*partition, assignment, placement, wanted_count);
             partitions_by_reason[reason_index].add(LISTED_MAX, *partition);
         } else if is_reassigning_to_goal(partition.state, goal) {
             unfinished_partitions.add(LISTED_MAX, *partition);

@@ -68,13 +68,14 @@ impl Reassignment<'_> {
         Ok(())
     }
 
-    /// The number of target replicas that the partition does not have yet.
+    /// The brokers of the target replicas that the partition does not have yet.
+    pub(super) fn new_replicas(&self) -> impl Iterator<Item = i32> {
+        let targets = self.replicas.iter().copied();
+        targets.filter(|id| !self.partition.state.has_replica(*id))
+    }
+
     pub fn new_replica_count(&self) -> usize {
-        let old_replicas = self.partition.state.replicas();
-        self.replicas
-            .iter()
-            .filter(|id| !old_replicas.contains(id))
-            .count()
+        self.new_replicas().count()
     }
 }
 

@@ -81,12 +81,16 @@ pub(super) struct ReplicaMove {
 }
 
 impl ReplicaMove {
-    pub(super) const fn reversed(self) -> Self {
+    pub(super) const fn new(partition: usize, from: usize, to: usize) -> Self {
         Self {
-            partition: self.partition,
-            from: self.to,
-            to: self.from,
+            partition,
+            from,
+            to,
         }
+    }
+
+    pub(super) const fn reversed(self) -> Self {
+        Self::new(self.partition, self.to, self.from)
     }
 }
 
@@ -129,8 +133,7 @@ impl Placement {
     pub(super) fn new(assignments: Vec<Assignment>, mut brokers: Vec<PlannedBroker>) -> Self {
         for assignment in &assignments {
             for (position, &broker) in assignment.replicas.iter().enumerate() {
-                brokers[broker].replica_count += 1;
-                brokers[broker].leader_count += usize::from(position == 0);
+                brokers[broker].adjust_counts(1, position == 0);
             }
         }
 
@@ -142,18 +145,17 @@ impl Placement {
         }
     }
 
+    /// The number of brokers that may get replicas.
+    pub(super) fn usable_broker_count(&self) -> usize {
+        self.brokers_by_load.len()
+    }
+
     /// Whether the move leaves the partition spread over racks at least as well as before. That is
     /// the case if the target's rack has no more of the partition's other replicas than the
     /// source's rack.
-    pub(super) fn keeps_rack_spread(
-        &self,
-        ReplicaMove {
-            partition,
-            from,
-            to,
-        }: ReplicaMove,
-    ) -> bool {
-        let replicas = self.assignments[partition].replicas.iter();
+    pub(super) fn keeps_rack_spread(&self, replica_move: ReplicaMove) -> bool {
+        let ReplicaMove { from, to, .. } = replica_move;
+        let replicas = self.assignments[replica_move.partition].replicas.iter();
         let other_replicas = replicas.filter(|broker| **broker != from);
         let count_in_rack_of = |broker: usize| {
             let rack = self.brokers[broker].rack;
@@ -166,15 +168,9 @@ impl Placement {
     }
 
     /// Applies a move. The new replica takes the position of the old one in the assignment.
-    pub(super) fn move_replica(
-        &mut self,
-        ReplicaMove {
-            partition,
-            from,
-            to,
-        }: ReplicaMove,
-    ) {
-        let assignment = &mut self.assignments[partition];
+    pub(super) fn move_replica(&mut self, replica_move: ReplicaMove) {
+        let ReplicaMove { from, to, .. } = replica_move;
+        let assignment = &mut self.assignments[replica_move.partition];
         let is_preferred_leader = assignment.replicas.first() == Some(&from);
         for replica in &mut assignment.replicas {
             if *replica == from {
@@ -331,11 +327,7 @@ impl Placement {
                 )
             })?;
             new_replicas.push(to);
-            moves.push(ReplicaMove {
-                partition,
-                from,
-                to,
-            });
+            moves.push(ReplicaMove::new(partition, from, to));
         }
 
         let rack_count =
@@ -367,11 +359,7 @@ impl Placement {
             let usable_brokers = self.brokers_by_load.iter().map(|(_, broker)| *broker);
             let targets = usable_brokers.filter(|&to| {
                 !replicas.contains(&to)
-                    && self.keeps_rack_spread(ReplicaMove {
-                        partition,
-                        from,
-                        to,
-                    })
+                    && self.keeps_rack_spread(ReplicaMove::new(partition, from, to))
             });
 
             // Choose the broker with the fewest replicas that has enough disk space. If none has
@@ -382,11 +370,7 @@ impl Placement {
                 .clone()
                 .find(|to| self.brokers[*to].has_space_for(assignment));
             let to = target_with_space.or_else(|| targets.max_by_key(free_bytes))?;
-            Some(ReplicaMove {
-                partition,
-                from,
-                to,
-            })
+            Some(ReplicaMove::new(partition, from, to))
         })
     }
 
@@ -432,11 +416,7 @@ impl Placement {
             .filter(|&to| in_rack_of(to) + 2 <= in_rack_of(from) && !replicas.contains(&to))
             .filter(|&to| self.brokers[to].has_space_for(assignment))
             .min_by_key(|&to| in_rack_of(to))?;
-        Some(ReplicaMove {
-            partition,
-            from,
-            to,
-        })
+        Some(ReplicaMove::new(partition, from, to))
     }
 
     /// Moves replicas from the fullest to the emptiest brokers, until no broker can give a replica
@@ -541,11 +521,7 @@ impl Placement {
             (0..partition_count).map(|offset| (movable.cursor + offset) % partition_count)
         {
             let partition = movable.partitions[position];
-            if !self.keeps_rack_spread(ReplicaMove {
-                partition,
-                from,
-                to,
-            }) {
+            if !self.keeps_rack_spread(ReplicaMove::new(partition, from, to)) {
                 continue;
             }
             is_target_rack_allowed = true;
@@ -574,11 +550,7 @@ impl Placement {
 
         movable.cursor = position;
         let partition = movable.partitions.swap_remove(position);
-        Some(ReplicaMove {
-            partition,
-            from,
-            to,
-        })
+        Some(ReplicaMove::new(partition, from, to))
     }
 
     /// Evens out the preferred leaders by reordering replicas. It ends when no partition has a

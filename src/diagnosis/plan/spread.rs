@@ -151,6 +151,13 @@ impl BellmanFord {
         }
     }
 
+    /// Relaxes the two edges that add a replica to a `count`, and remove one from it. A count n
+    /// costs n squared times `weight`, so adding costs 1 + 2n, and removing 1 - 2n, times `weight`.
+    fn relax_count(&mut self, part: usize, whole: usize, count: i64, weight: i64) {
+        self.relax(part, whole, weight * (1 + 2 * count), None);
+        self.relax(whole, part, weight * (1 - 2 * count), None);
+    }
+
     /// Looks for a cycle in `last_edges`, and returns the replica moves along it. Such a cycle has
     /// a negative cost, so its moves improve the plan.
     fn moves_of_cycle(&self) -> Option<Vec<ReplicaMove>> {
@@ -269,15 +276,9 @@ impl<'a> SpreadSearch<'a> {
 
     /// How much a move evens out its topic: half of the decrease in the sum of the squares of the
     /// topic's replica counts per broker. It is negative if the move makes the topic less even.
-    fn evenness_gain(
-        &self,
-        ReplicaMove {
-            partition,
-            from,
-            to,
-        }: ReplicaMove,
-    ) -> i32 {
-        let topic = self.topic_of(partition);
+    fn evenness_gain(&self, replica_move: ReplicaMove) -> i32 {
+        let ReplicaMove { from, to, .. } = replica_move;
+        let topic = self.topic_of(replica_move.partition);
         self.replica_count(topic, from) - self.replica_count(topic, to) - 1
     }
 
@@ -309,14 +310,11 @@ impl<'a> SpreadSearch<'a> {
             }
         }
 
+        let exchangeable = &mut self.exchangeable_by_broker[to];
         if (self.original_replicas)(partition).contains(&to) {
-            self.exchangeable_by_broker[to]
-                .originals
-                .push(partition as u32);
+            exchangeable.originals.push(partition as u32);
         } else {
-            self.exchangeable_by_broker[to]
-                .copies
-                .push(partition as u32);
+            exchangeable.copies.push(partition as u32);
         }
     }
 
@@ -341,37 +339,15 @@ impl<'a> SpreadSearch<'a> {
             paths.has_changed = false;
             *passes_left = passes_left.checked_sub(1)?;
 
-            // Relax the edges that add or remove one replica of a broker or topic. A replica count
-            // n costs n squared, so adding a replica costs 1 + 2n, and removing one costs 1 - 2n.
+            // Relax the edges that add or remove one replica of a broker or topic.
             for (broker, planned_broker) in self.placement.brokers.iter().enumerate() {
                 let vertex = broker_vertex(broker);
-                let broker_replica_count = planned_broker.replica_count as i64;
-                paths.relax(
-                    vertex,
-                    cluster_vertex,
-                    BROKER_TOTAL_COST * (1 + 2 * broker_replica_count),
-                    None,
-                );
-                paths.relax(
-                    cluster_vertex,
-                    vertex,
-                    BROKER_TOTAL_COST * (1 - 2 * broker_replica_count),
-                    None,
-                );
+                let total = planned_broker.replica_count as i64;
+                paths.relax_count(vertex, cluster_vertex, total, BROKER_TOTAL_COST);
+
                 for topic in 0..topic_count {
-                    let topic_replica_count = i64::from(self.replica_count(topic, broker));
-                    paths.relax(
-                        topic_vertex(topic, broker),
-                        vertex,
-                        1 + 2 * topic_replica_count,
-                        None,
-                    );
-                    paths.relax(
-                        vertex,
-                        topic_vertex(topic, broker),
-                        1 - 2 * topic_replica_count,
-                        None,
-                    );
+                    let count = i64::from(self.replica_count(topic, broker));
+                    paths.relax_count(topic_vertex(topic, broker), vertex, count, 1);
                 }
             }
 
@@ -389,11 +365,7 @@ impl<'a> SpreadSearch<'a> {
                     |broker: &&usize| self.is_balance || !original_brokers.contains(broker);
                 for &from in assignment.replicas.iter().filter(may_move) {
                     for to in 0..broker_count {
-                        let replica_move = ReplicaMove {
-                            partition,
-                            from,
-                            to,
-                        };
+                        let replica_move = ReplicaMove::new(partition, from, to);
                         if self.is_possible(replica_move) {
                             let cost = copy_cost(to) - copy_cost(from);
                             let source = topic_vertex(topic, from);
@@ -466,11 +438,7 @@ impl<'a> SpreadSearch<'a> {
         if self.replica_count(self.topic_of(partition), from) > 1 {
             let tries_limit = self.try_count + try_budget;
             for to in (0..broker_count).map(|offset| (first_target + offset) % broker_count) {
-                let replica_move = ReplicaMove {
-                    partition,
-                    from,
-                    to,
-                };
+                let replica_move = ReplicaMove::new(partition, from, to);
                 if self.try_count < tries_limit
                     && self.try_exchange(replica_move, ReplicaKind::Copy, tries_limit)
                 {
@@ -485,11 +453,7 @@ impl<'a> SpreadSearch<'a> {
         if self.is_balance {
             for to in (self.original_replicas)(partition) {
                 let tries_limit = self.try_count + try_budget / 2;
-                let replica_move = ReplicaMove {
-                    partition,
-                    from,
-                    to,
-                };
+                let replica_move = ReplicaMove::new(partition, from, to);
                 if self.try_exchange(replica_move, ReplicaKind::Original, tries_limit) {
                     return true;
                 }

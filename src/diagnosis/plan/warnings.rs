@@ -201,15 +201,8 @@ fn rack_warnings(
 /// The number of new replicas of each broker that gets any.
 fn new_replica_counts(reassignments: &[Reassignment<'_>]) -> BTreeMap<i32, usize> {
     let mut replica_counts = BTreeMap::<i32, usize>::new();
-    for reassignment in reassignments {
-        let old_replicas = reassignment.partition.state.replicas();
-        for id in reassignment
-            .replicas
-            .iter()
-            .filter(|id| !old_replicas.contains(id))
-        {
-            *replica_counts.entry(*id).or_default() += 1;
-        }
+    for id in reassignments.iter().flat_map(Reassignment::new_replicas) {
+        *replica_counts.entry(id).or_default() += 1;
     }
     replica_counts
 }
