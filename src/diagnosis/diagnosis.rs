@@ -19,7 +19,7 @@ use super::facts::source::SourceKind;
 use super::facts::subject::Subject;
 use super::facts::survey::Scope;
 use super::finding::{Finding, Severity};
-use super::protections::mode::ProtectionsOff;
+use super::protections::mode::describe_opt_out;
 use super::recurrence;
 use super::remedies::explain::explain_topic;
 use super::verdict::Verdict;
@@ -115,7 +115,7 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
         skipped_checks: skipped_checks.collect(),
         gaps: gap_lines,
         blind_spots,
-        protections_off: ProtectionsOff::of(diagnosis_input),
+        protections_off: describe_opt_out(diagnosis_input),
         context,
     };
     summarize(diagnosis_input, &mut verdict);

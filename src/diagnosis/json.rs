@@ -82,7 +82,7 @@ pub fn status_document<'a>(
         "sharedRemedies": shared_remedies_json(verdict, bootstrap),
         "recentChanges": source["recentChanges"],
         "accepted": Value::from_iter(verdict.accepted.iter().map(accepted_json)),
-        "mode": verdict.protections_off.as_ref().map(ToString::to_string),
+        "mode": verdict.protections_off,
         "checked": verdict.coverage.checked_areas,
         "notCovered": verdict.not_covered_line(),
         "unchecked": verdict.gaps,

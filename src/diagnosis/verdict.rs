@@ -11,7 +11,6 @@ use super::entry::{self, Entry};
 use super::facts::condition::Condition;
 use super::facts::listed::PartitionList;
 use super::finding::{Finding, Severity};
-use super::protections::mode::ProtectionsOff;
 use super::remedies::SharedRemedy;
 use super::remedies::explain::Explanation;
 
@@ -35,8 +34,8 @@ pub struct Verdict {
     pub(super) skipped_checks: Vec<Check>,
     pub(super) gaps: Vec<String>,
     pub(super) blind_spots: Option<String>,
-    /// Set if the operator has turned the protections off.
-    pub(super) protections_off: Option<ProtectionsOff>,
+    /// The description of the mode, if the operator has turned the protections off.
+    pub(super) protections_off: Option<String>,
     pub(super) context: OperationContext,
 }
 

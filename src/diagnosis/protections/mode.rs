@@ -1,44 +1,26 @@
 //! Shows that the operator has turned the protections off. That is deliberate, so it is reported as
 //! a mode and not as a finding.
 
-use std::fmt;
-
 use kraftd_core::keys::PROTECTIONS;
 use kraftd_core::types::format::list;
 use kraftd_core::types::quote;
 
 use crate::facts::subject::Subject;
 
-/// The mode in which kraftd elects partition leaders as the Java controller does.
-pub(crate) struct ProtectionsOff {
-    /// The configs, with their values, that make kraftd behave differently from the Java controller
-    /// even though the protections are off.
-    overriding_configs: Vec<(&'static str, String)>,
-}
-
-impl ProtectionsOff {
-    /// Returns `None` if the protections are enabled, as they are by default.
-    pub(crate) fn of(subject: &Subject<'_>) -> Option<Self> {
-        let policy = subject.safeguard_policy();
-        if policy.protections_enabled() {
-            return None;
-        }
-
-        let exceptions = policy.configs_departing_from_kafka();
-        Some(Self {
-            overriding_configs: exceptions.map(|(key, value)| (key, quote(value))).collect(),
-        })
+/// Describes the mode in which kraftd elects partition leaders as the Java controller does, with
+/// the configs that still make it behave differently. Returns `None` if the protections are
+/// enabled, as they are by default.
+pub(crate) fn describe_opt_out(subject: &Subject<'_>) -> Option<String> {
+    let policy = subject.safeguard_policy();
+    if policy.protections_enabled() {
+        return None;
     }
-}
 
-impl fmt::Display for ProtectionsOff {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "protections off ({PROTECTIONS}=false)")?;
-        if self.overriding_configs.is_empty() {
-            return Ok(());
-        }
-        let configs = self.overriding_configs.iter();
-        let configs = configs.map(|(key, value)| format!("{key}={value}"));
-        write!(f, ", except for {}", list(configs))
+    let mut text = format!("protections off ({PROTECTIONS}=false)");
+    let configs = policy.configs_departing_from_kafka();
+    let exceptions = list(configs.map(|(key, value)| format!("{key}={}", quote(value))));
+    if !exceptions.is_empty() {
+        text += &format!(", except for {exceptions}");
     }
+    Some(text)
 }
