@@ -9,12 +9,12 @@ use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
-use super::configs::topic;
+use super::configs::{config_record, topic};
 use super::levels::metadata_version;
 use super::{Decision, KraftUpgrade, Reply, View, check_batch_item_limit, text};
 use crate::image::{ConfigResource, FeatureRange, configs};
 use crate::keys::MIN_ISR;
-use crate::records::{ConfigRecord, FeatureLevelRecord, NoOpRecord, Record, VersionedRecord};
+use crate::records::{FeatureLevelRecord, NoOpRecord, Record, VersionedRecord};
 use crate::types::features::{
     ELR_VERSION, Feature, FeatureLevelError, KRAFT_VERSION, METADATA_VERSION, MetadataVersion,
 };
@@ -199,11 +199,7 @@ fn record_for_update(
     proposed_levels: &BTreeMap<&str, i16>,
 ) -> Result<Option<VersionedRecord>, UpdateError> {
     let level = update.max_version_level;
-    let current_level = if name == KRAFT_VERSION {
-        view.kraft_version
-    } else {
-        view.image.features().level(name)
-    };
+    let current_level = view.finalized_level(name);
     let invalid_update = |cause| UpdateError::Invalid {
         feature: name.to_owned(),
         level,
@@ -342,24 +338,14 @@ fn min_isr_records(view: &View<'_>) -> Vec<VersionedRecord> {
         .image
         .configs_of(configs::BROKER)
         .filter(|(broker, configs)| !broker.is_empty() && configs.get(MIN_ISR).is_some())
-        .map(|(broker, _)| min_isr_record(broker, None));
+        .map(|(broker, _)| config_record(configs::BROKER, broker, MIN_ISR, None));
     default_record.into_iter().chain(deletions).collect()
 }
 
 /// The record that makes this node's static `min.insync.replicas` the default of the cluster.
 pub(super) fn default_min_isr_record(view: &View<'_>) -> VersionedRecord {
-    min_isr_record("", Some(topic::static_min_isr(view.settings)))
-}
-
-fn min_isr_record(broker: &str, value: Option<String>) -> VersionedRecord {
-    let record = ConfigRecord {
-        resource_type: configs::BROKER,
-        resource_name: broker.to_owned(),
-        name: MIN_ISR.to_owned(),
-        value,
-        ..ConfigRecord::default()
-    };
-    Record::Config(record).at(0)
+    let value = topic::static_min_isr(view.settings);
+    config_record(configs::BROKER, "", MIN_ISR, Some(value))
 }
 
 #[cfg(test)]

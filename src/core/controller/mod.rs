@@ -347,7 +347,18 @@ fn check_limit(count: usize, max: usize) -> Result<(), ApiError> {
 }
 
 fn too_large_error() -> ApiError {
-    let message = "Unable to perform excessively large batch operation.";
+    policy_violation("Unable to perform excessively large batch operation.")
+}
+
+fn invalid_request(message: impl Into<String>) -> ApiError {
+    ApiError::new(ErrorCode::InvalidRequest, message)
+}
+
+fn invalid_config(message: impl Into<String>) -> ApiError {
+    ApiError::new(ErrorCode::InvalidConfig, message)
+}
+
+fn policy_violation(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::PolicyViolation, message)
 }
 

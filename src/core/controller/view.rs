@@ -5,6 +5,7 @@ use core::net::IpAddr;
 use super::settings::Settings;
 use crate::image::Image;
 use crate::records::VersionedRecord;
+use crate::types::features::KRAFT_VERSION;
 use crate::types::{NodeId, Now, Offset, Principal, SecurityProtocol};
 
 /// Where a request comes from.
@@ -57,6 +58,14 @@ impl View<'_> {
             replay_result.expect("a decision applies to the image on which it was made");
         }
         image
+    }
+
+    /// The finalized level of the feature `name`, which may also be kraft.version.
+    pub(super) fn finalized_level(&self, name: &str) -> i16 {
+        match name {
+            KRAFT_VERSION => self.kraft_version,
+            _ => self.image.features().level(name),
+        }
     }
 
     /// The offset that the last of `records` will get when they are appended. If `records` is

@@ -42,7 +42,7 @@ pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
         | RemainingWork::Elect(_)
         | RemainingWork::AwaitLogComparison(_) => None,
         RemainingWork::Register(pending) => Some(pending.broker()),
-        RemainingWork::Unregister(pending) => Some(pending.broker()),
+        RemainingWork::Unregister(pending) => Some(pending.id),
     };
     if broker.is_some_and(|id| soft.handovers.is_next_step_for_other_broker(id)) {
         return None;

@@ -165,7 +165,7 @@ fn duplicate_registration_error() -> ApiError {
     )
 }
 
-fn invalid_registration(message: String) -> ApiError {
+fn invalid_registration(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidRegistration, message)
 }
 
@@ -224,19 +224,13 @@ fn check_directories(
 ) -> Result<(), ApiError> {
     let directories: BTreeSet<Uuid> = request.log_dirs.iter().copied().collect();
     if directories.is_empty() {
-        return Err(invalid_registration(
-            "No directories specified in request".to_owned(),
-        ));
+        return Err(invalid_registration("No directories specified in request"));
     }
     if directories.iter().any(|&directory| is_reserved(directory)) {
-        return Err(invalid_registration(
-            "Reserved directory ID in request".to_owned(),
-        ));
+        return Err(invalid_registration("Reserved directory ID in request"));
     }
     if directories.len() != request.log_dirs.len() {
-        return Err(invalid_registration(
-            "Duplicate directory ID in request".to_owned(),
-        ));
+        return Err(invalid_registration("Duplicate directory ID in request"));
     }
 
     let other_brokers = view
@@ -266,13 +260,9 @@ fn check_directories(
 /// Checks that the broker supports the finalized level of every feature. A broker supports only
 /// level 0 of a feature that its request does not list.
 fn check_features(view: &View<'_>, request: &BrokerRegistrationRequest) -> Result<(), ApiError> {
-    let finalized_level = |name: &str| match name {
-        KRAFT_VERSION => view.kraft_version,
-        _ => view.image.features().level(name),
-    };
     for feature in &request.features {
         let range = (feature.min_supported_version, feature.max_supported_version);
-        check_range(&feature.name, finalized_level(&feature.name), range)?;
+        check_range(&feature.name, view.finalized_level(&feature.name), range)?;
     }
 
     let is_listed = |name: &str| {
@@ -283,7 +273,7 @@ fn check_features(view: &View<'_>, request: &BrokerRegistrationRequest) -> Resul
     };
     if !is_listed(METADATA_VERSION) {
         let message = "Request features do not contain 'metadata.version'";
-        return Err(invalid_registration(message.to_owned()));
+        return Err(invalid_registration(message));
     }
 
     let levels = view.image.features().iter();

@@ -6,7 +6,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::registration::{check_endpoints, check_node_id, endpoints_and_features};
 use crate::controller::levels::metadata_version;
-use crate::controller::{Decision, Reply, Settings, View};
+use crate::controller::{Decision, Reply, Settings, View, invalid_request};
 use crate::records::{
     ControllerEndpoint, Endpoint, Record, RegisterControllerRecord, SupportedFeature,
 };
@@ -60,7 +60,6 @@ pub(in crate::controller) fn decide(
         ));
     }
 
-    let invalid_request = |message| ApiError::new(ErrorCode::InvalidRequest, message);
     check_node_id(request.controller_id).map_err(invalid_request)?;
     let (endpoints, features) = endpoints_and_features!(request);
     let record = RegisterControllerRecord {

@@ -11,7 +11,7 @@ use crate::controller::partitions::leaders;
 use crate::controller::safeguards::DecisionDraft;
 use crate::controller::unfinished::{PendingUnregistration, UnregistrationPhase};
 use crate::controller::{
-    Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, too_large_error,
+    Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, invalid_request, too_large_error,
 };
 use crate::image::{Broker, ScanPosition};
 use crate::records::{Record, UnregisterBrokerRecord, UnregisterControllerRecord};
@@ -28,10 +28,7 @@ pub(in crate::controller) fn broker(
     request: &UnregisterBrokerRequest,
 ) -> Result<Decision, ApiError> {
     let id = NodeId(request.broker_id.0);
-    let broker = view
-        .image
-        .broker(id)
-        .ok_or_else(|| not_registered_error(id))?;
+    let broker = registered_broker(view, id)?;
     let mut records = soft.safeguards.draft(view);
 
     // If elections of this broker wait for a log comparison, they must be written before it leaves
@@ -57,12 +54,6 @@ pub(in crate::controller) fn broker(
     Ok(Decision::unfinished(Vec::new(), success_reply(), pending))
 }
 
-impl PendingUnregistration {
-    pub(in crate::controller) fn broker(&self) -> NodeId {
-        self.id
-    }
-}
-
 /// Runs the next step of an UnregisterBroker request.
 pub(in crate::controller) fn step(
     view: &View<'_>,
@@ -70,10 +61,7 @@ pub(in crate::controller) fn step(
     mut pending: PendingUnregistration,
 ) -> Result<Decision, ApiError> {
     let id = pending.id;
-    let broker = view
-        .image
-        .broker(id)
-        .ok_or_else(|| not_registered_error(id))?;
+    let broker = registered_broker(view, id)?;
     if broker.epoch != pending.epoch {
         // The broker has registered again since the first step, and its new registration stays.
         return Ok(Decision::reply_only(success_reply()));
@@ -147,11 +135,11 @@ fn success_reply() -> Reply {
     Reply::UnregisterBroker(UnregisterBrokerResponse::default())
 }
 
-fn not_registered_error(id: NodeId) -> ApiError {
-    ApiError::new(
-        ErrorCode::BrokerIdNotRegistered,
-        format!("Broker ID {id} is not currently registered"),
-    )
+fn registered_broker<'a>(view: &View<'a>, id: NodeId) -> Result<&'a Broker, ApiError> {
+    view.image.broker(id).ok_or_else(|| {
+        let message = format!("Broker ID {id} is not currently registered");
+        ApiError::new(ErrorCode::BrokerIdNotRegistered, message)
+    })
 }
 
 /// Handles UnregisterController: removes the registration of a controller. A voter cannot be
@@ -167,8 +155,7 @@ pub(in crate::controller) fn controller(
 ) -> Result<Decision, ApiError> {
     let id = NodeId(request.controller_id);
     if id == view.settings.node_id {
-        return Err(ApiError::new(
-            ErrorCode::InvalidRequest,
+        return Err(invalid_request(
             "Controller cannot unregister itself while it is active.",
         ));
     }
@@ -185,10 +172,9 @@ pub(in crate::controller) fn controller(
         ));
     }
     if view.voters.contains(&id) {
-        return Err(ApiError::new(
-            ErrorCode::InvalidRequest,
-            format!("Controller {id} is a voter: remove it from the quorum first."),
-        ));
+        return Err(invalid_request(format!(
+            "Controller {id} is a voter: remove it from the quorum first."
+        )));
     }
 
     tracing::info!("Unregistered controller {id}");

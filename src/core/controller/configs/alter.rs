@@ -11,11 +11,12 @@ use crate::controller::security::authorize::{Operation, Resource, authorization_
 use crate::controller::topics::protection::is_internal;
 use crate::controller::topics::topic_names;
 use crate::controller::{
-    Context, SoftState, View, check_batch_item_limit, check_record_limit, levels,
+    Context, SoftState, View, check_batch_item_limit, check_record_limit, invalid_config,
+    invalid_request, levels, policy_violation,
 };
 use crate::image::{ConfigMap, ConfigResource, Image, configs};
 use crate::keys::{self, MIN_ISR, Mode, split_list};
-use crate::records::{ClearElrRecord, ConfigRecord, Record, VersionedRecord};
+use crate::records::{ClearElrRecord, Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
 /// Older Kafka releases can store only strings of up to 32,767 bytes in a record.
@@ -78,13 +79,9 @@ pub(super) fn alter_each_resource<'a, C: 'a>(
     let mut records = Vec::new();
     for ((kind, name), configs) in configs_by_resource {
         let result = match configs {
-            None => {
-                let message = "Duplicate resource.";
-                Err(ApiError::new(ErrorCode::InvalidRequest, message))
-            }
+            None => Err(invalid_request("Duplicate resource.")),
             Some(_) if kind == BROKER_LOGGER => {
-                let message = "Unexpected resource type BROKER_LOGGER.";
-                Err(ApiError::new(ErrorCode::InvalidRequest, message))
+                Err(invalid_request("Unexpected resource type BROKER_LOGGER."))
             }
             Some(configs) => check_permission(view, context, kind, name).and_then(|()| {
                 let name = name.to_owned();
@@ -176,7 +173,7 @@ pub(super) fn check_resource_changes(
     let old_config_count = old_configs.map_or(0, ConfigMap::len);
     if new_configs.len() > CONFIGS_PER_RESOURCE_MAX && new_configs.len() > old_config_count {
         let message = format!("A resource can have at most {CONFIGS_PER_RESOURCE_MAX} configs.");
-        return Err(ApiError::new(ErrorCode::PolicyViolation, message));
+        return Err(policy_violation(message));
     }
 
     // Another Kafka release may have stored a config that is unknown or invalid here. It must not
@@ -200,7 +197,7 @@ pub(super) fn check_resource_changes(
             releases::why_unreadable(view.image, key, value.as_ref()?)
         };
         if let Some(message) = changes.iter().find_map(why_unreadable) {
-            return Err(invalid_config(&message));
+            return Err(invalid_config(message));
         }
     }
 
@@ -233,15 +230,8 @@ pub(super) fn config_records(
     resource: &ConfigResource,
     changes: Vec<ConfigChange>,
 ) -> Vec<VersionedRecord> {
-    let config_record = |resource: &ConfigResource, name, value| {
-        let record = ConfigRecord {
-            resource_type: resource.kind,
-            resource_name: resource.name.clone(),
-            name,
-            value,
-            ..ConfigRecord::default()
-        };
-        Record::Config(record).at(0)
+    let config_record = |resource: &ConfigResource, key: String, value| {
+        places::config_record(resource.kind, &resource.name, key, value)
     };
 
     let mut records = Vec::with_capacity(changes.len());
@@ -390,7 +380,7 @@ fn check_broker_config_change(
 fn check_kraftd_config(key: &str, value: &str, level: Level) -> Result<(), ApiError> {
     let definition = keys::find(key).filter(|definition| definition.mode != Mode::ReadOnly);
     let Some(definition) = definition else {
-        return Err(invalid_config(&format!(
+        return Err(invalid_config(format!(
             "{key} is not a dynamic config of kraftd."
         )));
     };
@@ -404,7 +394,7 @@ fn check_kraftd_config(key: &str, value: &str, level: Level) -> Result<(), ApiEr
         why_ignored(key, value, level)
     };
     match reason {
-        Some(reason) => Err(invalid_config(&format!("{key} cannot be set: {reason}."))),
+        Some(reason) => Err(invalid_config(format!("{key} cannot be set: {reason}."))),
         None => Ok(()),
     }
 }
@@ -480,12 +470,4 @@ fn check_exists(view: &View<'_>, resource: &ConfigResource) -> Result<(), ApiErr
         }
         _ => Ok(()),
     }
-}
-
-fn invalid_config(message: &str) -> ApiError {
-    ApiError::new(ErrorCode::InvalidConfig, message)
-}
-
-fn invalid_request(message: &str) -> ApiError {
-    ApiError::new(ErrorCode::InvalidRequest, message)
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::java_regex;
 use super::unknown::unknown_key;
+use crate::controller::{invalid_config, invalid_request};
 use crate::keys::{CLIENT_METRICS_KEYS, Value, trim};
 use crate::types::{ApiError, ErrorCode};
 
@@ -22,11 +23,8 @@ const MATCHABLE_CLIENT_ATTRIBUTES: &[&str] = &[
 
 /// Checks the name and all configs of a subscription, in the order of the Java controller.
 pub(super) fn validate(name: &str, configs: &BTreeMap<String, String>) -> Result<(), ApiError> {
-    let invalid_request = |message: String| ApiError::new(ErrorCode::InvalidRequest, message);
-    let invalid_config = |message: String| ApiError::new(ErrorCode::InvalidConfig, message);
-
     if name.is_empty() {
-        return Err(invalid_request("Subscription name can't be empty".into()));
+        return Err(invalid_request("Subscription name can't be empty"));
     }
     let is_known = |name: &str| CLIENT_METRICS_KEYS.iter().any(|key| key.name == name);
     if let Some(key) = unknown_key(configs, is_known) {

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::unknown::unknown_key;
+use crate::controller::invalid_config;
 use crate::controller::levels::metadata_version;
 use crate::controller::settings::Settings;
 use crate::image::Image;
 use crate::keys::{self as keys, GROUP_KEYS, Key, Value, split_list};
-use crate::types::{ApiError, ErrorCode};
+use crate::types::ApiError;
 
 /// The group configs for which a broker config sets a minimum or a maximum, in the order in which
 /// Kafka checks them.
@@ -68,10 +69,6 @@ pub(super) fn validate(
 ) -> Result<(), ApiError> {
     let prints_bound_values = metadata_version(image).level() >= BOUND_VALUES_IN_ERRORS_LEVEL;
     check(settings, configs, prints_bound_values)
-}
-
-fn invalid_config(message: impl Into<String>) -> ApiError {
-    ApiError::new(ErrorCode::InvalidConfig, message)
 }
 
 fn check(

@@ -9,7 +9,9 @@ use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterC
 use kafka_protocol::protocol::StrBytes;
 
 use super::{alter, places};
-use crate::controller::{Context, Decision, Reply, SoftState, View};
+use crate::controller::{
+    Context, Decision, Reply, SoftState, View, invalid_config, invalid_request,
+};
 use crate::image::{ConfigResource, configs};
 use crate::keys::{self as keys, Kind};
 use crate::records::VersionedRecord;
@@ -166,10 +168,9 @@ fn value_after(
         _ => None,
     };
     let Some(definition) = definition.filter(|definition| definition.kind == Kind::List) else {
-        return Err(ApiError::new(
-            ErrorCode::InvalidConfig,
-            format!("Can't {operation_name} to key {key} because its type is not LIST."),
-        ));
+        return Err(invalid_config(format!(
+            "Can't {operation_name} to key {key} because its type is not LIST."
+        )));
     };
     alter::check_length(items)?;
 
@@ -218,21 +219,16 @@ fn parse_operations(configs: &[AlterableConfig]) -> Result<Operations, ApiError>
         let value = config.value.as_ref().map(|value| value.as_str().to_owned());
         // Reject a null value for APPEND and SUBTRACT. The Java controller throws a
         // NullPointerException for it and loses its leadership.
-        let required_items = || {
-            value.clone().ok_or_else(|| {
-                let message = format!("Null value not supported for : {key}");
-                ApiError::new(ErrorCode::InvalidRequest, message)
-            })
-        };
+        let null_value_error = || invalid_request(format!("Null value not supported for : {key}"));
 
         let operation = match config.config_operation {
             0 => Operation::Set(value),
             1 => Operation::Delete,
-            2 => Operation::Append(required_items()?),
-            3 => Operation::Subtract(required_items()?),
+            2 => Operation::Append(value.ok_or_else(null_value_error)?),
+            3 => Operation::Subtract(value.ok_or_else(null_value_error)?),
             other => {
                 let message = format!("Unknown configuration operation {other} for key {key}.");
-                return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+                return Err(invalid_request(message));
             }
         };
         operations.insert(key, operation);

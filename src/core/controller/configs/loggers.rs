@@ -9,8 +9,8 @@ use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsRe
 
 use super::alter::BROKER_LOGGER;
 use super::incremental::response;
-use crate::controller::check_batch_item_limit;
 use crate::controller::security::authorize::authorization_error;
+use crate::controller::{check_batch_item_limit, invalid_config, invalid_request};
 use crate::keys::loggers::{Change, Level, Loggers, ROOT};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
@@ -129,7 +129,7 @@ fn parse_change(loggers: &Loggers, config: &AlterableConfig) -> Result<Change, A
             check_exists()?;
             if logger == ROOT {
                 let message = "Removing the log level of the root logger is not allowed";
-                return Err(invalid_request(message.to_owned()));
+                return Err(invalid_request(message));
             }
             None
         }
@@ -150,14 +150,6 @@ fn parse_level(logger: &str, level_name: Option<&str>) -> Result<Level, ApiError
              level. Valid log levels are {valid_names}"
         ))
     })
-}
-
-fn invalid_config(message: String) -> ApiError {
-    ApiError::new(ErrorCode::InvalidConfig, message)
-}
-
-fn invalid_request(message: String) -> ApiError {
-    ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
 #[cfg(test)]

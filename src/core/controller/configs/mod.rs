@@ -31,4 +31,5 @@ mod unknown;
 mod unusable;
 
 pub use self::dynamic::parse_dynamic_number;
+pub(super) use self::places::config_record;
 pub use self::unusable::{IgnoredConfig, ignored_configs, min_isr_below_one};

@@ -98,14 +98,24 @@ pub fn records_for_default(
             continue;
         }
 
-        let record = ConfigRecord {
-            resource_type: keys::BROKER,
-            resource_name: resource.name.to_string(),
-            name: key.to_owned(),
-            value: new_value,
-            ..ConfigRecord::default()
-        };
-        records.push(Record::Config(record).at(0));
+        records.push(config_record(resource.kind, &resource.name, key, new_value));
     }
     records
+}
+
+/// The record that sets the config `key` of a resource, or deletes it if `value` is `None`.
+pub(in crate::controller) fn config_record(
+    kind: i8,
+    resource_name: &str,
+    key: impl Into<String>,
+    value: Option<String>,
+) -> VersionedRecord {
+    let record = ConfigRecord {
+        resource_type: kind,
+        resource_name: resource_name.to_owned(),
+        name: key.into(),
+        value,
+        ..ConfigRecord::default()
+    };
+    Record::Config(record).at(0)
 }

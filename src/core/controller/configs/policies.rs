@@ -3,6 +3,7 @@
 
 use regex::Regex;
 
+use crate::controller::policy_violation;
 use crate::image::{ConfigResource, configs};
 use crate::keys::pattern::{PatternError, whole};
 use crate::keys::policy::{AlterConfigRules, CreateTopicRules};
@@ -123,8 +124,7 @@ impl Policies {
 }
 
 fn violation(reason: String) -> ApiError {
-    let message = format!("Rejected by the policy of this cluster: {reason}");
-    ApiError::new(ErrorCode::PolicyViolation, message)
+    policy_violation(format!("Rejected by the policy of this cluster: {reason}"))
 }
 
 #[cfg(test)]

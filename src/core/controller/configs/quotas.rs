@@ -12,12 +12,13 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::quota_names::{CLIENT_ID, IP, MUTATION_RATE, USER};
 use crate::controller::{
-    Decision, Reply, View, check_item_limit, check_record_limit, error_fields, text,
+    Decision, Reply, View, check_item_limit, check_record_limit, error_fields, invalid_request,
+    text,
 };
 use crate::image::{QuotaEntity, quota_record};
 use crate::records::{Record, VersionedRecord};
+use crate::types::ApiError;
 use crate::types::java_order::as_hashed_in;
-use crate::types::{ApiError, ErrorCode};
 
 /// The quota keys of users and client ids, each with the type of its value.
 const USER_AND_CLIENT_QUOTA_KEYS: [(&str, ValueType); 4] = [
@@ -211,10 +212,6 @@ fn check_value(keys: &[(&str, ValueType)], key: &str, value: f64) -> Result<(), 
         )));
     }
     Ok(())
-}
-
-fn invalid_request(message: impl Into<String>) -> ApiError {
-    ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
 fn duplicate_error(entry: &EntryData) -> ApiError {

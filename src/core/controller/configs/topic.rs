@@ -6,10 +6,11 @@ use super::dynamic::{Level, has_effect};
 use super::places;
 use super::releases::{has_only_kafka_3, is_too_new};
 use super::unknown::unknown_key;
+use crate::controller::invalid_config;
 use crate::controller::settings::Settings;
 use crate::image::{ConfigMap, ConfigResource, Image};
 use crate::keys::{self as keys, Key, MIN_ISR, TOPIC, TOPIC_KEYS, Value, ValueError, former, trim};
-use crate::types::{ApiError, ErrorCode, NodeId};
+use crate::types::{ApiError, NodeId};
 
 /// Where the effective value of a config is set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -334,10 +335,6 @@ pub(super) fn validate(
         .get(keys::REMOTE_STORAGE)
         .is_some_and(|value| trim(value).eq_ignore_ascii_case("true"));
     ParsedConfigs(&values).check(was_remote_storage_enabled, is_tiering_enabled)
-}
-
-fn invalid_config(message: impl Into<String>) -> ApiError {
-    ApiError::new(ErrorCode::InvalidConfig, message)
 }
 
 /// The parsed effective value of each config of a topic, by name.

@@ -23,15 +23,16 @@ use kafka_protocol::messages::{
 
 use super::leaders::{ElectionConfig, ElectionConfigs};
 use super::partition_change::{NO_LEADER_CHANGE, PartitionChangeBuilder, RECOVERED, RECOVERING};
+use super::partition_of;
 use super::rules::ElectionRules;
 use crate::controller::brokers::register_broker::check_epoch;
 use crate::controller::safeguards::{DecisionDraft, IsrDecision, SafeguardPolicy, Safeguards};
 use crate::controller::unfinished::PendingAlterPartition;
 use crate::controller::{Decision, Reply, SoftState, View};
-use crate::image::{FoundPartition, Partition, TopicRef};
+use crate::image::{Partition, TopicRef};
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::ids::DIR_UNASSIGNED;
-use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
+use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, Uuid};
 
 /// Handles AlterPartition. Each partition is checked and changed on its own. The number of
 /// partitions is not limited, because a broker would repeat a rejected request forever.
@@ -193,9 +194,10 @@ impl IsrChanges<'_, '_> {
                 requested.new_isr.iter().map(member_without_epoch).collect();
         }
 
-        let Some(old) = topic.partition(PartitionId(index)) else {
+        let Some(partition) = partition_of(topic, index) else {
             return error_result(index, ErrorCode::UnknownTopicOrPartition);
         };
+        let old = partition.state;
         if self.changed_partitions.contains(&(topic.id(), index)) {
             return error_result(index, ErrorCode::InvalidUpdateVersion);
         }
@@ -203,17 +205,7 @@ impl IsrChanges<'_, '_> {
             return error_result(index, code);
         }
 
-        let partition = FoundPartition {
-            topic,
-            index: PartitionId(index),
-            state: old,
-        };
-        let isr = Vec::from_iter(
-            requested
-                .new_isr_with_epochs
-                .iter()
-                .map(|member| member.broker_id.0),
-        );
+        let isr = requested_isr(&requested);
         let decision =
             self.safeguards
                 .decide_isr_change(self.view, partition, &isr, config.min_isr);
@@ -308,6 +300,11 @@ impl ReportedState {
     }
 }
 
+fn requested_isr(requested: &PartitionData) -> Vec<i32> {
+    let members = requested.new_isr_with_epochs.iter();
+    members.map(|member| member.broker_id.0).collect()
+}
+
 /// Checks that `sender` leads the partition with its current epochs, and that the ISR is valid.
 fn validate_isr_change(
     view: &View<'_>,
@@ -332,11 +329,7 @@ fn validate_isr_change(
     }
 
     // The ISR must consist of distinct replicas of the partition, including its leader.
-    let mut isr: Vec<i32> = requested
-        .new_isr_with_epochs
-        .iter()
-        .map(|member| member.broker_id.0)
-        .collect();
+    let mut isr = requested_isr(requested);
     let requested_size = isr.len();
     isr.sort_unstable();
     isr.dedup();

@@ -11,6 +11,7 @@ use kafka_protocol::messages::{
 
 use super::leaders::{self, BrokerChange, ElectionConfigs};
 use super::partition_change::{PartitionChangeBuilder, keep_directory};
+use super::partition_of;
 use super::rules::ElectionRules;
 use crate::controller::brokers::register_broker::check_epoch;
 use crate::controller::safeguards::{
@@ -19,7 +20,7 @@ use crate::controller::safeguards::{
 use crate::controller::{
     Decision, Reply, SoftState, View, check_batch_item_limit, check_item_limit,
 };
-use crate::image::{Broker, FoundPartition, TopicRef};
+use crate::image::{Broker, TopicRef};
 use crate::records::Record;
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
 
@@ -168,9 +169,8 @@ impl<'a> DirectoryChanges<'a> {
         directory: Uuid,
     ) -> Result<(), ErrorCode> {
         let (topic, min_isr) = topic.ok_or(ErrorCode::UnknownTopicId)?;
-        let old = topic
-            .partition(id)
-            .ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let partition = partition_of(topic, id.0).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let old = partition.state;
         if !old.replicas().contains(&self.broker.id.0) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
@@ -183,11 +183,6 @@ impl<'a> DirectoryChanges<'a> {
             return Err(ErrorCode::LeaderNotAvailable);
         }
 
-        let partition = FoundPartition {
-            topic,
-            index: id,
-            state: old,
-        };
         let refusal = safeguards.decide_directory_report(
             &self.replaced_disk_rule,
             partition,

@@ -6,12 +6,13 @@ use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, TopicN
 use kafka_protocol::protocol::StrBytes;
 
 use super::leaders::{ElectionType, LeaderElector};
+use super::partition_of;
 use crate::controller::safeguards::DecisionDraft;
 use crate::controller::topics::topic_names;
 use crate::controller::unfinished::{ElectionResults, PendingElectLeaders};
 use crate::controller::{
     Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, check_batch_item_limit,
-    check_item_limit, text, too_large_error,
+    check_item_limit, invalid_request, text, too_large_error,
 };
 use crate::image::{FoundPartition, Partition, ScanPosition, TopicRef};
 use crate::records::VersionedRecord;
@@ -46,12 +47,7 @@ pub(in crate::controller) fn decide(
     let election_type = match request.election_type {
         0 => ElectionType::Preferred,
         1 => ElectionType::Unclean,
-        other => {
-            return Err(ApiError::new(
-                ErrorCode::InvalidRequest,
-                format!("Unknown election type {other}"),
-            ));
-        }
+        other => return Err(invalid_request(format!("Unknown election type {other}"))),
     };
 
     // Elections may wait for log comparisons for half of the request's timeout. The other half is
@@ -123,18 +119,8 @@ fn find_partition<'a>(
     index: i32,
 ) -> Result<FoundPartition<'a>, StrBytes> {
     let topic = topic.clone()?;
-    let id = PartitionId(index);
-    match topic.partition(id) {
-        Some(partition) => Ok(FoundPartition {
-            topic,
-            index: id,
-            state: partition,
-        }),
-        None => Err(text(&format!(
-            "No such partition as {}-{index}",
-            topic.name()
-        ))),
-    }
+    let name = topic.name();
+    partition_of(topic, index).ok_or_else(|| text(&format!("No such partition as {name}-{index}")))
 }
 
 impl ElectionResults {

@@ -13,3 +13,16 @@ pub mod rules;
 pub mod stop;
 #[cfg(test)]
 mod tests;
+
+use crate::image::{FoundPartition, TopicRef};
+use crate::types::PartitionId;
+
+/// The partition of `topic` that a request names by its `index`.
+fn partition_of(topic: TopicRef<'_>, index: i32) -> Option<FoundPartition<'_>> {
+    let index = PartitionId(index);
+    Some(FoundPartition {
+        topic,
+        index,
+        state: topic.partition(index)?,
+    })
+}

@@ -18,6 +18,7 @@ use kafka_protocol::messages::{
 use super::election::Election;
 use super::leaders::{ElectionConfig, ElectionConfigs};
 use super::partition_change::PartitionChangeBuilder;
+use super::partition_of;
 use super::rules::ElectionRules;
 use crate::controller::levels::metadata_version;
 use crate::controller::safeguards::{PendingClaim, SafeguardPolicy};
@@ -232,18 +233,14 @@ fn change_for_partition<'a>(
     allows_factor_change: bool,
     (partition_limits, drained_brokers): (&mut PartitionLimits<'_>, &[i32]),
 ) -> Result<PartitionChangeBuilder<'a>, ApiError> {
-    let id = PartitionId(requested.partition_index);
-    let Some(old) = topic.partition(id) else {
+    let id = requested.partition_index;
+    let Some(partition) = partition_of(topic, id) else {
         return Err(ApiError::new(
             ErrorCode::UnknownTopicOrPartition,
             format!("Unable to find partition {}:{id}.", topic.name()),
         ));
     };
-    let partition = FoundPartition {
-        topic,
-        index: id,
-        state: old,
-    };
+    let old = partition.state;
 
     let change = PartitionChangeBuilder::new(rules, partition, config.min_isr);
     let change = match &requested.replicas {
@@ -271,9 +268,10 @@ fn add_directories(view: &View<'_>, record: &mut VersionedRecord) {
         && change.directories.is_none()
         && metadata_version(view.image).directory_assignment()
     {
-        let topic = view.image.topic_by_id(change.topic_id);
-        let old = topic.and_then(|topic| topic.partition(PartitionId(change.partition_id)));
-        change.directories = old.map(|old| old.directories().to_vec());
+        let old = view
+            .image
+            .partition(change.topic_id, PartitionId(change.partition_id));
+        change.directories = old.map(|old| old.state.directories().to_vec());
     }
 }
 
@@ -283,11 +281,7 @@ fn cancel_reassignment<'a>(
     partition: FoundPartition<'_>,
     config: ElectionConfig,
 ) -> Result<PartitionChangeBuilder<'a>, ApiError> {
-    let FoundPartition {
-        topic,
-        index: id,
-        state: old,
-    } = partition;
+    let old = partition.state;
     if !old.reassigning() {
         return Err(ErrorCode::NoReassignmentInProgress.into());
     }
@@ -309,9 +303,10 @@ fn cancel_reassignment<'a>(
         };
         if config.election != Election::Unclean {
             return invalid_assignment(format!(
-                "Unable to revert partition assignment for {}:{id} because it would require an \
+                "Unable to revert partition assignment for {}:{} because it would require an \
                  unclean leader election.",
-                topic.name()
+                partition.topic.name(),
+                partition.index
             ));
         }
         isr.push(first_replica);

@@ -50,35 +50,21 @@ impl Safeguards {
     /// controller's status report.
     #[must_use]
     pub fn notes(&self, view: &View<'_>, sessions: &Sessions) -> Vec<BrokerNote> {
-        let with_text =
-            |kind| move |(broker, text): (NodeId, String)| BrokerNote::plain(broker, kind, text);
         let without_text = |kind| move |broker: NodeId| BrokerNote::plain(broker, kind, "");
         let mut notes = Vec::new();
 
         let delayed = self.shutdown_guard.delayed_brokers(view.image);
-        notes.extend(
-            delayed
-                .take(TEXT_NOTES_MAX)
-                .map(with_text(NoteKind::Delayed)),
-        );
+        notes.extend(notes_with_text(NoteKind::Delayed, delayed));
 
         notes.extend(static_config_notes(view));
 
         let duplicated = self
             .second_processes
             .brokers_with_second_process(view, sessions);
-        notes.extend(
-            duplicated
-                .take(TEXT_NOTES_MAX)
-                .map(with_text(NoteKind::SecondProcess)),
-        );
+        notes.extend(notes_with_text(NoteKind::SecondProcess, duplicated));
 
         let unreachable = self.crash_detector.prober.unreachable_brokers(view);
-        notes.extend(
-            unreachable
-                .take(TEXT_NOTES_MAX)
-                .map(with_text(NoteKind::Unwatched)),
-        );
+        notes.extend(notes_with_text(NoteKind::Unwatched, unreachable));
 
         let held = self
             .directory_assignments
@@ -122,9 +108,18 @@ impl Safeguards {
         }
 
         let principals = self.non_super_principals.clone().into_iter();
-        notes.extend(principals.map(with_text(NoteKind::NoSuperUser)));
+        notes.extend(notes_with_text(NoteKind::NoSuperUser, principals));
         notes
     }
+}
+
+/// A note of this `kind` for each of the first [`TEXT_NOTES_MAX`] brokers in `texts`.
+fn notes_with_text(
+    kind: NoteKind,
+    texts: impl Iterator<Item = (NodeId, String)>,
+) -> impl Iterator<Item = BrokerNote> {
+    let texts = texts.take(TEXT_NOTES_MAX);
+    texts.map(move |(broker, text)| BrokerNote::plain(broker, kind, text))
 }
 
 /// One note for each `kraftd.*` config of the safeguards that is set in the static config.

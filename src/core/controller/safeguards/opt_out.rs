@@ -14,7 +14,6 @@ use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::configs::own;
 use crate::image::FoundPartition;
-use crate::image::replayer::{OnFault, Replayer};
 use crate::keys::{COMPARE_MS, PROTECTIONS, TRUSTED_DISKS};
 use crate::records::{Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode};
@@ -32,23 +31,17 @@ impl Safeguards {
         records: &[VersionedRecord],
     ) -> Result<(), ApiError> {
         // Apply the changes of kraftd's configs to a copy of the image.
-        let mut preview = None;
-        for written in records {
-            if let Record::Config(config) = &written.record
-                && config.name.starts_with(own::KRAFTD_CONFIG_PREFIX)
-            {
-                let replayer = preview.get_or_insert_with(|| {
-                    Replayer::new(view.image.clone(), view.next_offset, OnFault::Stop)
-                });
-                let replayed = replayer.replay_record(&written.record, view.next_offset);
-                replayed.expect("each ConfigRecord applies");
-            }
-        }
-        let Some(preview) = &preview else {
-            return Ok(());
+        let is_kraftd_config = |written: &&VersionedRecord| match &written.record {
+            Record::Config(config) => config.name.starts_with(own::KRAFTD_CONFIG_PREFIX),
+            _ => false,
         };
+        let changes = Vec::from_iter(records.iter().filter(is_kraftd_config).cloned());
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let image_after = view.image_after(&changes);
         let before = SafeguardPolicy::of(view);
-        let after = SafeguardPolicy::resolve(preview.image(), view.settings);
+        let after = SafeguardPolicy::resolve(&image_after, view.settings);
 
         // Deleting the dynamic `kraftd.protections.enable` can turn the protections off too: the
         // static config of the next active controller then applies, which we do not know.

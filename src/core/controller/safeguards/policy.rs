@@ -76,6 +76,10 @@ impl<'a> SafeguardPolicy<'a> {
         values.next().map(|(_, text)| text.trim())
     }
 
+    fn number(self, key: &str) -> Option<i64> {
+        parse_dynamic_number(key, self.value(key)?)
+    }
+
     fn boolean(self, key: &str) -> Option<bool> {
         // This trims what Java's `String.trim` does, like our validation of the config.
         let text = self.value(key)?.trim_matches(|letter| letter <= ' ');
@@ -175,22 +179,15 @@ impl<'a> SafeguardPolicy<'a> {
     /// The longest time for which a controlled shutdown is delayed. 0 turns the shutdown guard off,
     /// and releases the brokers that are waiting.
     pub fn shutdown_guard_ms(self) -> u64 {
-        let value = self
-            .value(SHUTDOWN_GUARD)
-            .and_then(|text| parse_dynamic_number(SHUTDOWN_GUARD, text));
-        value.map_or(0, i64::unsigned_abs)
+        self.number(SHUTDOWN_GUARD).map_or(0, i64::unsigned_abs)
     }
 
     pub fn disk_warn_percent(self) -> i64 {
-        self.value(DISK_WARN)
-            .and_then(|text| parse_dynamic_number(DISK_WARN, text))
-            .unwrap_or(90)
+        self.number(DISK_WARN).unwrap_or(90)
     }
 
     pub fn producers_warn_rate(self) -> u64 {
-        self.value(PRODUCERS_WARN)
-            .and_then(|text| parse_dynamic_number(PRODUCERS_WARN, text))
-            .map_or(100, i64::unsigned_abs)
+        self.number(PRODUCERS_WARN).map_or(100, i64::unsigned_abs)
     }
 
     /// Which topics allow unclean elections under this controller.

@@ -12,7 +12,7 @@ use super::protection::PartitionLimits;
 use crate::controller::security::authorize::{Audit, Operation, Resource};
 use crate::controller::{
     Context, Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, check_batch_item_limit,
-    check_record_limit, error_fields, unique_items,
+    check_record_limit, error_fields, invalid_request, policy_violation, unique_items,
 };
 use crate::image::TopicRef;
 use crate::records::VersionedRecord;
@@ -65,10 +65,7 @@ pub(in crate::controller) fn decide(
             Some(topic) => {
                 add_partitions(view, soft, &mut quota_meter, &mut partition_limits, topic)
             }
-            None => Err(ApiError::new(
-                ErrorCode::InvalidRequest,
-                "Duplicate topic name.",
-            )),
+            None => Err(invalid_request("Duplicate topic name.")),
         };
         let error = match creation_result {
             Ok(topic_records) => {
@@ -130,8 +127,7 @@ fn check_partition_total<'a>(
         u64::try_from(topic.count).ok()?.checked_sub(current_count)
     };
     if topics.filter_map(added_count).sum::<u64>() > RECORDS_PER_OPERATION_MAX as u64 {
-        return Err(ApiError::new(
-            ErrorCode::PolicyViolation,
+        return Err(policy_violation(
             "Excessively large number of additional partitions per request.",
         ));
     }

@@ -16,7 +16,7 @@ use crate::controller::configs::incremental::{self, Operation};
 use crate::controller::security::authorize::{self, Audit, Resource};
 use crate::controller::{
     Context, Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, check_record_limit,
-    error_fields, unique_items,
+    error_fields, invalid_config, invalid_request, policy_violation, unique_items,
 };
 use crate::image::ConfigResource;
 use crate::records::{Record, TopicRecord, VersionedRecord};
@@ -113,7 +113,7 @@ fn reject_invalid_names(topics: Vec<CreatableTopic>) -> (Vec<CreatableTopic>, Re
                 continue;
             }
         };
-        rejected_topics.push((name, ApiError::new(ErrorCode::InvalidRequest, message)));
+        rejected_topics.push((name, invalid_request(message)));
     }
     (kept_topics, rejected_topics)
 }
@@ -186,10 +186,7 @@ fn check_partition_total(view: &View<'_>, topics: &[CreatableTopic]) -> Result<(
 }
 
 fn too_many_partitions_error() -> ApiError {
-    ApiError::new(
-        ErrorCode::PolicyViolation,
-        "Excessively large number of partitions per request.",
-    )
+    policy_violation("Excessively large number of partitions per request.")
 }
 
 /// Validates one topic and places its partitions. Returns its records and its result.
@@ -299,13 +296,10 @@ fn config_values(topic: &CreatableTopic) -> Result<BTreeMap<&str, &str>, ApiErro
     if null_configs.is_empty() {
         return Ok(values);
     }
-    Err(ApiError::new(
-        ErrorCode::InvalidConfig,
-        format!(
-            "Null value not supported for topic configs: {}",
-            null_configs.join(",")
-        ),
-    ))
+    Err(invalid_config(format!(
+        "Null value not supported for topic configs: {}",
+        null_configs.join(",")
+    )))
 }
 
 fn config_records(
@@ -372,10 +366,9 @@ fn place_automatically(
 /// Creates the partitions of a topic with a manual assignment, in order of their indexes.
 fn place_manually(view: &View<'_>, topic: &CreatableTopic) -> Result<Vec<NewPartition>, ApiError> {
     let field_conflict_error = |field| {
-        ApiError::new(
-            ErrorCode::InvalidRequest,
-            format!("A manual partition assignment was specified, but {field} was not set to -1."),
-        )
+        invalid_request(format!(
+            "A manual partition assignment was specified, but {field} was not set to -1."
+        ))
     };
     if topic.replication_factor != -1 {
         return Err(field_conflict_error("replication factor"));

@@ -8,24 +8,16 @@
 //! No ClearElrRecord follows the removal of `min.insync.replicas`: Kafka's brokers and controllers
 //! fail on that record if its topic is missing.
 
+use crate::controller::configs::config_record;
 use crate::image::{ConfigMap, Image, configs};
-use crate::records::{ConfigRecord, Record, VersionedRecord};
+use crate::records::{Record, VersionedRecord};
 
 /// The records that delete each config stored under this topic name.
 pub(super) fn config_removals(image: &Image, topic: &str) -> impl Iterator<Item = VersionedRecord> {
     let topic_configs = image.topic_config(topic).into_iter();
     topic_configs
         .flat_map(ConfigMap::iter)
-        .map(move |(key, _)| {
-            let record = ConfigRecord {
-                resource_type: configs::TOPIC,
-                resource_name: topic.to_owned(),
-                name: key.to_owned(),
-                value: None,
-                ..ConfigRecord::default()
-            };
-            Record::Config(record).at(0)
-        })
+        .map(move |(key, _)| config_record(configs::TOPIC, topic, key, None))
 }
 
 /// Whether the record deletes a config of a topic that does not exist in `image`.

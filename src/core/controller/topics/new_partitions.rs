@@ -8,7 +8,7 @@ use crate::controller::levels::metadata_version;
 use crate::controller::partitions::rules::ElectionRules;
 use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::{SoftState, View};
-use crate::image::{Broker, Image, TopicRef};
+use crate::image::{Image, TopicRef};
 use crate::records::{PartitionRecord, Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, NodeId, Uuid};
 
@@ -62,11 +62,8 @@ impl NewPartition {
     /// Creates a partition whose ISR consists of its replicas on active brokers. Returns `None` if
     /// no replica is on an active broker, because the partition would have no leader.
     fn new(image: &Image, replicas: Vec<i32>) -> Option<Self> {
-        let isr: Vec<i32> = replicas
-            .iter()
-            .copied()
-            .filter(|id| image.broker(NodeId(*id)).is_some_and(Broker::is_active))
-            .collect();
+        let mut isr = replicas.clone();
+        isr.retain(|id| image.is_active(*id));
         (!isr.is_empty()).then_some(Self { replicas, isr })
     }
 

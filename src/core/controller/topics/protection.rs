@@ -5,12 +5,11 @@ use std::collections::BTreeMap;
 
 use regex::Regex;
 
-use crate::controller::View;
-use crate::controller::partitions::rules::ElectionRules;
 use crate::controller::safeguards::SafeguardPolicy;
+use crate::controller::{View, policy_violation};
 use crate::image::{Image, Partition};
 use crate::keys::{self, BROKER_PARTITIONS_MAX, PARTITIONS_MAX, PROTECTED_TOPICS};
-use crate::types::{ApiError, ErrorCode, NodeId};
+use crate::types::{ApiError, NodeId};
 
 /// Kafka's internal topics. Groups and transactions depend on them, so no partition limit applies
 /// to them.
@@ -24,10 +23,6 @@ const INTERNAL_TOPICS: [&str; 4] = [
 /// Whether brokers create this topic for their own use.
 pub(crate) fn is_internal(topic: &str) -> bool {
     INTERNAL_TOPICS.contains(&topic)
-}
-
-fn policy_violation(message: String) -> Result<(), ApiError> {
-    Err(ApiError::new(ErrorCode::PolicyViolation, message))
 }
 
 /// The name patterns of the topics that cannot be deleted.
@@ -45,9 +40,9 @@ impl ProtectedTopics {
 
     pub(super) fn check(&self, topic: &str) -> Result<(), ApiError> {
         if self.0.iter().any(|pattern| pattern.is_match(topic)) {
-            return policy_violation(format!(
+            return Err(policy_violation(format!(
                 "Topic '{topic}' matches {PROTECTED_TOPICS}, so it cannot be deleted."
-            ));
+            )));
         }
         Ok(())
     }
@@ -85,9 +80,9 @@ impl<'a> PartitionLimits<'a> {
         let total = self.partition_count + replica_lists.len();
         let is_exempt = is_internal(topic);
         if let Some(max) = self.partitions_max.filter(|max| total > *max && !is_exempt) {
-            return policy_violation(format!(
+            return Err(policy_violation(format!(
                 "The cluster would have {total} partitions, but {PARTITIONS_MAX} is {max}."
-            ));
+            )));
         }
 
         self.add_replicas(replica_lists.flatten().copied(), is_exempt)?;
@@ -116,9 +111,9 @@ impl<'a> PartitionLimits<'a> {
         if !is_exempt
             && let Some((id, total)) = new_replica_counts.iter().find(|(_, total)| **total > max)
         {
-            return policy_violation(format!(
+            return Err(policy_violation(format!(
                 "Broker {id} would have {total} replicas, but {BROKER_PARTITIONS_MAX} is {max}."
-            ));
+            )));
         }
         self.changed_replica_counts.extend(new_replica_counts);
         Ok(())
@@ -149,7 +144,7 @@ impl<'a> PartitionLimits<'a> {
             }
         }
 
-        let rules = ElectionRules::new(SafeguardPolicy::of(view));
+        let demoted_brokers = SafeguardPolicy::of(view).demoted();
         let takes_replicas = |id| {
             view.image
                 .broker(NodeId(id))
@@ -158,7 +153,7 @@ impl<'a> PartitionLimits<'a> {
         removed_counts.retain(|id, removed_count| {
             *removed_count >= self.replica_count(*id)
                 || !takes_replicas(*id)
-                || rules.demoted_brokers.contains(*id)
+                || demoted_brokers.contains(*id)
         });
         removed_counts.into_keys().collect()
     }

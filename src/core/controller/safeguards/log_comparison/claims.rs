@@ -35,7 +35,7 @@ use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::partitions::leaders::PARTITION_CHECKS_PER_STEP_MAX;
 use crate::controller::safeguards::{DecisionDraft, Safeguards};
 use crate::controller::{RECORDS_PER_OPERATION_MAX, View, levels};
-use crate::image::{FoundPartition, Image, ScanPosition, configs};
+use crate::image::{FoundPartition, Image, ScanPosition, TopicRef, configs};
 use crate::keys::COMPARE_MS;
 use crate::records::{Record, VersionedRecord};
 use crate::types::features::ELR_VERSION;
@@ -201,17 +201,11 @@ fn leaderless_partitions_affected_by<'a>(
         return image.partitions_without_leader().collect();
     }
 
-    let mut leaderless = Vec::new();
-    for topic in topics.iter().filter_map(|name| image.topic_by_name(name)) {
-        for (index, state) in topic.partitions().filter(|(_, state)| state.leader() < 0) {
-            leaderless.push(FoundPartition {
-                topic,
-                index,
-                state,
-            });
-        }
-    }
-    leaderless
+    let topics = topics.iter().filter_map(|name| image.topic_by_name(name));
+    topics
+        .flat_map(TopicRef::found_partitions)
+        .filter(|found| found.state.leader() < 0)
+        .collect()
 }
 
 fn too_many_elections_error(count: usize) -> ApiError {

@@ -21,14 +21,12 @@ use self::filter::{
     ANY, MATCH, OPERATION_MAX, PATTERN_TYPE_MAX, PERMISSION_TYPE_MAX, RESOURCE_TYPE_MAX, UNKNOWN,
     code_or_unknown,
 };
+use super::authorize::CLUSTER_RESOURCE_NAME;
 use super::authorize::cidr::CidrBlock;
-use super::authorize::{
-    CLUSTER_RESOURCE_NAME, operation_name, pattern_type_name, permission_name, resource_type_name,
-};
 use crate::controller::response_size::{self, ResponseSize};
 use crate::controller::{
     Decision, RECORDS_PER_OPERATION_MAX, Reply, Settings, SoftState, View, check_item_limit,
-    error_fields, levels, text, too_large_error,
+    error_fields, invalid_request, levels, text, too_large_error,
 };
 use crate::image::{Acl, Image};
 use crate::records::{Record, RemoveAccessControlEntryRecord, VersionedRecord};
@@ -44,10 +42,6 @@ const MATCHES_PER_RESPONSE_MAX: usize = 10 * RECORDS_PER_OPERATION_MAX;
 
 fn no_authorizer_error() -> ApiError {
     ApiError::new(ErrorCode::SecurityDisabled, "No Authorizer is configured.")
-}
-
-fn invalid_request(message: impl Into<String>) -> ApiError {
-    ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
 /// Handles CreateAcls v1 to v3. Each ACL succeeds or fails on its own. An ACL that already exists
@@ -166,21 +160,14 @@ fn acl_with_checked_name(acl: &AclCreation) -> Result<Acl, ApiError> {
 
 /// Checks the ACL's fields in the order of the Java controller.
 fn check_acl(acl: &Acl, supports_cidr: bool) -> Result<(), ApiError> {
-    for (field, code, name_of_code) in [
-        (
-            "resourceType",
-            acl.resource_type,
-            resource_type_name as fn(i8) -> _,
-        ),
-        ("patternType", acl.pattern_type, pattern_type_name),
-        ("operation", acl.operation, operation_name),
-        ("permissionType", acl.permission_type, permission_name),
+    for (field, code) in [
+        ("resourceType", acl.resource_type),
+        ("patternType", acl.pattern_type),
+        ("operation", acl.operation),
+        ("permissionType", acl.permission_type),
     ] {
         if code == UNKNOWN {
-            return Err(invalid_request(format!(
-                "Invalid {field} {}",
-                name_of_code(code)
-            )));
+            return Err(invalid_request(format!("Invalid {field} UNKNOWN")));
         }
     }
 
