@@ -176,6 +176,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use self::partitions::elections::ElectionRound;
 use self::partitions::leaders::ElectionType;
+use self::unfinished::RemainingWork;
 use crate::image::Image;
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, ErrorCode, Instant, Now, SplitMix};
@@ -299,13 +300,9 @@ impl Decision {
 
     /// A decision with the records of one step of a request, and the work that remains after it.
     #[must_use]
-    fn unfinished(
-        records: Vec<VersionedRecord>,
-        reply: Reply,
-        remaining: impl Into<works::UnfinishedRequest>,
-    ) -> Self {
+    fn unfinished(records: Vec<VersionedRecord>, reply: Reply, remaining: RemainingWork) -> Self {
         Self {
-            unfinished: Some(remaining.into()),
+            unfinished: Some(works::UnfinishedRequest(remaining)),
             ..Self::non_atomic(records, reply)
         }
     }

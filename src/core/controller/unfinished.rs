@@ -28,36 +28,6 @@ pub(super) enum RemainingWork {
     Unregister(PendingUnregistration),
 }
 
-impl From<PendingAlterPartition> for UnfinishedRequest {
-    fn from(pending: PendingAlterPartition) -> Self {
-        Self(RemainingWork::AlterIsrs(Box::new(pending)))
-    }
-}
-
-impl From<PendingElectLeaders> for UnfinishedRequest {
-    fn from(pending: PendingElectLeaders) -> Self {
-        Self(RemainingWork::Elect(pending))
-    }
-}
-
-impl From<ElectionResults> for UnfinishedRequest {
-    fn from(pending: ElectionResults) -> Self {
-        Self(RemainingWork::AwaitLogComparison(pending))
-    }
-}
-
-impl From<PendingRegistration> for UnfinishedRequest {
-    fn from(pending: PendingRegistration) -> Self {
-        Self(RemainingWork::Register(Box::new(pending)))
-    }
-}
-
-impl From<PendingUnregistration> for UnfinishedRequest {
-    fn from(pending: PendingUnregistration) -> Self {
-        Self(RemainingWork::Unregister(pending))
-    }
-}
-
 /// The unfinished requests, in the order in which they get their next step.
 #[derive(Clone, Debug, Default)]
 pub struct WorkQueue {

@@ -8,7 +8,7 @@ use kafka_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResp
 use super::registration::{check_endpoints, check_node_id, endpoints_and_features};
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::leaders;
-use crate::controller::unfinished::PendingRegistration;
+use crate::controller::unfinished::{PendingRegistration, RemainingWork};
 use crate::controller::{Decision, Reply, SoftState, View};
 use crate::image::{Broker, ScanPosition};
 use crate::records::{Endpoint, Record, RegisterBrokerRecord, SupportedFeature};
@@ -134,11 +134,9 @@ fn register(
         if let Some(position) = next_position {
             pending.position = position;
             let reply = Reply::BrokerRegistration(BrokerRegistrationResponse::default());
-            return Ok(Decision::unfinished(
-                soft.safeguards.finish(view, records),
-                reply,
-                pending,
-            ));
+            let records = soft.safeguards.finish(view, records);
+            let remaining = RemainingWork::Register(Box::new(pending));
+            return Ok(Decision::unfinished(records, reply, remaining));
         }
         record.broker_epoch = view.next_offset.0;
     }

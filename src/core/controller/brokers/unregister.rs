@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::leaders;
 use crate::controller::safeguards::DecisionDraft;
-use crate::controller::unfinished::{PendingUnregistration, UnregistrationPhase};
+use crate::controller::unfinished::{PendingUnregistration, RemainingWork, UnregistrationPhase};
 use crate::controller::{
     Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, invalid_request, too_large_error,
 };
@@ -51,7 +51,8 @@ pub(in crate::controller) fn broker(
         phase: UnregistrationPhase::CountChanges(records.len()),
         position,
     };
-    Ok(Decision::unfinished(Vec::new(), success_reply(), pending))
+    let remaining = RemainingWork::Unregister(pending);
+    Ok(Decision::unfinished(Vec::new(), success_reply(), remaining))
 }
 
 /// Runs the next step of an UnregisterBroker request.
@@ -105,11 +106,9 @@ pub(in crate::controller) fn step(
         pending.phase = next_phase;
     }
     pending.position = position.unwrap_or_default();
-    Ok(Decision::unfinished(
-        soft.safeguards.finish(view, records),
-        success_reply(),
-        pending,
-    ))
+    let records = soft.safeguards.finish(view, records);
+    let remaining = RemainingWork::Unregister(pending);
+    Ok(Decision::unfinished(records, success_reply(), remaining))
 }
 
 fn remove_registration(

@@ -34,17 +34,12 @@ pub(super) const BROKER_LOGGER: i8 = 8;
 /// Identifies a config resource in a request: its type and its name.
 pub(super) type ResourceKey<'a> = (i8, &'a str);
 
-/// The records and the results of a request that alters configs.
-pub(super) struct AlterResults<'a> {
-    /// The config records, followed by the `ClearElrRecord`s that they require.
-    pub(super) records: Vec<VersionedRecord>,
-    /// The result for each resource. Resources of an unknown type come first.
-    pub(super) outcomes: Vec<(ResourceKey<'a>, Result<(), ApiError>)>,
-}
+/// The result for each resource of a request. Resources of an unknown type come first.
+pub(super) type Outcomes<'a> = Vec<(ResourceKey<'a>, Result<(), ApiError>)>;
 
 /// Calls `build_records` for each resource of a request that the principal may alter. Rejects a
 /// resource that the request names twice, and BROKER_LOGGER resources, because log levels are not
-/// metadata.
+/// metadata. Returns the config records, followed by the `ClearElrRecord`s that they require.
 ///
 /// # Errors
 /// `POLICY_VIOLATION` when the request is too large.
@@ -54,7 +49,7 @@ pub(super) fn alter_each_resource<'a, C: 'a>(
     context: &Context,
     resources: impl ExactSizeIterator<Item = (ResourceKey<'a>, &'a [C])>,
     build_records: impl Fn(&ConfigResource, &[C]) -> Result<Vec<VersionedRecord>, ApiError>,
-) -> Result<AlterResults<'a>, ApiError> {
+) -> Result<(Vec<VersionedRecord>, Outcomes<'a>), ApiError> {
     check_batch_item_limit(resources.len())?;
 
     // The requested configs of each resource, or `None` if the request names the resource twice.
@@ -103,7 +98,32 @@ pub(super) fn alter_each_resource<'a, C: 'a>(
 
     records.extend(clear_elr_records(view.image, &records));
     check_record_limit(&records)?;
-    Ok(AlterResults { records, outcomes })
+    Ok((records, outcomes))
+}
+
+/// The config records of a topic that the same request creates, followed by the `ClearElrRecord`s
+/// that they require.
+///
+/// # Errors
+/// The configs are invalid.
+pub(in crate::controller) fn new_topic_records(
+    view: &View<'_>,
+    context: &Context,
+    name: &str,
+    configs: &BTreeMap<&str, &str>,
+) -> Result<Vec<VersionedRecord>, ApiError> {
+    if configs.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let resource = ConfigResource::topic(name);
+    let to_change = |(&key, &value): (&&str, &&str)| (key.to_owned(), Some(value.to_owned()));
+    let changes = Vec::from_iter(configs.iter().map(to_change));
+    check_resource_changes(view, context, &resource, true, &changes, &[])?;
+
+    let mut records = config_records(view.image, &resource, changes);
+    records.extend(clear_elr_records(view.image, &records));
+    Ok(records)
 }
 
 /// A config's name and its new value. The value `None` deletes the config.
@@ -255,10 +275,7 @@ pub(super) fn config_records(
 
 /// The records that clear eligible leader replicas where `min.insync.replicas` changes (KIP-966):
 /// replicas that were eligible under the old value may not be under the new one.
-pub(super) fn clear_elr_records(
-    image: &Image,
-    records: &[VersionedRecord],
-) -> Vec<VersionedRecord> {
+fn clear_elr_records(image: &Image, records: &[VersionedRecord]) -> Vec<VersionedRecord> {
     if !levels::elr_enabled(image) {
         return Vec::new();
     }

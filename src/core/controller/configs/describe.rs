@@ -21,7 +21,7 @@ use super::{group, places};
 use crate::controller::response_size::{self, ResponseSize};
 use crate::controller::security::authorize::{self, Audit, Operation, Requester};
 use crate::controller::topics::topic_names;
-use crate::controller::{Settings, check_batch_item_limit};
+use crate::controller::{Settings, check_batch_item_limit, error_fields, invalid_request, text};
 use crate::image::{ConfigMap, ConfigResource, Image, configs};
 use crate::keys::loggers::{Level as LogLevel, Loggers};
 use crate::keys::{self as keys, CLIENT_METRICS_KEYS, GROUP_KEYS, Key, Kind, Mode};
@@ -62,15 +62,6 @@ pub fn describe(
     };
     check_batch_item_limit(request.resources.iter().map(item_count).sum())?;
 
-    let describer = Describer {
-        image,
-        settings,
-        loggers,
-        layers: Layers::usable(image, settings),
-        includes_synonyms: request.include_synonyms,
-        cache: RefCell::default(),
-    };
-
     let mut unauthorized_results = Vec::new();
     let mut allowed_resources = Vec::with_capacity(request.resources.len());
     for resource in &request.resources {
@@ -78,36 +69,48 @@ pub fn describe(
             None => allowed_resources.push(resource),
             Some(code) => {
                 let error = authorize::authorization_error(code);
-                unauthorized_results.push(
-                    DescribeConfigsResult::default()
-                        .with_resource_type(resource.resource_type)
-                        .with_resource_name(resource.resource_name.clone())
-                        .with_error_code(error.code.code())
-                        .with_error_message(error.message.map(StrBytes::from_string)),
-                );
+                unauthorized_results.push(resource_result(resource, Err(error)));
             }
         }
     }
 
     let mut results = Vec::with_capacity(request.resources.len());
     let mut size = ResponseSize::default();
+    let layers = Layers::usable(image, settings);
+    let cache = RefCell::default();
     for resource in allowed_resources {
-        let result = DescribeConfigsResult::default()
-            .with_resource_type(resource.resource_type)
-            .with_resource_name(resource.resource_name.clone());
-        results.push(match describer.entries(resource)? {
-            Ok(entries) => {
-                size.add(entries.iter().map(entry_bytes).sum())?;
-                result.with_configs(entries)
-            }
-            Err(error) => result
-                .with_error_code(error.code.code())
-                .with_error_message(error.message.map(StrBytes::from_string)),
-        });
+        let describer = Describer {
+            image,
+            settings,
+            loggers,
+            layers,
+            includes_synonyms: request.include_synonyms,
+            requested_keys: resource.configuration_keys.as_deref().unwrap_or_default(),
+            cache: &cache,
+        };
+        let entries = describer.entries(resource)?;
+        size.add(entries.iter().flatten().map(entry_bytes).sum())?;
+        results.push(resource_result(resource, entries));
     }
 
     results.extend(unauthorized_results);
     Ok(DescribeConfigsResponse::default().with_results(results))
+}
+
+fn resource_result(
+    resource: &DescribeConfigsResource,
+    entries: Result<Vec<Entry>, ApiError>,
+) -> DescribeConfigsResult {
+    let result = DescribeConfigsResult::default()
+        .with_resource_type(resource.resource_type)
+        .with_resource_name(resource.resource_name.clone());
+    match entries {
+        Ok(entries) => result.with_configs(entries),
+        Err(error) => {
+            let (code, message) = error_fields(Some(error));
+            result.with_error_code(code).with_error_message(message)
+        }
+    }
 }
 
 /// The authorization error code if the principal may not describe this resource, and otherwise
@@ -122,26 +125,23 @@ fn denial_code(
         acl_resource_of_config(resource.resource_type, &resource.resource_name)?;
     let action = (Operation::DescribeConfigs, acl_resource);
     let rules = settings.authorizer.as_ref();
-    (!authorize::allows(
-        rules,
-        image.acls(),
-        requester,
-        action,
-        Audit::AllowedAndDenied,
-    ))
-    .then_some(code)
+    let audit = Audit::AllowedAndDenied;
+    let is_allowed = authorize::allows(rules, image.acls(), requester, action, audit);
+    (!is_allowed).then_some(code)
 }
 
-/// Builds the config entries for the resources of one request.
+/// Builds the config entries for one resource of a request.
 struct Describer<'a> {
     image: &'a Image,
     settings: &'a Settings,
     loggers: &'a Loggers,
     layers: Layers<'a>,
     includes_synonyms: bool,
+    /// The config names that the request asks for. An empty list asks for all.
+    requested_keys: &'a [StrBytes],
     /// Caches the entries that several resources of the request share, because building an entry
     /// takes many times as long as copying it.
-    cache: RefCell<BTreeMap<SharedBy, BTreeMap<String, Entry>>>,
+    cache: &'a RefCell<BTreeMap<SharedBy, BTreeMap<String, Entry>>>,
 }
 
 /// The cache key for a set of resources that all get the same response entry for a config.
@@ -157,10 +157,6 @@ enum SharedBy {
     ClusterDefaults,
 }
 
-fn invalid_request<T>(message: impl Into<String>) -> Result<T, ApiError> {
-    Err(ApiError::new(ErrorCode::InvalidRequest, message))
-}
-
 impl Describer<'_> {
     /// The entries of one resource. The inner error fails only that resource, and the outer error
     /// the whole request.
@@ -169,30 +165,29 @@ impl Describer<'_> {
         resource: &DescribeConfigsResource,
     ) -> Result<Result<Vec<Entry>, ApiError>, ApiError> {
         let name = resource.resource_name.as_str();
-        let keys = resource.configuration_keys.as_deref().unwrap_or_default();
-        let requested_keys = RequestedKeys(keys);
         Ok(match resource.resource_type {
-            configs::TOPIC => self.describe_topic(name, requested_keys),
-            configs::BROKER if name.is_empty() => {
-                Ok(self.describe_cluster_defaults(requested_keys))
+            configs::TOPIC => self.describe_topic(name),
+            configs::BROKER if name.is_empty() => Ok(self.describe_cluster_defaults()),
+            configs::BROKER => self.describe_local_node(name),
+            BROKER_LOGGER => self.loggers(name),
+            configs::CLIENT_METRICS => self.describe_client_metrics(name),
+            configs::GROUP => self.describe_group(name),
+            _ => {
+                return Err(invalid_request(
+                    "This most likely occurs because of a request being malformed by the client \
+                     library or the message was sent to an incompatible broker. See the broker \
+                     logs for more details.",
+                ));
             }
-            configs::BROKER => self.describe_local_node(name, requested_keys),
-            BROKER_LOGGER => self.loggers(name, requested_keys),
-            configs::CLIENT_METRICS => self.describe_client_metrics(name, requested_keys),
-            configs::GROUP => self.describe_group(name, requested_keys),
-            _ => invalid_request(
-                "This most likely occurs because of a request being malformed by the client \
-                 library or the message was sent to an incompatible broker. See the broker logs \
-                 for more details.",
-            )?,
         })
     }
 
-    fn describe_topic(
-        &self,
-        name: &str,
-        requested_keys: RequestedKeys<'_>,
-    ) -> Result<Vec<Entry>, ApiError> {
+    fn is_requested(&self, name: &str) -> bool {
+        let keys = self.requested_keys;
+        keys.is_empty() || keys.iter().any(|key| key.as_str() == name)
+    }
+
+    fn describe_topic(&self, name: &str) -> Result<Vec<Entry>, ApiError> {
         topic_names::check(name)?;
         if self.image.topic_by_name(name).is_none() {
             // The Java controller also returns this error without a message.
@@ -202,7 +197,7 @@ impl Describer<'_> {
         let topic_config = self.image.topic_config(name);
         let topic_value = |key: &str| topic_config.and_then(|map| map.get(key));
         let shown_keys = topic::described_keys(topic_value).into_iter();
-        let shown_keys = shown_keys.filter(|key| requested_keys.has(key.name));
+        let shown_keys = shown_keys.filter(|key| self.is_requested(key.name));
         let entry_for_key = |key: &'static Key| match topic_value(key.name) {
             Some(value) => self.topic_entry(key, Some(value)),
             None => self.cached_entry(SharedBy::Topics, key.name, || self.topic_entry(key, None)),
@@ -250,11 +245,11 @@ impl Describer<'_> {
     }
 
     /// The entries of the dynamic cluster defaults, except for the values that nodes ignore.
-    fn describe_cluster_defaults(&self, requested_keys: RequestedKeys<'_>) -> Vec<Entry> {
+    fn describe_cluster_defaults(&self) -> Vec<Entry> {
         let defaults = places::cluster_defaults(self.image);
         defaults
             .filter(|(name, value)| {
-                requested_keys.has(name) && has_effect(name, value, Level::Cluster)
+                self.is_requested(name) && has_effect(name, value, Level::Cluster)
             })
             .map(|(name, value)| {
                 self.cached_entry(SharedBy::ClusterDefaults, name, || {
@@ -268,22 +263,12 @@ impl Describer<'_> {
     }
 
     /// The entries of all configs of this node. A controller describes no other node.
-    fn describe_local_node(
-        &self,
-        name: &str,
-        requested_keys: RequestedKeys<'_>,
-    ) -> Result<Vec<Entry>, ApiError> {
+    fn describe_local_node(&self, name: &str) -> Result<Vec<Entry>, ApiError> {
         let local_id = self.settings.node_id;
-        match name.parse::<i32>() {
-            Err(_) => {
-                return invalid_request(format!("Broker id must be an integer, but it is: {name}"));
-            }
-            Ok(id) if id != local_id.0 => {
-                return invalid_request(format!(
-                    "Unexpected broker id, expected {local_id} or empty string, but received {name}"
-                ));
-            }
-            Ok(_) => {}
+        if parse_broker_id(name)? != local_id.0 {
+            return Err(invalid_request(format!(
+                "Unexpected broker id, expected {local_id} or empty string, but received {name}"
+            )));
         }
 
         // Show Kafka's public configs, and every other config that is set in `server.properties` or
@@ -322,32 +307,23 @@ impl Describer<'_> {
         };
         Ok(names
             .into_iter()
-            .filter(|name| requested_keys.has(name))
+            .filter(|name| self.is_requested(name))
             .map(entry_for_name)
             .collect())
     }
 
-    fn loggers(
-        &self,
-        name: &str,
-        requested_keys: RequestedKeys<'_>,
-    ) -> Result<Vec<Entry>, ApiError> {
+    fn loggers(&self, name: &str) -> Result<Vec<Entry>, ApiError> {
         let local_id = self.settings.node_id;
         if name.is_empty() {
-            return invalid_request("Broker id must not be empty");
+            return Err(invalid_request("Broker id must not be empty"));
         }
-        match name.parse::<i32>() {
-            Err(_) => invalid_request(format!("Broker id must be an integer, but it is: {name}")),
-            Ok(id) if id != local_id.0 => invalid_request(format!(
-                "Unexpected broker id, expected {local_id} but received {name}"
-            )),
-            Ok(_) => Ok(self.log_level_entries(requested_keys)),
+        if parse_broker_id(name)? != local_id.0 {
+            let message = format!("Unexpected broker id, expected {local_id} but received {name}");
+            return Err(invalid_request(message));
         }
-    }
 
-    fn log_level_entries(&self, requested_keys: RequestedKeys<'_>) -> Vec<Entry> {
         let levels = self.loggers.levels().into_iter();
-        let levels = levels.filter(|(name, _)| requested_keys.has(name));
+        let levels = levels.filter(|(name, _)| self.is_requested(name));
         let entry_for_logger = |(name, level): (String, LogLevel)| {
             Entry::default()
                 .with_name(StrBytes::from_string(name))
@@ -355,21 +331,19 @@ impl Describer<'_> {
                 .with_config_source(LOGGER_CONFIG_SOURCE)
                 .with_documentation(Some(StrBytes::default()))
         };
-        levels.map(entry_for_logger).collect()
+        Ok(levels.map(entry_for_logger).collect())
     }
 
-    fn describe_client_metrics(
-        &self,
-        name: &str,
-        requested_keys: RequestedKeys<'_>,
-    ) -> Result<Vec<Entry>, ApiError> {
+    fn describe_client_metrics(&self, name: &str) -> Result<Vec<Entry>, ApiError> {
         if name.is_empty() {
-            return invalid_request("Client metrics subscription name must not be empty");
+            return Err(invalid_request(
+                "Client metrics subscription name must not be empty",
+            ));
         }
 
         let stored_configs = self.config(configs::CLIENT_METRICS, name);
         let shown_keys = CLIENT_METRICS_KEYS.iter();
-        let shown_keys = shown_keys.filter(|key| requested_keys.has(key.name));
+        let shown_keys = shown_keys.filter(|key| self.is_requested(key.name));
         let entry_for_key = |key: &Key| {
             let stored_value = stored_configs.and_then(|map| map.get(key.name));
             let value = stored_value.or(key.default);
@@ -381,13 +355,9 @@ impl Describer<'_> {
         Ok(shown_keys.map(entry_for_key).collect())
     }
 
-    fn describe_group(
-        &self,
-        name: &str,
-        requested_keys: RequestedKeys<'_>,
-    ) -> Result<Vec<Entry>, ApiError> {
+    fn describe_group(&self, name: &str) -> Result<Vec<Entry>, ApiError> {
         if name.is_empty() {
-            return invalid_request("Group name must not be empty");
+            return Err(invalid_request("Group name must not be empty"));
         }
 
         let stored_configs = self.config(configs::GROUP, name);
@@ -401,7 +371,7 @@ impl Describer<'_> {
         let shown_keys = GROUP_KEYS.iter().filter(|key| {
             let is_shown =
                 !key.internal || stored_value(key.name).is_some() || has_static_default(key);
-            requested_keys.has(key.name) && is_shown
+            self.is_requested(key.name) && is_shown
         });
 
         let entry_for_key = |key: &Key| match stored_value(key.name) {
@@ -533,33 +503,34 @@ impl Describer<'_> {
             Some(key) => self
                 .entry(key, value, synonyms)
                 .with_read_only(key.mode == Mode::ReadOnly),
-            None => {
-                let kind = value_type_of(name);
-                let is_secret = is_sensitive(kind);
-                let value = if is_secret { None } else { value };
-                self.untyped_entry(name, value, synonyms)
-                    .with_is_sensitive(is_secret)
-                    .with_config_type(kind.map_or(0, Kind::id))
-                    .with_read_only(true)
-            }
+            None => self
+                .named_entry(name, value_type_of(name), value, synonyms)
+                .with_read_only(true),
         }
     }
 
     fn entry(&self, key: &Key, value: Option<String>, synonyms: Vec<Synonym>) -> Entry {
-        let is_secret = is_sensitive(Some(key.kind));
-        let value = if is_secret { None } else { value };
-        self.untyped_entry(key.name, value, synonyms)
-            .with_is_sensitive(is_secret)
-            .with_config_type(key.kind.id())
+        self.named_entry(key.name, Some(key.kind), value, synonyms)
     }
 
-    fn untyped_entry(&self, name: &str, value: Option<String>, synonyms: Vec<Synonym>) -> Entry {
+    /// The response entry of the config `name`. `kind` is `None` if its type is unknown.
+    fn named_entry(
+        &self,
+        name: &str,
+        kind: Option<Kind>,
+        value: Option<String>,
+        synonyms: Vec<Synonym>,
+    ) -> Entry {
+        let is_secret = is_sensitive(kind);
+        let value = if is_secret { None } else { value };
         let source = synonyms
             .first()
             .map_or(Source::Default.id(), |first| first.source);
         Entry::default()
-            .with_name(StrBytes::from_string(name.to_owned()))
+            .with_name(text(name))
             .with_value(value.map(StrBytes::from_string))
+            .with_is_sensitive(is_secret)
+            .with_config_type(kind.map_or(0, Kind::id))
             .with_config_source(source)
             .with_synonyms(if self.includes_synonyms {
                 synonyms
@@ -570,14 +541,9 @@ impl Describer<'_> {
     }
 }
 
-/// The config names that a request asks for. An empty list asks for all.
-#[derive(Clone, Copy)]
-struct RequestedKeys<'a>(&'a [StrBytes]);
-
-impl RequestedKeys<'_> {
-    fn has(self, name: &str) -> bool {
-        self.0.is_empty() || self.0.iter().any(|requested| requested.as_str() == name)
-    }
+fn parse_broker_id(name: &str) -> Result<i32, ApiError> {
+    name.parse()
+        .map_err(|_| invalid_request(format!("Broker id must be an integer, but it is: {name}")))
 }
 
 /// Whether a value must be masked. A config of unknown type may hold a secret, so it is masked too.
@@ -594,7 +560,7 @@ fn normalized_value(key: &Key, value: &str) -> Option<String> {
 
 fn synonym(name: &str, value: Option<String>, source: i8) -> Synonym {
     Synonym::default()
-        .with_name(StrBytes::from_string(name.to_owned()))
+        .with_name(text(name))
         .with_value(value.map(StrBytes::from_string))
         .with_source(source)
 }

@@ -6,21 +6,20 @@ use indexmap::IndexMap;
 use kafka_protocol::messages::incremental_alter_configs_request::AlterableConfig;
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
-use kafka_protocol::protocol::StrBytes;
 
 use super::{alter, places};
 use crate::controller::{
-    Context, Decision, Reply, SoftState, View, invalid_config, invalid_request,
+    Context, Decision, Reply, SoftState, View, error_fields, invalid_config, invalid_request, text,
 };
 use crate::image::{ConfigResource, configs};
 use crate::keys::{self as keys, Kind};
 use crate::records::VersionedRecord;
+use crate::types::ApiError;
 use crate::types::java_order::as_hashed;
-use crate::types::{ApiError, ErrorCode};
 
 /// The change of one config.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Operation {
+enum Operation {
     /// Replaces the value. A null value deletes the config, as in the Java controller.
     Set(Option<String>),
     /// Deletes the value.
@@ -31,25 +30,8 @@ pub(crate) enum Operation {
     Subtract(String),
 }
 
-/// The resource whose configuration changes.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum AlteredResource<'a> {
-    /// A resource that must exist.
-    Existing(&'a ConfigResource),
-    /// A topic that the same request creates.
-    NewTopic(&'a ConfigResource),
-}
-
-impl<'a> AlteredResource<'a> {
-    const fn resource(self) -> &'a ConfigResource {
-        match self {
-            Self::Existing(resource) | Self::NewTopic(resource) => resource,
-        }
-    }
-}
-
 /// The operations on one resource, by config name.
-pub(crate) type Operations = IndexMap<String, Operation>;
+type Operations = IndexMap<String, Operation>;
 
 /// Handles IncrementalAlterConfigs v0 and v1: each resource succeeds or fails as a whole.
 /// [`super::loggers`] has already taken the loggers out of the request.
@@ -68,17 +50,10 @@ pub(in crate::controller) fn decide(
     });
     let build_records = |resource: &ConfigResource, configs: &[AlterableConfig]| {
         let operations = parse_operations(configs)?;
-        alter_resource(
-            view,
-            context,
-            AlteredResource::Existing(resource),
-            &operations,
-        )
+        alter_resource(view, context, resource, &operations)
     };
-    let alter::AlterResults {
-        mut records,
-        outcomes,
-    } = alter::alter_each_resource(view, soft, context, resources, build_records)?;
+    let (mut records, outcomes) =
+        alter::alter_each_resource(view, soft, context, resources, build_records)?;
 
     if request.validate_only {
         records.clear();
@@ -95,36 +70,14 @@ pub(in crate::controller) fn decide(
     ))
 }
 
-/// The config records for the operations on one resource, followed by the `ClearElrRecord`s that
-/// they require.
-///
-/// # Errors
-/// The changed configuration is invalid.
-pub(in crate::controller) fn alter_and_clear_elr(
-    view: &View<'_>,
-    context: &Context,
-    altered_resource: AlteredResource<'_>,
-    operations: &Operations,
-) -> Result<Vec<VersionedRecord>, ApiError> {
-    let mut records = alter_resource(view, context, altered_resource, operations)?;
-    records.extend(alter::clear_elr_records(view.image, &records));
-    Ok(records)
-}
-
 /// Validates the operations on one resource, and builds their records.
 fn alter_resource(
     view: &View<'_>,
     context: &Context,
-    altered_resource: AlteredResource<'_>,
+    resource: &ConfigResource,
     operations: &Operations,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
-    let resource = altered_resource.resource();
-    let is_new_topic = matches!(altered_resource, AlteredResource::NewTopic(_));
-    let old_configs = if is_new_topic {
-        None
-    } else {
-        view.image.config(resource)
-    };
+    let old_configs = view.image.config(resource);
 
     let mut changes = Vec::new();
     for (key, operation) in operations {
@@ -142,7 +95,7 @@ fn alter_resource(
         }
     }
 
-    alter::check_resource_changes(view, context, resource, is_new_topic, &changes, &[])?;
+    alter::check_resource_changes(view, context, resource, false, &changes, &[])?;
     Ok(alter::config_records(view.image, resource, changes))
 }
 
@@ -241,13 +194,10 @@ pub(super) fn response(
     (kind, name): alter::ResourceKey<'_>,
     result: Result<(), ApiError>,
 ) -> AlterConfigsResourceResponse {
-    let (code, message) = match result {
-        Ok(()) => (ErrorCode::None, None),
-        Err(error) => (error.code, error.message),
-    };
+    let (code, message) = error_fields(result.err());
     AlterConfigsResourceResponse::default()
-        .with_error_code(code.code())
-        .with_error_message(message.map(StrBytes::from_string))
+        .with_error_code(code)
+        .with_error_message(message)
         .with_resource_type(kind)
-        .with_resource_name(StrBytes::from_string(name.to_owned()))
+        .with_resource_name(text(name))
 }

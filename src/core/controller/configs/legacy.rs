@@ -4,15 +4,14 @@ use indexmap::IndexMap;
 use kafka_protocol::messages::alter_configs_request::AlterableConfig;
 use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
-use kafka_protocol::protocol::StrBytes;
 
 use super::releases::has_kafka_3;
 use super::{alter, places};
-use crate::controller::{Context, Decision, Reply, SoftState, View};
+use crate::controller::{Context, Decision, Reply, SoftState, View, error_fields, text};
 use crate::image::{ConfigResource, configs};
 use crate::records::VersionedRecord;
+use crate::types::ApiError;
 use crate::types::java_order::as_hashed;
-use crate::types::{ApiError, ErrorCode};
 
 /// Handles AlterConfigs v0 to v2: each resource succeeds or fails as a whole.
 ///
@@ -31,10 +30,8 @@ pub(in crate::controller) fn decide(
     let build_records = |resource: &ConfigResource, configs: &[AlterableConfig]| {
         replace_configs(view, context, resource, configs)
     };
-    let alter::AlterResults {
-        mut records,
-        outcomes,
-    } = alter::alter_each_resource(view, soft, context, resources, build_records)?;
+    let (mut records, outcomes) =
+        alter::alter_each_resource(view, soft, context, resources, build_records)?;
 
     if request.validate_only {
         records.clear();
@@ -111,13 +108,10 @@ fn response(
     (kind, name): alter::ResourceKey<'_>,
     result: Result<(), ApiError>,
 ) -> AlterConfigsResourceResponse {
-    let (code, message) = match result {
-        Ok(()) => (ErrorCode::None, None),
-        Err(error) => (error.code, error.message),
-    };
+    let (code, message) = error_fields(result.err());
     AlterConfigsResourceResponse::default()
-        .with_error_code(code.code())
-        .with_error_message(message.map(StrBytes::from_string))
+        .with_error_code(code)
+        .with_error_message(message)
         .with_resource_type(kind)
-        .with_resource_name(StrBytes::from_string(name.to_owned()))
+        .with_resource_name(text(name))
 }

@@ -12,7 +12,7 @@ mod client_metrics;
 pub mod describe;
 mod dynamic;
 mod group;
-pub(crate) mod incremental;
+pub(super) mod incremental;
 mod java_regex;
 pub(super) mod legacy;
 pub mod loggers;
@@ -30,6 +30,7 @@ pub mod unclean;
 mod unknown;
 mod unusable;
 
+pub(super) use self::alter::new_topic_records;
 pub use self::dynamic::parse_dynamic_number;
 pub(super) use self::places::config_record;
 pub use self::unusable::{IgnoredConfig, ignored_configs, min_isr_below_one};

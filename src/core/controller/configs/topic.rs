@@ -155,34 +155,31 @@ impl<'a> Layers<'a> {
         definition: &'static Key,
         topic_value: Option<&str>,
     ) -> EffectiveConfig {
-        if let Some(value) = topic_value {
-            return EffectiveConfig {
-                definition,
-                value: Some(value.to_owned()),
-                source: Source::Topic,
-            };
+        let (source, value) = match topic_value {
+            Some(value) => (Source::Topic, Some(value.to_owned())),
+            None => self.inherited_value(definition),
+        };
+        EffectiveConfig {
+            definition,
+            value,
+            source,
         }
+    }
 
+    /// The source and the value of a config for the topics that do not set it.
+    fn inherited_value(self, definition: &Key) -> (Source, Option<String>) {
         // A topic config can inherit from several broker configs, such as `log.retention.ms` and
         // `log.retention.hours`. Search each source for all of them before trying the next source.
         for layer in [Source::Node, Source::Cluster, Source::File] {
             for name in definition.fallbacks {
                 let source_and_value = self.lookup(name).find(|(source, _)| *source == layer);
                 if let Some((source, value)) = source_and_value {
-                    return EffectiveConfig {
-                        definition,
-                        value: Some(in_milliseconds(name, value)),
-                        source,
-                    };
+                    return (source, Some(in_milliseconds(name, value)));
                 }
             }
         }
 
-        EffectiveConfig {
-            definition,
-            value: definition.default.map(str::to_owned),
-            source: Source::Default,
-        }
+        (Source::Default, definition.default.map(str::to_owned))
     }
 }
 
@@ -233,28 +230,6 @@ pub fn effective_configs<'a>(
     shown_keys
         .map(|key| layers.effective_config(key, topic_value(key.name)))
         .collect()
-}
-
-/// The effective value of one config of an existing topic, as text.
-#[must_use]
-pub fn effective_value(
-    image: &Image,
-    settings: &Settings,
-    topic: &str,
-    name: &str,
-) -> Option<String> {
-    let topic_value = image.topic_config(topic).and_then(|map| map.get(name));
-    Layers::stored(image, settings)
-        .effective_config(keys::find_in(TOPIC, name)?, topic_value)
-        .value
-}
-
-/// The effective value of one config for the topics that do not set it, as text.
-#[must_use]
-pub fn cluster_value(image: &Image, settings: &Settings, name: &str) -> Option<String> {
-    Layers::stored(image, settings)
-        .effective_config(keys::find_in(TOPIC, name)?, None)
-        .value
 }
 
 /// The `min.insync.replicas` of the topics that do not set it. A value that is not a number is

@@ -2,6 +2,8 @@
 
 use super::dynamic::{Level, value_type_of, why_ignored};
 use super::topic;
+use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
+use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::settings::Settings;
 use crate::image::{ConfigResource, Image};
 use crate::keys::{self as keys, Kind, MIN_ISR, Reader};
@@ -81,9 +83,9 @@ fn used_value(image: &Image, settings: &Settings, key: &str) -> Option<String> {
     match key {
         // Elections read this config and min.insync.replicas as stored, without skipping invalid
         // values.
-        "unclean.leader.election.enable" => {
-            return topic::cluster_value(image, settings, key)
-                .map(|value| value.eq_ignore_ascii_case("true").to_string());
+        UNCLEAN_ELECTION_CONFIG => {
+            let unclean_elections = SafeguardPolicy::resolve(image, settings).unclean_elections();
+            return Some(unclean_elections.allows_unclean(None).to_string());
         }
         MIN_ISR => return Some(topic::cluster_min_isr(image, settings).to_string()),
         _ => {}

@@ -27,7 +27,7 @@ use super::partition_of;
 use super::rules::ElectionRules;
 use crate::controller::brokers::register_broker::check_epoch;
 use crate::controller::safeguards::{DecisionDraft, IsrDecision, SafeguardPolicy, Safeguards};
-use crate::controller::unfinished::PendingAlterPartition;
+use crate::controller::unfinished::{PendingAlterPartition, RemainingWork};
 use crate::controller::{Decision, Reply, SoftState, View};
 use crate::image::{Partition, TopicRef};
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
@@ -102,7 +102,8 @@ pub(in crate::controller) fn step(
 
 fn unfinished_decision(records: Vec<VersionedRecord>, pending: PendingAlterPartition) -> Decision {
     let unused_reply = Reply::AlterPartition(AlterPartitionResponse::default());
-    Decision::unfinished(records, unused_reply, pending)
+    let remaining = RemainingWork::AlterIsrs(Box::new(pending));
+    Decision::unfinished(records, unused_reply, remaining)
 }
 
 impl PendingAlterPartition {
@@ -218,10 +219,10 @@ impl IsrChanges<'_, '_> {
             .election(config.election)
             .isr(isr)
             .recovery(requested.leader_recovery_state);
-        let mut state = ReportedState::of(old);
+        let mut result = current_state_result(index, old);
         let Some(versioned) = self.records.add(change) else {
             // Nothing changes, so the leader gets the current state.
-            return state.into_result(index);
+            return result;
         };
 
         let mut leader = NO_LEADER_CHANGE;
@@ -229,7 +230,7 @@ impl IsrChanges<'_, '_> {
             if self.rules.metadata_version.directory_assignment() {
                 prompt_directory_report(old, record);
             }
-            state.apply(record);
+            apply_to_result(&mut result, record);
             leader = record.leader;
         }
         self.changed_partitions.insert((topic.id(), index));
@@ -239,7 +240,7 @@ impl IsrChanges<'_, '_> {
             // sender must learn the new leader from the metadata log.
             return error_result(index, ErrorCode::NewLeaderElected);
         }
-        state.into_result(index)
+        result
     }
 }
 
@@ -255,49 +256,31 @@ fn prompt_directory_report(old: Partition<'_>, record: &mut PartitionChangeRecor
     }
 }
 
-/// The state of a partition after its change, as the response reports it to the leader.
-struct ReportedState {
-    isr: Vec<i32>,
-    leader: i32,
-    leader_epoch: i32,
-    partition_epoch: i32,
-    leader_recovery_state: i8,
+/// The result that reports the current state of a partition to its leader.
+fn current_state_result(index: i32, old: Partition<'_>) -> reply::PartitionData {
+    reply::PartitionData::default()
+        .with_partition_index(index)
+        .with_leader_id(BrokerId(old.leader()))
+        .with_leader_epoch(old.leader_epoch())
+        .with_isr(old.isr().iter().copied().map(BrokerId).collect())
+        .with_leader_recovery_state(i8::from(old.recovering()))
+        .with_partition_epoch(old.partition_epoch())
 }
 
-impl ReportedState {
-    fn of(old: Partition<'_>) -> Self {
-        Self {
-            isr: old.isr().to_vec(),
-            leader: old.leader(),
-            leader_epoch: old.leader_epoch(),
-            partition_epoch: old.partition_epoch(),
-            leader_recovery_state: i8::from(old.recovering()),
-        }
+/// Updates `result` to the state that the partition has after `record`.
+fn apply_to_result(result: &mut reply::PartitionData, record: &PartitionChangeRecord) {
+    if let Some(isr) = &record.isr {
+        result.isr.clear();
+        result.isr.extend(isr.iter().copied().map(BrokerId));
     }
-
-    fn apply(&mut self, record: &PartitionChangeRecord) {
-        if let Some(isr) = &record.isr {
-            self.isr.clone_from(isr);
-        }
-        if record.leader != NO_LEADER_CHANGE {
-            self.leader = record.leader;
-            self.leader_epoch = self.leader_epoch.saturating_add(1);
-        }
-        if record.leader_recovery_state >= 0 {
-            self.leader_recovery_state = record.leader_recovery_state;
-        }
-        self.partition_epoch = self.partition_epoch.saturating_add(1);
+    if record.leader != NO_LEADER_CHANGE {
+        result.leader_id = BrokerId(record.leader);
+        result.leader_epoch = result.leader_epoch.saturating_add(1);
     }
-
-    fn into_result(self, index: i32) -> reply::PartitionData {
-        reply::PartitionData::default()
-            .with_partition_index(index)
-            .with_leader_id(BrokerId(self.leader))
-            .with_leader_epoch(self.leader_epoch)
-            .with_isr(self.isr.into_iter().map(BrokerId).collect())
-            .with_leader_recovery_state(self.leader_recovery_state)
-            .with_partition_epoch(self.partition_epoch)
+    if record.leader_recovery_state >= 0 {
+        result.leader_recovery_state = record.leader_recovery_state;
     }
+    result.partition_epoch = result.partition_epoch.saturating_add(1);
 }
 
 fn requested_isr(requested: &PartitionData) -> Vec<i32> {

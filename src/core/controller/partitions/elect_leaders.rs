@@ -9,7 +9,7 @@ use super::leaders::{ElectionType, LeaderElector};
 use super::partition_of;
 use crate::controller::safeguards::DecisionDraft;
 use crate::controller::topics::topic_names;
-use crate::controller::unfinished::{ElectionResults, PendingElectLeaders};
+use crate::controller::unfinished::{ElectionResults, PendingElectLeaders, RemainingWork};
 use crate::controller::{
     Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, check_batch_item_limit,
     check_item_limit, invalid_request, text, too_large_error,
@@ -103,6 +103,10 @@ fn reply(results: Vec<ReplicaElectionResult>) -> Reply {
     Reply::ElectLeaders(ElectLeadersResponse::default().with_replica_election_results(results))
 }
 
+fn unfinished_decision(records: Vec<VersionedRecord>, remaining: RemainingWork) -> Decision {
+    Decision::unfinished(records, reply(Vec::new()), remaining)
+}
+
 fn find_topic<'a>(view: &View<'a>, name: &str) -> Result<TopicRef<'a>, StrBytes> {
     let topic = view.image.topic_by_name(name);
     topic.ok_or_else(|| {
@@ -154,7 +158,7 @@ impl ElectionResults {
         if self.waiting_partitions.is_empty() {
             Decision::non_atomic(records, reply(self.topics))
         } else {
-            Decision::unfinished(records, reply(Vec::new()), self)
+            unfinished_decision(records, RemainingWork::AwaitLogComparison(self))
         }
     }
 }
@@ -172,7 +176,7 @@ pub(in crate::controller) fn resume_after_comparison(
         soft.handovers.has_tasks(),
     );
     if !records.is_empty() || !results.waiting_partitions.is_empty() {
-        return Decision::unfinished(records, reply(Vec::new()), results);
+        return unfinished_decision(records, RemainingWork::AwaitLogComparison(results));
     }
 
     // No election waits any more, and the image has all their records. Replace each provisional
@@ -314,5 +318,5 @@ pub(in crate::controller) fn step(
     }
 
     pending.position = next_position.unwrap_or_default();
-    Ok(Decision::unfinished(records, reply(Vec::new()), pending))
+    Ok(unfinished_decision(records, RemainingWork::Elect(pending)))
 }

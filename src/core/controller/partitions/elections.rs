@@ -8,8 +8,7 @@
 //! if that count is 0.
 
 use super::leaders::{ElectionType, LeaderElector};
-use super::rules::ElectionRules;
-use crate::controller::safeguards::{DecisionDraft, SafeguardPolicy, Safeguards};
+use crate::controller::safeguards::{DecisionDraft, Safeguards};
 use crate::controller::{Settings, View};
 use crate::image::{Partition, ScanPosition};
 use crate::types::{Instant, counted};
@@ -124,7 +123,7 @@ impl ElectionRound {
         }
 
         let elector = LeaderElector::new(view, self.kind);
-        let rules = ElectionRules::new(SafeguardPolicy::of(view));
+        let rules = elector.rules;
         // With `wait-for-sync`, leadership does not return to a preferred replica while its broker
         // is catching up (KIP-1358).
         let must_wait = |partition: Partition<'_>| {
@@ -144,7 +143,9 @@ impl ElectionRound {
             is_candidate,
             |partition| {
                 attempt_count += 1;
-                if self.kind == ElectionType::Preferred || elector.allows_unclean(partition.topic) {
+                if self.kind == ElectionType::Preferred
+                    || elector.configs.allows_unclean(partition.topic)
+                {
                     records.add(elector.election_change(partition));
                 }
                 records.len() < changes_max && attempt_count < ELECTION_ATTEMPTS_PER_STEP_MAX

@@ -4,11 +4,11 @@
 use super::election::Election;
 use super::partition_change::{NO_LEADER, PartitionChangeBuilder};
 use super::rules::ElectionRules;
-use crate::controller::configs::topic::{cluster_min_isr, effective_value};
+use crate::controller::configs::topic::cluster_min_isr;
 use crate::controller::configs::unclean::UncleanElections;
 use crate::controller::safeguards::{DecisionDraft, SafeguardPolicy};
 pub(in crate::controller) use crate::controller::settings::CHANGES_PER_STEP;
-use crate::controller::{Settings, View, levels};
+use crate::controller::{View, levels};
 use crate::image::{FoundPartition, Image, Partition, ScanPosition, TopicRef};
 use crate::keys::MIN_ISR;
 use crate::records::{BrokerRegistrationChangeRecord, Record, VersionedRecord};
@@ -40,7 +40,7 @@ pub(in crate::controller) fn update<'a>(
     }
 }
 
-/// Appends PartitionChangeRecords for `partitions`, until there are [`Settings::changes_per_step`]
+/// Appends PartitionChangeRecords for `partitions`, until there are `Settings::changes_per_step`
 /// records or `checks_max` partitions were checked. Returns the position to continue from, or
 /// `None` after the last partition.
 pub(in crate::controller) fn update_slice<'a>(
@@ -69,7 +69,7 @@ pub(in crate::controller) const PARTITION_CHECKS_PER_STEP_MAX: usize = 4 * CHANG
 /// Computes the leader and ISR changes of many partitions for one [`BrokerChange`].
 struct PartitionUpdater<'a> {
     rules: ElectionRules<'a>,
-    configs: ElectionConfigs<'a>,
+    configs: ElectionConfigs,
     cause: BrokerChange,
     /// The id and config of the previous partition's topic. This saves lookups, because the
     /// partitions of a topic are updated one after another.
@@ -94,18 +94,11 @@ impl<'a> PartitionUpdater<'a> {
             _ => self.configs.of_topic(topic),
         };
         self.last_topic_config = Some((topic.id(), config));
-        if !self.is_unchanged(partition.state, config.election) {
-            self.add_change(partition, config, records);
-        }
-    }
-
-    fn add_change(
-        &self,
-        partition: FoundPartition<'a>,
-        config: ElectionConfig,
-        records: &mut DecisionDraft<'_>,
-    ) {
         let old = partition.state;
+        if self.is_unchanged(old, config.election) {
+            return;
+        }
+
         let may_lead = |broker: i32| self.may_lead(old, broker);
         let isr = old.isr().iter().filter(|&&id| !self.is_leaving(id));
 
@@ -174,8 +167,8 @@ impl ElectionType {
 
 /// Runs preferred or unclean elections for single partitions.
 pub(in crate::controller) struct LeaderElector<'a> {
-    pub(super) rules: ElectionRules<'a>,
-    configs: ElectionConfigs<'a>,
+    pub(in crate::controller) rules: ElectionRules<'a>,
+    pub(super) configs: ElectionConfigs,
     pub(super) kind: ElectionType,
 }
 
@@ -186,11 +179,6 @@ impl<'a> LeaderElector<'a> {
             configs: ElectionConfigs::new(view),
             kind,
         }
-    }
-
-    /// Whether the topic's configuration allows unclean elections.
-    pub(super) fn allows_unclean(&self, topic: TopicRef<'_>) -> bool {
-        self.configs.allows_unclean(topic)
     }
 
     /// Returns a builder for the partition's leader election. It yields no record if nothing
@@ -237,24 +225,16 @@ pub(in crate::controller) struct ElectionConfig {
 }
 
 /// Looks up the election configs of topics. The cluster-wide defaults are computed only once.
-pub(in crate::controller) struct ElectionConfigs<'a> {
-    image: &'a Image,
-    settings: &'a Settings,
+pub(in crate::controller) struct ElectionConfigs {
     unclean_elections: UncleanElections,
     default_min_isr: usize,
 }
 
-impl<'a> ElectionConfigs<'a> {
-    pub(in crate::controller) fn new(view: &View<'a>) -> Self {
-        Self::of(view.image, view.settings)
-    }
-
-    pub(in crate::controller) fn of(image: &'a Image, settings: &'a Settings) -> Self {
+impl ElectionConfigs {
+    pub(in crate::controller) fn new(view: &View<'_>) -> Self {
         Self {
-            image,
-            settings,
-            unclean_elections: SafeguardPolicy::resolve(image, settings).unclean_elections(),
-            default_min_isr: cluster_min_isr(image, settings),
+            unclean_elections: SafeguardPolicy::of(view).unclean_elections(),
+            default_min_isr: cluster_min_isr(view.image, view.settings),
         }
     }
 
@@ -274,10 +254,8 @@ impl<'a> ElectionConfigs<'a> {
             election,
             min_isr: self.default_min_isr,
         };
-        if topic_configs.is_some_and(|configs| configs.get(MIN_ISR).is_some()) {
-            let value = effective_value(self.image, self.settings, topic.name(), MIN_ISR);
-            let min_isr = value.and_then(|value| value.trim().parse().ok());
-            config.min_isr = min_isr.unwrap_or(1);
+        if let Some(value) = topic_configs.and_then(|configs| configs.get(MIN_ISR)) {
+            config.min_isr = value.trim().parse().unwrap_or(1);
         }
 
         // As in Kafka, the min ISR is capped at the replication factor of the first partition.
@@ -302,16 +280,11 @@ pub(in crate::controller) fn remove_incarnation(
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     if levels::elr_enabled(view.image) && !was_clean_shutdown {
+        let cause = BrokerChange::LostRecords(id);
         let partitions = view
             .image
             .partitions_with_isr_or_elr_member_around(id, from);
-        update_slice(
-            view,
-            BrokerChange::LostRecords(id),
-            partitions,
-            usize::MAX,
-            records,
-        )
+        update_slice(view, cause, partitions, usize::MAX, records)
     } else {
         leave_isrs(view, id, from, records)
     }
@@ -326,10 +299,11 @@ pub(in crate::controller) fn leave_all_partitions(
     from: ScanPosition,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
+    let cause = BrokerChange::LeavesIsrs(id);
     let partitions = view.image.partitions_with_isr_or_elr_member_from(id, from);
     update_slice(
         view,
-        BrokerChange::LeavesIsrs(id),
+        cause,
         partitions,
         PARTITION_CHECKS_PER_STEP_MAX,
         records,
@@ -345,14 +319,9 @@ pub(in crate::controller) fn leave_isrs(
     from: ScanPosition,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
+    let cause = BrokerChange::LeavesIsrs(id);
     let partitions = view.image.partitions_with_isr_member_around(id, from);
-    update_slice(
-        view,
-        BrokerChange::LeavesIsrs(id),
-        partitions,
-        usize::MAX,
-        records,
-    )
+    update_slice(view, cause, partitions, usize::MAX, records)
 }
 
 /// Removes the broker from the ISRs of the partitions that it leads, a limited number per call.
@@ -363,14 +332,9 @@ pub(in crate::controller) fn leave_led_partitions(
     from: ScanPosition,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
+    let cause = BrokerChange::LeavesIsrs(id);
     let led_partitions = view.image.partitions_with_leader_from(id, from);
-    update_slice(
-        view,
-        BrokerChange::LeavesIsrs(id),
-        led_partitions,
-        usize::MAX,
-        records,
-    )
+    update_slice(view, cause, led_partitions, usize::MAX, records)
 }
 
 /// Builds a BrokerRegistrationChangeRecord, in which `set_field` sets the changed field. `version`

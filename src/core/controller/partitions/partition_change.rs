@@ -9,9 +9,7 @@ use std::collections::BTreeMap;
 
 use super::election::{Election, ElectionBasis, LeaderChoice, ProposedPartition};
 use super::rules::ElectionRules;
-use crate::controller::safeguards::{
-    ComparisonGate, DeferredElection, ElectionOutcome, choose_leader,
-};
+use crate::controller::safeguards::{ComparisonGate, DeferredElection, choose_leader};
 use crate::image::{FoundPartition, Partition};
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::Uuid;
@@ -38,6 +36,7 @@ pub(in crate::controller) struct PartitionChangeResult {
 }
 
 /// A builder for the change of one partition, like Kafka's `PartitionChangeBuilder`.
+#[must_use]
 pub struct PartitionChangeBuilder<'a> {
     partition: FoundPartition<'a>,
     old: Partition<'a>,
@@ -61,7 +60,6 @@ pub struct PartitionChangeBuilder<'a> {
 impl<'a> PartitionChangeBuilder<'a> {
     /// Starts a change that keeps everything as it is. `min_isr` is the effective
     /// `min.insync.replicas`, at most the replication factor.
-    #[must_use]
     pub fn new(rules: ElectionRules<'a>, partition: FoundPartition<'a>, min_isr: usize) -> Self {
         let old = partition.state;
         let mut change = Self {
@@ -89,63 +87,54 @@ impl<'a> PartitionChangeBuilder<'a> {
     }
 
     /// Sets the predicate that decides which brokers may lead. By default, the image decides.
-    #[must_use]
     pub const fn may_lead(mut self, may_lead: &'a dyn Fn(i32) -> bool) -> Self {
         self.may_lead = Some(may_lead);
         self
     }
 
     /// Sets the new ISR.
-    #[must_use]
     pub fn isr(mut self, isr: Vec<i32>) -> Self {
         self.isr = Cow::Owned(isr);
         self
     }
 
     /// Sets the new replicas. An added replica gets the default directory of its broker.
-    #[must_use]
     pub fn replicas(mut self, replicas: Vec<i32>) -> Self {
         self.replicas = Cow::Owned(replicas);
         self
     }
 
     /// Sets the replicas that a reassignment removes.
-    #[must_use]
     pub fn removing(mut self, removing: Vec<i32>) -> Self {
         self.removing = Cow::Owned(removing);
         self
     }
 
     /// Sets the replicas that a reassignment adds.
-    #[must_use]
     pub fn adding(mut self, adding: Vec<i32>) -> Self {
         self.adding = Cow::Owned(adding);
         self
     }
 
     /// Sets which replicas an election may choose. The default is [`Election::Online`].
-    #[must_use]
     pub const fn election(mut self, election: Election) -> Self {
         self.election = election;
         self
     }
 
     /// Sets the new leader recovery state.
-    #[must_use]
     pub const fn recovery(mut self, recovery: i8) -> Self {
         self.recovery = recovery;
         self
     }
 
     /// Marks a replica that may have lost records, and so must not be in the ELR (KIP-966).
-    #[must_use]
     pub const fn unclean_shutdown(mut self, broker: i32) -> Self {
         self.unclean_shutdown = Some(broker);
         self
     }
 
     /// Sets the new directory of the replica on `broker`.
-    #[must_use]
     pub fn directory(mut self, broker: i32, directory: Uuid) -> Self {
         self.directories.insert(broker, directory);
         self
@@ -169,19 +158,12 @@ impl<'a> PartitionChangeBuilder<'a> {
         self.complete_reassignment();
         self.update_elr();
 
-        let outcome = ElectionOutcome::from_choice(
-            self.leader_choice(),
-            gate,
-            self.partition,
-            &self.replicas,
-        );
-        let (choice, deferred) = match outcome {
-            ElectionOutcome::Now(choice) => (Some(choice), None),
-            ElectionOutcome::AfterComparison(choice) => {
-                (None, Some(DeferredElection::new(self.partition, choice)))
-            }
-            ElectionOutcome::Offline => (None, None),
-        };
+        let mut choice = self.leader_choice();
+        let deferred = choice
+            .take_if(|choice| {
+                gate.is_some_and(|gate| gate.defers(self.partition, &self.replicas, *choice))
+            })
+            .map(|choice| DeferredElection::new(self.partition, choice));
         self.write_leader(choice, &mut record);
         if record.leader == NO_LEADER_CHANGE && !contains_all(&self.replicas, self.old.replicas()) {
             // Writing the same leader again bumps the leader epoch, so that fetches from the

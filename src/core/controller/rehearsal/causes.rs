@@ -16,7 +16,7 @@ use crate::records::{
     BrokerRegistrationChangeRecord, ConfigRecord, PartitionChangeRecord, Record,
     RegisterBrokerRecord, VersionedRecord,
 };
-use crate::types::{NodeId, Offset, Uuid};
+use crate::types::{NodeId, Offset, PartitionId, Uuid};
 
 // The reasons that the report gives for decisions that cannot be compared.
 pub(super) const CUT_SHORT_REASON: &str =
@@ -360,11 +360,10 @@ impl DecisionCause {
         image: &Image,
         change: &PartitionChangeRecord,
     ) -> Vec<VersionedRequest> {
-        let topic_and_state = image
-            .topic_by_id(change.topic_id)
-            .zip(changed_partition(image, change));
-        let (topic, old) = topic_and_state.expect("the change has a cause");
-        let topic_name = || TopicName(text(topic.name()));
+        let found = image.partition(change.topic_id, PartitionId(change.partition_id));
+        let found = found.expect("the change has a cause");
+        let old = found.state;
+        let topic_name = || TopicName(text(found.topic.name()));
         let isr = change.isr.as_deref().unwrap_or_else(|| old.isr());
         let isr_change_request = |isr: &[i32]| {
             alter_partition_request(old, change, isr, broker_epoch(image, old.leader()))

@@ -103,14 +103,6 @@ struct BrokerDecisionCandidate {
     equal_count: usize,
 }
 
-impl BrokerDecisionCandidate {
-    /// The sort key of the candidate, which is lowest for the best one: the most changes equal to
-    /// the log's, and then the fewest changes in total.
-    fn rank(&self) -> (Reverse<usize>, usize) {
-        (Reverse(self.equal_count), self.partition_changes.len())
-    }
-}
-
 /// Compares the decisions in another controller's log with those that kraftd would have made.
 pub struct Rehearsal {
     /// Builds the image from the log. It has not applied the records in `pending` yet.
@@ -223,7 +215,7 @@ impl Rehearsal {
         for (_, awaited_change) in self.awaited_changes.drain(..) {
             self.report.compare(
                 image,
-                &awaited_change.cause,
+                awaited_change.cause,
                 awaited_change.decision_offset,
                 None,
                 Ok(Some(&awaited_change.record)),
@@ -360,7 +352,7 @@ impl Rehearsal {
                 _ if !is_complete && are_partition_changes => {
                     self.report.count_skipped_decision(causes::CUT_SHORT_REASON)
                 }
-                Ok(cause) => self.compare_decision(&cause, records),
+                Ok(cause) => self.compare_decision(cause, records),
                 Err(Some(causes::UNKNOWN_CAUSE_REASON)) => {
                     self.report.skip_unexplained(records[0].offset)
                 }
@@ -387,7 +379,7 @@ impl Rehearsal {
 
         self.report.compare(
             self.replayer.image(),
-            &awaited_change.cause,
+            awaited_change.cause,
             logged.offset,
             Some(&logged.versioned),
             Ok(Some(&awaited_change.record)),
@@ -397,8 +389,8 @@ impl Rehearsal {
 
     /// Compares the logged records of one decision with those that kraftd would have written.
     /// Changes of a broker's registration, such as a fencing, are compared separately.
-    fn compare_decision(&mut self, cause: &DecisionCause, records: &[LoggedRecord]) {
-        let result = self.best_result(*cause, records);
+    fn compare_decision(&mut self, cause: DecisionCause, records: &[LoggedRecord]) {
+        let result = self.best_result(cause, records);
         self.report.count_decision(cause);
 
         let image = self.replayer.image();
@@ -421,7 +413,7 @@ impl Rehearsal {
         for record in result.iter().flatten().skip(records.len()) {
             if let Some(change) = as_partition_change(record) {
                 let awaited_change = AwaitedChange {
-                    cause: *cause,
+                    cause,
                     decision_offset,
                     record: record.clone(),
                 };
@@ -533,7 +525,7 @@ impl Rehearsal {
     ) -> Result<(), BadRecord> {
         let changes = self.take_preceding_changes(cause)?;
         let best_candidate = self.best_broker_decision(cause, &broker_record, &changes);
-        self.report.count_decision(&cause);
+        self.report.count_decision(cause);
 
         let result = best_candidate.result.map(|kraftd_records| {
             causes::normalize(kraftd_records, std::slice::from_ref(&broker_record))
@@ -541,7 +533,7 @@ impl Rehearsal {
         let kraftd_record = result.as_ref().map(|kraftd_records| kraftd_records.first());
         self.report.compare(
             self.replayer.image(),
-            &cause,
+            cause,
             broker_record.offset,
             Some(&broker_record.versioned),
             kraftd_record,
@@ -579,7 +571,7 @@ impl Rehearsal {
         changes: &[LoggedRecord],
     ) -> BrokerDecisionCandidate {
         let first_offset = changes.first().unwrap_or(broker_record).offset;
-        let mut best_candidate: Option<BrokerDecisionCandidate> = None;
+        let mut candidates = Vec::new();
         for request in
             cause.candidate_requests(self.replayer.image(), std::slice::from_ref(broker_record))
         {
@@ -599,18 +591,21 @@ impl Rehearsal {
                 })
             };
             let equal_count = changes.iter().filter(is_equal).count();
-            let candidate = BrokerDecisionCandidate {
+            candidates.push(BrokerDecisionCandidate {
                 result,
                 partition_changes,
                 equal_count,
-            };
-            if best_candidate
-                .as_ref()
-                .is_none_or(|best_candidate| candidate.rank() < best_candidate.rank())
-            {
-                best_candidate = Some(candidate);
-            }
+            });
         }
+
+        // The best candidate has the most changes equal to the log's, and then the fewest changes
+        // in total. In a tie, the more likely request wins, which comes first.
+        let best_candidate = candidates.into_iter().min_by_key(|candidate| {
+            (
+                Reverse(candidate.equal_count),
+                candidate.partition_changes.len(),
+            )
+        });
         best_candidate.expect("a cause has a request")
     }
 
@@ -649,7 +644,7 @@ impl Rehearsal {
 
         self.report.compare(
             image,
-            &open_decision.cause,
+            open_decision.cause,
             logged.offset,
             Some(&logged.versioned),
             Ok(expected_change.as_ref()),
@@ -668,7 +663,7 @@ impl Rehearsal {
         for expected_change in open_decision.expected_changes.values() {
             self.report.compare(
                 image,
-                &open_decision.cause,
+                open_decision.cause,
                 open_decision.broker_record_offset,
                 None,
                 Ok(Some(expected_change)),

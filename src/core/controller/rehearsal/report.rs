@@ -399,14 +399,14 @@ impl Report {
     }
 
     /// Counts a decision that is compared.
-    pub(super) fn count_decision(&mut self, cause: &DecisionCause) {
+    pub(super) fn count_decision(&mut self, cause: DecisionCause) {
         self.counts.decisions += 1;
-        self.decisions_by_kind[kind_index(*cause)] += 1;
+        self.decisions_by_kind[kind_index(cause)] += 1;
         self.has_restart |=
-            matches!(cause, DecisionCause::Unfence(id) if self.stopped_brokers.contains(id));
+            matches!(cause, DecisionCause::Unfence(id) if self.stopped_brokers.contains(&id));
 
         // The placement of a new topic's replicas is copied from the log, so it is not compared.
-        if *cause == DecisionCause::CreateTopic {
+        if cause == DecisionCause::CreateTopic {
             self.count_skipped_decision(RANDOM_PLACEMENT_REASON);
         }
     }
@@ -417,7 +417,7 @@ impl Report {
     pub(super) fn compare(
         &mut self,
         image: &Image,
-        cause: &DecisionCause,
+        cause: DecisionCause,
         offset: Offset,
         logged_record: Option<&VersionedRecord>,
         kraftd_result: Result<Option<&VersionedRecord>, &String>,
@@ -425,7 +425,7 @@ impl Report {
         let logged_change = logged_record.and_then(as_partition_change);
         if let Some(change) = logged_change {
             if let DecisionCause::Fence(id) | DecisionCause::ShutDown(id) = cause {
-                self.stopped_brokers.insert(*id);
+                self.stopped_brokers.insert(id);
             }
             self.counts.partition_changes += 1;
             self.counts.unclean_elections += u64::from(is_unclean_election(image, change));
@@ -448,7 +448,7 @@ impl Report {
         let known_reason = if is_unproven {
             None
         } else {
-            self.known_reason(image, *cause, logged_record, kraftd_result)
+            self.known_reason(image, cause, logged_record, kraftd_result)
         };
         let count_with_same_reason = self.count_difference(known_reason);
         if count_with_same_reason > EXAMPLES_MAX {
@@ -461,7 +461,7 @@ impl Report {
         };
         self.differences.push(Difference {
             offset,
-            cause: describe_cause(*cause),
+            cause: describe_cause(cause),
             partition: logged_change.or(kraftd_change).and_then(partition_name),
             logged_record: logged_record.map(without_secrets),
             kraftd_record: kraftd_result

@@ -45,8 +45,9 @@ const SMALL_QUERIES_AFTER_THROTTLE_MS: u64 = 60_000;
 const QUOTA_STATUS_NOTE_MS: u64 = 3_600_000;
 
 /// Whether the controller can query a broker's logs, to judge by the broker's latest answers.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 enum QueryAbility {
+    #[default]
     Unknown,
     Works,
     /// The controller's principal lacks an ACL on the topic of this partition.
@@ -90,7 +91,7 @@ impl LogAnswerState<'_> {
 }
 
 /// The state of the queries to one broker during one broker epoch.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct BrokerQueryState {
     epoch: BrokerEpoch,
     access: QueryAbility,
@@ -135,7 +136,11 @@ pub(in crate::controller) struct BrokerLogQueries {
 impl BrokerLogQueries {
     /// The query state of `broker`. It starts from scratch with each new broker epoch.
     fn state_mut(&mut self, broker: &Broker) -> &mut BrokerQueryState {
-        let initial = || BrokerQueryState::new(broker.epoch);
+        let initial = || BrokerQueryState {
+            epoch: broker.epoch,
+            detailed_partitions_max: PARTITIONS_PER_QUERY_MAX,
+            ..BrokerQueryState::default()
+        };
         let state = self.brokers.entry(broker.id).or_insert_with(initial);
         if state.epoch != broker.epoch {
             *state = initial();
@@ -475,26 +480,6 @@ impl BrokerLogQueries {
 }
 
 impl BrokerQueryState {
-    const fn new(epoch: BrokerEpoch) -> Self {
-        Self {
-            epoch,
-            access: QueryAbility::Unknown,
-            has_worked: false,
-            pending: BTreeMap::new(),
-            pending_batches: BTreeMap::new(),
-            throttled: BTreeSet::new(),
-            detailed_partitions_max: PARTITIONS_PER_QUERY_MAX,
-            throttled_until: Instant(0),
-            missed_election_at: None,
-            next_query_at: Instant(0),
-            next_batch_query_at: Instant(0),
-            last_batch_at: None,
-            consecutive_failures: 0,
-            next_check_at: Instant(0),
-            check_doublings: 0,
-        }
-    }
-
     /// Removes as many pending partitions as fit into one query, and returns those about which the
     /// broker has something new to answer.
     fn take_partitions_for_next_query<'a>(

@@ -4,7 +4,6 @@
 use super::{DecisionDraft, SafeguardPolicy};
 use crate::controller::View;
 use crate::controller::partitions::leaders::{ElectionType, LeaderElector};
-use crate::controller::partitions::rules::ElectionRules;
 use crate::image::ScanPosition;
 use crate::types::format::list;
 use crate::types::{Instant, NodeId};
@@ -47,8 +46,8 @@ impl BrokerDemotion {
         draft: &mut DecisionDraft<'_>,
     ) -> bool {
         let now = view.now.instant;
-        let rules = ElectionRules::new(SafeguardPolicy::of(view));
         let elections = LeaderElector::new(view, ElectionType::Preferred);
+        let rules = elections.rules;
 
         let configured = Vec::from_iter(rules.demoted_brokers.ids());
         let has_demotion_ended = self.demoted.iter().any(|id| !configured.contains(id));

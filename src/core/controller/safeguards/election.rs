@@ -1,25 +1,13 @@
 //! Applies the safeguards to Kafka's election of a partition leader: ranks demoted and sick brokers
-//! last, and decides whether the election must wait for a log comparison.
+//! last.
 
 use std::borrow::Cow;
 
-use super::log_comparison::gate::ComparisonGate;
 use crate::controller::partitions::election::{
     Election, ElectionBasis, LeaderChoice, ProposedPartition, kafka_choice,
 };
 use crate::controller::partitions::rules::ElectionRules;
-use crate::image::FoundPartition;
 use crate::types::NodeId;
-
-/// Whether and when the replica that an election has chosen becomes the partition's leader.
-#[derive(Clone, Copy, Debug)]
-pub(in crate::controller) enum ElectionOutcome {
-    Now(LeaderChoice),
-    /// The partition has no leader until the logs of its replicas have been compared.
-    AfterComparison(LeaderChoice),
-    /// No replica can lead.
-    Offline,
-}
 
 /// The replica that Kafka would elect if the demoted brokers, and after them the sick ones, were at
 /// the end of the partition's replica list.
@@ -59,29 +47,4 @@ pub(in crate::controller) fn choose_leader(
         kind
     };
     kafka_choice(partition, &order, kind, may_lead)
-}
-
-impl ElectionOutcome {
-    /// Determines whether the elected replica `choice` leads at once, or only after a log
-    /// comparison. `replicas` are the partition's replicas after the change. If `gate` is `None`,
-    /// no election waits.
-    pub(in crate::controller) fn from_choice(
-        choice: Option<LeaderChoice>,
-        gate: Option<&ComparisonGate<'_>>,
-        found: FoundPartition<'_>,
-        replicas: &[i32],
-    ) -> Self {
-        let Some(choice) = choice else {
-            return Self::Offline;
-        };
-
-        let needs_comparison = |gate: &ComparisonGate<'_>| {
-            gate.may_lack_committed_messages(found, replicas, choice) && gate.can_compare(found)
-        };
-        if choice.broker != found.state.leader() && gate.is_some_and(needs_comparison) {
-            Self::AfterComparison(choice)
-        } else {
-            Self::Now(choice)
-        }
-    }
 }

@@ -60,9 +60,9 @@
 //!
 //! # Shared parts
 //!
-//! `policy` resolves the configs. `election` applies the ranking and the log comparison to Kafka's
-//! election, and `draft` collects a decision's records and deferred elections. `broker_access`
-//! tracks whether the controller can query each broker, and `notes` reports to `kraftd status`.
+//! `policy` resolves the configs. `election` applies the ranking to Kafka's election, and `draft`
+//! collects a decision's records and deferred elections. `broker_access` tracks whether the
+//! controller can query each broker, and `notes` reports to `kraftd status`.
 //!
 //! # Departures from Kafka outside of this folder
 //!
@@ -104,7 +104,7 @@ pub use crash_detection::CrashSignal;
 pub use crash_detection::exempt::CrashExemptions;
 pub use crash_detection::ports::{PortProbe, PortProber};
 pub(super) use draft::DecisionDraft;
-pub(super) use election::{ElectionOutcome, choose_leader};
+pub(super) use election::choose_leader;
 pub(super) use events::HeartbeatOutcome;
 pub use events::Safeguards;
 pub use log_comparison::ComparisonCounts;

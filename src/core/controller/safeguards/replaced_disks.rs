@@ -49,7 +49,7 @@ pub(in crate::controller) enum DirectoryRefusal {
 /// could let an empty replica on a replaced disk become the leader.
 pub(in crate::controller) struct ReplacedDiskRule<'a> {
     rules: ElectionRules<'a>,
-    election_configs: ElectionConfigs<'a>,
+    election_configs: ElectionConfigs,
     /// The brokers whose registered processes may have ended, to judge by their sessions.
     absent_brokers: BTreeSet<i32>,
     /// The brokers whose new directories the operator has declared to be complete copies.

@@ -51,7 +51,7 @@ pub(in crate::controller) fn decide(
         let change = match changes_by_user.get(name) {
             // This user already has an error. Keep it, because only the first error is reported.
             Some(Err(_)) => continue,
-            Some(Ok(_)) => Err(error(
+            Some(Ok(_)) => Err(ApiError::new(
                 ErrorCode::DuplicateResource,
                 "A user credential cannot be altered twice in the same request",
             )),
@@ -91,10 +91,6 @@ pub(in crate::controller) fn decide(
     Ok(Decision::atomic(records, reply))
 }
 
-fn error(code: ErrorCode, message: &str) -> ApiError {
-    ApiError::new(code, message)
-}
-
 /// Checks the user's name and the mechanism, and returns the mechanism.
 fn check_user(
     name: &str,
@@ -103,19 +99,15 @@ fn check_user(
 ) -> Result<ScramMechanism, ApiError> {
     if !is_scram_supported {
         let message = "The current metadata.version does not support SCRAM";
-        return Err(error(ErrorCode::UnsupportedVersion, message));
+        return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
     }
     if name.is_empty() {
         let message = "Username must not be empty";
-        return Err(error(ErrorCode::UnacceptableCredential, message));
+        return Err(ApiError::new(ErrorCode::UnacceptableCredential, message));
     }
-    let unknown_mechanism_error = || {
-        error(
-            ErrorCode::UnsupportedSaslMechanism,
-            "Unknown SCRAM mechanism",
-        )
-    };
-    ScramMechanism::of(mechanism).ok_or_else(unknown_mechanism_error)
+    let message = "Unknown SCRAM mechanism";
+    ScramMechanism::of(mechanism)
+        .ok_or_else(|| ApiError::new(ErrorCode::UnsupportedSaslMechanism, message))
 }
 
 /// A change of one SCRAM credential: its new value, or its deletion if there is no upsertion.
@@ -140,7 +132,7 @@ impl CredentialChange<'_> {
             }
             _ => return Ok(()),
         };
-        Err(error(code, message))
+        Err(ApiError::new(code, message))
     }
 
     fn record(&self, name: &str) -> Result<VersionedRecord, ApiError> {
@@ -159,7 +151,7 @@ impl CredentialChange<'_> {
             // The Java controller fails here with UNKNOWN_SERVER_ERROR, which does not name the
             // cause.
             let message = "The salted password must not be empty";
-            return Err(error(ErrorCode::UnacceptableCredential, message));
+            return Err(ApiError::new(ErrorCode::UnacceptableCredential, message));
         }
 
         let keys = self.mechanism.keys(&upsertion.salted_password);
@@ -193,39 +185,35 @@ pub fn describe(
     }
 
     let mut size = ResponseSize::default();
-    let results = users.into_iter().map(|(name, if_named_once)| {
+    let mut results = Vec::new();
+    for (name, if_named_once) in users {
         size.add(response_size::item_size([name]))?;
-        let result = DescribeUserScramCredentialsResult::default().with_user(text(name));
-        let failure_fields = |code: ErrorCode, message: &str| {
-            let message = text(&format!("{message}: {name}"));
-            (code.code(), Some(message), Vec::new())
-        };
-
+        let mut result = DescribeUserScramCredentialsResult::default().with_user(text(name));
         let credential_infos =
             Vec::from_iter(image.scram_of(name).map(|(mechanism, credential)| {
                 CredentialInfo::default()
                     .with_mechanism(mechanism)
                     .with_iterations(credential.iterations)
             }));
-        let (code, message, credential_infos) = if if_named_once.is_none() {
-            failure_fields(
+
+        let user_error = |code, message: &str| ApiError::new(code, format!("{message}: {name}"));
+        let error = if if_named_once.is_none() {
+            Some(user_error(
                 ErrorCode::DuplicateResource,
                 "Cannot describe SCRAM credentials for the same user twice in a single request",
-            )
+            ))
         } else if credential_infos.is_empty() {
-            failure_fields(
+            Some(user_error(
                 ErrorCode::ResourceNotFound,
                 "Attempt to describe a user credential that does not exist",
-            )
+            ))
         } else {
-            (0, None, credential_infos)
+            result.credential_infos = credential_infos;
+            None
         };
-        Ok(result
-            .with_error_code(code)
-            .with_error_message(message)
-            .with_credential_infos(credential_infos))
-    });
-    let results = results.collect::<Result<_, ApiError>>()?;
+        let (code, message) = error_fields(error);
+        results.push(result.with_error_code(code).with_error_message(message));
+    }
     Ok(DescribeUserScramCredentialsResponse::default()
         .with_error_message(None)
         .with_results(results))

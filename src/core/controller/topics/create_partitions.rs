@@ -45,14 +45,8 @@ pub(in crate::controller) fn decide(
         .filter(|(name, _)| !denied_names.contains(*name));
     check_partition_total(view, allowed_topics.filter_map(|(_, topic)| topic.as_ref()))?;
 
-    let first_strict_version = mutation_quota::CREATE_PARTITIONS_FIRST_STRICT_VERSION;
-    let mut quota_meter = QuotaMeter::new(
-        view,
-        &mut soft.mutation_buckets,
-        context,
-        version,
-        first_strict_version,
-    );
+    let is_strict = version >= mutation_quota::CREATE_PARTITIONS_FIRST_STRICT_VERSION;
+    let mut quota_meter = QuotaMeter::new(view, &mut soft.mutation_buckets, context, is_strict);
     let mut partition_limits = PartitionLimits::new(view);
     let mut records = Vec::new();
     let mut results = Vec::with_capacity(topics.len());

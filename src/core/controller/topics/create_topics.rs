@@ -12,13 +12,12 @@ use super::mutation_quota::{self, QuotaMeter};
 use super::new_partitions::{self, ALL_FENCED, AssignmentError, NewPartition};
 use super::protection::{PartitionLimits, is_internal};
 use super::{leftovers, topic_names};
-use crate::controller::configs::incremental::{self, Operation};
-use crate::controller::security::authorize::{self, Audit, Resource};
+use crate::controller::configs::new_topic_records;
+use crate::controller::security::authorize::{Audit, Operation, Resource};
 use crate::controller::{
     Context, Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, check_record_limit,
     error_fields, invalid_config, invalid_request, policy_violation, unique_items,
 };
-use crate::image::ConfigResource;
 use crate::records::{Record, TopicRecord, VersionedRecord};
 use crate::types::ids::METADATA_TOPIC;
 use crate::types::{ApiError, ErrorCode};
@@ -39,14 +38,8 @@ pub(in crate::controller) fn decide(
         return Err(too_many_partitions_error());
     }
 
-    let first_strict_version = mutation_quota::CREATE_TOPICS_FIRST_STRICT_VERSION;
-    let mut quota_meter = QuotaMeter::new(
-        view,
-        &mut soft.mutation_buckets,
-        context,
-        version,
-        first_strict_version,
-    );
+    let is_strict = version >= mutation_quota::CREATE_TOPICS_FIRST_STRICT_VERSION;
+    let mut quota_meter = QuotaMeter::new(view, &mut soft.mutation_buckets, context, is_strict);
     let (mut topics, mut rejected_topics) = reject_invalid_names(request.topics);
     keep_authorized(view, context, &mut topics, &mut rejected_topics);
     check_partition_total(view, &topics)?;
@@ -125,10 +118,9 @@ fn keep_authorized(
     topics: &mut Vec<CreatableTopic>,
     rejected_topics: &mut RejectedTopics,
 ) {
-    let create_operation = authorize::Operation::Create;
     if view.allows_with(
         context,
-        create_operation,
+        Operation::Create,
         Resource::Cluster,
         Audit::AllowedOnly,
     ) {
@@ -136,7 +128,7 @@ fn keep_authorized(
     }
 
     topics.retain(|topic| {
-        let is_allowed = view.allows(context, create_operation, Resource::Topic(&topic.name));
+        let is_allowed = view.allows(context, Operation::Create, Resource::Topic(&topic.name));
         if !is_allowed {
             let code = ErrorCode::TopicAuthorizationFailed;
             let error = ApiError::new(code, "Authorization failed.");
@@ -157,9 +149,8 @@ pub(in crate::controller) fn refuses_all(
         return false;
     }
 
-    let create_operation = authorize::Operation::Create;
     let allows = |resource: Resource<'_>| {
-        view.allows_with(context, create_operation, resource, Audit::Nothing)
+        view.allows_with(context, Operation::Create, resource, Audit::Nothing)
     };
     let is_allowed =
         |topic: &CreatableTopic| allows(Resource::Cluster) || allows(Resource::Topic(&topic.name));
@@ -201,7 +192,7 @@ fn create_topic(
     let name = topic.name.as_str();
     check_name(view, name)?;
     let configs = config_values(topic)?;
-    let config_records = config_records(view, context, name, &configs)?;
+    let config_records = new_topic_records(view, context, name, &configs)?;
     let partitions = if topic.assignments.is_empty() {
         place_automatically(view, soft, topic)?
     } else {
@@ -231,10 +222,9 @@ fn create_topic(
 
     // The response has the topic's configs, partition count and replication factor only if the
     // principal may describe the configs.
-    let describe_operation = authorize::Operation::DescribeConfigs;
     if view.allows_with(
         context,
-        describe_operation,
+        Operation::DescribeConfigs,
         Resource::Topic(name),
         Audit::AllowedOnly,
     ) {
@@ -300,25 +290,6 @@ fn config_values(topic: &CreatableTopic) -> Result<BTreeMap<&str, &str>, ApiErro
         "Null value not supported for topic configs: {}",
         null_configs.join(",")
     )))
-}
-
-fn config_records(
-    view: &View<'_>,
-    context: &Context,
-    name: &str,
-    configs: &BTreeMap<&str, &str>,
-) -> Result<Vec<VersionedRecord>, ApiError> {
-    if configs.is_empty() {
-        return Ok(Vec::new());
-    }
-
-    let resource = ConfigResource::topic(name);
-    let operations = configs
-        .iter()
-        .map(|(key, value)| ((*key).to_owned(), Operation::Set(Some((*value).to_owned()))))
-        .collect();
-    let altered_resource = incremental::AlteredResource::NewTopic(&resource);
-    incremental::alter_and_clear_elr(view, context, altered_resource, &operations)
 }
 
 /// Creates the partitions of a topic without a manual assignment. The checks run in the same order

@@ -9,7 +9,7 @@ use kafka_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse, TopicN
 use super::leftovers;
 use super::mutation_quota::{self, QuotaMeter};
 use super::protection::ProtectedTopics;
-use crate::controller::security::authorize::{self, Audit, Operation, Resource};
+use crate::controller::security::authorize::{Audit, Operation, Resource, authorization_error};
 use crate::controller::{
     Context, Decision, Reply, SoftState, View, check_batch_item_limit, check_record_limit,
     error_fields, text, unique_items,
@@ -57,14 +57,8 @@ pub(in crate::controller) fn decide(
 
     let mut records = Vec::with_capacity(names_by_id.len());
     let mut config_removals = Vec::new();
-    let first_strict_version = mutation_quota::DELETE_TOPICS_FIRST_STRICT_VERSION;
-    let mut quota_meter = QuotaMeter::new(
-        view,
-        &mut soft.mutation_buckets,
-        context,
-        version,
-        first_strict_version,
-    );
+    let is_strict = version >= mutation_quota::DELETE_TOPICS_FIRST_STRICT_VERSION;
+    let mut quota_meter = QuotaMeter::new(view, &mut soft.mutation_buckets, context, is_strict);
     let protected_topics = ProtectedTopics::new(view);
     for (id, name) in names_by_id {
         let removal = protected_topics
@@ -190,24 +184,30 @@ fn resolve_topics(
     results: &mut Vec<DeletableTopicResult>,
 ) -> BTreeMap<Uuid, TopicName> {
     let mut names = BTreeMap::new();
-    let permissions = TopicPermissions::of(view, context);
-    let authorization_error = || {
-        Some(authorize::authorization_error(
-            ErrorCode::TopicAuthorizationFailed,
-        ))
+
+    // A principal with DELETE on the cluster may delete and describe all topics.
+    let covers_all_topics = view.allows_with(
+        context,
+        Operation::Delete,
+        Resource::Cluster,
+        Audit::AllowedOnly,
+    );
+    let allows = |operation, name: &str| {
+        covers_all_topics || view.allows(context, operation, Resource::Topic(name))
     };
+    let denial = || Some(authorization_error(ErrorCode::TopicAuthorizationFailed));
 
     for id in requested.ids {
         match view.committed.topic_by_id(id) {
             Some(topic) => {
                 let name = TopicName(text(topic.name()));
-                if permissions.may_delete(&name) {
+                if allows(Operation::Delete, &name) {
                     names.insert(id, name);
                 } else {
                     // The response reveals the name only to a principal that may describe the
                     // topic.
-                    let name = permissions.may_describe(&name).then_some(name);
-                    results.push(topic_result(name, id, authorization_error()));
+                    let name = allows(Operation::Describe, &name).then_some(name);
+                    results.push(topic_result(name, id, denial()));
                 }
             }
             None => results.push(topic_result(None, id, Some(unknown_topic_id_error()))),
@@ -218,8 +218,8 @@ fn resolve_topics(
     for name in requested.names {
         // Check the permission before the lookup, so that the error does not reveal whether the
         // topic exists.
-        if !permissions.may_describe(&name) {
-            results.push(topic_result(Some(name), Uuid::nil(), authorization_error()));
+        if !allows(Operation::Describe, &name) {
+            results.push(topic_result(Some(name), Uuid::nil(), denial()));
             continue;
         }
         let Some(topic) = view.committed.topic_by_name(&name) else {
@@ -230,8 +230,8 @@ fn resolve_topics(
         };
 
         let id = topic.id();
-        if !permissions.may_delete(&name) {
-            results.push(topic_result(Some(name), Uuid::nil(), authorization_error()));
+        if !allows(Operation::Delete, &name) {
+            results.push(topic_result(Some(name), Uuid::nil(), denial()));
             continue;
         }
         if duplicate_ids.contains(&id) || names.contains_key(&id) {
@@ -245,42 +245,6 @@ fn resolve_topics(
         }
     }
     names
-}
-
-/// Checks the permissions of a DeleteTopics request's principal.
-struct TopicPermissions<'a> {
-    view: &'a View<'a>,
-    context: &'a Context,
-    /// Whether the principal has DELETE on the cluster, and so may delete and describe all topics.
-    covers_all_topics: bool,
-}
-
-impl<'a> TopicPermissions<'a> {
-    fn of(view: &'a View<'a>, context: &'a Context) -> Self {
-        Self {
-            view,
-            context,
-            covers_all_topics: view.allows_with(
-                context,
-                Operation::Delete,
-                Resource::Cluster,
-                Audit::AllowedOnly,
-            ),
-        }
-    }
-
-    fn allows(&self, operation: Operation, name: &str) -> bool {
-        let topic = Resource::Topic(name);
-        self.covers_all_topics || self.view.allows(self.context, operation, topic)
-    }
-
-    fn may_describe(&self, name: &str) -> bool {
-        self.allows(Operation::Describe, name)
-    }
-
-    fn may_delete(&self, name: &str) -> bool {
-        self.allows(Operation::Delete, name)
-    }
 }
 
 fn unknown_topic_id_error() -> ApiError {

@@ -303,18 +303,17 @@ pub(super) struct QuotaMeter {
 }
 
 impl QuotaMeter {
-    /// Creates the meter for one request. From API version `first_strict_version` on, a request
-    /// above the quota is rejected instead of delayed.
+    /// Creates the meter for one request. If `is_strict`, a request above the quota is rejected
+    /// instead of delayed.
     pub(super) fn new(
         view: &View<'_>,
         buckets: &mut MutationBuckets,
         context: &Context,
-        version: i16,
-        first_strict_version: i16,
+        is_strict: bool,
     ) -> Self {
         Self {
             quota: AppliedQuota::of(view, buckets, context),
-            is_strict: version >= first_strict_version,
+            is_strict,
             throttle_ms: 0,
         }
     }
@@ -404,7 +403,8 @@ mod tests {
         let version = i16::from(*mode == "strict");
         let mut results: Vec<String> = cells[..3].iter().map(|cell| (*cell).to_owned()).collect();
         world.rule(|view, soft| {
-            let mut meter = QuotaMeter::new(view, &mut soft.mutation_buckets, &context, version, 1);
+            let mut meter =
+                QuotaMeter::new(view, &mut soft.mutation_buckets, &context, version >= 1);
             for charge in charges {
                 let partitions = charge.split(' ').next().unwrap();
                 let outcome = meter.charge(

@@ -39,7 +39,7 @@ pub(in crate::controller) struct LogComparator<'a> {
     /// every replica, even for one that is down.
     waits_for_all_replicas: bool,
     rules: ElectionRules<'a>,
-    election_configs: ElectionConfigs<'a>,
+    election_configs: ElectionConfigs,
     directory_assignments: &'a PendingDirectoryAssignments,
 }
 
@@ -208,16 +208,13 @@ impl<'a> LogComparator<'a> {
     ) -> Option<VersionedRecord> {
         let is_leader = |id| id == leader;
         let min_isr = self.election_configs.of_topic(found.topic).min_isr;
-        let change = PartitionChangeBuilder::new(self.rules, found, min_isr)
+        let mut change = PartitionChangeBuilder::new(self.rules, found, min_isr)
             .may_lead(&is_leader)
             .election(Election::Unclean);
-
-        match self.refused_new_directory(found, leader) {
-            Some(directory) => change
-                .directory(leader, directory)
-                .record_without_comparison(),
-            None => change.record_without_comparison(),
+        if let Some(directory) = self.refused_new_directory(found, leader) {
+            change = change.directory(leader, directory);
         }
+        change.record_without_comparison()
     }
 
     /// The reason for which Kafka could elect broker `id`, if that broker ran and no other did.

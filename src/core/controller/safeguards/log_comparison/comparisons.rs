@@ -10,7 +10,7 @@ use super::verdict::ComparisonVerdict;
 use super::waiting_election::{PendingClaim, WaitingElection};
 use crate::controller::partitions::election::{ElectionBasis, LeaderChoice};
 use crate::controller::safeguards::broker_access::{BrokerLogQueries, LogAnswerState};
-use crate::controller::safeguards::{DecisionDraft, ElectionOutcome, SafeguardPolicy};
+use crate::controller::safeguards::{DecisionDraft, SafeguardPolicy};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::records::{Record, VersionedRecord};
@@ -519,16 +519,9 @@ impl LogComparisons {
         // reached this partition yet, or the last leader has returned while a requested unclean
         // election waits, whose choice has no claim. An unclean election that has not begun does
         // not count: the Java controller too can leave it to its periodic round.
-        let choice = comparator.restarted_election(found).leader_choice();
-        let gate = self.gate(view);
-        match ElectionOutcome::from_choice(choice, gate.as_ref(), found, partition.replicas()) {
-            ElectionOutcome::AfterComparison(choice)
-                if choice.basis != ElectionBasis::FirstAvailable =>
-            {
-                Some(choice)
-            }
-            _ => None,
-        }
+        let choice = comparator.restarted_election(found).leader_choice()?;
+        let is_deferred = self.gate(view)?.defers(found, partition.replicas(), choice);
+        (is_deferred && choice.basis != ElectionBasis::FirstAvailable).then_some(choice)
     }
 
     /// Adds the records of the election that waits with `claim` to `draft`, without any further

@@ -63,25 +63,18 @@ impl<'a> ComparisonEnding<'a> {
         counts: &mut ComparisonCounts,
         draft: &mut DecisionDraft<'_>,
     ) {
-        let Self {
-            found,
-            claim,
-            candidates,
-            leader,
-            proof,
-        } = self;
+        let candidates = &self.candidates;
 
         let is_incomplete = candidates.all().any(|replica| replica.log.is_none());
         counts.compared += 1;
         counts.incomplete += u64::from(is_incomplete);
-        counts.overruled += u64::from(proof.is_some());
+        counts.overruled += u64::from(self.proof.is_some());
         for replica in candidates.all() {
-            access.on_election_concluded(comparator.view, NodeId(replica.broker), found.key());
+            access.on_election_concluded(comparator.view, NodeId(replica.broker), self.found.key());
         }
 
-        if let Some(leader_change) = comparator.election_record(found, leader) {
-            let evidence = report_comparison(found, &candidates, claim, leader, proof);
-            draft.extend([evidence, leader_change]);
+        if let Some(leader_change) = comparator.election_record(self.found, self.leader) {
+            draft.extend([report_comparison(&self), leader_change]);
         }
     }
 }
@@ -89,18 +82,15 @@ impl<'a> ComparisonEnding<'a> {
 /// Returns the metadata record that documents the log comparison, and precedes the election of
 /// `leader`. Logs a warning if messages may be lost, or if `leader` is not the replica that Kafka
 /// would elect; only in the latter case is there a `proof`.
-fn report_comparison(
-    found: FoundPartition<'_>,
-    candidates: &ElectionCandidates<'_>,
-    claim: ElectionBasis,
-    leader: i32,
-    proof: Option<Proof>,
-) -> VersionedRecord {
+fn report_comparison(ending: &ComparisonEnding<'_>) -> VersionedRecord {
+    let found = ending.found;
+    let leader = ending.leader;
+    let candidates = &ending.candidates;
     let elected = candidates.all().find(|replica| replica.broker == leader);
     let elected = elected.expect("the leader is a replica");
 
     let registered = candidates.all().map(|replica| {
-        let (standing, veto) = classify_replica(replica, elected, &candidates.choice, claim);
+        let (standing, veto) = classify_replica(replica, elected, &candidates.choice, ending.claim);
         // A denial ends the wait, so it is the reason for any answer that is still missing.
         let lacks_answer = matches!(standing, Standing::Silent | Standing::Unfinished);
         let denial = (lacks_answer && candidates.is_denied).then_some(Veto::Denied);
@@ -135,7 +125,7 @@ fn report_comparison(
     if let Some(doubt) = comparison.doubt().filter(|doubt| *doubt != Doubt::Down) {
         let name = found.topic.name();
         let index = found.index;
-        let role = if proof.is_some() {
+        let role = if ending.proof.is_some() {
             "broker"
         } else {
             "Kafka's default candidate"
@@ -146,10 +136,10 @@ fn report_comparison(
         );
     }
 
-    let Some(proof) = proof else {
+    let Some(proof) = ending.proof else {
         return comparison.record(None).at(0);
     };
-    let rescue = report_overruled_election(found, candidates, claim, leader, proof);
+    let rescue = report_overruled_election(ending, proof);
     comparison.record(Some(&rescue)).at(0)
 }
 
@@ -230,13 +220,10 @@ fn classify_replica(
 
 /// Logs that `leader` is elected instead of the replica that Kafka would elect. Returns both
 /// replicas' answers and the proof, for the metadata record.
-fn report_overruled_election(
-    found: FoundPartition<'_>,
-    candidates: &ElectionCandidates<'_>,
-    claim: ElectionBasis,
-    leader: i32,
-    proof: Proof,
-) -> Rescue {
+fn report_overruled_election(ending: &ComparisonEnding<'_>, proof: Proof) -> Rescue {
+    let found = ending.found;
+    let leader = ending.leader;
+    let candidates = &ending.candidates;
     let name = found.topic.name();
     let index = found.index;
     let choice = candidates.choice.broker;
@@ -255,7 +242,7 @@ fn report_overruled_election(
         topic_id: found.topic.id(),
         partition: index.0,
         proof,
-        is_unclean: claim != ElectionBasis::InIsrOrElr,
+        is_unclean: ending.claim != ElectionBasis::InIsrOrElr,
         leader: evidence_of(leader),
         choice: evidence_of(choice),
     }

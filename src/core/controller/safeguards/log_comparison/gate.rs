@@ -85,8 +85,21 @@ pub(in crate::controller) struct ComparisonGate<'a> {
 }
 
 impl ComparisonGate<'_> {
+    /// Whether the partition must stay without a leader until the logs have been compared, instead
+    /// of getting `choice` at once. `replicas` are the partition's replicas after the change.
+    pub(in crate::controller) fn defers(
+        &self,
+        found: FoundPartition<'_>,
+        replicas: &[i32],
+        choice: LeaderChoice,
+    ) -> bool {
+        choice.broker != found.state.leader()
+            && self.may_lack_committed_messages(found, replicas, choice)
+            && self.can_compare(found)
+    }
+
     /// Whether nothing proves that `choice`, one of `replicas`, has every committed message.
-    pub(in crate::controller) fn may_lack_committed_messages(
+    fn may_lack_committed_messages(
         &self,
         found: FoundPartition<'_>,
         replicas: &[i32],

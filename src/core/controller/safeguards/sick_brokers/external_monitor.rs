@@ -65,7 +65,7 @@ impl ExternalBrokerMonitor {
     /// The interval between two rounds of queries to the brokers ([`Self::start_round`]).
     #[must_use]
     pub const fn round_interval_ms(&self) -> u64 {
-        self.monitor.round_interval_ms()
+        self.monitor.thresholds.round_interval_ms
     }
 
     /// Whether further queries to the brokers could still reveal a sick broker. That is always so
@@ -112,7 +112,8 @@ impl ExternalBrokerMonitor {
                 let partition = found.state;
                 let lags = |id: &i32| !partition.isr().contains(id) && is_active(NodeId(*id));
                 if partition.leader() >= 0 && partition.replicas().iter().any(lags) {
-                    self.monitor.monitor_lagging_partition(image, found, now);
+                    let sample = &mut self.monitor.sample;
+                    sample.add_lagging_partition(image, found, now.plus_ms(Self::SESSION_MS));
                 }
             }
         }

@@ -60,13 +60,6 @@ impl FollowerFetchTest {
     }
 }
 
-/// A planned test of whether a follower can fetch from a leader, with the ISR shrink that starts
-/// it.
-struct FollowerFetchTestPlan {
-    isr_shrink: VersionedRecord,
-    test: FollowerFetchTest,
-}
-
 /// The latest fetch test for a leader that seems unreachable. Neither of its results lasts, because
 /// links fail and recover while that leader stays unreachable.
 #[derive(Debug)]
@@ -239,7 +232,8 @@ impl UnreachableLeaderCheck {
             .map_or(0, |previous| previous.repetitions.saturating_add(1));
         let backoff_ms = probation_backoff_ms(view, repetitions);
 
-        let Some(plan) = plan_follower_fetch_test(planner, suspect, followers, repetitions) else {
+        let plan = plan_follower_fetch_test(planner, suspect, followers, repetitions);
+        let Some((isr_shrink, test)) = plan else {
             // A failed test can itself have used up the spare follower. While that follower is
             // missing, the failure is current, and its return will still be noticed.
             if let Some(previous) = previous
@@ -251,11 +245,11 @@ impl UnreachableLeaderCheck {
             return true;
         };
 
-        records.push(plan.isr_shrink);
+        records.push(isr_shrink);
         let test = LinkTest {
-            test: plan.test,
+            test,
             repetitions,
-            expires_at: plan.test.deadline.plus_ms(backoff_ms),
+            expires_at: test.deadline.plus_ms(backoff_ms),
             has_failed: false,
             works_since: None,
         };
@@ -265,13 +259,13 @@ impl UnreachableLeaderCheck {
 }
 
 /// Plans to remove one of `followers` from an ISR that can spare it, and whose leader is another
-/// broker than `suspect`.
+/// broker than `suspect`. Returns that ISR shrink, and the test that it starts.
 fn plan_follower_fetch_test(
     planner: &FailoverPlanner<'_>,
     suspect: NodeId,
     followers: &BTreeSet<NodeId>,
     repetitions: u32,
-) -> Option<FollowerFetchTestPlan> {
+) -> Option<(VersionedRecord, FollowerFetchTest)> {
     let view = planner.view;
     let deadline = view
         .now
@@ -296,7 +290,7 @@ fn plan_follower_fetch_test(
                     removed_follower: Some(follower.0),
                     deadline,
                 };
-                Some(FollowerFetchTestPlan { isr_shrink, test })
+                Some((isr_shrink, test))
             })
     })
 }

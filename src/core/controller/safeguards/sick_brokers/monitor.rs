@@ -28,7 +28,7 @@ pub(super) fn max_sick_brokers(image: &Image) -> usize {
 }
 
 /// What heartbeats and log queries have shown about one broker's health during one broker epoch.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct BrokerObservations {
     epoch: BrokerEpoch,
     pub applied_offset: Option<AppliedOffset>,
@@ -52,22 +52,6 @@ pub(super) struct BrokerObservations {
 }
 
 impl BrokerObservations {
-    const fn new(epoch: BrokerEpoch) -> Self {
-        Self {
-            epoch,
-            applied_offset: None,
-            last_append: None,
-            last_follower_append: None,
-            served_follower_at: None,
-            image_when_stuck: None,
-            commit_progress: None,
-            answered_at: None,
-            next_query_at: Instant(0),
-            is_query_unanswered: false,
-            unanswered_queries: 0,
-        }
-    }
-
     /// Records that a query is sent to the broker, and returns which of `listeners` it goes to.
     fn start_query<'a>(
         &mut self,
@@ -135,12 +119,6 @@ impl BrokerMonitor {
         }
     }
 
-    /// The interval between two rounds of queries to the brokers ([`Self::start_round`]).
-    #[must_use]
-    pub const fn round_interval_ms(&self) -> u64 {
-        self.thresholds.round_interval_ms
-    }
-
     /// How many rounds of log end offset queries it takes to reach each broker once.
     pub(super) fn rounds_to_query_all_brokers(image: &Image) -> usize {
         image
@@ -166,7 +144,10 @@ impl BrokerMonitor {
 
     /// What we know about the health of `broker`. Each new broker epoch starts from scratch.
     fn observations_mut(&mut self, broker: &Broker) -> &mut BrokerObservations {
-        let empty = || BrokerObservations::new(broker.epoch);
+        let empty = || BrokerObservations {
+            epoch: broker.epoch,
+            ..BrokerObservations::default()
+        };
         let observed = self.brokers.entry(broker.id).or_insert_with(empty);
         if observed.epoch != broker.epoch {
             *observed = empty();
@@ -212,19 +193,6 @@ impl BrokerMonitor {
     /// [`Self::start_tracking_stuck_broker`] has kept for `broker`.
     pub(super) fn stop_tracking_stuck_broker(&mut self, broker: &Broker) {
         self.observations_mut(broker).stop_tracking_stuck_broker();
-    }
-
-    /// Starts to monitor a partition whose follower seems to lag, unless its leader has reached the
-    /// limit on monitored partitions.
-    pub fn monitor_lagging_partition(
-        &mut self,
-        image: &Image,
-        found: FoundPartition<'_>,
-        now: Instant,
-    ) {
-        let monitored_until = now.plus_ms(self.thresholds.session_ms);
-        self.sample
-            .add_lagging_partition(image, found, monitored_until);
     }
 
     /// Records that the leader of `found` has asked to change the partition's ISR to `new_isr`.

@@ -19,7 +19,7 @@ pub(super) struct FailoverPlanner<'a> {
     pub view: &'a View<'a>,
     pub monitor: &'a BrokerMonitor,
     pub rules: ElectionRules<'a>,
-    election_configs: ElectionConfigs<'a>,
+    election_configs: ElectionConfigs,
     min_isr_defaults: MinIsrDefaults,
 }
 

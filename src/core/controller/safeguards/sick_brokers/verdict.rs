@@ -32,14 +32,6 @@ pub(super) struct ConfirmedStall<'a> {
     pub other_followers: OtherFollowersProgress,
 }
 
-impl BrokerMonitor {
-    /// The diagnoses of the active brokers that seem sick, in the order of their ids.
-    #[must_use]
-    pub fn diagnoses(&self, image: &Image, now: Instant) -> Vec<Diagnosis> {
-        FollowerStallPattern::new(self, image, now).diagnoses()
-    }
-}
-
 /// The metadata offsets that the other brokers have applied, to tell whether a broker with a stuck
 /// offset is behind them.
 struct BrokerMetadataOffsets {
@@ -55,11 +47,10 @@ pub(super) struct FollowerStallPattern<'a> {
     image: &'a Image,
     thresholds: SicknessThresholds,
     now: Instant,
-    confirmed: Vec<ConfirmedStall<'a>>,
-    /// For each follower, the indexes of its stalls in `confirmed`.
-    by_follower: BTreeMap<NodeId, Vec<usize>>,
-    /// For each leader, the indexes in `confirmed` of the stalls of its followers.
-    by_leader: BTreeMap<NodeId, Vec<usize>>,
+    /// For each follower, its confirmed stalls.
+    by_follower: BTreeMap<NodeId, Vec<ConfirmedStall<'a>>>,
+    /// For each leader, the confirmed stalls of its followers.
+    by_leader: BTreeMap<NodeId, Vec<ConfirmedStall<'a>>>,
     /// The metadata offsets of the healthy brokers. They are collected only once a broker's offset
     /// is stuck.
     cluster_offsets: OnceCell<BrokerMetadataOffsets>,
@@ -74,7 +65,6 @@ impl<'a> FollowerStallPattern<'a> {
             image,
             thresholds: monitor.thresholds,
             now,
-            confirmed: Vec::new(),
             by_follower: BTreeMap::new(),
             by_leader: BTreeMap::new(),
             cluster_offsets: OnceCell::new(),
@@ -96,21 +86,19 @@ impl<'a> FollowerStallPattern<'a> {
                 }
 
                 if stall.is_confirmed(pattern.thresholds, now) {
-                    let other_followers = pattern.other_followers(progress, follower, stall);
-                    let index = pattern.confirmed.len();
-                    pattern
-                        .by_follower
-                        .entry(follower.id)
-                        .or_default()
-                        .push(index);
-                    pattern.by_leader.entry(leader).or_default().push(index);
-                    pattern.confirmed.push(ConfirmedStall {
+                    let stalled = ConfirmedStall {
                         key,
                         leader,
                         follower,
                         stall,
-                        other_followers,
-                    });
+                        other_followers: pattern.other_followers(progress, follower, stall),
+                    };
+                    pattern
+                        .by_follower
+                        .entry(follower.id)
+                        .or_default()
+                        .push(stalled);
+                    pattern.by_leader.entry(leader).or_default().push(stalled);
                 }
             }
         }
@@ -185,8 +173,7 @@ impl<'a> FollowerStallPattern<'a> {
         &self,
         id: NodeId,
     ) -> impl Iterator<Item = &ConfirmedStall<'a>> + Clone {
-        let indexes = self.by_follower.get(&id).into_iter().flatten();
-        indexes.map(|index| &self.confirmed[*index])
+        self.by_follower.get(&id).into_iter().flatten()
     }
 
     /// The confirmed stalls in partitions that broker `id` leads.
@@ -194,8 +181,7 @@ impl<'a> FollowerStallPattern<'a> {
         &self,
         id: NodeId,
     ) -> impl Iterator<Item = &ConfirmedStall<'a>> + Clone {
-        let indexes = self.by_leader.get(&id).into_iter().flatten();
-        indexes.map(|index| &self.confirmed[*index])
+        self.by_leader.get(&id).into_iter().flatten()
     }
 
     fn active_brokers(&self) -> impl Iterator<Item = NodeId> + Clone {
@@ -445,7 +431,7 @@ impl<'a> FollowerStallPattern<'a> {
             }
         }
 
-        for stalled in &self.confirmed {
+        for stalled in self.by_follower.values().flatten() {
             if !is_explained(stalled) && self.is_stall_worth_reporting(stalled) {
                 illnesses
                     .entry(stalled.follower.id)

@@ -175,7 +175,20 @@ pub fn allows(
     let reason = decide(rules, resource_acls, principal, operation, |acl| {
         host.is_matched_by(acl)
     });
-    log_decision(requester, address, operation, resource, reason, audit);
+
+    // The macros build the text only if the level is enabled.
+    let build_line = || log_line(requester, address, (operation, resource), reason);
+    match (reason.allows(), audit) {
+        (false, Audit::AllowedAndDenied) => {
+            tracing::info!(target: AUDIT_LOGGER, "{}", build_line())
+        }
+        (true, Audit::AllowedAndDenied | Audit::AllowedOnly) => {
+            tracing::debug!(target: AUDIT_LOGGER, "{}", build_line())
+        }
+        (_, Audit::AllowedOnly | Audit::Nothing) => {
+            tracing::trace!(target: AUDIT_LOGGER, "{}", build_line())
+        }
+    }
     reason.allows()
 }
 
@@ -308,29 +321,6 @@ fn host_text(address: IpAddr) -> String {
                 .map(|part| format!("{part:x}"))
                 .collect();
             parts.join(":")
-        }
-    }
-}
-
-fn log_decision(
-    requester: Requester<'_>,
-    address: IpAddr,
-    operation: Operation,
-    resource: Resource<'_>,
-    reason: Reason<'_>,
-    audit: Audit,
-) {
-    let build_line = || log_line(requester, address, (operation, resource), reason);
-    // The macros build the text only if the level is enabled.
-    match (reason.allows(), audit) {
-        (false, Audit::AllowedAndDenied) => {
-            tracing::info!(target: AUDIT_LOGGER, "{}", build_line())
-        }
-        (true, Audit::AllowedAndDenied | Audit::AllowedOnly) => {
-            tracing::debug!(target: AUDIT_LOGGER, "{}", build_line())
-        }
-        (_, Audit::AllowedOnly | Audit::Nothing) => {
-            tracing::trace!(target: AUDIT_LOGGER, "{}", build_line())
         }
     }
 }
