@@ -90,11 +90,7 @@ fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'
 
     if has_handover {
         handover::step(view, &mut soft.handovers, &mut soft.brokers, records);
-    } else if soft
-        .safeguards
-        .step_demotion(view, records)
-        .needs_preferred_round
-    {
+    } else if soft.safeguards.step_demotion(view, records) {
         soft.preferred_elections.start(now);
     }
 }

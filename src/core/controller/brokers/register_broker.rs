@@ -42,8 +42,8 @@ pub(in crate::controller) fn decide(
         if let (ErrorCode::DuplicateBrokerRegistration, Some(broker)) =
             (error.code, registered_broker)
         {
-            soft.safeguards
-                .on_duplicate_registration(view, broker, address);
+            let second_processes = &mut soft.safeguards.second_processes;
+            second_processes.on_duplicate_registration(view, broker, address);
         }
     })
 }
@@ -67,7 +67,8 @@ pub(in crate::controller) fn step(
     register(view, soft, pending).inspect_err(|error| {
         if error.code == ErrorCode::DuplicateBrokerRegistration {
             soft.brokers.mark_possibly_crashed(id);
-            soft.safeguards.on_registration_delayed(view, id);
+            // The new process counts as starting while it waits for the old session to expire.
+            soft.safeguards.comparisons.on_broker_starting(view, id);
         }
         if let Some(line) =
             soft.rejected_registrations
@@ -142,7 +143,7 @@ fn register(
     }
 
     soft.brokers.register(id);
-    soft.safeguards.on_registration_decided();
+    soft.safeguards.directory_assignments.schedule_check_now();
     let epoch = record.broker_epoch;
     tracing::info!("Broker {id} registered with epoch {epoch}");
 

@@ -11,9 +11,8 @@ pub fn observe(view: &View<'_>, soft: &mut SoftState, signal: CrashSignal) -> Ve
     let periodic_due = soft.noop_due.min(soft.fencing_due);
     let mut records = soft.safeguards.draft(view);
 
-    let crashed_broker =
-        soft.safeguards
-            .decide_crash_fencing(view, &soft.brokers, signal, periodic_due);
+    let detector = &mut soft.safeguards.crash_detector;
+    let crashed_broker = detector.decide_fencing(view, &soft.brokers, signal, periodic_due);
     if let Some(broker) = crashed_broker {
         // Ending the session lets the broker's next process register at once.
         soft.brokers.end_session(broker.id, broker.epoch);

@@ -90,7 +90,8 @@ pub(in crate::controller) fn step(
     changes.decide_next_partitions(&mut pending);
 
     let draft = changes.records;
-    soft.safeguards.on_isr_changes_decided(view, &draft);
+    let sick_brokers = &mut soft.safeguards.sick_brokers;
+    sick_brokers.on_records_decided(view, &draft);
     let records = soft.safeguards.finish(view, draft);
 
     if pending.partitions.len() + pending.topics.len() > 0 {
@@ -207,9 +208,8 @@ impl IsrChanges<'_, '_> {
         }
 
         let isr = requested_isr(&requested);
-        let decision =
-            self.safeguards
-                .decide_isr_change(self.view, partition, &isr, config.min_isr);
+        let sick_brokers = &mut self.safeguards.sick_brokers;
+        let decision = sick_brokers.decide_isr_change(self.view, partition, &isr, config.min_isr);
         if decision == IsrDecision::RefuseForNow {
             // The leader keeps its ISR, and repeats the request at its next check.
             return error_result(index, ErrorCode::OperationNotAttempted);

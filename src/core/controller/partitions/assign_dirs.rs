@@ -61,9 +61,9 @@ pub(in crate::controller) fn decide(
     // process does not have them.
     let mut foreign_directories =
         BTreeSet::from_iter(request.directories.iter().map(|directory| directory.id));
+    let second_processes = &soft.safeguards.second_processes;
     foreign_directories.retain(|directory| {
-        soft.safeguards
-            .is_foreign_directory(view, &soft.brokers, broker, *directory)
+        second_processes.is_foreign_directory(view, &soft.brokers, broker, *directory)
     });
 
     let configs = ElectionConfigs::new(view);
@@ -104,10 +104,12 @@ pub(in crate::controller) fn decide(
         directories.push(directory.with_topics(topics));
     }
 
-    soft.safeguards
-        .on_directory_reports_decided(view, id, &directory_changes.refusals);
-    let are_all_refused =
-        assignment_count > 0 && directory_changes.refusals.len() == assignment_count;
+    let refusals = &directory_changes.refusals;
+    if refusals.contains(&DirectoryRefusal::CouldErase) {
+        let assignments = &mut soft.safeguards.directory_assignments;
+        assignments.on_replica_kept_offline(view, id);
+    }
+    let are_all_refused = assignment_count > 0 && refusals.len() == assignment_count;
     let records = directory_changes.finish(view);
     if are_all_refused && records.is_empty() {
         return Err(ErrorCode::LeaderNotAvailable.into());
@@ -183,7 +185,7 @@ impl<'a> DirectoryChanges<'a> {
             return Err(ErrorCode::LeaderNotAvailable);
         }
 
-        let refusal = safeguards.decide_directory_report(
+        let refusal = safeguards.directory_assignments.decide_assignment(
             &self.replaced_disk_rule,
             partition,
             self.broker,

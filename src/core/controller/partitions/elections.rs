@@ -73,7 +73,7 @@ impl ElectionRound {
             && self.position == ScanPosition::default()
             && self.kind.needed_count(view.image) > 0
         {
-            safeguards.on_preferred_round_start(view);
+            safeguards.catch_up.update_catching_up_brokers(view);
         }
 
         // `leader.imbalance.election.max.per.run` limits only preferred elections. A round ends
@@ -129,7 +129,8 @@ impl ElectionRound {
         let must_wait = |partition: Partition<'_>| {
             let preferred_replica = || rules.best_ranked_replica(partition.replicas(), |_| true);
             partition.leader() >= 0
-                && preferred_replica().is_some_and(|id| safeguards.is_catching_up(view, id))
+                && preferred_replica()
+                    .is_some_and(|id| safeguards.catch_up.is_catching_up(view, id))
         };
         let is_candidate = |partition| {
             self.kind.is_needed(partition) && !elector.is_futile(partition) && !must_wait(partition)

@@ -317,7 +317,7 @@ impl Rehearsal {
         // reject or delay it.
         self.soft.brokers = Sessions::default();
         self.soft.handovers = Handovers::default();
-        self.soft.safeguards.disable_log_comparison();
+        self.soft.safeguards.comparisons.disable();
 
         let decision = decide(&view, &mut self.soft, version, &context, request)
             .map_err(|error| report::refusal_text(error.code.code(), error.message))?;

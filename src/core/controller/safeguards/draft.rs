@@ -54,34 +54,14 @@ impl DecisionDraft<'_> {
             _ => false,
         };
 
-        let PartitionChangeResult {
-            record,
-            deferred_election: deferred,
-        } = self.compute(change);
-        self.keep(PartitionChangeResult {
-            record: record.filter(elects_leader),
-            deferred_election: deferred,
-        });
-    }
-
-    pub(in crate::controller) fn push(&mut self, record: VersionedRecord) {
-        self.records.push(record);
-    }
-
-    pub(in crate::controller) fn extend(
-        &mut self,
-        records: impl IntoIterator<Item = VersionedRecord>,
-    ) {
-        self.records.extend(records);
-    }
-
-    pub(in crate::controller) fn reserve(&mut self, count: usize) {
-        self.records.reserve(count);
+        let mut changed = self.compute(change);
+        changed.record = changed.record.filter(elects_leader);
+        self.keep(changed);
     }
 }
 
 impl Deref for DecisionDraft<'_> {
-    type Target = [VersionedRecord];
+    type Target = Vec<VersionedRecord>;
 
     fn deref(&self) -> &Self::Target {
         &self.records

@@ -1,5 +1,6 @@
-//! The interface between the controller and the safeguards: passes each event to those that use it.
+//! Holds the state of all safeguards, and passes each event to those that use it.
 //!
+//! A handler that needs only one method of one safeguard calls it on that field of [`Safeguards`].
 //! `on_*` methods are notifications. `decide_*` methods update state too, and return a decision
 //! that the caller must follow. `is_*` methods change nothing.
 
@@ -7,38 +8,38 @@ use std::collections::BTreeMap;
 
 use kafka_protocol::messages::BrokerHeartbeatRequest;
 
+use super::crash_detection::CrashDetector;
 use super::crash_detection::ports::PortProber;
-use super::crash_detection::{CrashDetector, CrashSignal};
 use super::demotion::BrokerDemotion;
 use super::draft::DecisionDraft;
 use super::log_comparison::comparator::LogComparator;
 use super::log_comparison::{ComparisonCounts, ElectionRecordWriter, LogComparisons};
-use super::replaced_disks::{DirectoryRefusal, PendingDirectoryAssignments, ReplacedDiskRule};
+use super::replaced_disks::{PendingDirectoryAssignments, ReplacedDiskRule};
 use super::second_process::SecondProcessDetector;
 use super::shutdown_guard::{ShutdownDecision, ShutdownGuard};
-use super::sick_brokers::{IsrDecision, SickBrokerSafeguard, UnfenceDecision};
+use super::sick_brokers::{SickBrokerSafeguard, UnfenceDecision};
 use super::wait_for_sync::CatchUpTracker;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::unfinished::{ElectionResults, WorkQueue};
 use crate::controller::{Request, Settings, View};
-use crate::image::{Broker, FoundPartition, Image};
+use crate::image::{Broker, Image};
 use crate::records::VersionedRecord;
 use crate::types::log_end::{LogAnswer, LogQuery};
 use crate::types::{Instant, NodeId, Uuid};
 
 /// The in-memory state of all safeguards on the active controller.
 pub struct Safeguards {
-    pub(super) crash_detector: CrashDetector,
+    pub(in crate::controller) crash_detector: CrashDetector,
     pub(super) shutdown_guard: ShutdownGuard,
-    pub(super) directory_assignments: PendingDirectoryAssignments,
-    pub(super) second_processes: SecondProcessDetector,
-    pub(super) comparisons: LogComparisons,
-    pub(super) sick_brokers: SickBrokerSafeguard,
+    pub(in crate::controller) directory_assignments: PendingDirectoryAssignments,
+    pub(in crate::controller) second_processes: SecondProcessDetector,
+    pub(in crate::controller) comparisons: LogComparisons,
+    pub(in crate::controller) sick_brokers: SickBrokerSafeguard,
     /// The principals of the brokers that are no super users, and that the first ACL on the cluster
     /// could therefore lock out.
     pub(super) non_super_principals: BTreeMap<NodeId, String>,
     demotion: BrokerDemotion,
-    catch_up: CatchUpTracker,
+    pub(in crate::controller) catch_up: CatchUpTracker,
 }
 
 /// The state of a broker after the controller has decided on its heartbeat.
@@ -122,11 +123,6 @@ impl Safeguards {
             demotion: BrokerDemotion::default(),
             catch_up: CatchUpTracker::default(),
         }
-    }
-
-    /// Makes all later elections take place at once, without a log comparison.
-    pub(in crate::controller) const fn disable_log_comparison(&mut self) {
-        self.comparisons.disable();
     }
 
     /// Creates the empty list of records and deferred elections to which a request handler adds its
@@ -245,38 +241,6 @@ impl Safeguards {
             .on_heartbeat(view, broker, broker.fenced);
     }
 
-    /// Returns the broker to fence, if `signal` (closed connections or a port probe) proves its
-    /// crash. `periodic_due` is when the controller's next periodic task is due; a long delay shows
-    /// a stalled controller.
-    pub(in crate::controller) fn decide_crash_fencing<'a>(
-        &mut self,
-        view: &View<'a>,
-        sessions: &Sessions,
-        signal: CrashSignal,
-        periodic_due: Instant,
-    ) -> Option<&'a Broker> {
-        self.crash_detector
-            .decide_fencing(view, sessions, signal, periodic_due)
-    }
-
-    /// Records that a new process of broker `id` cannot register until the session of the previous
-    /// process has expired. The broker counts as starting meanwhile.
-    pub(in crate::controller) fn on_registration_delayed(&mut self, view: &View<'_>, id: NodeId) {
-        self.comparisons.on_broker_starting(view, id);
-    }
-
-    /// Records that a process that advertises `address` has tried to register with the id of
-    /// `broker`, which still has a session.
-    pub(in crate::controller) fn on_duplicate_registration(
-        &mut self,
-        view: &View<'_>,
-        broker: &Broker,
-        address: Option<String>,
-    ) {
-        self.second_processes
-            .on_duplicate_registration(view, broker, address);
-    }
-
     /// Called in each step of the registration of a new broker process. Records how the previous
     /// process shut down, and returns the records that must precede the registration.
     pub(in crate::controller) fn prepare_registration(
@@ -297,73 +261,6 @@ impl Safeguards {
             .pin_replicas_to_old_directory(previous, directories)
             .take(view.settings.changes_per_step)
             .collect()
-    }
-
-    /// Schedules a new check of the pending AssignReplicasToDirs assignments, because a broker has
-    /// registered.
-    pub(in crate::controller) fn on_registration_decided(&mut self) {
-        self.directory_assignments.schedule_check_now();
-    }
-
-    /// Decides whether the leader of `found` may change the ISR to `new_isr`. Called for a request
-    /// that has passed Kafka's validation.
-    pub(in crate::controller) fn decide_isr_change(
-        &mut self,
-        view: &View<'_>,
-        found: FoundPartition<'_>,
-        new_isr: &[i32],
-        min_isr: usize,
-    ) -> IsrDecision {
-        self.sick_brokers
-            .decide_isr_change(view, found, new_isr, min_isr)
-    }
-
-    /// Passes the records that result from an AlterPartition request to the sick-broker detection.
-    pub(in crate::controller) fn on_isr_changes_decided(
-        &mut self,
-        view: &View<'_>,
-        records: &[VersionedRecord],
-    ) {
-        self.sick_brokers.on_records_decided(view, records);
-    }
-
-    /// Whether an AssignReplicasToDirs request for `directory` must come from a second process with
-    /// the id of `broker`.
-    pub(in crate::controller) fn is_foreign_directory(
-        &self,
-        view: &View<'_>,
-        sessions: &Sessions,
-        broker: &Broker,
-        directory: Uuid,
-    ) -> bool {
-        self.second_processes
-            .is_foreign_directory(view, sessions, broker, directory)
-    }
-
-    /// Decides on an AssignReplicasToDirs entry that puts the replica of `broker` in `directory`.
-    /// Returns the reason for a refusal, or `None` to accept the assignment.
-    pub(in crate::controller) fn decide_directory_report(
-        &mut self,
-        rule: &ReplacedDiskRule<'_>,
-        found: FoundPartition<'_>,
-        broker: &Broker,
-        directory: Uuid,
-    ) -> Option<DirectoryRefusal> {
-        self.directory_assignments
-            .decide_assignment(rule, found, broker, directory)
-    }
-
-    /// Records the `refusals` in one AssignReplicasToDirs request of broker `id`, for the log and
-    /// for `kraftd status`.
-    pub(in crate::controller) fn on_directory_reports_decided(
-        &mut self,
-        view: &View<'_>,
-        id: NodeId,
-        refusals: &[DirectoryRefusal],
-    ) {
-        if refusals.contains(&DirectoryRefusal::CouldErase) {
-            self.directory_assignments.on_replica_kept_offline(view, id);
-        }
     }
 
     /// Continues an ElectLeaders request whose elections wait for log comparisons. Returns the
@@ -454,31 +351,17 @@ impl Safeguards {
         outcome
     }
 
-    /// Updates which brokers are catching up, before a periodic round of preferred elections.
-    pub(in crate::controller) fn on_preferred_round_start(&mut self, view: &View<'_>) {
-        self.catch_up.update_catching_up_brokers(view);
-    }
-
-    /// Whether periodic preferred elections must skip broker `id`, because it is catching up.
-    pub(in crate::controller) fn is_catching_up(&self, view: &View<'_>, id: i32) -> bool {
-        self.catch_up.is_catching_up(view, id)
-    }
-
     /// Moves leaders away from demoted brokers, if that is due. This is the last periodic task,
-    /// because partitions without a leader are more urgent than those with a demoted one.
+    /// because partitions without a leader are more urgent than those with a demoted one. Returns
+    /// whether a demotion has ended, so that a round of preferred elections should start.
     pub(in crate::controller) fn step_demotion(
         &mut self,
         view: &View<'_>,
         draft: &mut DecisionDraft<'_>,
-    ) -> PeriodicStepOutcome {
+    ) -> bool {
         if self.demotion.due > view.now.instant {
-            return PeriodicStepOutcome::default();
+            return false;
         }
-
-        let has_demotion_ended = self.demotion.step(view, draft);
-        PeriodicStepOutcome {
-            has_used_step: true,
-            needs_preferred_round: has_demotion_ended,
-        }
+        self.demotion.step(view, draft)
     }
 }

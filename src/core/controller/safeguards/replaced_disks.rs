@@ -268,7 +268,7 @@ impl PendingDirectoryAssignments {
     /// Decides on a request to assign the replica of `broker` to `directory`, and remembers it if
     /// it must be written later or needs an election. Returns the reason for a refusal, or `None`
     /// to accept it.
-    pub(super) fn decide_assignment(
+    pub(in crate::controller) fn decide_assignment(
         &mut self,
         rule: &ReplacedDiskRule<'_>,
         found: FoundPartition<'_>,
@@ -345,7 +345,7 @@ impl PendingDirectoryAssignments {
 
     /// Records for `kraftd status` that a replica of broker `id` is kept offline because of a
     /// replaced disk. The first time for a broker, this also logs a warning.
-    pub(super) fn on_replica_kept_offline(&mut self, view: &View<'_>, id: NodeId) {
+    pub(in crate::controller) fn on_replica_kept_offline(&mut self, view: &View<'_>, id: NodeId) {
         self.last_kept_offline_at
             .retain(|id, _| view.image.broker(*id).is_some());
 

@@ -52,7 +52,7 @@ struct SecondProcessObservations {
 /// Recognizes the AssignReplicasToDirs requests of a second process with the id of a running
 /// broker.
 #[derive(Default)]
-pub(super) struct SecondProcessDetector {
+pub(in crate::controller) struct SecondProcessDetector {
     /// What we know of second processes, by broker id and epoch. Each registered broker has at most
     /// one entry.
     evidence: BTreeMap<(NodeId, BrokerEpoch), SecondProcessObservations>,
@@ -75,7 +75,9 @@ impl SecondProcessDetector {
         self.evidence.entry(key).or_default()
     }
 
-    pub(super) fn on_duplicate_registration(
+    /// Records that a process that advertises `address` has tried to register with the id of
+    /// `broker`, which still has a session.
+    pub(in crate::controller) fn on_duplicate_registration(
         &mut self,
         view: &View<'_>,
         broker: &Broker,
@@ -134,7 +136,7 @@ impl SecondProcessDetector {
 
     /// Whether an assignment of replicas to `directory` must be refused, because the registered
     /// process of `broker` still runs and has never named that directory.
-    pub(super) fn is_foreign_directory(
+    pub(in crate::controller) fn is_foreign_directory(
         &self,
         view: &View<'_>,
         sessions: &Sessions,

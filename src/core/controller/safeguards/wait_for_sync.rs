@@ -36,7 +36,7 @@ impl CatchUpTracker {
 
     /// Whether broker `id` lagged at the last check of the ISRs, and the `wait-for-sync` timeout
     /// has not expired for it.
-    pub(super) fn is_catching_up(&self, view: &View<'_>, id: i32) -> bool {
+    pub(in crate::controller) fn is_catching_up(&self, view: &View<'_>, id: i32) -> bool {
         self.catching_up_since
             .get(&id)
             .is_some_and(|since| !has_catch_up_timed_out(view, *since, view.now.instant))

@@ -138,7 +138,7 @@ impl ReasonNotToFence {
 
 /// Runs the active controller's investigations of brokers that may have crashed.
 #[derive(Debug, Default)]
-pub(super) struct CrashDetector {
+pub(in crate::controller) struct CrashDetector {
     pub prober: PortProber,
     investigations: BTreeMap<NodeId, CrashInvestigation>,
     /// The brokers that have sent neither a heartbeat nor a fetch since this controller took over.
@@ -233,7 +233,8 @@ impl CrashDetector {
     }
 
     /// Processes a broker's disconnect or the result of a port probe. Returns the broker to fence,
-    /// if its crash is now proven.
+    /// if its crash is now proven. `periodic_due` is when the controller's next periodic task is
+    /// due; a long delay shows a stalled controller.
     pub(in crate::controller) fn decide_fencing<'a>(
         &mut self,
         view: &View<'a>,

@@ -112,6 +112,7 @@ fn decide_isr(world: &mut World, new_isr: &[i32], min_isr: usize) -> IsrDecision
     world.rule(|view, soft| {
         let found = view.image.find(FIRST).unwrap();
         soft.safeguards
+            .sick_brokers
             .decide_isr_change(view, found, new_isr, min_isr)
     })
 }
