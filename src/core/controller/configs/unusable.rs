@@ -2,8 +2,8 @@
 
 use super::dynamic::{Level, value_type_of, why_ignored};
 use super::topic;
+use super::unclean::UncleanElections;
 use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
-use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::settings::Settings;
 use crate::image::{ConfigResource, Image};
 use crate::keys::{self as keys, Kind, MIN_ISR, Reader};
@@ -84,7 +84,9 @@ fn used_value(image: &Image, settings: &Settings, key: &str) -> Option<String> {
         // Elections read this config and min.insync.replicas as stored, without skipping invalid
         // values.
         UNCLEAN_ELECTION_CONFIG => {
-            let unclean_elections = SafeguardPolicy::resolve(image, settings).unclean_elections();
+            let static_value = settings.static_configs.get(key).map(String::as_str);
+            let unclean_elections =
+                UncleanElections::resolve(image, Some(settings.node_id), static_value);
             return Some(unclean_elections.allows_unclean(None).to_string());
         }
         MIN_ISR => return Some(topic::cluster_min_isr(image, settings).to_string()),

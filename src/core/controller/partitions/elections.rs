@@ -144,9 +144,8 @@ impl ElectionRound {
             is_candidate,
             |partition| {
                 attempt_count += 1;
-                if self.kind == ElectionType::Preferred
-                    || elector.configs.allows_unclean(partition.topic)
-                {
+                let is_preferred = self.kind == ElectionType::Preferred;
+                if is_preferred || elector.configs.allows_unclean(partition.topic) {
                     records.add(elector.election_change(partition));
                 }
                 records.len() < changes_max && attempt_count < ELECTION_ATTEMPTS_PER_STEP_MAX

@@ -94,6 +94,7 @@ impl<'a> PartitionUpdater<'a> {
             _ => self.configs.of_topic(topic),
         };
         self.last_topic_config = Some((topic.id(), config));
+
         let old = partition.state;
         if self.is_unchanged(old, config.election) {
             return;
@@ -299,11 +300,10 @@ pub(in crate::controller) fn leave_all_partitions(
     from: ScanPosition,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
-    let cause = BrokerChange::LeavesIsrs(id);
     let partitions = view.image.partitions_with_isr_or_elr_member_from(id, from);
     update_slice(
         view,
-        cause,
+        BrokerChange::LeavesIsrs(id),
         partitions,
         PARTITION_CHECKS_PER_STEP_MAX,
         records,

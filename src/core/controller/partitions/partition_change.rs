@@ -159,11 +159,10 @@ impl<'a> PartitionChangeBuilder<'a> {
         self.update_elr();
 
         let mut choice = self.leader_choice();
-        let deferred = choice
-            .take_if(|choice| {
-                gate.is_some_and(|gate| gate.defers(self.partition, &self.replicas, *choice))
-            })
-            .map(|choice| DeferredElection::new(self.partition, choice));
+        let must_wait =
+            |choice| gate.is_some_and(|gate| gate.defers(self.partition, &self.replicas, choice));
+        let deferred_choice = choice.take_if(|choice| must_wait(*choice));
+        let deferred = deferred_choice.map(|choice| DeferredElection::new(self.partition, choice));
         self.write_leader(choice, &mut record);
         if record.leader == NO_LEADER_CHANGE && !contains_all(&self.replicas, self.old.replicas()) {
             // Writing the same leader again bumps the leader epoch, so that fetches from the

@@ -212,14 +212,10 @@ impl Rehearsal {
         self.compare_pending(is_complete)?;
 
         let image = self.replayer.image();
-        for (_, awaited_change) in self.awaited_changes.drain(..) {
-            self.report.compare(
-                image,
-                awaited_change.cause,
-                awaited_change.decision_offset,
-                None,
-                Ok(Some(&awaited_change.record)),
-            );
+        for (_, awaited) in self.awaited_changes.drain(..) {
+            let offset = awaited.decision_offset;
+            self.report
+                .count_missing(image, awaited.cause, offset, &awaited.record);
         }
         Ok(())
     }
@@ -377,13 +373,10 @@ impl Rehearsal {
             return false;
         };
 
-        self.report.compare(
-            self.replayer.image(),
-            awaited_change.cause,
-            logged.offset,
-            Some(&logged.versioned),
-            Ok(Some(&awaited_change.record)),
-        );
+        let image = self.replayer.image();
+        let kraftd_record = Ok(Some(&awaited_change.record));
+        self.report
+            .compare_logged(image, awaited_change.cause, logged, kraftd_record);
         true
     }
 
@@ -398,13 +391,8 @@ impl Rehearsal {
             let kraftd_record = result
                 .as_ref()
                 .map(|kraftd_records| kraftd_records.get(index));
-            self.report.compare(
-                image,
-                cause,
-                logged.offset,
-                Some(&logged.versioned),
-                kraftd_record,
-            );
+            self.report
+                .compare_logged(image, cause, logged, kraftd_record);
         }
 
         // kraftd may write more records than the log has here. A partition change may still appear
@@ -421,7 +409,7 @@ impl Rehearsal {
                     .insert(partition_key(change), awaited_change);
             } else {
                 self.report
-                    .compare(image, cause, decision_offset, None, Ok(Some(record)));
+                    .count_missing(image, cause, decision_offset, record);
             }
         }
     }
@@ -531,13 +519,9 @@ impl Rehearsal {
             causes::normalize(kraftd_records, std::slice::from_ref(&broker_record))
         });
         let kraftd_record = result.as_ref().map(|kraftd_records| kraftd_records.first());
-        self.report.compare(
-            self.replayer.image(),
-            cause,
-            broker_record.offset,
-            Some(&broker_record.versioned),
-            kraftd_record,
-        );
+        let image = self.replayer.image();
+        self.report
+            .compare_logged(image, cause, &broker_record, kraftd_record);
 
         self.open_decision = Some(OpenBrokerDecision {
             cause,
@@ -601,10 +585,8 @@ impl Rehearsal {
         // The best candidate has the most changes equal to the log's, and then the fewest changes
         // in total. In a tie, the more likely request wins, which comes first.
         let best_candidate = candidates.into_iter().min_by_key(|candidate| {
-            (
-                Reverse(candidate.equal_count),
-                candidate.partition_changes.len(),
-            )
+            let change_count = candidate.partition_changes.len();
+            (Reverse(candidate.equal_count), change_count)
         });
         best_candidate.expect("a cause has a request")
     }
@@ -642,13 +624,9 @@ impl Rehearsal {
             return false;
         }
 
-        self.report.compare(
-            image,
-            open_decision.cause,
-            logged.offset,
-            Some(&logged.versioned),
-            Ok(expected_change.as_ref()),
-        );
+        let kraftd_record = Ok(expected_change.as_ref());
+        self.report
+            .compare_logged(image, open_decision.cause, logged, kraftd_record);
         true
     }
 
@@ -660,14 +638,10 @@ impl Rehearsal {
         };
 
         let image = self.replayer.image();
-        for expected_change in open_decision.expected_changes.values() {
-            self.report.compare(
-                image,
-                open_decision.cause,
-                open_decision.broker_record_offset,
-                None,
-                Ok(Some(expected_change)),
-            );
+        let offset = open_decision.broker_record_offset;
+        for change in open_decision.expected_changes.values() {
+            self.report
+                .count_missing(image, open_decision.cause, offset, change);
         }
     }
 }

@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::causes::{DecisionCause, RANDOM_PLACEMENT_REASON, UNKNOWN_CAUSE_REASON};
-use super::logged::{TopicIdPartition, as_partition_change, changed_partition, partition_key};
+use super::logged::{
+    LoggedRecord, TopicIdPartition, as_partition_change, changed_partition, partition_key,
+};
 use crate::controller::levels::metadata_version;
 use crate::image::Image;
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
@@ -411,10 +413,33 @@ impl Report {
         }
     }
 
+    /// Compares a record in the log with what kraftd writes in its place.
+    pub(super) fn compare_logged(
+        &mut self,
+        image: &Image,
+        cause: DecisionCause,
+        logged: &LoggedRecord,
+        kraftd_result: Result<Option<&VersionedRecord>, &String>,
+    ) {
+        let record = Some(&logged.versioned);
+        self.compare(image, cause, logged.offset, record, kraftd_result);
+    }
+
+    /// Counts a `record` that kraftd writes in the decision at `offset`, and that the log lacks.
+    pub(super) fn count_missing(
+        &mut self,
+        image: &Image,
+        cause: DecisionCause,
+        offset: Offset,
+        record: &VersionedRecord,
+    ) {
+        self.compare(image, cause, offset, None, Ok(Some(record)));
+    }
+
     /// Compares a record in the log with the record that kraftd writes, and counts the result.
     /// Either record may be missing, and `kraftd_result` is an error if kraftd rejects the request.
     /// `image` is the state before the record.
-    pub(super) fn compare(
+    fn compare(
         &mut self,
         image: &Image,
         cause: DecisionCause,

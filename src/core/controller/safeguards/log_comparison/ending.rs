@@ -64,7 +64,6 @@ impl<'a> ComparisonEnding<'a> {
         draft: &mut DecisionDraft<'_>,
     ) {
         let candidates = &self.candidates;
-
         let is_incomplete = candidates.all().any(|replica| replica.log.is_none());
         counts.compared += 1;
         counts.incomplete += u64::from(is_incomplete);
@@ -80,8 +79,8 @@ impl<'a> ComparisonEnding<'a> {
 }
 
 /// Returns the metadata record that documents the log comparison, and precedes the election of
-/// `leader`. Logs a warning if messages may be lost, or if `leader` is not the replica that Kafka
-/// would elect; only in the latter case is there a `proof`.
+/// its leader. Logs a warning if messages may be lost, or if the leader is not the replica that
+/// Kafka would elect; only in the latter case is there a proof.
 fn report_comparison(ending: &ComparisonEnding<'_>) -> VersionedRecord {
     let found = ending.found;
     let leader = ending.leader;
@@ -218,7 +217,7 @@ fn classify_replica(
     }
 }
 
-/// Logs that `leader` is elected instead of the replica that Kafka would elect. Returns both
+/// Logs that the leader is elected instead of the replica that Kafka would elect. Returns both
 /// replicas' answers and the proof, for the metadata record.
 fn report_overruled_election(ending: &ComparisonEnding<'_>, proof: Proof) -> Rescue {
     let found = ending.found;
