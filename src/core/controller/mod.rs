@@ -151,6 +151,7 @@ pub mod audit;
 pub mod brokers;
 pub mod configs;
 mod dispatch;
+mod errors;
 pub mod features;
 pub mod levels;
 pub mod partitions;
@@ -174,6 +175,7 @@ use std::hash::Hash;
 use indexmap::IndexMap;
 use kafka_protocol::protocol::StrBytes;
 
+use self::errors::{invalid_config, invalid_request, policy_violation};
 use self::partitions::elections::ElectionRound;
 use self::partitions::leaders::ElectionType;
 use self::unfinished::RemainingWork;
@@ -345,18 +347,6 @@ fn check_limit(count: usize, max: usize) -> Result<(), ApiError> {
 
 fn too_large_error() -> ApiError {
     policy_violation("Unable to perform excessively large batch operation.")
-}
-
-fn invalid_request(message: impl Into<String>) -> ApiError {
-    ApiError::new(ErrorCode::InvalidRequest, message)
-}
-
-fn invalid_config(message: impl Into<String>) -> ApiError {
-    ApiError::new(ErrorCode::InvalidConfig, message)
-}
-
-fn policy_violation(message: impl Into<String>) -> ApiError {
-    ApiError::new(ErrorCode::PolicyViolation, message)
 }
 
 fn text(text: &str) -> StrBytes {

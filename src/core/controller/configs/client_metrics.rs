@@ -6,7 +6,7 @@ use super::java_regex;
 use super::unknown::unknown_key;
 use crate::controller::{invalid_config, invalid_request};
 use crate::keys::{CLIENT_METRICS_KEYS, Value, trim};
-use crate::types::{ApiError, ErrorCode};
+use crate::types::ApiError;
 
 /// The minimum and the maximum of `interval.ms`, both inclusive.
 const INTERVAL_MS_RANGE: (i64, i64) = (100, 3_600_000);
@@ -78,6 +78,7 @@ fn is_valid_match_entry(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::ErrorCode;
 
     #[test]
     fn pattern_has_a_known_attribute_and_a_regular_expression() {

@@ -8,7 +8,7 @@ use crate::image::{ConfigResource, configs};
 use crate::keys::pattern::{PatternError, whole};
 use crate::keys::policy::{AlterConfigRules, CreateTopicRules};
 use crate::keys::{Key, TOPIC_KEYS};
-use crate::types::{ApiError, ErrorCode};
+use crate::types::ApiError;
 
 /// The rules that replace Kafka's `CreateTopicPolicy` and `AlterConfigPolicy`.
 #[derive(Clone, Debug, Default)]
@@ -141,6 +141,7 @@ mod tests {
     use crate::controller::tests::{World, reply};
     use crate::controller::{Request, text};
     use crate::keys::policy::Range;
+    use crate::types::ErrorCode;
 
     fn world() -> World {
         let mut world = World::with_brokers(&[1, 2, 3]);

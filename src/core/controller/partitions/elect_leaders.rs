@@ -63,15 +63,11 @@ pub(in crate::controller) fn decide(
     };
 
     let Some(topics) = request.topic_partitions else {
-        let may_exceed_limit = election_type.needed_count(view.image) > RECORDS_PER_OPERATION_MAX;
-        let pending = PendingElectLeaders {
-            kind: election_type,
-            counted_changes: may_exceed_limit.then_some(0),
-            position: ScanPosition::default(),
-            results,
-            last_topic_id: None,
-        };
-        return step(view, soft, pending);
+        return step(
+            view,
+            soft,
+            PendingElectLeaders::new(view, election_type, results),
+        );
     };
 
     let elector = LeaderElector::new(view, election_type);
@@ -230,6 +226,17 @@ fn partition_result(index: i32, code: ErrorCode, message: Option<StrBytes>) -> P
 }
 
 impl PendingElectLeaders {
+    fn new(view: &View<'_>, kind: ElectionType, results: ElectionResults) -> Self {
+        let may_exceed_record_limit = kind.needed_count(view.image) > RECORDS_PER_OPERATION_MAX;
+        Self {
+            kind,
+            counted_changes: may_exceed_record_limit.then_some(0),
+            position: ScanPosition::default(),
+            results,
+            last_topic_id: None,
+        }
+    }
+
     /// Lists `topic` in the response, and adds the result of one of its partitions if there is one.
     fn add_result(&mut self, topic: TopicRef<'_>, result: Option<PartitionResult>) {
         if self.last_topic_id != Some(topic.id()) {

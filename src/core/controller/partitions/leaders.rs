@@ -95,11 +95,18 @@ impl<'a> PartitionUpdater<'a> {
         };
         self.last_topic_config = Some((topic.id(), config));
 
-        let old = partition.state;
-        if self.is_unchanged(old, config.election) {
-            return;
+        if !self.is_unchanged(partition.state, config.election) {
+            self.add_change(partition, config, records);
         }
+    }
 
+    fn add_change(
+        &self,
+        partition: FoundPartition<'a>,
+        config: ElectionConfig,
+        records: &mut DecisionDraft<'_>,
+    ) {
+        let old = partition.state;
         let may_lead = |broker: i32| self.may_lead(old, broker);
         let isr = old.isr().iter().filter(|&&id| !self.is_leaving(id));
 
