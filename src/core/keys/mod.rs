@@ -142,6 +142,12 @@ pub fn find_prefixed(name: &str) -> Option<&'static Key> {
     ends.find_map(find)
 }
 
+/// What the configs of the listener `name` begin with: `listener.name.NAME.`, in lower case.
+#[must_use]
+pub fn listener_prefix(name: &str) -> String {
+    format!("{LISTENER_PREFIX}{}.", name.to_lowercase())
+}
+
 /// The key that `kraftd.alter.config.policy.range.KEY` is about.
 #[must_use]
 pub fn range_key(name: &str) -> Option<&str> {

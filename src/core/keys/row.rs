@@ -1,43 +1,33 @@
 //! One row of the table: type, default, rule and reader of a key.
 
-/// A key's type, as in Java's `ConfigDef`.
+/// A key's type, as in Java's `ConfigDef`, with its [id](Self::id).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// `true` or `false` in any case.
-    Boolean,
+    Boolean = 1,
     /// A Java class name.
-    Class,
+    Class = 8,
     /// A 64-bit floating point number.
-    Double,
+    Double = 6,
     /// A 32-bit number.
-    Int,
+    Int = 3,
     /// Comma separated texts.
-    List,
+    List = 7,
     /// A 64-bit number.
-    Long,
+    Long = 5,
     /// A text that is never shown.
-    Password,
+    Password = 9,
     /// A 16-bit number.
-    Short,
+    Short = 4,
     /// A text.
-    String,
+    String = 2,
 }
 
 impl Kind {
     /// The number in DescribeConfigs responses (KIP-569).
     #[must_use]
     pub const fn id(self) -> i8 {
-        match self {
-            Self::Boolean => 1,
-            Self::String => 2,
-            Self::Int => 3,
-            Self::Short => 4,
-            Self::Long => 5,
-            Self::Double => 6,
-            Self::List => 7,
-            Self::Class => 8,
-            Self::Password => 9,
-        }
+        self as i8
     }
 
     /// Whether the values are numbers.

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use kraftd_core::keys::LISTENER_PREFIX;
+use kraftd_core::keys::listener_prefix;
 use kraftd_core::types::quote;
 
 use super::finding::Severity;
 use super::model::{Authorizer, Role, SecurityProtocol};
+use super::names::AUTHORIZER;
 use super::review::Review;
 use super::values::Values;
 
-pub(super) const CLASS: &str = "authorizer.class.name";
 pub(super) const SUPER_USERS: &str = "super.users";
 const ANONYMOUS: &str = "User:ANONYMOUS";
 const CLIENT_AUTH: &str = "ssl.client.auth";
@@ -25,7 +25,7 @@ impl Review<'_> {
     /// Rejects classes that kraftd does not know: to ignore one would open the cluster.
     pub(super) fn authorizer(&mut self) {
         let use_standard = format!("use {STANDARD}");
-        match self.values.text(CLASS).unwrap_or_default() {
+        match self.values.text(AUTHORIZER).unwrap_or_default() {
             STANDARD => self.authorizer_settings(),
             "" => {
                 for key in [SUPER_USERS, ALLOW_EVERYONE] {
@@ -41,13 +41,13 @@ impl Review<'_> {
             }
             ZOOKEEPERS => {
                 let rule = "this authorizer needs ZooKeeper and was removed in Kafka 4.0";
-                self.error(CLASS, rule, &use_standard);
+                self.error(AUTHORIZER, rule, &use_standard);
             }
             _ => {
                 let rule =
                     "authorizers are Java plugins; kraftd supports only Kafka's StandardAuthorizer";
                 let fix = format!("{use_standard}, or remove the config to allow all requests");
-                self.find(Severity::Unsupported, CLASS, rule, &fix);
+                self.find(Severity::Unsupported, AUTHORIZER, rule, &fix);
             }
         }
     }
@@ -90,10 +90,7 @@ impl Review<'_> {
             return;
         };
 
-        let listener_key = format!(
-            "{LISTENER_PREFIX}{}.{CLIENT_AUTH}",
-            first.name.to_lowercase()
-        );
+        let listener_key = listener_prefix(&first.name) + CLIENT_AUTH;
         let listener_value = self.values.raw(&listener_key).map(str::trim);
         let client_auth = listener_value.or_else(|| self.values.text(CLIENT_AUTH));
         let is_anonymous = match first.protocol {
@@ -137,7 +134,7 @@ impl Review<'_> {
 
 /// The authorizer of a valid configuration.
 pub(super) fn of(values: &Values) -> Option<Authorizer> {
-    (values.text(CLASS) == Some(STANDARD)).then(|| Authorizer {
+    (values.text(AUTHORIZER) == Some(STANDARD)).then(|| Authorizer {
         super_users: super_users(values),
         allow_everyone_if_no_acl_found: allows_everyone(values),
     })

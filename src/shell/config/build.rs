@@ -4,19 +4,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use kraftd_core::keys::{self as keys, LISTENER_PREFIX, Value};
+use kraftd_core::keys::{self, Value};
 use kraftd_core::types::NodeId;
 
 use super::listeners::ParsedEndpoint;
 use super::model::{Config, Endpoint, Listener, MetadataLog, Quorum, Secret, Snapshots, Sockets};
+use super::names::{AUTHORIZER, AUTO_JOIN, CONTROLLER_NAMES, EARLY_START};
 use super::redaction::Redaction;
 use super::review::Facts;
 use super::values::Values;
 use super::voters::WILDCARD;
-use super::{authorizer, exposure, limits};
+use super::{authorizer, limits};
 
 pub(crate) fn config(values: &Values, facts: Facts) -> Config {
-    let names = values.list("controller.listener.names").unwrap_or_default();
+    let names = values.list(CONTROLLER_NAMES).unwrap_or_default();
     let log_dirs = log_dirs(values);
     let metadata_log_dir = values.text("metadata.log.dir").map(PathBuf::from);
     let node_id = values
@@ -59,10 +60,10 @@ pub(crate) fn config(values: &Values, facts: Facts) -> Config {
 
 fn early_start(values: &Values, names: &[String], facts: &Facts) -> BTreeSet<String> {
     let all = facts.listeners.iter().map(|listener| &listener.name);
-    if values.text(authorizer::CLASS).unwrap_or_default() == "" {
+    if values.text(AUTHORIZER).unwrap_or_default() == "" {
         return all.cloned().collect();
     }
-    let early = values.list(exposure::EARLY_START).unwrap_or(names);
+    let early = values.list(EARLY_START).unwrap_or(names);
     all.filter(|name| early.contains(name)).cloned().collect()
 }
 
@@ -98,7 +99,7 @@ fn endpoint(written: &ParsedEndpoint) -> Endpoint {
 }
 
 fn listener(values: &Values, names: &[String], written: &ParsedEndpoint) -> Listener {
-    let prefix = format!("{LISTENER_PREFIX}{}.", written.name.to_lowercase());
+    let prefix = keys::listener_prefix(&written.name);
     // Unlike most keys, these do not fall back to the key without the prefix: that one limits the
     // whole process.
     let limit = |name: &str| {
@@ -167,7 +168,7 @@ fn quorum(values: &Values, facts: &Facts) -> Quorum {
         fetch_bytes_max: key("fetch.max.bytes"),
         fetch_snapshot_bytes_max: key("fetch.snapshot.max.bytes"),
         accept_lost_vote: values.boolean("kraftd.accept.lost.vote"),
-        auto_join: values.boolean("controller.quorum.auto.join.enable"),
+        auto_join: values.boolean(AUTO_JOIN),
     }
 }
 

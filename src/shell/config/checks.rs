@@ -9,21 +9,17 @@ use kraftd_core::types::{NodeId, counted, quote};
 use super::finding::{Finding, Severity};
 use super::listeners::{self, ParsedEndpoint};
 use super::model::{Role, SecurityProtocol};
-use super::policies;
-use super::review::{
-    CONTROLLER_NAMES, Facts, INTER_BROKER, INTER_BROKER_PROTOCOL, LISTENERS, PROTOCOL_MAP, Purpose,
-    Review,
+use super::names::{
+    ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, INTER_BROKER, INTER_BROKER_PROTOCOL, LISTENERS,
+    PROTOCOL_MAP, ROLES, SERVERS, VOTERS,
 };
+use super::policies;
+use super::review::{Facts, Purpose, Review};
 use super::values::Values;
 use super::voters::{self, WILDCARD};
 
-const ADVERTISED: &str = "advertised.listeners";
-const VOTERS: &str = "controller.quorum.voters";
-const SERVERS: &str = "controller.quorum.bootstrap.servers";
-
 /// The finding for the file of a node that is only a broker.
 pub(crate) fn broker_file(values: &Values) -> Option<Finding> {
-    const ROLES: &str = "process.roles";
     let (severity, rule, fix) = match values.list(ROLES) {
         Some([role]) if role == "broker" => (
             Severity::Unsupported,
@@ -113,7 +109,7 @@ impl<'a> Review<'a> {
     }
 
     fn broker_client(&mut self) {
-        let controllers = self.names();
+        let controllers = self.listener_names;
         let (key, rule) = match self.values.text(BROKER_CLIENT_LISTENER) {
             None if self.values.is_set(BROKER_CLIENT_CONFIG) => (
                 BROKER_CLIENT_CONFIG,
@@ -136,7 +132,7 @@ impl<'a> Review<'a> {
     /// Checks that the protocol map has the brokers' listener `name`. A controller's static config
     /// need not list the brokers' listeners, but then it lists none.
     fn broker_client_listener(&mut self, name: &str) {
-        let own = self.names();
+        let own = self.listener_names;
         let known = &self.facts.protocols;
         let is_of_brokers =
             |listed: &String| !own.iter().any(|mine| mine.eq_ignore_ascii_case(listed));
@@ -155,7 +151,7 @@ impl<'a> Review<'a> {
     }
 
     fn roles(&mut self) {
-        let roles = self.values.list("process.roles").unwrap_or_default();
+        let roles = self.values.list(ROLES).unwrap_or_default();
         let role = |role: &String| match role.as_str() {
             "broker" => Role::Broker,
             _ => Role::Controller,
@@ -164,7 +160,7 @@ impl<'a> Review<'a> {
         if self.has_role(Role::Broker) {
             self.find(
                 Severity::Unsupported,
-                "process.roles",
+                ROLES,
                 "kraftd runs only the controller role",
                 "keep this node.id and directory for the broker, and run kraftd with another \
                  node.id and directory: follow docs/guide/combined-nodes.md",
@@ -239,7 +235,6 @@ impl<'a> Review<'a> {
             let rule = format!("must not contain this broker's node.id {node}");
             self.error(VOTERS, &rule, "list only controllers");
         }
-        const AUTO_JOIN: &str = "controller.quorum.auto.join.enable";
         if self.values.boolean(AUTO_JOIN) {
             self.error(AUTO_JOIN, "is only for the controller role", "remove it");
         }
@@ -356,10 +351,10 @@ impl<'a> Review<'a> {
 
     /// Checks the listeners of a node with the controller role.
     fn controller_listeners(&mut self) {
-        if !self.has_role(Role::Controller) || self.names().is_empty() {
+        if !self.has_role(Role::Controller) || self.listener_names.is_empty() {
             return;
         }
-        let names = self.names();
+        let names = self.listener_names;
         if let Some(name) = names.iter().find(|name| !self.listens(name)) {
             self.not_a_listener(name);
         }
@@ -412,7 +407,7 @@ impl<'a> Review<'a> {
             let mut all = listeners.iter().filter_map(|it| it.split_once("://"));
             all.any(|(own, _)| own.eq_ignore_ascii_case(name))
         };
-        let unknown = self.names().iter().find(|name| !is_listener(name));
+        let unknown = self.listener_names.iter().find(|name| !is_listener(name));
         if let Some(name) = unknown {
             self.not_a_listener(name);
         }
@@ -435,7 +430,7 @@ impl<'a> Review<'a> {
             Some(_) => &self.facts.advertised,
             None => &self.facts.listeners,
         };
-        let names = self.names();
+        let names = self.listener_names;
         let clients = advertised.iter().map(|it| it.name.clone());
         let clients: Vec<_> = clients.filter(|name| !names.contains(name)).collect();
         if clients.is_empty() {
@@ -452,7 +447,7 @@ impl<'a> Review<'a> {
     }
 
     fn controllers_of_a_broker(&mut self) {
-        let names = self.names();
+        let names = self.listener_names;
         if let Some(name) = names.iter().find(|name| self.listens(name)) {
             self.error(
                 CONTROLLER_NAMES,
@@ -491,7 +486,7 @@ impl<'a> Review<'a> {
                 let rule = "is not in listener.security.protocol.map";
                 self.find(severity, INTER_BROKER, rule, "add it to the map");
             }
-            if !self.has_role(Role::Broker) && self.names().contains(name) {
+            if !self.has_role(Role::Broker) && self.listener_names.contains(name) {
                 let rule = "is a controller listener; kraftd ignores this config, as Kafka 3.9 \
                     does";
                 let fix = "remove it before you run Kafka 4 with this file";

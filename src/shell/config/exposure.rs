@@ -2,13 +2,12 @@
 
 use kraftd_core::types::quote;
 
-use super::authorizer::{CLASS, STANDARD, SUPER_USERS};
+use super::authorizer::{STANDARD, SUPER_USERS};
 use super::finding::Severity;
 use super::listeners::ParsedEndpoint;
 use super::model::{Config, Role, SecurityProtocol};
-use super::review::{LISTENERS, Review};
-
-pub(super) const EARLY_START: &str = "early.start.listeners";
+use super::names::{AUTHORIZER, EARLY_START, LISTENERS};
+use super::review::Review;
 
 impl Review<'_> {
     pub(super) fn early_start(&mut self) {
@@ -16,7 +15,7 @@ impl Review<'_> {
             return;
         };
 
-        let names = self.names();
+        let names = self.listener_names;
         // Java compares these as written with the listeners' names in capitals.
         let known = |name: &String| {
             let mut listeners = self.facts.listeners.iter();
@@ -46,9 +45,13 @@ impl Review<'_> {
     fn late_controllers(&mut self, early: &[String]) {
         let has_authorizer = self
             .values
-            .text(CLASS)
+            .text(AUTHORIZER)
             .is_some_and(|class| !class.is_empty());
-        let Some(first) = self.names().first().filter(|name| !early.contains(name)) else {
+        let Some(first) = self
+            .listener_names
+            .first()
+            .filter(|name| !early.contains(name))
+        else {
             return;
         };
         if !has_authorizer || !self.has_role(Role::Controller) {
@@ -75,7 +78,7 @@ impl Review<'_> {
             return;
         }
 
-        let names = self.names();
+        let names = self.listener_names;
         let reachable = |endpoint: &&ParsedEndpoint| {
             names.contains(&endpoint.name) && !Config::is_loopback(endpoint.host.as_deref())
         };
@@ -112,7 +115,7 @@ impl Review<'_> {
             self.find(severity, LISTENERS, &rule, fix);
         }
 
-        if self.values.text(CLASS).is_none_or(str::is_empty) {
+        if self.values.text(AUTHORIZER).is_none_or(str::is_empty) {
             let rule = format!(
                 "is not set, and other machines can reach {first}: every client that this listener \
                  accepts may change the cluster"
@@ -121,7 +124,7 @@ impl Review<'_> {
                 "set it to {STANDARD}, and {SUPER_USERS} to the principals of the \
                 controllers and brokers"
             );
-            self.find(severity, CLASS, &rule, &fix);
+            self.find(severity, AUTHORIZER, &rule, &fix);
         }
     }
 }

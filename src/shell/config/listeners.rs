@@ -9,6 +9,7 @@ use kraftd_core::types::quote;
 use regex::Regex;
 
 use super::model::SecurityProtocol;
+use super::names::{CONTROLLER_NAMES, LISTENERS, PROTOCOL_MAP};
 use super::values::Values;
 
 static LISTENER: LazyLock<Regex> = LazyLock::new(|| {
@@ -59,17 +60,12 @@ pub(crate) struct ParsedEndpoint {
     pub(crate) protocol: SecurityProtocol,
 }
 
-const PROTOCOLS: [SecurityProtocol; 4] = [
-    SecurityProtocol::Plaintext,
-    SecurityProtocol::Ssl,
-    SecurityProtocol::SaslPlaintext,
-    SecurityProtocol::SaslSsl,
-];
-
 /// The protocol with this name, in any case.
 pub(crate) fn protocol(name: &str) -> Option<SecurityProtocol> {
     let upper = name.to_uppercase();
-    PROTOCOLS.into_iter().find(|one| one.name() == upper)
+    SecurityProtocol::ALL
+        .into_iter()
+        .find(|one| one.name() == upper)
 }
 
 /// Parses `key:value` pairs between commas. Keys may have colons. As in Java, empty entries are
@@ -99,9 +95,8 @@ pub fn preferred(resolved: Vec<SocketAddr>) -> Option<SocketAddr> {
 /// The protocol of each listener name. Without `listener.security.protocol.map`, controller
 /// listeners are PLAINTEXT, unless a listener has the name of a secure protocol (KIP-631).
 pub(crate) fn protocol_map(values: &Values) -> Result<ProtocolMap, ListError> {
-    const KEY: &str = "listener.security.protocol.map";
     let mut map = ProtocolMap::new();
-    let written: BTreeMap<_, _> = csv_map(values.text(KEY).unwrap_or_default())?
+    let written: BTreeMap<_, _> = csv_map(values.text(PROTOCOL_MAP).unwrap_or_default())?
         .into_iter()
         .collect();
     for (name, value) in written {
@@ -111,18 +106,19 @@ pub(crate) fn protocol_map(values: &Values) -> Result<ProtocolMap, ListError> {
             return Err(ListError::MappedTwice { listener });
         }
     }
-    if values.is_set(KEY) {
+    if values.is_set(PROTOCOL_MAP) {
         return Ok(map);
     }
-    let controllers = values.list("controller.listener.names").unwrap_or_default();
-    let listeners = values.list("listeners").unwrap_or_default();
+    let controllers = values.list(CONTROLLER_NAMES).unwrap_or_default();
+    let listeners = values.list(LISTENERS).unwrap_or_default();
     let names = listeners.iter().filter_map(|listener| {
         listener
             .split_once(':')
             .map(|(name, _)| name.to_uppercase())
     });
     let secure = |name: &str| protocol(name).is_some_and(|p| p != SecurityProtocol::Plaintext);
-    let exact = |name: &String| PROTOCOLS.iter().any(|p| p.name() == name) && secure(name);
+    let exact =
+        |name: &String| SecurityProtocol::ALL.iter().any(|p| p.name() == name) && secure(name);
     if controllers.iter().any(exact) || names.into_iter().any(|name| exact(&name)) {
         return Ok(map);
     }

@@ -28,6 +28,7 @@ mod listeners;
 pub mod log4j;
 mod model;
 pub mod moved;
+mod names;
 mod origin;
 pub mod own_host;
 mod pairs;
@@ -65,6 +66,7 @@ pub use model::{
     Authorizer, Config, Endpoint, Exporter, HostPort, Listener, MetadataLog, Quorum, Role, Secret,
     SecurityProtocol, Snapshots, Sockets,
 };
+use names::ROLES;
 pub use origin::{Override, PropertyOrigin, PropertyOrigins};
 pub use properties::{Malformed, ReadError, SyntaxError, read_text, unescape};
 pub use provided::Provided;
@@ -225,7 +227,6 @@ pub fn of_texts(texts: BTreeMap<String, String>) -> Result<Loaded, Vec<Finding>>
 /// # Errors
 /// Why the file cannot be read.
 pub fn read_roles(path: &Path, overrides: &[String]) -> Result<Vec<String>, Finding> {
-    const ROLES: &str = "process.roles";
     let mut pairs = Source::read(Some(path), &Override::parse(overrides, None))?.pairs;
     pairs.retain(|key, _| key == ROLES || key.starts_with(providers::PROVIDERS));
     providers::resolve(&mut pairs, Environment::of_process());

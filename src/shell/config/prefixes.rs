@@ -9,12 +9,13 @@ use super::finding::{Finding, FindingKind, RENAME, SHARED, UNREAD, Usage};
 use super::limits::too_small;
 use super::listeners::ParsedEndpoint;
 use super::model::SecurityProtocol;
-use super::review::{INTER_BROKER, INTER_BROKER_PROTOCOL, PROTOCOL_MAP, Purpose, Review};
+use super::names::{INTER_BROKER, INTER_BROKER_PROTOCOL, PROTOCOL_MAP};
+use super::review::{Purpose, Review};
+use super::scope::CONTROLLER_MECHANISM;
 use super::suggestion::with_suggestion;
 use super::values::{correction, is_default, usage};
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
-const CONTROLLERS_MECHANISM: &str = "sasl.mechanism.controller.protocol";
 
 /// A finding without its key.
 struct Problem {
@@ -153,7 +154,7 @@ impl Review<'_> {
         // The default map has every protocol, so it shows nothing.
         let has_map = self.values.is_set(PROTOCOL_MAP);
         let of_brokers = self.facts.protocols.iter().filter(|(name, _)| {
-            !self.names().contains(name) && (has_map || named.contains(&Some(name.as_str())))
+            !self.listener_names.contains(name) && (has_map || named.contains(&Some(name.as_str())))
         });
         of_brokers.map(|(_, protocol)| *protocol).collect()
     }
@@ -282,14 +283,13 @@ impl Review<'_> {
 
     /// The mechanisms that a listener enables, and the one with which this node logs in to others.
     fn mechanisms(&self, listener: &ParsedEndpoint) -> Vec<String> {
-        let listener_name = listener.name.to_lowercase();
-        let own = format!("{LISTENER_PREFIX}{listener_name}.{MECHANISMS}");
+        let own = keys::listener_prefix(&listener.name) + MECHANISMS;
         let mut all = match self.values.raw(&own) {
             Some(text) => keys::split_list(text),
             None => self.values.list(MECHANISMS).unwrap_or_default().to_vec(),
         };
-        if self.names().first() == Some(&listener.name) {
-            all.extend(self.values.text(CONTROLLERS_MECHANISM).map(str::to_owned));
+        if self.listener_names.first() == Some(&listener.name) {
+            all.extend(self.values.text(CONTROLLER_MECHANISM).map(str::to_owned));
         }
         all
     }

@@ -10,12 +10,6 @@ use super::listeners::{ParsedEndpoint, ProtocolMap};
 use super::model::{HostPort, Role};
 use super::values::Values;
 
-pub(crate) const LISTENERS: &str = "listeners";
-pub(crate) const CONTROLLER_NAMES: &str = "controller.listener.names";
-pub(crate) const PROTOCOL_MAP: &str = "listener.security.protocol.map";
-pub(crate) const INTER_BROKER: &str = "inter.broker.listener.name";
-pub(crate) const INTER_BROKER_PROTOCOL: &str = "security.inter.broker.protocol";
-
 /// Why a configuration is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
@@ -52,7 +46,7 @@ pub(crate) struct Review<'a> {
     pub(crate) facts: Facts,
 }
 
-impl<'a> Review<'a> {
+impl Review<'_> {
     pub(crate) fn find(&mut self, severity: Severity, key: &str, rule: &str, fix: &str) {
         let finding = self.values.finding(severity, key, rule, fix);
         self.findings.push(finding);
@@ -71,13 +65,9 @@ impl<'a> Review<'a> {
         self.find(Severity::Warning, key, rule, fix);
     }
 
-    pub(crate) const fn names(&self) -> &'a [String] {
-        self.listener_names
-    }
-
     /// The listener to which brokers and other controllers connect.
     pub(crate) fn peer_listener(&self) -> Option<&ParsedEndpoint> {
-        let name = self.names().first()?;
+        let name = self.listener_names.first()?;
         self.facts.listeners.iter().find(|it| it.name == *name)
     }
 

@@ -64,7 +64,7 @@ impl Config {
     /// The keys as the listener `name` sees them.
     #[must_use]
     pub fn scope(&self, listener: &str) -> Scope {
-        let prefix = format!("listener.name.{}.", listener.to_lowercase());
+        let prefix = keys::listener_prefix(listener);
         let originals = self.originals.iter();
         Scope {
             prefixes: vec![prefix, String::new()],

@@ -9,9 +9,9 @@ use super::properties::{
 };
 use crate::config::finding::{Finding, FindingKind, Severity};
 use crate::config::model::{HostPort, SecurityProtocol};
+use crate::config::names::{CONTROLLER_NAMES, PROTOCOL_MAP};
 use crate::config::origin::PropertyOrigin;
 use crate::config::pairs::Pairs;
-use crate::config::review::{CONTROLLER_NAMES, PROTOCOL_MAP};
 use crate::config::scope::PeerKind;
 use crate::config::{listeners, voters};
 

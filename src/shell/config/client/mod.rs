@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use kraftd_common::{Failure, FailureKind};
-use kraftd_core::keys::HTTP_LISTENER;
+use kraftd_core::keys::{HTTP_LISTENER, listener_prefix};
 
 pub use self::connection::BootstrapAddresses;
 pub use self::names::{ClientNames, ConfigPlace};
@@ -23,20 +23,19 @@ use self::properties::{
 };
 use super::finding::{Finding, InvalidConfig, Severity};
 use super::model::{Config, HostPort, SecurityProtocol};
+use super::names::{AUTHORIZER, CONTROLLER_NAMES, ROLES};
 use super::origin::{Override, PropertyOrigin, PropertyOrigins};
 use super::pairs::{Entry, Pairs};
 use super::provided::Provided;
 use super::providers::{self, Environment};
 use super::redaction::Redaction;
-use super::review::{CONTROLLER_NAMES, Facts, Review};
+use super::review::{Facts, Review};
 pub use super::scope::PeerKind;
 use super::scope::{CONTROLLER_MECHANISM, ClientRole, Scope};
 use super::slips::DIRECTORY_KEYS;
 use super::source::Source;
 use super::values::Values;
 use super::{authorizer, build, jaas, jvm, kafka_3};
-
-const ROLES: &str = "process.roles";
 
 /// The sources of a client's config.
 #[derive(Default)]
@@ -195,7 +194,7 @@ impl ClientConfig {
         let listener = connection::listener(&resolved.pairs);
         let listener = listener.unwrap_or_else(|| "CONTROLLER".to_owned());
         let is_of_node = resolved.pairs.contains_key(ROLES);
-        let prefix = prefix_of(&listener);
+        let prefix = listener_prefix(&listener);
         let mut keys = overrides.iter().map(|property| property.key.trim());
         if let Some(key) = keys.find(|key| !properties::may_override(key, &prefix, is_of_node)) {
             let key = resolved.redaction.shown_name(key);
@@ -257,7 +256,7 @@ impl ClientConfig {
         place: ConfigPlace,
     ) -> Self {
         let is_of_node = pairs.contains_key(ROLES);
-        let prefix = prefix_of(&listener);
+        let prefix = listener_prefix(&listener);
         let mut refusals = Vec::new();
 
         let protocol = take(connection::protocol(&pairs), &mut refusals);
@@ -331,13 +330,13 @@ impl ClientConfig {
 /// Checks the configs that a client has in common with a controller, and adds the refusals.
 /// Warnings are left out, because they concern listeners and directories.
 fn read_shared(all: &Pairs, listener: &str, refusals: &mut Vec<Finding>) -> Config {
-    let prefix = prefix_of(listener);
+    let prefix = listener_prefix(listener);
     let mut pairs = all.clone();
     pairs.retain(|key, _| properties::is_shared(key, &prefix));
     // With any authorizer, HTTP allows only what ACLs and super.users allow.
-    if entries(text(&pairs, authorizer::CLASS)).next().is_some() {
+    if entries(text(&pairs, AUTHORIZER)).next().is_some() {
         let standard = Entry::of(authorizer::STANDARD);
-        pairs.insert(authorizer::CLASS.to_owned(), standard);
+        pairs.insert(AUTHORIZER.to_owned(), standard);
     }
 
     let mut findings = kafka_3::drop_empty_values(&mut pairs);
@@ -357,10 +356,6 @@ fn read_shared(all: &Pairs, listener: &str, refusals: &mut Vec<Finding>) -> Conf
 
 fn take<T>(result: Result<T, Finding>, refusals: &mut Vec<Finding>) -> Option<T> {
     result.map_err(|finding| refusals.push(finding)).ok()
-}
-
-fn prefix_of(listener: &str) -> String {
-    format!("listener.name.{}.", listener.to_lowercase())
 }
 
 /// A placeholder address. An observer's directory records an address even if the process connects

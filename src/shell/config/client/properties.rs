@@ -3,15 +3,14 @@
 
 use kraftd_core::keys;
 
+use crate::config::names::{CONTROLLER_NAMES, PROTOCOL_MAP};
+pub(super) use crate::config::names::{SERVERS as QUORUM_SERVERS, VOTERS};
 use crate::config::pairs::Pairs;
 use crate::config::redaction::Redaction;
-use crate::config::review::{CONTROLLER_NAMES, PROTOCOL_MAP};
 use crate::config::scope::CLIENT_MECHANISM;
 
 pub(super) const BOOTSTRAP_CONTROLLERS: &str = "bootstrap.controllers";
 pub(super) const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
-pub(super) const QUORUM_SERVERS: &str = "controller.quorum.bootstrap.servers";
-pub(super) const VOTERS: &str = "controller.quorum.voters";
 pub(super) const PROTOCOL: &str = "security.protocol";
 /// The timeout of each request. In a node's static config it is meant for the node's own clients,
 /// and does not apply.

@@ -8,7 +8,7 @@ use kraftd_core::keys::HTTP_LISTENER;
 use super::derive::Derived;
 use super::error::MoveError;
 use super::file::NodeFile;
-use super::names::LISTENERS;
+use crate::config::names::LISTENERS;
 use crate::config::providers::Environment;
 use crate::config::source::Source;
 use crate::config::{Config, Finding, FindingKind, Purpose, Severity, review_source};

@@ -9,9 +9,8 @@ use kraftd_core::keys::{self, LISTENER_PREFIX, Reader};
 use super::error::{MoveError, RoleConflict};
 use super::file::NodeFile;
 use super::inherit::{inherited, listener_prefixes};
-use super::names::{AUTHORIZER, CONTROLLER_NAMES, EARLY, PROVIDERS, ROLES};
-
-const PROTOCOL_MAP: &str = "listener.security.protocol.map";
+use crate::config::names::{AUTHORIZER, CONTROLLER_NAMES, EARLY_START, PROTOCOL_MAP, ROLES};
+use crate::config::providers::PROVIDERS;
 
 /// The keys that decide who may do what. A missing value is a choice, too.
 const ACCESS: [&str; 4] = [
@@ -36,10 +35,10 @@ pub(super) fn combined(
     for key in [PROTOCOL_MAP, PROVIDERS] {
         join_lists(&mut file, voter, key);
     }
-    if broker.get(EARLY).is_some() {
+    if broker.get(EARLY_START).is_some() {
         file.set_list(
-            EARLY,
-            &[broker.list(EARLY), voter.controller_listeners()].concat(),
+            EARLY_START,
+            &[broker.list(EARLY_START), voter.controller_listeners()].concat(),
         );
     }
 

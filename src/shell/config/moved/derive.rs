@@ -10,10 +10,10 @@ use super::combine;
 use super::error::{MoveError, OverrideError};
 use super::file::{Endpoint, NodeFile, machine};
 use super::inherit::inherited;
-use super::names::{
-    ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, EARLY, LISTENERS, ROLES, SERVERS, VOTERS,
-};
 use crate::config::model::HostPort;
+use crate::config::names::{
+    ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, EARLY_START, LISTENERS, ROLES, SERVERS, VOTERS,
+};
 
 /// The log directory of a new controller, as in the package's static config.
 pub(super) const DEFAULT_DIRECTORY: &str = "/var/lib/kraftd/data";
@@ -261,7 +261,7 @@ fn controller(id: NodeId, voter: &NodeFile) -> NodeFile {
 fn broker(old: &NodeFile) -> NodeFile {
     let mut file = old.clone();
     file.set_list(ROLES, &["broker".to_owned()]);
-    for key in [LISTENERS, ADVERTISED, EARLY] {
+    for key in [LISTENERS, ADVERTISED, EARLY_START] {
         file.set_list(key, &of_broker(old, key));
     }
     file.remove(AUTO_JOIN);

@@ -8,12 +8,12 @@ use kraftd_core::keys::{self, split_list, trim};
 use kraftd_core::types::NodeId;
 
 use super::error::MoveError;
-use super::names::{
-    ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, EARLY, LISTENERS, ROLES, SERVERS, VOTERS,
-};
 use crate::config::finding::{HIDDEN, shown_value};
 use crate::config::lines::{Line, bytes_and_lines};
 use crate::config::model::HostPort;
+use crate::config::names::{
+    ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, EARLY_START, LISTENERS, ROLES, SERVERS, VOTERS,
+};
 use crate::config::properties::MARK;
 use crate::config::secret_names::{continues_secret_name, find_secret_property};
 use crate::config::{read_texts, voters};
@@ -160,7 +160,13 @@ impl NodeFile {
     /// The keys of `old` that this file lacks or changes, apart from those that every move changes.
     pub fn reverts(&self, old: &Self) -> Vec<String> {
         let usual = [
-            ROLES, LISTENERS, ADVERTISED, EARLY, VOTERS, SERVERS, AUTO_JOIN,
+            ROLES,
+            LISTENERS,
+            ADVERTISED,
+            EARLY_START,
+            VOTERS,
+            SERVERS,
+            AUTO_JOIN,
         ];
         let lines = old
             .settings()

@@ -3,7 +3,8 @@
 use kraftd_core::keys::{self, LISTENER_PREFIX, Reader};
 
 use super::file::NodeFile;
-use super::names::{ADVERTISED, EARLY, LISTENERS, PROVIDERS, ROLES, SERVERS, VOTERS};
+use crate::config::names::{ADVERTISED, EARLY_START, LISTENERS, ROLES, SERVERS, VOTERS};
+use crate::config::providers::PROVIDERS;
 
 /// The configs that belong to one node: its id, roles, directories, listeners and voters.
 const OWN_KEYS: [&str; 14] = [
@@ -15,7 +16,7 @@ const OWN_KEYS: [&str; 14] = [
     "metadata.log.dir",
     LISTENERS,
     ADVERTISED,
-    EARLY,
+    EARLY_START,
     "inter.broker.listener.name",
     "security.inter.broker.protocol",
     "sasl.mechanism.inter.broker.protocol",
@@ -39,5 +40,5 @@ pub(super) fn inherited(voter: &NodeFile) -> impl Iterator<Item = &str> {
 
 pub(super) fn listener_prefixes(file: &NodeFile) -> Vec<String> {
     let names = file.controller_listeners().into_iter();
-    Vec::from_iter(names.map(|name| format!("{LISTENER_PREFIX}{}.", name.to_lowercase())))
+    Vec::from_iter(names.map(|name| keys::listener_prefix(&name)))
 }

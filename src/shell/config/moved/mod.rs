@@ -10,7 +10,6 @@ mod derive;
 mod error;
 mod file;
 mod inherit;
-mod names;
 #[cfg(test)]
 mod tests;
 
@@ -18,4 +17,4 @@ pub use self::check::{Checked, check, check_apart};
 pub use self::derive::{Derived, Files, Override, Target, derive, differences};
 pub use self::error::{MoveError, OverrideError, RoleConflict};
 pub use self::file::NodeFile;
-pub use self::names::{AUTHORIZER, ROLES, SERVERS, VOTERS};
+pub use super::names::{AUTHORIZER, ROLES, SERVERS, VOTERS};
