@@ -13,7 +13,6 @@ use super::names::{
     ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, INTER_BROKER, INTER_BROKER_PROTOCOL, LISTENERS,
     PROTOCOL_MAP, ROLES, SERVERS, VOTERS,
 };
-use super::policies;
 use super::review::{Facts, Purpose, Review};
 use super::values::Values;
 use super::voters::{self, WILDCARD};
@@ -64,8 +63,8 @@ impl<'a> Review<'a> {
         review.authorizer();
         review.broker_client();
         review.limits();
-        review.facts.create_topic = policies::create_topic(values, review.findings);
-        review.facts.alter_config = policies::alter_config(values, review.findings);
+        review.facts.create_topic = review.read_create_topic_rules();
+        review.facts.alter_config = review.read_alter_config_rules();
         review.exposure();
         review.facts.http = listeners::http(values);
         review.plain_keys();

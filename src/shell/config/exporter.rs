@@ -70,19 +70,14 @@ pub(super) fn find(
                 continue;
             }
         };
-        findings.push(Finding {
-            severity: if is_optional && !is_lost {
-                Severity::Note
-            } else {
-                Severity::Warning
-            },
-            kind: FindingKind::Jvm,
-            key: exporter.origin.to_owned(),
-            origin: None,
-            value: None,
-            rule: format!("its address {} {rule}", quote(&exporter.address)),
-            fix,
-        });
+
+        let severity = if is_optional && !is_lost {
+            Severity::Note
+        } else {
+            Severity::Warning
+        };
+        let rule = format!("its address {} {rule}", quote(&exporter.address));
+        findings.push(FindingKind::Jvm.finding(severity, exporter.origin, &rule, &fix));
     }
     served
 }
@@ -101,23 +96,18 @@ fn reporter(values: &Values) -> Option<(Exporter, Option<String>)> {
 
 fn remote_jmx(jvm: &Options, is_java: bool) -> Option<Finding> {
     let port = jvm.property(JMX_PORT)?;
-    Some(Finding {
-        severity: if is_java {
-            Severity::Warning
-        } else {
-            Severity::Note
-        },
-        kind: FindingKind::Jvm,
-        key: format!("-D{JMX_PORT}"),
-        origin: None,
-        value: Some(port.to_owned()),
-        rule: "is not opened, because kraftd has no JMX: monitoring that reads this port gets no \
-            metrics"
-            .to_owned(),
-        fix: format!(
-            "scrape /metrics at the port of the JMX exporter's agent, or at {HTTP_LISTENER}"
-        ),
-    })
+    let severity = if is_java {
+        Severity::Warning
+    } else {
+        Severity::Note
+    };
+
+    let rule = "is not opened, because kraftd has no JMX: monitoring that reads this port gets no \
+        metrics";
+    let fix =
+        format!("scrape /metrics at the port of the JMX exporter's agent, or at {HTTP_LISTENER}");
+    let finding = FindingKind::Jvm.finding(severity, &format!("-D{JMX_PORT}"), rule, &fix);
+    Some(finding.showing(Some(port)))
 }
 
 impl<'a> Agent<'a> {

@@ -87,7 +87,29 @@ pub struct Finding {
     pub fix: String,
 }
 
+impl FindingKind {
+    /// A finding of this kind that has no origin yet, and shows no value.
+    pub fn finding(self, severity: Severity, key: &str, rule: &str, fix: &str) -> Finding {
+        Finding {
+            severity,
+            kind: self,
+            key: key.to_owned(),
+            origin: None,
+            value: None,
+            rule: rule.to_owned(),
+            fix: fix.to_owned(),
+        }
+    }
+}
+
 impl Finding {
+    /// This finding with a value to show, in which the caller has masked all secrets.
+    #[must_use]
+    pub fn showing(self, value: Option<&str>) -> Self {
+        let value = value.map(str::to_owned);
+        Self { value, ..self }
+    }
+
     /// Whether this finding prevents the start of the process.
     #[must_use]
     pub fn refuses(&self) -> bool {
@@ -176,6 +198,15 @@ impl fmt::Display for InvalidConfig {
 }
 
 impl std::error::Error for InvalidConfig {}
+
+/// Lists the first `shown_max` of `names` for a message, and counts the others.
+pub(super) fn first_names(names: &[String], shown_max: usize) -> String {
+    let (shown, others) = names.split_at(shown_max.min(names.len()));
+    match others.len() {
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
+    }
+}
 
 /// The value that a finding shows: a mask for passwords, and nothing for unknown keys, which may be
 /// misspelled passwords or secrets of a plugin.

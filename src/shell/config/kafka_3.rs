@@ -2,7 +2,6 @@
 //! today has to run under kraftd, so they are read as in 3.9.
 
 use kraftd_core::keys::split_list;
-use kraftd_core::types::quote;
 
 use super::finding::{Finding, FindingKind, Severity};
 use super::pairs::Pairs;
@@ -33,7 +32,7 @@ pub(super) fn drop_empty_values(pairs: &mut Pairs) -> Vec<Finding> {
         let written_count = entries.len();
         entries.retain(|text| !text.is_empty());
 
-        let value = Some(entry.written.clone());
+        let written = entry.written.clone();
         let may_be_empty = key == "advertised.listeners" || (key == "log.dir" && has_log_dirs);
         let rule = if entries.is_empty() && may_be_empty {
             pairs.remove(key);
@@ -44,15 +43,10 @@ pub(super) fn drop_empty_values(pairs: &mut Pairs) -> Vec<Finding> {
         } else {
             continue;
         };
-        notes.push(Finding {
-            severity: Severity::Note,
-            kind: FindingKind::Value,
-            key: quote(key),
-            origin: None,
-            value,
-            rule: rule.to_owned(),
-            fix: "correct it before you run Kafka 4 with this file".to_owned(),
-        });
+
+        let fix = "correct it before you run Kafka 4 with this file";
+        let note = FindingKind::Value.finding(Severity::Note, key, rule, fix);
+        notes.push(note.showing(Some(&written)));
     }
     notes
 }

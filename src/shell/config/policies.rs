@@ -7,8 +7,8 @@ use kraftd_core::keys::policy::{AlterConfigRules, CreateTopicRules, Range};
 use kraftd_core::keys::{self as keys, RANGE_PREFIX, range_key};
 use kraftd_core::types::quote;
 
-use super::finding::{Finding, Severity};
-use super::values::Values;
+use super::finding::first_names;
+use super::review::Review;
 
 const PARTITIONS_MAX: &str = "kraftd.create.topic.policy.max.partitions";
 const REPLICATION_MIN: &str = "kraftd.create.topic.policy.replication.factor.min";
@@ -22,103 +22,93 @@ const FIX: &str = "correct it";
 /// How many keys of a list a finding names.
 const SHOWN_MAX: usize = 10;
 
-/// Reads the rules for new topics. Invalid rules become findings.
-pub(crate) fn create_topic(values: &Values, findings: &mut Vec<Finding>) -> CreateTopicRules {
-    let mut error = |key: &str, rule: &str| {
-        findings.push(values.finding(Severity::Error, key, rule, FIX));
-    };
-    let number = |key: &str| u32::try_from(values.number_of(key)?).ok();
-    let rules = CreateTopicRules {
-        partitions_max: number(PARTITIONS_MAX),
-        replication_min: number(REPLICATION_MIN),
-        replication_max: number(REPLICATION_MAX),
-        name_pattern: values.text(NAME_PATTERN).map(str::to_owned),
-    };
-    if let (Some(min), Some(max)) = (rules.replication_min, rules.replication_max)
-        && min > max
-    {
-        let rule = format!("must not be above {REPLICATION_MAX}, which is {max}");
-        error(REPLICATION_MIN, &rule);
-    }
-    if let Some(Err(invalid)) = rules.name_pattern.as_deref().map(whole) {
-        error(NAME_PATTERN, &invalid.to_string());
-    }
-    rules
-}
-
-/// Reads the rules for changes of configurations. Invalid rules become findings.
-pub(crate) fn alter_config(values: &Values, findings: &mut Vec<Finding>) -> AlterConfigRules {
-    let set = |key: &str| Some(values.list(key)?.iter().cloned().collect::<BTreeSet<_>>());
-    let resources = values.list(RESOURCES).unwrap_or_default().iter();
-    let mut rules = AlterConfigRules {
-        resources: resources.map(|name| resource(name)).collect(),
-        allowed_keys: set(ALLOWED_KEYS),
-        denied_keys: set(DENIED_KEYS).unwrap_or_default(),
-        ranges: BTreeMap::new(),
-    };
-    for (name, text) in values.texts() {
-        let Some(key) = range_key(name) else {
-            continue;
+impl Review<'_> {
+    /// Reads the rules for new topics. Invalid rules become findings.
+    pub(super) fn read_create_topic_rules(&mut self) -> CreateTopicRules {
+        let number = |key: &str| u32::try_from(self.values.number_of(key)?).ok();
+        let rules = CreateTopicRules {
+            partitions_max: number(PARTITIONS_MAX),
+            replication_min: number(REPLICATION_MIN),
+            replication_max: number(REPLICATION_MAX),
+            name_pattern: self.values.text(NAME_PATTERN).map(str::to_owned),
         };
-        let is_text = |key: &keys::Key| !key.kind.is_number();
-        if find(&rules.resources, key).is_some_and(is_text) {
-            let rule = "refers to a non-numeric config";
-            findings.push(values.finding(Severity::Error, name, rule, FIX));
-            continue;
+
+        if let (Some(min), Some(max)) = (rules.replication_min, rules.replication_max)
+            && min > max
+        {
+            let rule = format!("must not be above {REPLICATION_MAX}, which is {max}");
+            self.error(REPLICATION_MIN, &rule, FIX);
         }
-        match Range::parse(text.trim()) {
-            Ok(range) => drop(rules.ranges.insert(key.to_owned(), range)),
-            Err(error) => {
-                findings.push(values.finding(Severity::Error, name, &error.to_string(), FIX));
+        if let Some(Err(error)) = rules.name_pattern.as_deref().map(whole) {
+            self.refuse(NAME_PATTERN, &error, FIX);
+        }
+        rules
+    }
+
+    /// Reads the rules for config changes. Invalid rules become findings.
+    pub(super) fn read_alter_config_rules(&mut self) -> AlterConfigRules {
+        let values = self.values;
+        let set = |key: &str| Some(values.list(key)?.iter().cloned().collect::<BTreeSet<_>>());
+        let resources = values.list(RESOURCES).unwrap_or_default().iter();
+        let mut rules = AlterConfigRules {
+            resources: resources.map(|name| resource(name)).collect(),
+            allowed_keys: set(ALLOWED_KEYS),
+            denied_keys: set(DENIED_KEYS).unwrap_or_default(),
+            ranges: BTreeMap::new(),
+        };
+
+        for (name, text) in values.texts() {
+            let Some(key) = range_key(name) else {
+                continue;
+            };
+            if find(&rules.resources, key).is_some_and(|config| !config.kind.is_number()) {
+                self.error(name, "refers to a non-numeric config", FIX);
+                continue;
+            }
+            match Range::parse(text.trim()) {
+                Ok(range) => drop(rules.ranges.insert(key.to_owned(), range)),
+                Err(error) => self.refuse(name, &error, FIX),
             }
         }
-    }
 
-    let allowed = rules.allowed_keys.iter().flatten();
-    let both: Vec<&String> = allowed
-        .filter(|key| rules.denied_keys.contains(*key))
-        .collect();
-    if !both.is_empty() {
-        let rule = format!("has {}, which is also in {ALLOWED_KEYS}", some(&both));
-        findings.push(values.finding(Severity::Error, DENIED_KEYS, &rule, FIX));
-    }
-    let has_rule = rules.allowed_keys.is_some() || !rules.denied_keys.is_empty();
-    if values.is_set(RESOURCES)
-        && !has_rule
-        && !values.texts().any(|(key, _)| key.starts_with(RANGE_PREFIX))
-    {
-        let rule = "has no effect without a rule that restricts config changes";
-        let fix = format!("set {ALLOWED_KEYS}, {DENIED_KEYS} or {RANGE_PREFIX}KEY");
-        findings.push(values.finding(Severity::Error, RESOURCES, rule, &fix));
-    }
-    unknown_keys(values, &rules, findings);
-    rules
-}
-
-/// Warns of keys that the resources do not have. A newer release may have them.
-fn unknown_keys(values: &Values, rules: &AlterConfigRules, findings: &mut Vec<Finding>) {
-    let mut warn = |name: &str, keys: &[&String]| {
-        let unknown = keys
-            .iter()
-            .filter(|key| find(&rules.resources, key).is_none());
-        let unknown: Vec<&String> = unknown.copied().collect();
-        if !unknown.is_empty() {
-            let rule = format!(
-                "has {}, which Kafka 4.4 does not define for these resources",
-                some(&unknown)
-            );
-            let fix = format!(
-                "correct the name, or add that config's resource type to \
-                {RESOURCES}"
-            );
-            findings.push(values.finding(Severity::Warning, name, &rule, &fix));
+        let allowed = rules.allowed_keys.iter().flatten();
+        if let Some(both) = listed(allowed.filter(|key| rules.denied_keys.contains(*key))) {
+            let rule = format!("has {both}, which is also in {ALLOWED_KEYS}");
+            self.error(DENIED_KEYS, &rule, FIX);
         }
-    };
-    let allowed: Vec<&String> = rules.allowed_keys.iter().flatten().collect();
-    warn(ALLOWED_KEYS, &allowed);
-    warn(DENIED_KEYS, &rules.denied_keys.iter().collect::<Vec<_>>());
-    for key in rules.ranges.keys() {
-        warn(&format!("{RANGE_PREFIX}{key}"), &[key]);
+
+        // An invalid range counts here too, because it already has its own finding.
+        let has_range = values.texts().any(|(key, _)| key.starts_with(RANGE_PREFIX));
+        let has_rule = rules.allowed_keys.is_some() || !rules.denied_keys.is_empty() || has_range;
+        if values.is_set(RESOURCES) && !has_rule {
+            let rule = "has no effect without a rule that restricts config changes";
+            let fix = format!("set {ALLOWED_KEYS}, {DENIED_KEYS} or {RANGE_PREFIX}KEY");
+            self.error(RESOURCES, rule, &fix);
+        }
+
+        self.check_policy_keys(&rules);
+        rules
+    }
+
+    /// Warns of configs that the resources of the policy do not have. A newer release of Kafka may
+    /// have them.
+    fn check_policy_keys(&mut self, rules: &AlterConfigRules) {
+        let mut check = |name: &str, keys: Vec<&String>| {
+            let is_unknown = |key: &&String| find(&rules.resources, key).is_none();
+            if let Some(unknown) = listed(keys.into_iter().filter(is_unknown)) {
+                let rule =
+                    format!("has {unknown}, which Kafka 4.4 does not define for these resources");
+                let fix =
+                    format!("correct the name, or add that config's resource type to {RESOURCES}");
+                self.warn(name, &rule, &fix);
+            }
+        };
+
+        check(ALLOWED_KEYS, rules.allowed_keys.iter().flatten().collect());
+        check(DENIED_KEYS, rules.denied_keys.iter().collect());
+        for key in rules.ranges.keys() {
+            check(&format!("{RANGE_PREFIX}{key}"), vec![key]);
+        }
     }
 }
 
@@ -139,14 +129,10 @@ fn find(resources: &BTreeSet<i8>, key: &str) -> Option<&'static keys::Key> {
         .find_map(|resource| keys::find_in(*resource, key))
 }
 
-/// Lists the first [`SHOWN_MAX`] of `keys` for a message, and counts the others.
-fn some(keys: &[&String]) -> String {
-    let shown: Vec<String> = keys.iter().take(SHOWN_MAX).map(|key| quote(key)).collect();
-    let shown = shown.join(", ");
-    match keys.len().saturating_sub(SHOWN_MAX) {
-        0 => shown,
-        more => format!("{shown} and {more} more"),
-    }
+/// Lists `keys` for a message; `None` if there are none.
+fn listed<'a>(keys: impl Iterator<Item = &'a String>) -> Option<String> {
+    let names = Vec::from_iter(keys.map(|key| quote(key)));
+    (!names.is_empty()).then(|| first_names(&names, SHOWN_MAX))
 }
 
 #[cfg(test)]

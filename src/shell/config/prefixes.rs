@@ -4,7 +4,7 @@
 use kraftd_core::keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reach, Reader, Value};
 use kraftd_core::types::quote;
 
-use super::finding::Severity::{self, Error, Unsupported, Warning};
+use super::finding::Severity::{Error, Unsupported, Warning};
 use super::finding::{Finding, FindingKind, RENAME, SHARED, UNREAD, Usage};
 use super::limits::too_small;
 use super::listeners::ParsedEndpoint;
@@ -17,28 +17,13 @@ use super::values::{correction, is_default, usage};
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 
-/// A finding without its key.
-struct Problem {
-    severity: Severity,
-    kind: FindingKind,
-    rule: String,
-    fix: String,
-}
-
 /// `listener.name.LISTENER.[MECHANISM.]KEY`, for a listener that exists.
 struct Prefixed<'a> {
+    /// The whole name of the property.
+    name: &'a str,
     listener: &'a ParsedEndpoint,
     mechanism: Option<&'a str>,
     key: &'static Key,
-}
-
-fn problem(severity: Severity, rule: impl Into<String>, fix: impl Into<String>) -> Option<Problem> {
-    Some(Problem {
-        severity,
-        kind: FindingKind::Value,
-        rule: rule.into(),
-        fix: fix.into(),
-    })
 }
 
 /// What a key needs that none of these protocols has.
@@ -49,30 +34,6 @@ fn missing(key: &Key, protocols: &[SecurityProtocol]) -> Option<&'static str> {
         Reader::Sasl if !any(SecurityProtocol::has_sasl) => Some("SASL"),
         _ => None,
     }
-}
-
-/// Rejects a class that is not part of Kafka 4.4.
-fn plugin(key: &Key, value: &Value) -> Option<Problem> {
-    let Value::Text(class) = value else {
-        return None;
-    };
-    if key.kind != Kind::Class || class.is_empty() {
-        return None;
-    }
-    if class.contains(".oauthbearer.secured.") {
-        let fix = format!("use {}", quote(&class.replace(".secured.", ".")));
-        return problem(Error, "this class was removed in Kafka 4.0", fix);
-    }
-    if class.starts_with("org.apache.kafka.") || (key.name, &**class) == keys::STRIMZI_PRINCIPALS {
-        return None;
-    }
-    let rule = "this class is a Java plugin, which kraftd cannot load";
-    // Without a handler, OAUTHBEARER accepts unsigned tokens, so the fix is not to remove the line.
-    problem(
-        Unsupported,
-        rule,
-        "use a built-in Kafka class with equivalent checks, or keep the Java controller",
-    )
 }
 
 impl Review<'_> {
@@ -88,46 +49,58 @@ impl Review<'_> {
                 continue;
             }
 
-            let finding = if let Some(what) = missing(key, &protocols) {
+            if let Some(what) = missing(key, &protocols) {
                 // Without such a listener of the brokers, the operator may believe that the
                 // controller's listener is protected. But Bitnami's image adds the list of
                 // mechanisms to every file.
-                let is_list = key.name == "sasl.enabled.mechanisms";
-                if is_list || missing(key, &self.protocols_of_brokers()).is_none() {
+                if key.name == MECHANISMS || missing(key, &self.protocols_of_brokers()).is_none() {
                     self.facts.unused.push(key.name.to_owned());
-                    continue;
-                }
-                let rule = format!("has no effect: no listener uses {what}");
-                if value.to_string().is_empty() {
-                    None
-                } else {
-                    problem(Warning, rule, SHARED)
+                } else if !value.to_string().is_empty() {
+                    let rule = format!("has no effect: no listener uses {what}");
+                    self.warn(key.name, &rule, SHARED);
                 }
             } else if key.reach() == Reach::MechanismOnly {
                 let mut listeners = self.facts.listeners.iter();
                 let listener = listeners.find(|listener| listener.protocol.has_sasl());
                 let name = listener.map(|listener| self.with_mechanism(listener, key));
                 let rule = "has no effect without a listener and mechanism prefix";
-                problem(
-                    Warning,
-                    rule,
-                    format!("write it as {}", name.unwrap_or_default()),
-                )
+                let fix = format!("write it as {}", name.unwrap_or_default());
+                self.warn(key.name, rule, &fix);
             } else {
-                plugin(key, value)
-            };
-            if let Some(problem) = finding {
-                self.report(key.name, &problem);
+                self.findings.extend(self.check_class(key.name, key, value));
             }
         }
     }
 
-    fn report(&mut self, key: &str, problem: &Problem) {
-        let Problem { rule, fix, .. } = problem;
-        self.findings.push(Finding {
-            kind: problem.kind,
-            ..self.values.finding(problem.severity, key, rule, fix)
-        });
+    /// The warning about the property `name`.
+    fn warning(&self, name: &str, rule: &str, fix: &str) -> Finding {
+        self.values.finding(Warning, name, rule, fix)
+    }
+
+    /// Rejects a class that is not part of Kafka 4.4.
+    fn check_class(&self, name: &str, key: &Key, value: &Value) -> Option<Finding> {
+        let Value::Text(class) = value else {
+            return None;
+        };
+        if key.kind != Kind::Class || class.is_empty() {
+            return None;
+        }
+
+        if class.contains(".oauthbearer.secured.") {
+            let rule = "this class was removed in Kafka 4.0";
+            let fix = format!("use {}", quote(&class.replace(".secured.", ".")));
+            return Some(self.values.finding(Error, name, rule, &fix));
+        }
+        let is_strimzis_builder = (key.name, class.as_str()) == keys::STRIMZI_PRINCIPALS;
+        if class.starts_with("org.apache.kafka.") || is_strimzis_builder {
+            return None;
+        }
+
+        // Without a handler, OAUTHBEARER accepts unsigned tokens, so the fix is not to remove the
+        // line.
+        let rule = "this class is a Java plugin, which kraftd cannot load";
+        let fix = "use a built-in Kafka class with equivalent checks, or keep the Java controller";
+        Some(self.values.finding(Unsupported, name, rule, fix))
     }
 
     /// Checks keys with the prefix of a listener.
@@ -138,12 +111,12 @@ impl Review<'_> {
             };
             if self.is_for_broker_listener(name, rest, text) {
                 self.facts.unused.push(name.to_owned());
-            } else if let Some(mut problem) = self.check_prefixed(rest, text) {
+            } else if let Some(mut finding) = self.check_prefixed(name, rest, text) {
                 // Java reads these keys when it opens its listeners, so `format` accepts them.
                 if self.purpose == Purpose::Storage {
-                    problem.severity = Warning;
+                    finding.severity = Warning;
                 }
-                self.report(name, &problem);
+                self.findings.push(finding);
             }
         }
     }
@@ -170,43 +143,50 @@ impl Review<'_> {
             && keys::find_prefixed(name).is_some_and(is_valid)
     }
 
-    /// Checks the key `listener.name.REST`.
-    fn check_prefixed(&self, rest: &str, text: &str) -> Option<Problem> {
+    /// Checks the property `name`, which is `listener.name.REST`.
+    fn check_prefixed(&self, name: &str, rest: &str, text: &str) -> Option<Finding> {
         let Some((listener, base)) = self.listener_of(rest) else {
-            let name = rest.split_once('.').map_or(rest, |(name, _)| name);
-            let rule = format!("has no effect: there is no listener \"{}\"", quote(name));
-            return problem(Warning, rule, RENAME);
+            let listener = quote(rest.split_once('.').map_or(rest, |(first, _)| first));
+            let rule = format!("has no effect: there is no listener \"{listener}\"");
+            return Some(self.warning(name, &rule, RENAME));
         };
+
         let (mechanism, key) = match (keys::find(base), base.split_once('.')) {
-            (Some(key), _) => (None, Some(key)),
             (None, Some((mechanism, base))) => (Some(mechanism), keys::find(base)),
-            (None, None) => (None, None),
+            (key, _) => (None, key),
         };
         let Some(key) = key else {
             let is_specific = base.contains("kraftd.");
-            return Some(Problem {
-                severity: if is_specific { Unsupported } else { Warning },
+            let severity = if is_specific { Unsupported } else { Warning };
+            let fix = with_suggestion(base, "correct the name or remove it");
+            return Some(Finding {
                 kind: FindingKind::Unknown,
-                rule: UNREAD.to_owned(),
-                fix: with_suggestion(base, "correct the name or remove it"),
+                ..self.values.finding(severity, name, UNREAD, &fix)
             });
         };
         let Ok(value) = key.read(text) else {
             let rule = format!("must be {}", key.expected_instead_of(text));
-            return problem(Error, rule, correction(key));
+            return Some(self.values.finding(Error, name, &rule, &correction(key)));
         };
+
         let prefixed = Prefixed {
+            name,
             listener,
             mechanism,
             key,
         };
-        self.misplaced(&prefixed, rest)
-            .or_else(|| self.without_effect(&prefixed, &value))
-            .or_else(|| match usage(key, Some(&value)) {
-                Usage::Problem(severity, rule, fix) => problem(severity, rule, fix),
-                Usage::Fine | Usage::Unused | Usage::Unknown(..) => None,
-            })
-            .or_else(|| plugin(key, &value))
+        if let Some(finding) = self.misplaced(&prefixed, rest) {
+            return Some(finding);
+        }
+        if let Some(finding) = self.without_effect(&prefixed, &value) {
+            return Some(finding);
+        }
+        match usage(key, Some(&value)) {
+            Usage::Problem(severity, rule, fix) => {
+                Some(self.values.finding(severity, name, rule, fix))
+            }
+            Usage::Fine | Usage::Unused | Usage::Unknown(..) => self.check_class(name, key, &value),
+        }
     }
 
     /// The listener whose name `rest` begins with, in any case, and the text after it.
@@ -222,40 +202,36 @@ impl Review<'_> {
         matching.min_by_key(|(_, base)| base.len())
     }
 
-    /// The problem with a config that has no effect with this prefix.
-    fn misplaced(&self, it: &Prefixed<'_>, rest: &str) -> Option<Problem> {
-        let plain = it.key.name;
-        let listener = it.listener.name.to_lowercase();
-        let write_as = |name: &str| format!("write it as {LISTENER_PREFIX}{}", quote(name));
-        match (it.key.reach(), it.mechanism) {
-            (Reach::Node, _) => {
-                let rule = "has no effect with a listener prefix";
-                problem(
-                    Warning,
-                    rule,
-                    format!("set {plain} instead, or remove this config"),
-                )
-            }
-            (Reach::Listener, Some(_)) => {
-                let rule = "has no effect with a mechanism prefix";
-                problem(Warning, rule, write_as(&format!("{listener}.{plain}")))
-            }
-            (Reach::MechanismOnly, None) if it.listener.protocol.has_sasl() => {
-                let rule = "has no effect without a mechanism prefix";
-                let name = self.with_mechanism(it.listener, it.key);
-                problem(Warning, rule, format!("write it as {name}"))
-            }
-            _ if rest != rest.to_lowercase() => {
-                let rule = "has no effect: names must be in lower case here";
-                problem(Warning, rule, write_as(&rest.to_lowercase()))
-            }
-            _ => None,
-        }
+    /// The warning about a config that has no effect with this prefix.
+    fn misplaced(&self, prefixed: &Prefixed<'_>, rest: &str) -> Option<Finding> {
+        let Prefixed { listener, key, .. } = *prefixed;
+        let write_as = |rest: &str| format!("write it as {LISTENER_PREFIX}{}", quote(rest));
+
+        let (rule, fix) = match (key.reach(), prefixed.mechanism) {
+            (Reach::Node, _) => (
+                "has no effect with a listener prefix",
+                format!("set {} instead, or remove this config", key.name),
+            ),
+            (Reach::Listener, Some(_)) => (
+                "has no effect with a mechanism prefix",
+                write_as(&format!("{}.{}", listener.name.to_lowercase(), key.name)),
+            ),
+            (Reach::MechanismOnly, None) if listener.protocol.has_sasl() => (
+                "has no effect without a mechanism prefix",
+                format!("write it as {}", self.with_mechanism(listener, key)),
+            ),
+            _ if rest != rest.to_lowercase() => (
+                "has no effect: names must be in lower case here",
+                write_as(&rest.to_lowercase()),
+            ),
+            _ => return None,
+        };
+        Some(self.warning(prefixed.name, rule, &fix))
     }
 
-    /// The problem with a config for something that its listener does not do, or with a value that
-    /// blocks the listener.
-    fn without_effect(&self, prefixed: &Prefixed<'_>, value: &Value) -> Option<Problem> {
+    /// The finding about a config for something that its listener does not do, or about a value
+    /// that blocks the listener.
+    fn without_effect(&self, prefixed: &Prefixed<'_>, value: &Value) -> Option<Finding> {
         let ParsedEndpoint { name, protocol, .. } = prefixed.listener;
         let name = quote(name);
         if let Some(what) = missing(prefixed.key, &[*protocol]) {
@@ -264,7 +240,7 @@ impl Review<'_> {
             }
             let protocol = protocol.name();
             let rule = format!("has no effect: {name} is {protocol}, without {what}");
-            return problem(Warning, rule, "remove it");
+            return Some(self.warning(prefixed.name, &rule, "remove it"));
         }
 
         if let Some(mechanism) = prefixed.mechanism {
@@ -273,12 +249,12 @@ impl Review<'_> {
                 let mechanism = quote(&mechanism);
                 let rule = format!("has no effect: {name} does not enable {mechanism}");
                 let fix = format!("add the mechanism to {MECHANISMS}, or remove the config");
-                return problem(Warning, rule, fix);
+                return Some(self.warning(prefixed.name, &rule, &fix));
             }
         }
 
         let (severity, rule, fix) = too_small(prefixed.key, value)?;
-        problem(severity, rule, fix)
+        Some(self.values.finding(severity, prefixed.name, rule, &fix))
     }
 
     /// The mechanisms that a listener enables, and the one with which this node logs in to others.

@@ -65,14 +65,9 @@ impl<'a> Report<'a> {
     }
 
     pub(crate) fn add(&mut self, problem: Problem) {
-        let Problem {
-            severity,
-            key,
-            rule,
-            fix,
-        } = problem;
+        let Problem { key, rule, fix, .. } = &problem;
         let is_secret = keys::find(key).is_some_and(|key| key.kind == Kind::Password);
-        self.push(severity, key, is_secret, &rule, &fix);
+        self.push(problem.severity, key, is_secret, rule, fix);
     }
 
     /// Adds a finding on a key that is not secret.
@@ -99,15 +94,8 @@ impl<'a> Report<'a> {
             FindingKind::Authentication
         };
 
-        self.found.push(Finding {
-            severity,
-            kind,
-            key: quote(&self.scope.name_of(key)),
-            origin: None,
-            value,
-            rule: rule.to_owned(),
-            fix: fix.to_owned(),
-        });
+        let finding = kind.finding(severity, &quote(&self.scope.name_of(key)), rule, fix);
+        self.found.push(finding.showing(value.as_deref()));
     }
 
     /// The value with the warnings, or all findings if there is no value or one of them is an

@@ -88,23 +88,13 @@ impl Source {
             path: path.to_path_buf(),
             line,
         };
-        let finding = |severity, line, rule, fix: &str| Finding {
-            severity,
-            kind: FindingKind::File,
-            key: path.display().to_string(),
+        let name = path.display().to_string();
+        let finding = |severity, line, rule: String, fix: &str| Finding {
             origin: Some(Box::new(origin(line))),
-            value: None,
-            rule,
-            fix: fix.to_owned(),
+            ..FindingKind::File.finding(severity, &name, &rule, fix)
         };
-        let refuse = |line, rule| {
-            finding(
-                Severity::Error,
-                line,
-                rule,
-                "pass a readable properties file",
-            )
-        };
+        let fix = "pass a readable properties file";
+        let refuse = |line, rule| finding(Severity::Error, line, rule, fix);
 
         let bytes = properties::read(path)
             .map_err(|error| refuse(None, format!("the configuration cannot be read: {error}")))?;
@@ -149,14 +139,9 @@ fn cut_joined_secret(line: &mut Line) -> Option<Finding> {
     } else {
         Severity::Unsupported
     };
-    Some(Finding {
-        severity,
-        kind: FindingKind::Value,
-        key: quote(&line.key),
-        origin: None,
-        value: Some(HIDDEN.to_owned()),
-        rule: "includes the next property, which may be a secret, because a \\ continues its line"
-            .to_owned(),
-        fix: "remove the \\ at the end of the value".to_owned(),
-    })
+
+    let rule = "includes the next property, which may be a secret, because a \\ continues its line";
+    let fix = "remove the \\ at the end of the value";
+    let finding = FindingKind::Value.finding(severity, &quote(&line.key), rule, fix);
+    Some(finding.showing(Some(HIDDEN)))
 }

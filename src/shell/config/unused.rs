@@ -3,7 +3,7 @@
 
 use kraftd_core::keys::{self, Key, LISTENER_PREFIX, Reader, Value};
 
-use super::finding::{Finding, FindingKind, Severity};
+use super::finding::{Finding, FindingKind, Severity, first_names};
 use super::pairs::Pairs;
 use super::redaction::Redaction;
 use super::unknown;
@@ -56,23 +56,9 @@ pub(super) fn note(mut names: Vec<String>, redaction: &Redaction) -> Option<Find
     }
     names.sort();
 
-    let shown = Vec::from_iter(
-        names
-            .iter()
-            .take(SHOWN_MAX)
-            .map(|name| redaction.shown_name(name)),
-    );
-    let mut key = shown.join(", ");
-    if names.len() > SHOWN_MAX {
-        key += &format!(" and {} more", names.len() - SHOWN_MAX);
-    }
-    Some(Finding {
-        severity: Severity::Note,
-        kind: FindingKind::Unused,
-        key,
-        origin: None,
-        value: None,
-        rule: "only brokers, plugins or the Java controller need these configs".to_owned(),
-        fix: "no change is needed".to_owned(),
-    })
+    let names = Vec::from_iter(names.iter().map(|name| redaction.shown_name(name)));
+    let key = first_names(&names, SHOWN_MAX);
+    let rule = "only brokers, plugins or the Java controller need these configs";
+    let fix = "no change is needed";
+    Some(FindingKind::Unused.finding(Severity::Note, &key, rule, fix))
 }

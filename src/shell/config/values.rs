@@ -98,17 +98,9 @@ impl Values {
     pub(crate) fn review_names(&self, findings: &mut Vec<Finding>) -> Vec<String> {
         let has_pem = self.pairs.keys().any(|name| is_pem(name));
         if has_pem {
-            findings.push(Finding {
-                severity: Severity::Warning,
-                kind: FindingKind::Value,
-                key: PEM_MARK.to_owned(),
-                origin: None,
-                value: None,
-                rule: "the lines of a multi-line PEM value are read as separate properties"
-                    .to_owned(),
-                fix: "write the value on one line, with spaces in place of the line breaks"
-                    .to_owned(),
-            });
+            let rule = "the lines of a multi-line PEM value are read as separate properties";
+            let fix = "write the value on one line, with spaces in place of the line breaks";
+            findings.push(FindingKind::Value.finding(Severity::Warning, PEM_MARK, rule, fix));
         }
         findings.extend(self.confluent_server());
 
@@ -152,15 +144,10 @@ impl Values {
 
     pub(crate) fn finding(&self, severity: Severity, key: &str, rule: &str, fix: &str) -> Finding {
         let written = self.pairs.get(key).map(|entry| entry.written.as_str());
-        Finding {
-            severity,
-            kind: written.map_or(FindingKind::Missing, |_| FindingKind::Value),
-            key: quote(key),
-            origin: None,
-            value: written.and_then(|written| shown_value(key, written)),
-            rule: rule.to_owned(),
-            fix: fix.to_owned(),
-        }
+        let kind = written.map_or(FindingKind::Missing, |_| FindingKind::Value);
+        let value = written.and_then(|written| shown_value(key, written));
+        let finding = kind.finding(severity, &quote(key), rule, fix);
+        finding.showing(value.as_deref())
     }
 
     pub(crate) fn get(&self, key: &str) -> Option<&Value> {

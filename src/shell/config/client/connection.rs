@@ -42,16 +42,8 @@ impl BootstrapAddresses<'_> {
     }
 }
 
-fn invalid(key: &str, value: Option<&str>, rule: String, fix: &str) -> Finding {
-    Finding {
-        severity: Severity::Error,
-        kind: FindingKind::Value,
-        key: key.to_owned(),
-        origin: None,
-        value: value.map(str::to_owned),
-        rule,
-        fix: fix.to_owned(),
-    }
+fn invalid(key: &str, rule: &str, fix: &str) -> Finding {
+    FindingKind::Value.finding(Severity::Error, key, rule, fix)
 }
 
 fn parse_servers(key: &str, text: &str) -> Result<Vec<HostPort>, Finding> {
@@ -67,7 +59,7 @@ fn parse_servers(key: &str, text: &str) -> Result<Vec<HostPort>, Finding> {
 
     voters::parse_servers(&distinct).map_err(|error| {
         let fix = "write it as host:port,host:port";
-        invalid(key, Some(text), error.to_string(), fix)
+        invalid(key, &error.to_string(), fix).showing(Some(text))
     })
 }
 
@@ -115,7 +107,7 @@ pub(super) fn protocol(pairs: &Pairs) -> Result<SecurityProtocol, Finding> {
     listeners::protocol(name.trim()).ok_or_else(|| {
         let name = quote(name);
         let rule = format!("'{name}' is not PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL");
-        invalid(key, None, rule, "")
+        invalid(key, &rule, "")
     })
 }
 
@@ -127,12 +119,7 @@ pub(super) fn timeout(pairs: &Pairs, key: &str) -> Result<Option<Duration>, Find
         Ok(ms @ 1..=0x7fff_ffff) => Ok(Some(Duration::from_millis(ms))),
         _ => {
             let fix = format!("use a number of milliseconds from 1 to {}", i32::MAX);
-            Err(invalid(
-                key,
-                Some(&entry.text),
-                "is not a valid duration".into(),
-                &fix,
-            ))
+            Err(invalid(key, "is not a valid duration", &fix).showing(Some(&entry.text)))
         }
     }
 }

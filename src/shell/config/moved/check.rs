@@ -75,15 +75,11 @@ fn missing_files(derived: &Derived<'_>) -> Vec<Finding> {
     let paths = keys.filter_map(|key| Some((key, file.get(key)?)));
     let missing =
         paths.filter(|(key, path)| base.get(key) != Some(path) && !Path::new(path).exists());
-    let mut findings = Vec::from_iter(missing.map(|(key, path)| Finding {
-        severity: Severity::Error,
-        kind: FindingKind::Tls,
-        origin: None,
-        key: key.to_owned(),
-        value: Some(path.to_owned()),
-        rule:
-            "is a path from the controller's config, and does not exist on this machine".to_owned(),
-        fix: "copy it to the broker's machine".to_owned(),
+    let mut findings = Vec::from_iter(missing.map(|(key, path)| {
+        let rule = "is a path from the controller's config, and does not exist on this machine";
+        let fix = "copy it to the broker's machine";
+        let finding = FindingKind::Tls.finding(Severity::Error, key, rule, fix);
+        finding.showing(Some(path))
     }));
 
     let source = Source::of_lines(file.settings().cloned().collect(), &[]);

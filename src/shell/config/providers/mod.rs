@@ -17,7 +17,8 @@ use regex::Regex;
 
 use self::error::{ResolveError, SetupError};
 use self::kubernetes::{Kind, Kubernetes};
-use super::finding::{Finding, FindingKind, Severity, shown_value};
+use super::finding::Severity::{self, Error, Unsupported, Warning};
+use super::finding::{Finding, FindingKind, shown_value};
 use super::pairs::Pairs;
 use super::properties::{self, Charset, FILE_BYTES_MAX};
 use super::unused;
@@ -75,36 +76,29 @@ pub(crate) fn resolve(pairs: &mut Pairs, environment: Environment<'_>) -> Vec<Fi
                 entry.text = text;
                 entry.is_unresolved = !left.is_empty();
                 for (variable, result) in left {
-                    findings.push(Finding {
-                        severity: Severity::Warning,
-                        kind: FindingKind::Provider,
-                        key: quote(key),
-                        origin: None,
-                        value: None,
-                        rule: format!("{} has no value, {result}", quote(&variable)),
-                        fix: "define the variable, or remove it".to_owned(),
-                    });
+                    let rule = format!("{} has no value, {result}", quote(&variable));
+                    let fix = "define the variable, or remove it";
+                    findings.push(finding(Warning, key, &rule, fix));
                 }
             }
             Err(error) => {
                 entry.is_unresolved = true;
-                let finding = Finding {
-                    severity: Severity::Error,
-                    kind: FindingKind::Provider,
-                    key: quote(key),
-                    origin: None,
-                    value: shown_value(key, &entry.written),
-                    rule: error.to_string(),
-                    fix: "correct the variable, or the source that it refers to".to_owned(),
-                };
+
                 // Several configs often read the same file or object: print its error only once.
-                if printed_rules.insert(finding.rule.clone()) {
-                    findings.push(finding);
+                let rule = error.to_string();
+                if printed_rules.insert(rule.clone()) {
+                    let fix = "correct the variable, or the source that it refers to";
+                    let value = shown_value(key, &entry.written);
+                    findings.push(finding(Error, key, &rule, fix).showing(value.as_deref()));
                 }
             }
         }
     }
     findings
+}
+
+fn finding(severity: Severity, key: &str, rule: &str, fix: &str) -> Finding {
+    FindingKind::Provider.finding(severity, &quote(key), rule, fix)
 }
 
 fn configured<'a>(
@@ -117,18 +111,10 @@ fn configured<'a>(
     for name in names.split(',').filter(|name| !name.is_empty()) {
         let class_key = format!("{PROVIDERS}.{name}.class");
         let Some(class) = pairs.get(&class_key) else {
-            findings.push(Finding {
-                severity: Severity::Warning,
-                kind: FindingKind::Provider,
-                key: PROVIDERS.to_owned(),
-                origin: None,
-                value: Some(names.to_owned()),
-                rule: format!(
-                    "\"{}\" has no class, so its variables are not replaced",
-                    quote(name)
-                ),
-                fix: format!("set {}, and put no spaces between names", quote(&class_key)),
-            });
+            let name = quote(name);
+            let rule = format!("\"{name}\" has no class, so its variables are not replaced");
+            let fix = format!("set {}, and put no spaces between names", quote(&class_key));
+            findings.push(finding(Warning, PROVIDERS, &rule, &fix).showing(Some(names)));
             continue;
         };
         match provider(name, class.written.trim(), pairs, environment) {
@@ -154,29 +140,20 @@ fn serves_only_brokers(provider: &str, pairs: &Pairs) -> bool {
 /// Reports the error at the config of the provider that caused it.
 fn setup_finding(provider: &str, error: &SetupError, pairs: &Pairs) -> Finding {
     let (severity, suffix, fix) = match error {
-        SetupError::UnknownClass => (Severity::Unsupported, "class", "use one of these providers"),
+        SetupError::UnknownClass => (Unsupported, "class", "use one of these providers"),
         SetupError::InvalidAllowlist(_) => (
-            Severity::Error,
+            Error,
             "param.allowlist.pattern",
             "correct the regular expression",
         ),
-        SetupError::RelativeAllowedPath { .. } | SetupError::InaccessibleAllowedPath { .. } => (
-            Severity::Error,
-            "param.allowed.paths",
-            "use existing absolute paths",
-        ),
+        SetupError::RelativeAllowedPath { .. } | SetupError::InaccessibleAllowedPath { .. } => {
+            (Error, "param.allowed.paths", "use existing absolute paths")
+        }
     };
 
     let key = format!("{PROVIDERS}.{provider}.{suffix}");
-    Finding {
-        severity,
-        kind: FindingKind::Provider,
-        key: quote(&key),
-        origin: None,
-        value: pairs.get(&key).map(|entry| entry.written.clone()),
-        rule: error.to_string(),
-        fix: fix.to_owned(),
-    }
+    let value = pairs.get(&key).map(|entry| entry.written.as_str());
+    finding(severity, &key, &error.to_string(), fix).showing(value)
 }
 
 fn provider<'a>(
