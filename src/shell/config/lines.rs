@@ -113,6 +113,12 @@ pub fn read_lines(path: &Path) -> Result<Vec<Line>, FileError> {
     }
 }
 
+/// The lines of a file with their numbers from 1. Each includes its `\n`, `\r\n` or `\r`.
+pub(super) fn numbered_lines(bytes: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
+    let is_end = |byte: u8, next: u8| byte == b'\n' || (byte == b'\r' && next != b'\n');
+    (1..).zip(bytes.chunk_by(move |byte, next| !is_end(*byte, *next)))
+}
+
 /// The bytes of the file, in which the lines of some settings are empty comments.
 ///
 /// # Errors
@@ -122,8 +128,7 @@ pub fn without_keys(path: &Path, is_dropped: impl Fn(&str) -> bool) -> Result<Ve
 
     let mut kept = Vec::new();
     let mut is_dropping = false;
-    let is_end = |first: &u8, next: &u8| *first == b'\n' || *first == b'\r' && *next != b'\n';
-    for (number, text) in (1..).zip(bytes.chunk_by(|first, next| !is_end(first, next))) {
+    for (number, text) in numbered_lines(&bytes) {
         if let Ok(at) = lines.binary_search_by_key(&number, |line| line.number) {
             is_dropping = is_dropped(&lines[at].key);
         }

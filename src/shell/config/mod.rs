@@ -194,13 +194,8 @@ pub fn read_texts(
     overrides: &[String],
 ) -> Result<(BTreeMap<String, String>, Provided), Vec<Finding>> {
     let source = Source::read(path, &Override::parse(overrides, None));
-    let mut source = source.map_err(|finding| vec![finding])?;
-    let mut findings = providers::resolve(&mut source.pairs, Environment::of_process());
-    if findings.iter().any(Finding::refuses) {
-        source.origins.locate(&mut findings);
-        source.redaction.apply(&mut findings);
-        return Err(findings);
-    }
+    let source = source.map_err(|finding| vec![finding])?;
+    let source = source.resolve(Vec::new())?;
 
     let provided = Provided::of(&source.pairs);
     let texts = source.pairs.into_iter();
@@ -214,12 +209,8 @@ pub fn read_texts(
 ///
 /// All findings, warnings included, when at least one of them refuses.
 pub fn of_texts(texts: BTreeMap<String, String>) -> Result<Loaded, Vec<Finding>> {
-    assemble(
-        Purpose::Start,
-        texts.into_iter().collect(),
-        &[],
-        Environment::of_process(),
-    )
+    let source = Source::of_pairs(texts.into_iter().collect(), &[]);
+    review_source(Purpose::Start, source, Environment::of_process()).finish()
 }
 
 /// The roles of a node, for which nothing else of its file must be valid.
@@ -233,16 +224,6 @@ pub fn read_roles(path: &Path, overrides: &[String]) -> Result<Vec<String>, Find
     Ok(pairs
         .get(ROLES)
         .map_or_else(Vec::new, |it| keys::split_list(&it.text)))
-}
-
-/// Checks keys and values in the order of a file.
-fn assemble(
-    purpose: Purpose,
-    file: Vec<(String, String)>,
-    overrides: &[String],
-    environment: Environment<'_>,
-) -> Result<Loaded, Vec<Finding>> {
-    review_source(purpose, Source::of_pairs(file, overrides), environment).finish()
 }
 
 fn review_source(purpose: Purpose, mut source: Source, environment: Environment<'_>) -> Reviewed {

@@ -62,11 +62,13 @@ impl Override {
         Self::parse(arguments, Some(&PropertyOrigin::Override))
     }
 
+    /// Parses `KEY=VALUE` arguments. As in Java, a missing value is an empty one.
     pub(super) fn parse(arguments: &[String], origin: Option<&PropertyOrigin>) -> Vec<Self> {
-        let pairs = super::properties::overrides(arguments).into_iter();
+        let arguments = arguments.iter().filter(|argument| !argument.is_empty());
+        let pairs = arguments.map(|text| text.split_once('=').unwrap_or((text, "")));
         Vec::from_iter(pairs.map(|(key, value)| Self {
-            key,
-            value,
+            key: key.to_owned(),
+            value: value.to_owned(),
             origin: origin.cloned(),
         }))
     }
@@ -87,5 +89,18 @@ impl PropertyOrigins {
 
     pub(super) fn get(&self, shown_key: &str) -> Option<&PropertyOrigin> {
         self.0.get(shown_key)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn overrides_split_at_the_first_equals_sign() {
+        let given = ["a=b=c", "d", "", "=e"].map(str::to_owned);
+        let overrides = Override::of_arguments(&given);
+        let pairs = Vec::from_iter(overrides.iter().map(|one| (&*one.key, &*one.value)));
+        assert_eq!(pairs, [("a", "b=c"), ("d", ""), ("", "e")]);
     }
 }

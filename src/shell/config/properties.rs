@@ -274,18 +274,6 @@ fn read_now(path: &Path) -> Result<Vec<u8>, ReadError> {
     Ok(bytes)
 }
 
-/// Parses `--override` arguments. As in Java, a missing value is an empty one.
-pub(crate) fn overrides(arguments: &[String]) -> Vec<(String, String)> {
-    arguments
-        .iter()
-        .filter(|argument| !argument.is_empty())
-        .map(|argument| match argument.split_once('=') {
-            Some((key, value)) => (key.to_owned(), value.to_owned()),
-            None => (argument.clone(), String::new()),
-        })
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -365,14 +353,6 @@ mod tests {
             let pairs = parse(b"\xef\xbb\xbfa=1", charset).unwrap();
             assert_eq!(pairs, [("a".to_owned(), "1".to_owned())]);
         }
-    }
-
-    #[test]
-    fn overrides_split_at_the_first_equals_sign() {
-        let given = ["a=b=c", "d", "", "=e"].map(str::to_owned);
-        let pairs = overrides(&given);
-        let expected = [("a", "b=c"), ("d", ""), ("", "e")];
-        assert_eq!(pairs, expected.map(|(k, v)| (k.to_owned(), v.to_owned())));
     }
 
     #[test]

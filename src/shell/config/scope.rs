@@ -36,14 +36,6 @@ impl fmt::Display for PeerKind {
     }
 }
 
-/// What sets the config of a client apart from that of a listener.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct ClientRole {
-    pub(super) peers: PeerKind,
-    /// The file names its SASL configs as Kafka's clients do, and not as a controller does.
-    pub(super) has_client_names: bool,
-}
-
 /// Looks up keys for one listener. `listener.name.NAME.MECHANISM.KEY` wins over
 /// `listener.name.NAME.KEY`, and that over `KEY`. An empty value is a value.
 #[derive(Clone, Debug)]
@@ -52,7 +44,9 @@ pub struct Scope {
     prefixes: Vec<String>,
     texts: BTreeMap<String, Secret>,
     jaas: Option<Section>,
-    client: Option<ClientRole>,
+    pub(super) peers: PeerKind,
+    /// The file names its SASL configs as Kafka's clients do, and not as a controller does.
+    pub(super) has_client_names: bool,
 }
 
 /// Trims a value. Java ignores spaces around every value, also around a password.
@@ -66,13 +60,11 @@ impl Config {
     pub fn scope(&self, listener: &str) -> Scope {
         let prefix = keys::listener_prefix(listener);
         let originals = self.originals.iter();
+        let texts = originals.map(|(key, text)| (key.clone(), text.0.clone()));
         Scope {
             prefixes: vec![prefix, String::new()],
-            texts: originals
-                .map(|(key, text)| (key.clone(), trimmed(&text.0)))
-                .collect(),
-            jaas: self.jaas_file.as_ref().map(|it| it.section(listener)),
-            client: None,
+            jaas: self.jaas_file.as_ref().map(|file| file.section(listener)),
+            ..Scope::of(texts.collect())
         }
     }
 }
@@ -86,28 +78,21 @@ impl Scope {
             prefixes: vec![String::new()],
             texts: texts.map(|(key, text)| (key, trimmed(&text))).collect(),
             jaas: None,
-            client: None,
-        }
-    }
-
-    /// This scope, as a client of the listener sees it.
-    pub(super) fn for_client(self, role: ClientRole) -> Self {
-        Self {
-            client: Some(role),
-            ..self
+            peers: PeerKind::Controllers,
+            has_client_names: false,
         }
     }
 
     /// Whether the properties have the names of Kafka's clients, which know no listeners.
     #[must_use]
     pub fn is_client(&self) -> bool {
-        self.client.is_some_and(|role| role.has_client_names)
+        self.has_client_names
     }
 
     /// The nodes that get these credentials.
     #[must_use]
     pub fn peers(&self) -> PeerKind {
-        self.client.map_or(PeerKind::Controllers, |role| role.peers)
+        self.peers
     }
 
     /// This scope with the given section of a JAAS file.
@@ -145,10 +130,9 @@ impl Scope {
     #[must_use]
     pub fn with(&self, changes: impl IntoIterator<Item = (String, String)>) -> Self {
         let mut scope = self.clone();
-        let changes = changes.into_iter();
-        scope
-            .texts
-            .extend(changes.map(|(key, text)| (key, trimmed(&text))));
+        for (key, text) in changes {
+            scope.texts.insert(key, trimmed(&text));
+        }
         scope
     }
 

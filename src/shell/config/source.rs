@@ -9,7 +9,8 @@ use kraftd_core::types::quote;
 use super::finding::{Finding, FindingKind, HIDDEN, Severity};
 use super::lines::{self, Line};
 use super::origin::{Override, PropertyOrigin, PropertyOrigins};
-use super::pairs::{self, Pairs};
+use super::pairs::{Entry, Pairs};
+use super::providers::{self, Environment};
 use super::redaction::Redaction;
 use super::{properties, secret_names, unknown};
 
@@ -54,18 +55,38 @@ impl Source {
         source
     }
 
+    /// Replaces the variables of config providers.
+    ///
+    /// # Errors
+    /// The `findings` so far with those of the providers, if at least one of them refuses.
+    pub(super) fn resolve(mut self, mut findings: Vec<Finding>) -> Result<Self, Vec<Finding>> {
+        let environment = Environment::of_process();
+        findings.extend(providers::resolve(&mut self.pairs, environment));
+        if !findings.iter().any(Finding::refuses) {
+            return Ok(self);
+        }
+
+        self.origins.locate(&mut findings);
+        self.redaction.apply(&mut findings);
+        Err(findings)
+    }
+
     fn merge(&mut self, lines: Vec<Line>, overrides: &[Override]) {
         // Only the value that wins has a finding.
         let mut joined_secrets = BTreeMap::new();
 
-        let mut file = Vec::new();
         for mut line in lines {
             joined_secrets.insert(line.key.clone(), cut_joined_secret(&mut line));
             self.redaction.add_line(&line);
-            file.push((line.key, line.value));
+
+            let entry = Entry::of(&line.value);
+            let old = self.pairs.insert(line.key.clone(), entry);
+            let is_changed = old.is_some_and(|old| old.written != line.value);
+            if is_changed && !self.duplicates.contains(&line.key) {
+                self.duplicates.push(line.key);
+            }
         }
 
-        let mut replacements = Vec::new();
         for Override { key, value, origin } in overrides {
             joined_secrets.remove(key);
             // The name of an environment variable is no secret, and its origin shows it.
@@ -75,10 +96,9 @@ impl Source {
                 self.redaction.add_override(key, value);
             }
             self.origins.set(key, origin.clone());
-            replacements.push((key.clone(), value.clone()));
+            self.pairs.insert(key.clone(), Entry::of(value));
         }
 
-        (self.pairs, self.duplicates) = pairs::merge(file, replacements);
         self.joined_secrets = joined_secrets.into_values().flatten().collect();
     }
 
@@ -144,4 +164,19 @@ fn cut_joined_secret(line: &mut Line) -> Option<Finding> {
     let fix = "remove the \\ at the end of the value";
     let finding = FindingKind::Value.finding(severity, &quote(&line.key), rule, fix);
     Some(finding.showing(Some(HIDDEN)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn last_value_wins_and_overrides_come_last() {
+        let file = [("a", "1"), ("b", "1"), ("a", "2"), ("b", "1")];
+        let file = file.map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let source = Source::of_pairs(file.into(), &["b=3".to_owned()]);
+        assert_eq!(source.pairs["a"].text, "2");
+        assert_eq!(source.pairs["b"].text, "3");
+        assert_eq!(source.duplicates, ["a"]);
+    }
 }

@@ -27,11 +27,9 @@ use super::names::{AUTHORIZER, CONTROLLER_NAMES, ROLES};
 use super::origin::{Override, PropertyOrigin, PropertyOrigins};
 use super::pairs::{Entry, Pairs};
 use super::provided::Provided;
-use super::providers::{self, Environment};
-use super::redaction::Redaction;
 use super::review::{Facts, Review};
 pub use super::scope::PeerKind;
-use super::scope::{CONTROLLER_MECHANISM, ClientRole, Scope};
+use super::scope::{CONTROLLER_MECHANISM, Scope};
 use super::slips::DIRECTORY_KEYS;
 use super::source::Source;
 use super::values::Values;
@@ -105,63 +103,39 @@ pub struct ClientConfig {
     origins: PropertyOrigins,
 }
 
-/// The properties after the providers have replaced their variables.
-struct Resolved {
-    pairs: Pairs,
-    origins: PropertyOrigins,
-    redaction: Redaction,
+/// Reads the properties, and lets the providers replace their variables.
+fn read_source(file: Option<&Path>, overrides: &[Override]) -> Result<Source, ClientConfigError> {
+    let refuse = |findings| ClientConfigError::Invalid(InvalidConfig(findings));
+    let mut source = Source::read(file, overrides).map_err(|finding| refuse(vec![finding]))?;
+
+    // A client uses configs that a controller leaves to the brokers, so no cut value may stay.
+    let mut findings = std::mem::take(&mut source.joined_secrets);
+    for finding in &mut findings {
+        finding.severity = Severity::Unsupported;
+    }
+    source.resolve(findings).map_err(refuse)
 }
 
-impl Resolved {
-    fn read(file: Option<&Path>, overrides: &[Override]) -> Result<Self, ClientConfigError> {
-        let refuse = |findings| ClientConfigError::Invalid(InvalidConfig(findings));
-        let source = Source::read(file, overrides).map_err(|finding| refuse(vec![finding]))?;
-        let Source {
-            mut pairs,
-            origins,
-            redaction,
-            joined_secrets: mut findings,
-            ..
-        } = source;
+/// Selects the HTTP listener: `--http` wins over the file, and the file over the default.
+fn choose_http(source: &mut Source, options: &ClientOptions<'_>, is_of_other_node: bool) {
+    let of_file = source.pairs.remove(HTTP_LISTENER);
+    let Some(default) = options.default_http else {
+        return;
+    };
 
-        // A client uses configs that a controller leaves to the brokers, so no cut value may stay.
-        for finding in &mut findings {
-            finding.severity = Severity::Unsupported;
+    let entry = match (options.http, of_file) {
+        (Some(address), _) => {
+            let origin = PropertyOrigin::Flag("--http");
+            source.origins.set(HTTP_LISTENER, Some(origin));
+            Entry::of(address)
         }
-        findings.extend(providers::resolve(&mut pairs, Environment::of_process()));
-        if findings.iter().any(Finding::refuses) {
-            origins.locate(&mut findings);
-            redaction.apply(&mut findings);
-            return Err(refuse(findings));
+        (None, Some(entry)) if !is_of_other_node => entry,
+        _ => {
+            source.origins.set(HTTP_LISTENER, None);
+            Entry::of(default)
         }
-        Ok(Self {
-            pairs,
-            origins,
-            redaction,
-        })
-    }
-
-    /// Selects the HTTP listener: `--http` wins over the file, and the file over the default.
-    fn choose_http(&mut self, options: &ClientOptions<'_>, is_of_other_node: bool) {
-        let of_file = self.pairs.remove(HTTP_LISTENER);
-        let Some(default) = options.default_http else {
-            return;
-        };
-
-        let entry = match (options.http, of_file) {
-            (Some(address), _) => {
-                let origin = PropertyOrigin::Flag("--http");
-                self.origins.set(HTTP_LISTENER, Some(origin));
-                Entry::of(address)
-            }
-            (None, Some(entry)) if !is_of_other_node => entry,
-            _ => {
-                self.origins.set(HTTP_LISTENER, None);
-                Entry::of(default)
-            }
-        };
-        self.pairs.insert(HTTP_LISTENER.to_owned(), entry);
-    }
+    };
+    source.pairs.insert(HTTP_LISTENER.to_owned(), entry);
 }
 
 impl ClientConfig {
@@ -172,32 +146,32 @@ impl ClientConfig {
     /// The file is unreadable, no address is known, or an override has no effect.
     pub fn read(options: &ClientOptions<'_>) -> Result<Self, ClientConfigError> {
         let overrides = Override::of_arguments(options.overrides);
-        let mut resolved = Resolved::read(options.file, &overrides)?;
+        let mut source = read_source(options.file, &overrides)?;
         if options.is_offline {
-            resolved
+            source
                 .pairs
                 .retain(|key, _| !SELECTORS.contains(&key.as_str()));
         }
 
         let peers = options.servers.as_ref().map(|given| given.peers);
         let peers = peers.unwrap_or(PeerKind::Controllers);
-        let servers = match connection::servers(&resolved.pairs, options.servers.as_ref()) {
+        let servers = match connection::servers(&source.pairs, options.servers.as_ref()) {
             Some(servers) => servers,
             None if options.is_offline => Ok(unused_servers()),
             None if peers == PeerKind::Brokers => return Err(ClientConfigError::NoBroker),
-            None if resolved.pairs.contains_key(BOOTSTRAP_SERVERS) => {
+            None if source.pairs.contains_key(BOOTSTRAP_SERVERS) => {
                 return Err(ClientConfigError::OnlyBrokers);
             }
             None => return Err(ClientConfigError::NoController),
         };
 
-        let listener = connection::listener(&resolved.pairs);
+        let listener = connection::listener(&source.pairs);
         let listener = listener.unwrap_or_else(|| "CONTROLLER".to_owned());
-        let is_of_node = resolved.pairs.contains_key(ROLES);
+        let is_of_node = source.pairs.contains_key(ROLES);
         let prefix = listener_prefix(&listener);
         let mut keys = overrides.iter().map(|property| property.key.trim());
         if let Some(key) = keys.find(|key| !properties::may_override(key, &prefix, is_of_node)) {
-            let key = resolved.redaction.shown_name(key);
+            let key = source.redaction.shown_name(key);
             return Err(ClientConfigError::UselessOverride { key });
         }
 
@@ -205,9 +179,9 @@ impl ClientConfig {
         let is_overridden = overrides
             .iter()
             .any(|property| property.key == HTTP_LISTENER);
-        resolved.choose_http(options, is_of_node && !is_overridden);
+        choose_http(&mut source, options, is_of_node && !is_overridden);
         let place = options.place.clone();
-        Ok(Self::build(resolved, servers, listener, peers, place))
+        Ok(Self::build(source, servers, listener, peers, place))
     }
 
     /// Reads the file with a controller's credentials for brokers. Their registrations have the
@@ -216,17 +190,17 @@ impl ClientConfig {
     /// # Errors
     /// The file is unreadable, or is that of a node.
     pub fn for_brokers(file: &Path) -> Result<Self, ClientConfigError> {
-        let mut resolved = Resolved::read(Some(file), &[])?;
+        let mut source = read_source(Some(file), &[])?;
 
         // Such a file would select the credentials that are meant for controllers.
         let of_nodes = [ROLES, CONTROLLER_NAMES, CONTROLLER_MECHANISM];
-        if of_nodes.iter().any(|key| resolved.pairs.contains_key(*key)) {
+        if of_nodes.iter().any(|key| source.pairs.contains_key(*key)) {
             return Err(ClientConfigError::FileOfNode);
         }
 
-        resolved.pairs.remove(HTTP_LISTENER);
+        source.pairs.remove(HTTP_LISTENER);
         Ok(Self::build(
-            resolved,
+            source,
             Ok(unused_servers()),
             "BROKER_CLIENT".to_owned(),
             PeerKind::Brokers,
@@ -237,7 +211,7 @@ impl ClientConfig {
     /// The security protocol of a file, and whether it is a node's. `None` if the file is invalid.
     #[must_use]
     pub fn protocol_in(file: &Path) -> Option<(SecurityProtocol, bool)> {
-        let pairs = Resolved::read(Some(file), &[]).ok()?.pairs;
+        let pairs = read_source(Some(file), &[]).ok()?.pairs;
         let protocol = connection::protocol(&pairs).ok()?;
         Some((protocol, pairs.contains_key(ROLES)))
     }
@@ -245,16 +219,13 @@ impl ClientConfig {
     /// Builds the config. `listener` selects the properties with a prefix, and log lines about
     /// certificates show it.
     fn build(
-        Resolved {
-            pairs,
-            origins,
-            redaction,
-        }: Resolved,
+        source: Source,
         servers: Result<Vec<HostPort>, Finding>,
         listener: String,
         peers: PeerKind,
         place: ConfigPlace,
     ) -> Self {
+        let pairs = source.pairs;
         let is_of_node = pairs.contains_key(ROLES);
         let prefix = listener_prefix(&listener);
         let mut refusals = Vec::new();
@@ -269,11 +240,11 @@ impl ClientConfig {
             api_timeout = timeout(API_TIMEOUT);
             request_timeout =
                 timeout(REQUEST_TIMEOUT).map(|limit| limit.min(api_timeout.unwrap_or(limit)));
-            ignored = properties::ignored(&pairs, &prefix, &redaction);
+            ignored = properties::ignored(&pairs, &prefix, &source.redaction);
         }
 
         let mut replica = read_shared(&pairs, &listener, &mut refusals);
-        replica.redaction = redaction;
+        replica.redaction = source.redaction;
         replica.quorum.bootstrap_servers.clone_from(&servers);
         if let Some(timeout) = request_timeout {
             replica.quorum.request_timeout_ms = timeout.as_millis().try_into().unwrap_or(u32::MAX);
@@ -287,15 +258,14 @@ impl ClientConfig {
             listener: connection::listener(&pairs),
             has_controller_mechanism: pairs.contains_key(CONTROLLER_MECHANISM),
         };
-        let role = ClientRole {
-            peers,
-            has_client_names: !names.has_controller_mechanism,
-        };
+        let mut security = replica.scope(&listener);
+        security.peers = peers;
+        security.has_client_names = !names.has_controller_mechanism;
         let dirs = DIRECTORY_KEYS.map(|key| entries(text(&pairs, key)));
         Self {
             servers,
             protocol: protocol.unwrap_or(SecurityProtocol::Plaintext),
-            security: replica.scope(&listener).for_client(role),
+            security,
             names,
             request_timeout,
             api_timeout,
@@ -303,7 +273,7 @@ impl ClientConfig {
             foreign_dirs: dirs.into_iter().flatten().map(PathBuf::from).collect(),
             replica,
             refusals,
-            origins,
+            origins: source.origins,
         }
     }
 

@@ -9,7 +9,7 @@ use kraftd_core::types::NodeId;
 
 use super::error::MoveError;
 use crate::config::finding::{HIDDEN, shown_value};
-use crate::config::lines::{Line, bytes_and_lines};
+use crate::config::lines::{Line, bytes_and_lines, numbered_lines};
 use crate::config::model::HostPort;
 use crate::config::names::{
     ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, EARLY_START, LISTENERS, ROLES, SERVERS, VOTERS,
@@ -61,9 +61,7 @@ impl NodeFile {
 
         let mut file = Self::empty(path);
         let mut lines = lines.into_iter().peekable();
-        let is_end = |first: &u8, next: &u8| *first == b'\n' || *first == b'\r' && *next != b'\n';
-        let texts = bytes.strip_prefix(MARK).unwrap_or(&bytes);
-        for (number, text) in (1..).zip(texts.chunk_by(|first, next| !is_end(first, next))) {
+        for (number, text) in numbered_lines(bytes.strip_prefix(MARK).unwrap_or(&bytes)) {
             match file.parts.last_mut().filter(|part| part.continues()) {
                 Some(part) => part.bytes.extend(text),
                 None => file.parts.push(Part {

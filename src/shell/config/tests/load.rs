@@ -48,7 +48,8 @@ fn values_of_a_file_are_those_that_java_has() {
         let (values, loaded) = case.with_pairs(&base, |pairs| {
             let source = Source::of_pairs(pairs.clone(), &case.overrides);
             let (values, _) = read_values(source, ENVIRONMENT);
-            let loaded = assemble(Purpose::Storage, pairs, &case.overrides, ENVIRONMENT);
+            let source = Source::of_pairs(pairs, &case.overrides);
+            let loaded = review_source(Purpose::Storage, source, ENVIRONMENT).finish();
             (values, loaded)
         });
         let Ok(Loaded { config, .. }) = loaded else {

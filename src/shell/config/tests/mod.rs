@@ -83,7 +83,8 @@ impl Case {
 
     fn load(&self, base: &[String], purpose: Purpose) -> Result<Loaded, Vec<Finding>> {
         self.with_pairs(base, |pairs| {
-            assemble(purpose, pairs, &self.overrides, ENVIRONMENT)
+            let source = Source::of_pairs(pairs, &self.overrides);
+            review_source(purpose, source, ENVIRONMENT).finish()
         })
     }
 }

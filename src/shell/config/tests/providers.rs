@@ -18,7 +18,7 @@ fn resolved(given: &[(&str, &str)]) -> (Pairs, Vec<Finding>) {
     let given = given
         .iter()
         .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
-    let (mut pairs, _) = pairs::merge(given.collect(), Vec::new());
+    let mut pairs = Source::of_pairs(given.collect(), &[]).pairs;
     let variables = |name: &str| match name {
         "HOST" => Some("h.example".to_owned()),
         "SECRET" => Some("s3".to_owned()),
