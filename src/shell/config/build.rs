@@ -79,14 +79,9 @@ fn log_dirs(values: &Values) -> Vec<PathBuf> {
     dirs
 }
 
-/// The number of an INT key whose rule allows no negative one.
-fn unsigned(values: &Values, key: &str) -> u32 {
-    u32::try_from(values.number(key)).unwrap_or(0)
-}
-
-/// The number of a LONG key whose rule allows no negative one.
-fn long(values: &Values, key: &str) -> u64 {
-    u64::try_from(values.number(key)).unwrap_or(0)
+/// The number of a config whose rule allows no negative one.
+fn unsigned<T: TryFrom<i64> + Default>(values: &Values, key: &str) -> T {
+    T::try_from(values.number(key)).unwrap_or_default()
 }
 
 fn endpoint(written: &ParsedEndpoint) -> Endpoint {
@@ -124,19 +119,12 @@ fn advertised(node_id: NodeId, names: &[String], facts: &Facts) -> Vec<Endpoint>
     let mut endpoints = Vec::new();
     for (index, name) in names.iter().enumerate() {
         let upper = name.to_uppercase();
-        if let Some(written) = facts
-            .advertised
-            .iter()
-            .find(|endpoint| endpoint.name == upper)
-        {
+        let has_name = |written: &&ParsedEndpoint| written.name == upper;
+        if let Some(written) = facts.advertised.iter().find(has_name) {
             endpoints.push(endpoint(written));
             continue;
         }
-        let Some(written) = facts
-            .listeners
-            .iter()
-            .find(|endpoint| endpoint.name == upper)
-        else {
+        let Some(written) = facts.listeners.iter().find(has_name) else {
             continue;
         };
 
@@ -183,9 +171,9 @@ fn metadata_log(values: &Values) -> MetadataLog {
 }
 
 fn snapshots(values: &Values) -> Snapshots {
-    let interval = long(values, "metadata.log.max.snapshot.interval.ms");
+    let interval: u64 = unsigned(values, "metadata.log.max.snapshot.interval.ms");
     Snapshots {
-        record_bytes_between: long(values, "metadata.log.max.record.bytes.between.snapshots"),
+        record_bytes_between: unsigned(values, "metadata.log.max.record.bytes.between.snapshots"),
         interval_ms: (interval > 0).then_some(interval),
         retention_bytes: values.number("metadata.max.retention.bytes"),
         retention_ms: values.number("metadata.max.retention.ms"),
@@ -195,24 +183,18 @@ fn snapshots(values: &Values) -> Snapshots {
 }
 
 fn sockets(values: &Values) -> Sockets {
-    let buffer = |key: &str| {
-        let bytes = u32::try_from(values.number(key)).ok();
-        bytes.filter(|bytes| *bytes > 0)
-    };
-    let overrides = values
-        .text("max.connections.per.ip.overrides")
-        .unwrap_or_default();
+    let buffer = |key: &str| Some(unsigned::<u32>(values, key)).filter(|bytes| *bytes > 0);
+    let queued_bytes: u64 = unsigned(values, "queued.max.request.bytes");
+    let overrides = values.text("max.connections.per.ip.overrides");
+    let overrides = limits::overrides(overrides.unwrap_or_default()).unwrap_or_default();
+
     Sockets {
         request_bytes_max: unsigned(values, "socket.request.max.bytes"),
         queued_requests_max: unsigned(values, "queued.max.requests"),
-        queued_request_bytes_max: u64::try_from(values.number("queued.max.request.bytes"))
-            .ok()
-            .filter(|bytes| *bytes > 0),
+        queued_request_bytes_max: (queued_bytes > 0).then_some(queued_bytes),
         connections_max: unsigned(values, "max.connections"),
         connections_per_ip_max: unsigned(values, "max.connections.per.ip"),
-        connections_per_ip_overrides: limits::overrides(overrides)
-            .map(BTreeMap::from_iter)
-            .unwrap_or_default(),
+        connections_per_ip_overrides: BTreeMap::from_iter(overrides),
         connection_rate_max: unsigned(values, "max.connection.creation.rate"),
         idle_ms_max: u64::try_from(values.number("connections.max.idle.ms")).ok(),
         failed_authentication_delay_ms: unsigned(

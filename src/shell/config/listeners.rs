@@ -96,10 +96,8 @@ pub fn preferred(resolved: Vec<SocketAddr>) -> Option<SocketAddr> {
 /// listeners are PLAINTEXT, unless a listener has the name of a secure protocol (KIP-631).
 pub(crate) fn protocol_map(values: &Values) -> Result<ProtocolMap, ListError> {
     let mut map = ProtocolMap::new();
-    let written: BTreeMap<_, _> = csv_map(values.text(PROTOCOL_MAP).unwrap_or_default())?
-        .into_iter()
-        .collect();
-    for (name, value) in written {
+    let written = csv_map(values.text(PROTOCOL_MAP).unwrap_or_default())?;
+    for (name, value) in BTreeMap::from_iter(written) {
         let protocol = protocol(&value).ok_or(ListError::UnknownProtocol { name: value })?;
         let listener = normal(&name)?;
         if map.insert(listener.clone(), protocol).is_some() {
@@ -111,17 +109,13 @@ pub(crate) fn protocol_map(values: &Values) -> Result<ProtocolMap, ListError> {
     }
     let controllers = values.list(CONTROLLER_NAMES).unwrap_or_default();
     let listeners = values.list(LISTENERS).unwrap_or_default();
-    let names = listeners.iter().filter_map(|listener| {
-        listener
-            .split_once(':')
-            .map(|(name, _)| name.to_uppercase())
-    });
-    let secure = |name: &str| protocol(name).is_some_and(|p| p != SecurityProtocol::Plaintext);
-    let exact =
-        |name: &String| SecurityProtocol::ALL.iter().any(|p| p.name() == name) && secure(name);
-    if controllers.iter().any(exact) || names.into_iter().any(|name| exact(&name)) {
+    let prefixes = listeners.iter().filter_map(|entry| entry.split_once(':'));
+    let names = prefixes.map(|(name, _)| name.to_uppercase());
+    let is_secure = |name: String| ["SSL", "SASL_PLAINTEXT", "SASL_SSL"].contains(&name.as_str());
+    if controllers.iter().cloned().chain(names).any(is_secure) {
         return Ok(map);
     }
+
     for name in controllers {
         map.insert(name.clone(), SecurityProtocol::Plaintext);
     }
@@ -189,10 +183,8 @@ pub(crate) fn http(values: &Values) -> Option<ParsedEndpoint> {
 /// Rejects a name that two endpoints have.
 pub(crate) fn distinct_names(endpoints: &[ParsedEndpoint]) -> Result<(), ListError> {
     for (index, endpoint) in endpoints.iter().enumerate() {
-        if endpoints[..index]
-            .iter()
-            .any(|before| before.name == endpoint.name)
-        {
+        let mut earlier = endpoints[..index].iter();
+        if earlier.any(|other| other.name == endpoint.name) {
             let listener = endpoint.name.clone();
             return Err(ListError::DuplicateName { listener });
         }
@@ -206,15 +198,14 @@ pub(crate) fn distinct_ports(endpoints: &[ParsedEndpoint]) -> Result<(), ListErr
     for endpoint in endpoints.iter().filter(|endpoint| endpoint.port != 0) {
         by_port.entry(endpoint.port).or_default().push(endpoint);
     }
-    for (port, same) in by_port {
-        let both =
-            |a: &ParsedEndpoint, b: &ParsedEndpoint| is_v4(a) && is_v6(b) || is_v6(a) && is_v4(b);
-        let fine = match same.as_slice() {
+
+    for (port, sharing) in by_port {
+        let is_allowed = match sharing.as_slice() {
             [_] => true,
-            [one, other] => both(one, other),
+            [one, other] => (is_v4(one) && is_v6(other)) || (is_v6(one) && is_v4(other)),
             _ => false,
         };
-        if !fine {
+        if !is_allowed {
             return Err(ListError::DuplicatePort { port });
         }
     }

@@ -216,13 +216,9 @@ pub struct Sockets {
 impl Config {
     /// Whether the file names a controller other than this one.
     pub fn has_peers(&self) -> bool {
-        let listeners = self.listeners.iter().map(|listener| &listener.endpoint);
-        let local_endpoints: Vec<&Endpoint> = listeners.chain(&self.advertised_listeners).collect();
         let is_own = |server: &HostPort| {
             let is_local = ["localhost", "127.0.0.1", "::1"].contains(&server.host.as_str());
-            let mut on_port = local_endpoints
-                .iter()
-                .filter(|endpoint| endpoint.port == server.port);
+            let mut on_port = self.endpoints_on(server.port);
             on_port.any(|endpoint| is_local || endpoint.host.as_ref() == Some(&server.host))
         };
 
@@ -236,11 +232,18 @@ impl Config {
     /// [`Self::has_peers`], unless the only bootstrap server has a port of this node: its host may
     /// be another name of this node.
     pub fn has_certain_peers(&self) -> bool {
-        let listeners = self.listeners.iter().map(|it| &it.endpoint);
-        let mut own = listeners.chain(&self.advertised_listeners);
-        let may_be_own = matches!(&self.quorum.bootstrap_servers[..],
-            [only] if self.quorum.voters.is_empty() && own.any(|it| it.port == only.port));
+        let may_be_own = match &self.quorum.bootstrap_servers[..] {
+            [only] if self.quorum.voters.is_empty() => self.endpoints_on(only.port).count() > 0,
+            _ => false,
+        };
         self.has_peers() && !may_be_own
+    }
+
+    /// This node's listeners and advertised listeners that have `port`.
+    fn endpoints_on(&self, port: u16) -> impl Iterator<Item = &Endpoint> {
+        let listeners = self.listeners.iter().map(|listener| &listener.endpoint);
+        let all = listeners.chain(&self.advertised_listeners);
+        all.filter(move |endpoint| endpoint.port == port)
     }
 
     /// This node's entry of `controller.quorum.voters`, unless its host is a wildcard.

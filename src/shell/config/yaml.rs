@@ -5,7 +5,6 @@
 //! recurses, and expands aliases without a limit.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use indexmap::IndexMap;
 use yaml_rust2::parser::{Event, Parser};
@@ -32,27 +31,18 @@ pub enum Node {
 }
 
 /// Why a text is no usable document.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum Error {
+    #[error("line {}: {}", .0.marker().line(), .0.info())]
     Syntax(ScanError),
     /// The line of this number is invalid, and has a tab.
+    #[error("line {0} has a tab, where YAML needs spaces")]
     Tab(usize),
+    #[error("it has more than {DEPTH_MAX} levels")]
     TooDeep,
+    #[error("it expands to more than {} MiB", BYTES_MAX >> 20)]
     TooLarge,
 }
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Syntax(error) => write!(f, "line {}: {}", error.marker().line(), error.info()),
-            Self::Tab(line) => write!(f, "line {line} has a tab, where YAML needs spaces"),
-            Self::TooDeep => write!(f, "it has more than {DEPTH_MAX} levels"),
-            Self::TooLarge => write!(f, "it expands to more than {} MiB", BYTES_MAX >> 20),
-        }
-    }
-}
-
-impl std::error::Error for Error {}
 
 impl Node {
     /// The value of a key of a map; [`Self::Null`] if there is none.

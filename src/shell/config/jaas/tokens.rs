@@ -69,15 +69,8 @@ impl Tokens {
                 '\0'..=' ' => self.at += 1,
                 '/' => self.skip_comment(),
                 '0'..='9' | '.' | '-' => return Some(self.number()),
-                '"' | '\'' => {
-                    self.at += 1;
-                    let kind = if first == '"' {
-                        Token::Text
-                    } else {
-                        Token::Single
-                    };
-                    return Some(kind(self.quoted(first)));
-                }
+                '"' => return Some(Token::Text(self.quoted(first))),
+                '\'' => return Some(Token::Single(self.quoted(first))),
                 _ if self.is_word(first) => {
                     let rest = &self.text[self.at..];
                     let end = rest.iter().position(|it| !self.is_word(*it));
@@ -115,8 +108,10 @@ impl Tokens {
         Token::Number
     }
 
-    /// Reads up to the closing quote or the end of the line.
+    /// Reads from an opening quote up to the closing one, or to the end of the line.
     fn quoted(&mut self, quote: char) -> String {
+        self.at += 1;
+
         let mut text = String::new();
         while let Some(next) = self.peek() {
             if matches!(next, '\n' | '\r') {

@@ -269,19 +269,14 @@ impl Translator {
         add(start, end);
 
         if self.modes.ignores_case {
-            let upper = start.max('A')..=end.min('Z');
-            let lower = start.max('a')..=end.min('z');
-            if !upper.is_empty() {
-                add(
-                    upper.start().to_ascii_lowercase(),
-                    upper.end().to_ascii_lowercase(),
-                );
+            let (first, last) = (start.max('A'), end.min('Z'));
+            if first <= last {
+                add(first.to_ascii_lowercase(), last.to_ascii_lowercase());
             }
-            if !lower.is_empty() {
-                add(
-                    lower.start().to_ascii_uppercase(),
-                    lower.end().to_ascii_uppercase(),
-                );
+
+            let (first, last) = (start.max('a'), end.min('z'));
+            if first <= last {
+                add(first.to_ascii_uppercase(), last.to_ascii_uppercase());
             }
         }
     }

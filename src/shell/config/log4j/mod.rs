@@ -7,7 +7,6 @@ mod outputs;
 mod tests;
 mod variables;
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 
 use kraftd_core::keys::loggers::{Level, Loggers};
@@ -38,36 +37,26 @@ pub struct Logging {
 }
 
 /// A log4j config that kraftd cannot read.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("Cannot use the log4j config {}: {cause}", quote(&.path.to_string_lossy()))]
 pub struct Error {
     path: PathBuf,
     cause: Cause,
 }
 
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 enum Cause {
+    #[error("{0}")]
     Unreadable(properties::ReadError),
+    #[error("{0}")]
     Properties(properties::Malformed),
+    #[error("{0}")]
     Yaml(yaml::Error),
+    #[error("kraftd reads properties, YAML and JSON, but not XML")]
     Xml,
+    #[error("it configures no logger")]
     NoLoggers,
 }
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let path = quote(&self.path.to_string_lossy());
-        write!(f, "Cannot use the log4j config {path}: ")?;
-        match &self.cause {
-            Cause::Unreadable(error) => error.fmt(f),
-            Cause::Properties(error) => error.fmt(f),
-            Cause::Yaml(error) => error.fmt(f),
-            Cause::Xml => f.write_str("kraftd reads properties, YAML and JSON, but not XML"),
-            Cause::NoLoggers => f.write_str("it configures no logger"),
-        }
-    }
-}
-
-impl std::error::Error for Error {}
 
 /// Reads the config that the options name, if any.
 ///

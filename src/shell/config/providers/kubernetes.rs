@@ -44,6 +44,9 @@ pub type Data = BTreeMap<String, String>;
 /// Reads an object from the API server. The error must not contain a secret.
 pub type Client = fn(&Object) -> anyhow::Result<Data>;
 
+/// A [`Client`], or its replacement in a test.
+pub(crate) type Api<'a> = &'a dyn Fn(&Object) -> anyhow::Result<Data>;
+
 static CLIENT: OnceLock<Client> = OnceLock::new();
 
 /// Sets the client of this process: HTTP and TLS are built on this module.
@@ -63,18 +66,14 @@ pub(super) struct Kubernetes<'a> {
     kind: Kind,
     /// The text between the values of several keys.
     separator: String,
-    api: &'a dyn Fn(&Object) -> anyhow::Result<Data>,
+    api: Api<'a>,
     /// The objects read so far. Each is read once, so that a key and its certificate belong
     /// together.
     objects: RefCell<BTreeMap<String, Result<Data, Rc<anyhow::Error>>>>,
 }
 
 impl<'a> Kubernetes<'a> {
-    pub(super) fn new(
-        kind: Kind,
-        separator: &str,
-        api: &'a dyn Fn(&Object) -> anyhow::Result<Data>,
-    ) -> Self {
+    pub(super) fn new(kind: Kind, separator: &str, api: Api<'a>) -> Self {
         Self {
             kind,
             separator: separator.to_owned(),

@@ -35,7 +35,7 @@ pub(super) const PROVIDERS: &str = "config.providers";
 #[derive(Clone, Copy)]
 pub(crate) struct Environment<'a> {
     pub(crate) variable: &'a dyn Fn(&str) -> Option<String>,
-    pub(crate) api: &'a dyn Fn(&kubernetes::Object) -> anyhow::Result<kubernetes::Data>,
+    pub(crate) api: kubernetes::Api<'a>,
 }
 
 impl Environment<'_> {
@@ -52,11 +52,11 @@ enum Provider<'a> {
         variables: &'a dyn Fn(&str) -> Option<String>,
         allowed: Option<Regex>,
     },
-    File {
+    /// `FileConfigProvider` or `DirectoryConfigProvider`.
+    Files {
         allowed: Option<Vec<PathBuf>>,
-    },
-    Directory {
-        allowed: Option<Vec<PathBuf>>,
+        /// Reads the value of a key at a path.
+        read: fn(&Path, &str) -> Result<Option<String>, ResolveError>,
     },
     Kubernetes(Kubernetes<'a>),
 }
@@ -76,7 +76,7 @@ pub(crate) fn resolve(pairs: &mut Pairs, environment: Environment<'_>) -> Vec<Fi
                 entry.text = text;
                 entry.is_unresolved = !left.is_empty();
                 for (variable, result) in left {
-                    let rule = format!("{} has no value, {result}", quote(&variable));
+                    let rule = format!("{} has no value, {result}", quote(variable));
                     let fix = "define the variable, or remove it";
                     findings.push(finding(Warning, key, &rule, fix));
                 }
@@ -166,9 +166,10 @@ fn provider<'a>(
         let entry = pairs.get(&format!("{PROVIDERS}.{name}.param.{param}"))?;
         Some(entry.written.as_str())
     };
-    let allowed_paths = || {
+    let files = |read| {
         let paths = param("allowed.paths").filter(|paths| !paths.is_empty());
-        paths.map(canonical_paths).transpose()
+        let allowed = paths.map(canonical_paths).transpose()?;
+        Ok(Provider::Files { allowed, read })
     };
 
     if let Some(kind) = Kind::of(class) {
@@ -184,12 +185,8 @@ fn provider<'a>(
                 allowed: allowed.map_err(SetupError::InvalidAllowlist)?,
             })
         }
-        Some("FileConfigProvider") => Ok(Provider::File {
-            allowed: allowed_paths()?,
-        }),
-        Some("DirectoryConfigProvider") => Ok(Provider::Directory {
-            allowed: allowed_paths()?,
-        }),
+        Some("FileConfigProvider") => files(from_file),
+        Some("DirectoryConfigProvider") => files(from_directory),
         _ => Err(SetupError::UnknownClass),
     }
 }
@@ -209,18 +206,18 @@ fn canonical_paths(list: &str) -> Result<Vec<PathBuf>, SetupError> {
 }
 
 /// A variable without a value, and what stands in its place.
-type Left = (String, &'static str);
+type Left<'a> = (&'a str, &'static str);
 
 /// The text with its variables replaced, and the variables that have no value.
-fn replace(
-    text: &str,
+fn replace<'a>(
+    text: &'a str,
     providers: &BTreeMap<String, Provider<'_>>,
-) -> Result<(String, Vec<Left>), ResolveError> {
+) -> Result<(String, Vec<Left<'a>>), ResolveError> {
     let mut replaced = String::with_capacity(text.len());
     let mut left = Vec::new();
     let mut copied = 0;
     for groups in VARIABLE.captures_iter(text) {
-        let all = groups.get(0).expect("group 0 is the match itself");
+        let all = groups.get_match();
         let group = |index| groups.get(index).map_or("", |group| group.as_str().trim());
         let Some(provider) = providers.get(group(1)) else {
             continue;
@@ -229,13 +226,10 @@ fn replace(
         if let Some(value) = provider.get(group(2), group(3))? {
             replaced.push_str(&value);
         } else if let Provider::Kubernetes(_) = provider {
-            left.push((
-                all.as_str().to_owned(),
-                "since no key matches, and is removed",
-            ));
+            left.push((all.as_str(), "since no key matches, and is removed"));
         } else {
             replaced.push_str(all.as_str());
-            left.push((all.as_str().to_owned(), "so it is not replaced"));
+            left.push((all.as_str(), "so it is not replaced"));
         }
         if replaced.len() as u64 > FILE_BYTES_MAX {
             return Err(ResolveError::TooLong);
@@ -257,12 +251,8 @@ impl Provider<'_> {
                 let allowed = allowed.as_ref().is_none_or(|pattern| pattern.is_match(key));
                 Ok(allowed.then(|| variables(key)).flatten())
             }
-            Self::File { allowed } => match permitted(path, allowed.as_deref()) {
-                Some(path) => from_file(&path, key),
-                None => Ok(None),
-            },
-            Self::Directory { allowed } => match permitted(path, allowed.as_deref()) {
-                Some(path) => from_directory(&path, key),
+            Self::Files { allowed, read } => match permitted(path, allowed.as_deref()) {
+                Some(path) => read(&path, key),
                 None => Ok(None),
             },
             Self::Kubernetes(provider) => provider.get(path, key),
