@@ -2,10 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use encoding_rs::mem::decode_latin1;
 use kraftd_core::types::quote;
 
 use super::finding::HIDDEN;
-use super::properties::{self, Charset, Malformed, ReadError};
+use super::properties::{self, Malformed, ReadError};
 use super::secret_names;
 
 /// One setting as it is written.
@@ -46,10 +47,10 @@ impl Line {
     }
 }
 
-/// Parses a `server.properties` or a client config, with duplicates.
+/// Parses a `server.properties` or a client config, with duplicates. Kafka reads both as Latin-1.
 pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Line>, Malformed> {
     let mut lines = Vec::<Line>::new();
-    for property in properties::parse_lines(bytes, Charset::Latin1)? {
+    for property in properties::parse_lines(&decode_latin1(bytes))? {
         let previous = lines.last().map(|line| (&*line.key, &*line.value));
         let has_public_name = secret_names::is_public(&property.key, &property.value, previous);
         lines.push(Line {
@@ -87,7 +88,7 @@ impl FileError {
 }
 
 pub(super) fn bytes_and_lines(path: &Path) -> Result<(Vec<u8>, Vec<Line>), FileError> {
-    let bytes = properties::read(path).map_err(|cause| FileError::Unreadable {
+    let bytes = properties::read_content(path).map_err(|cause| FileError::Unreadable {
         path: path.to_path_buf(),
         cause,
     })?;

@@ -68,7 +68,7 @@ pub use model::{
 };
 use names::ROLES;
 pub use origin::{Override, PropertyOrigin, PropertyOrigins};
-pub use properties::{Malformed, ReadError, SyntaxError, read_text, unescape};
+pub use properties::{InvalidEscape, Malformed, ReadError, read_text, unescape};
 pub use provided::Provided;
 use providers::Environment;
 pub use redaction::Redaction;

@@ -12,17 +12,12 @@ use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use encoding_rs::mem::decode_latin1;
+use encoding_rs::{Encoding, UTF_8};
 use java_properties::{LineContent, PropertiesIter};
 
 /// The largest file that is read: the path may be a device.
 pub(crate) const FILE_BYTES_MAX: u64 = 1 << 20;
-
-/// The encoding of a file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Charset {
-    Latin1,
-    Utf8,
-}
 
 /// Why a file cannot be read. The message leaves the path to the caller.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -34,79 +29,60 @@ pub enum ReadError {
     },
     #[error("it is larger than {FILE_BYTES_MAX} bytes")]
     TooLarge,
-    #[error("{0}")]
-    Encoding(SyntaxError),
-}
-
-/// Why bytes are not in the format of a properties file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SyntaxError {
     #[error("the file is in UTF-16, which Kafka cannot read either: save it as UTF-8")]
     Utf16,
-    #[error("byte {position} is not UTF-8")]
-    NotUtf8 { position: usize },
-    #[error("\\u is not followed by four hexadecimal digits of a character")]
-    InvalidEscape,
 }
+
+/// The only syntax error that a properties file can have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("\\u is not followed by four hexadecimal digits of a character")]
+pub struct InvalidEscape;
 
 /// An error in a properties file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Malformed {
-    /// The line, from 1; `None` when the bytes are not text.
+    /// The line of the [`InvalidEscape`], from 1, if the parser knows it.
     pub(crate) line: Option<usize>,
-    pub(crate) what: SyntaxError,
 }
 
 impl std::error::Error for Malformed {}
 
-/// Formats the error as `line 3: what`.
+/// Formats the error as `line 3: message`.
 impl fmt::Display for Malformed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.line {
-            Some(line) => write!(f, "line {line}: {}", self.what),
-            None => write!(f, "{}", self.what),
+            Some(line) => write!(f, "line {line}: {InvalidEscape}"),
+            None => InvalidEscape.fmt(f),
         }
     }
 }
 
-/// The byte order mark that some editors write at the start of a file. Java reads it as a part of
-/// the first key.
-pub(super) const MARK: &[u8] = b"\xef\xbb\xbf";
-
-/// Whether a file begins with the byte order mark of UTF-16, or with two ASCII characters in it.
-fn is_utf16(bytes: &[u8]) -> bool {
-    matches!(
-        bytes,
-        [0xff, 0xfe, ..]
-            | [0xfe, 0xff, ..]
-            | [1..=127, 0, 1..=127, 0, ..]
-            | [0, 1..=127, 0, 1..=127, ..]
-    )
-}
-
-/// The bytes of a text without its byte order mark.
-fn unmarked(bytes: &[u8]) -> Result<&[u8], SyntaxError> {
-    if is_utf16(bytes) {
-        return Err(SyntaxError::Utf16);
+/// Reads the bytes of a text file that follow its byte order mark, which some editors write.
+///
+/// The mark does not select the encoding: Kafka reads `server.properties` as Latin-1 in any case,
+/// and a password must have the same value here.
+pub(super) fn read_content(path: &Path) -> Result<Vec<u8>, ReadError> {
+    let mut bytes = read(path)?;
+    match Encoding::for_bom(&bytes) {
+        None => Ok(bytes),
+        Some((encoding, mark_length)) if encoding == UTF_8 => Ok(bytes.split_off(mark_length)),
+        Some(_) => Err(ReadError::Utf16),
     }
-    Ok(bytes.strip_prefix(MARK).unwrap_or(bytes))
 }
 
 /// The text of a file in UTF-8. As in Java, invalid bytes become U+FFFD.
 ///
 /// # Errors
-/// The file cannot be read, or has more than 1 MiB.
+/// The file cannot be read, has more than 1 MiB, or has the byte order mark of UTF-16.
 pub fn read_text(path: &Path) -> Result<String, ReadError> {
-    let bytes = read(path)?;
-    let text = unmarked(&bytes).map_err(ReadError::Encoding)?;
-    Ok(String::from_utf8_lossy(text).into_owned())
+    Ok(String::from_utf8_lossy(&read_content(path)?).into_owned())
 }
 
 /// What `text` means as a value in a server's file, except that line ends are a part of it.
 ///
 /// # Errors
 /// The text has an invalid escape.
-pub fn unescape(text: &str) -> Result<String, SyntaxError> {
+pub fn unescape(text: &str) -> Result<String, InvalidEscape> {
     let mut line = "key=".to_owned();
     let mut is_escaped = false;
     for letter in text.replace("\r\n", "\n").chars() {
@@ -118,7 +94,7 @@ pub fn unescape(text: &str) -> Result<String, SyntaxError> {
         is_escaped = letter == '\\' && !is_escaped;
     }
 
-    let pairs = parse(line.as_bytes(), Charset::Latin1).map_err(|malformed| malformed.what)?;
+    let pairs = parse(&decode_latin1(line.as_bytes())).map_err(|_| InvalidEscape)?;
     Ok(pairs.into_iter().map(|(_, value)| value).collect())
 }
 
@@ -133,26 +109,15 @@ pub(super) struct Property {
 }
 
 /// Parses the pairs, with duplicates.
-pub(crate) fn parse(bytes: &[u8], charset: Charset) -> Result<Vec<(String, String)>, Malformed> {
-    let properties = parse_lines(bytes, charset)?.into_iter();
-    Ok(Vec::from_iter(
-        properties.map(|property| (property.key, property.value)),
-    ))
+pub(crate) fn parse(text: &str) -> Result<Vec<(String, String)>, Malformed> {
+    let properties = parse_text(text)?.into_iter();
+    let pairs = properties.map(|property| (property.key, property.value));
+    Ok(pairs.collect())
 }
 
 /// Like [`parse`], but returns each property with its place in the file.
-pub(super) fn parse_lines(bytes: &[u8], charset: Charset) -> Result<Vec<Property>, Malformed> {
-    let bytes = unmarked(bytes).map_err(|what| Malformed { line: None, what })?;
-    let text = match charset {
-        Charset::Latin1 => bytes.iter().map(|&byte| char::from(byte)).collect(),
-        Charset::Utf8 => String::from_utf8(bytes.to_vec()).map_err(|error| Malformed {
-            line: None,
-            what: SyntaxError::NotUtf8 {
-                position: error.utf8_error().valid_up_to(),
-            },
-        })?,
-    };
-    let mut properties = parse_text(&text)?;
+pub(super) fn parse_lines(text: &str) -> Result<Vec<Property>, Malformed> {
+    let mut properties = parse_text(text)?;
 
     // The library does not say where it has joined lines, so each line is parsed again, alone.
     let text = text.replace("\r\n", "\n");
@@ -178,12 +143,11 @@ pub(super) fn parse_lines(bytes: &[u8], charset: Charset) -> Result<Vec<Property
 
 fn parse_text(text: &str) -> Result<Vec<Property>, Malformed> {
     let text = without_comments(text);
-    let lines = PropertiesIter::new_with_encoding(text.as_bytes(), encoding_rs::UTF_8);
+    let lines = PropertiesIter::new_with_encoding(text.as_bytes(), UTF_8);
     let mut pairs = Vec::new();
     for line in lines {
         let line = line.map_err(|error| Malformed {
             line: error.line_number(),
-            what: SyntaxError::InvalidEscape,
         })?;
         let number = line.line_number();
         if let LineContent::KVPair(key, value) = line.consume_content() {
@@ -236,8 +200,7 @@ fn without_comments(text: &str) -> String {
 
 /// The number of the first line that does not continue because blanks follow its backslash.
 pub(crate) fn broken_continuation(bytes: &[u8]) -> Option<usize> {
-    let bytes = bytes.strip_prefix(MARK).unwrap_or(bytes);
-    let text = without_comments(&String::from_utf8_lossy(bytes));
+    let text = without_comments(&decode_latin1(bytes));
     let is_broken = |line: &str| {
         let visible = line.trim_end_matches([' ', '\t']);
         let slashes = visible.len() - visible.trim_end_matches('\\').len();
@@ -297,7 +260,7 @@ mod tests {
     #[test]
     fn pairs_equal_those_of_java() {
         for (name, bytes, expected) in fixture() {
-            let pairs = parse(&bytes, Charset::Latin1).ok().map(|pairs| {
+            let pairs = parse(&decode_latin1(&bytes)).ok().map(|pairs| {
                 let map: serde_json::Map<_, _> = pairs
                     .into_iter()
                     .map(|(key, value)| (key, value.into()))
@@ -314,16 +277,13 @@ mod tests {
 
     #[test]
     fn malformed_escape_is_reported_with_its_line() {
-        let error = parse(b"a=1\n\nb=\\u12", Charset::Latin1).unwrap_err();
+        let error = parse("a=1\n\nb=\\u12").unwrap_err();
         assert_eq!(error.line, Some(3));
     }
 
     #[test]
     fn blank_after_a_backslash_is_found_with_its_line() {
-        assert_eq!(
-            broken_continuation(b"\xef\xbb\xbf# \\ \r\na=b \\ \r\n c"),
-            Some(2)
-        );
+        assert_eq!(broken_continuation(b"# \\ \r\na=b \\ \r\n c"), Some(2));
         assert_eq!(broken_continuation(b"a=b \\\n c \nd=e\\\\ \n"), None);
     }
 
@@ -341,17 +301,23 @@ mod tests {
         assert!(unescape(r"c:\users").is_err());
     }
 
-    #[test]
-    fn invalid_utf8_is_refused() {
-        let error = parse(b"a=\xff", Charset::Utf8).unwrap_err();
-        assert_eq!(error.to_string(), "byte 2 is not UTF-8");
+    fn file_with(bytes: &[u8]) -> tempfile::NamedTempFile {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, bytes).unwrap();
+        file
     }
 
     #[test]
-    fn byte_order_mark_is_not_part_of_the_first_key() {
-        for charset in [Charset::Latin1, Charset::Utf8] {
-            let pairs = parse(b"\xef\xbb\xbfa=1", charset).unwrap();
-            assert_eq!(pairs, [("a".to_owned(), "1".to_owned())]);
+    fn byte_order_mark_changes_neither_the_first_key_nor_the_encoding() {
+        for mark in ["", "\u{feff}"] {
+            let file = file_with(format!("{mark}a=é\u{80}").as_bytes());
+            assert_eq!(read_text(file.path()).unwrap(), "a=é\u{80}");
+            let lines = crate::config::read_lines(file.path()).unwrap();
+            assert_eq!([&lines[0].key, &lines[0].value], ["a", "Ã©Â\u{80}"]);
+
+            let file = file_with(format!("{mark}# \\ \r\na=b \\ \r\n c").as_bytes());
+            let content = read_content(file.path()).unwrap();
+            assert_eq!(broken_continuation(&content), Some(2));
         }
     }
 
@@ -364,13 +330,11 @@ mod tests {
     }
 
     #[test]
-    fn utf16_is_refused_by_name() {
-        for text in ["a=1", "\u{feff}a=1"] {
-            for order in [u16::to_le_bytes, u16::to_be_bytes] {
-                let bytes: Vec<u8> = text.encode_utf16().flat_map(order).collect();
-                let error = parse(&bytes, Charset::Latin1).unwrap_err();
-                assert_eq!(error.what, SyntaxError::Utf16);
-            }
+    fn utf16_with_its_mark_is_refused_by_name() {
+        for order in [u16::to_le_bytes, u16::to_be_bytes] {
+            let bytes: Vec<u8> = "\u{feff}a=1".encode_utf16().flat_map(order).collect();
+            let error = read_content(file_with(&bytes).path()).unwrap_err();
+            assert!(error.to_string().contains("UTF-16"), "{error}");
         }
     }
 }

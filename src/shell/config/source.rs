@@ -116,7 +116,7 @@ impl Source {
         let fix = "pass a readable properties file";
         let refuse = |line, rule| finding(Severity::Error, line, rule, fix);
 
-        let bytes = properties::read(path)
+        let bytes = properties::read_content(path)
             .map_err(|error| refuse(None, format!("the configuration cannot be read: {error}")))?;
         let lines = lines::parse(&bytes)
             .map_err(|malformed| refuse(malformed.line, malformed.to_string()))?;

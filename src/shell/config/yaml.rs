@@ -38,6 +38,8 @@ pub enum Error {
     /// The line of this number is invalid, and has a tab.
     #[error("line {0} has a tab, where YAML needs spaces")]
     Tab(usize),
+    #[error("it has a NUL character, which YAML does not allow: save it as UTF-8")]
+    Nul,
     #[error("it has more than {DEPTH_MAX} levels")]
     TooDeep,
     #[error("it expands to more than {} MiB", BYTES_MAX >> 20)]
@@ -124,6 +126,11 @@ const NO_ANCHOR: usize = 0;
 /// # Errors
 /// The text is not YAML, or exceeds a limit.
 pub fn parse(text: &str) -> Result<Node, Error> {
+    // The parser takes a NUL for the end of the text, and would silently drop the rest.
+    if text.contains('\0') {
+        return Err(Error::Nul);
+    }
+
     let mut text = text.to_owned();
     let mut reparsed_bytes = 0;
     loop {
@@ -280,6 +287,7 @@ mod tests {
         assert_eq!(*tree.get("Own"), Node::Null);
         assert_eq!(parse("# nothing\n").unwrap(), Node::Null);
         assert!(matches!(parse("a: 1\nb:\tc\t\n"), Err(Error::Tab(2))));
+        assert!(matches!(parse("a\0:\0 \0b\0"), Err(Error::Nul)));
     }
 
     #[test]

@@ -100,8 +100,7 @@ fn parse(path: &Path, options: &Options) -> Result<Written, Cause> {
             formats::tree(&yaml::parse(&text).map_err(Cause::Yaml)?, options)
         }
         _ => {
-            let pairs = properties::parse(text.as_bytes(), properties::Charset::Utf8);
-            let pairs = pairs.map_err(Cause::Properties)?;
+            let pairs = properties::parse(&text).map_err(Cause::Properties)?;
             formats::properties(pairs.into_iter().collect(), options)
         }
     };

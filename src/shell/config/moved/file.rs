@@ -14,7 +14,6 @@ use crate::config::model::HostPort;
 use crate::config::names::{
     ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, EARLY_START, LISTENERS, ROLES, SERVERS, VOTERS,
 };
-use crate::config::properties::MARK;
 use crate::config::secret_names::{continues_secret_name, find_secret_property};
 use crate::config::{read_texts, voters};
 
@@ -61,7 +60,7 @@ impl NodeFile {
 
         let mut file = Self::empty(path);
         let mut lines = lines.into_iter().peekable();
-        for (number, text) in numbered_lines(bytes.strip_prefix(MARK).unwrap_or(&bytes)) {
+        for (number, text) in numbered_lines(&bytes) {
             match file.parts.last_mut().filter(|part| part.continues()) {
                 Some(part) => part.bytes.extend(text),
                 None => file.parts.push(Part {

@@ -37,6 +37,8 @@ pub(super) enum ResolveError {
     UnreadableProperties { path: PathBuf, cause: ReadError },
     #[error("cannot read properties from {}: {cause}", shown(.path))]
     MalformedProperties { path: PathBuf, cause: Malformed },
+    #[error("cannot read properties from {}: byte {position} is not UTF-8", shown(.path))]
+    PropertiesNotUtf8 { path: PathBuf, position: usize },
     #[error("cannot read {}: {cause}", shown(.path))]
     UnreadableFile { path: PathBuf, cause: ReadError },
     #[error("{} is not UTF-8", shown(.path))]

@@ -20,7 +20,7 @@ use self::kubernetes::{Kind, Kubernetes};
 use super::finding::Severity::{self, Error, Unsupported, Warning};
 use super::finding::{Finding, FindingKind, shown_value};
 use super::pairs::Pairs;
-use super::properties::{self, Charset, FILE_BYTES_MAX};
+use super::properties::{self, FILE_BYTES_MAX};
 use super::unused;
 
 pub(super) static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
@@ -276,11 +276,16 @@ fn permitted(path: &str, allowed: Option<&[PathBuf]>) -> Option<PathBuf> {
 }
 
 fn from_file(path: &Path, key: &str) -> Result<Option<String>, ResolveError> {
-    let bytes = properties::read(path).map_err(|cause| ResolveError::UnreadableProperties {
+    let bytes =
+        properties::read_content(path).map_err(|cause| ResolveError::UnreadableProperties {
+            path: path.to_owned(),
+            cause,
+        })?;
+    let text = str::from_utf8(&bytes).map_err(|error| ResolveError::PropertiesNotUtf8 {
         path: path.to_owned(),
-        cause,
+        position: error.valid_up_to(),
     })?;
-    let pairs = properties::parse(&bytes, Charset::Utf8).map_err(|cause| {
+    let pairs = properties::parse(text).map_err(|cause| {
         let path = path.to_owned();
         ResolveError::MalformedProperties { path, cause }
     })?;
@@ -309,4 +314,20 @@ fn from_directory(path: &Path, key: &str) -> Result<Option<String>, ResolveError
     // The error of the conversion contains the bytes, which may be a secret.
     let text = String::from_utf8(bytes).map_err(|_| ResolveError::NotUtf8 { path: file })?;
     Ok(Some(text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_is_utf8_and_may_have_a_byte_order_mark() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, "\u{feff}a=é").unwrap();
+        assert_eq!(from_file(file.path(), "a").unwrap().unwrap(), "é");
+
+        fs::write(&file, b"a=\xff").unwrap();
+        let error = from_file(file.path(), "a").unwrap_err().to_string();
+        assert!(error.ends_with(": byte 2 is not UTF-8"), "{error}");
+    }
 }

@@ -5,9 +5,9 @@ mod load;
 mod prefixes;
 mod providers;
 
+use encoding_rs::mem::decode_latin1;
 use kraftd_core::keys::Value;
 
-use super::properties::Charset;
 use super::*;
 
 /// One case of `decisions.txt`.
@@ -76,7 +76,7 @@ impl Case {
         let base = if self.is_alone { &[] } else { base };
         let lines = [base, &self.lines].concat().join("\n");
         let text = lines.replace("<dir>", dir.path().to_str().unwrap());
-        let mut pairs = properties::parse(text.as_bytes(), Charset::Latin1).unwrap();
+        let mut pairs = properties::parse(&decode_latin1(text.as_bytes())).unwrap();
         pairs.retain(|(key, _)| !self.without.contains(key));
         read(pairs)
     }
