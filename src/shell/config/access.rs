@@ -20,13 +20,16 @@ pub fn describe(path: &Path, error: &io::Error) -> String {
 pub fn explain(path: &Path) -> String {
     let own = identity(geteuid().as_raw(), getegid().as_raw());
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf());
+
+    // Of the nearest two paths that exist, blame the first that denies something.
     let existing = path.ancestors();
-    let existing = existing.filter_map(|it| Some((it, fs::metadata(it).ok()?)));
+    let existing = existing.filter_map(|ancestor| Some((ancestor, fs::metadata(ancestor).ok()?)));
     let cause = existing.take(2).min_by_key(|(path, metadata)| {
         let mut needed = Access::READ_OK | Access::WRITE_OK;
         needed.set(Access::EXEC_OK, metadata.is_dir());
         access(*path, needed).is_ok()
     });
+
     let Some((path, metadata)) = cause else {
         return format!("this process runs as {own}");
     };

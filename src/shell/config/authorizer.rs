@@ -1,4 +1,4 @@
-//! Checks of `authorizer.class.name` and of the keys that the authorizer reads.
+//! Checks of `authorizer.class.name` and of the configs that the authorizer reads.
 
 use std::collections::BTreeSet;
 
@@ -19,27 +19,24 @@ const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 /// Kafka's own authorizer, which kraftd has built in.
 pub(super) const STANDARD: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 /// The authorizer of clusters with ZooKeeper.
-const ZOOKEEPERS: &str = "kafka.security.authorizer.AclAuthorizer";
+const ZOOKEEPER_AUTHORIZER: &str = "kafka.security.authorizer.AclAuthorizer";
 
 impl Review<'_> {
     /// Rejects classes that kraftd does not know: to ignore one would open the cluster.
     pub(super) fn authorizer(&mut self) {
         let use_standard = format!("use {STANDARD}");
         match self.values.text(AUTHORIZER).unwrap_or_default() {
-            STANDARD => self.authorizer_settings(),
+            STANDARD => self.check_standard_authorizer(),
             "" => {
                 for key in [SUPER_USERS, ALLOW_EVERYONE] {
                     if self.values.is_set(key) {
                         let rule = "has no effect without authorizer.class.name";
-                        self.warn(
-                            key,
-                            rule,
-                            "set authorizer.class.name, or remove this config",
-                        );
+                        let fix = "set authorizer.class.name, or remove this config";
+                        self.warn(key, rule, fix);
                     }
                 }
             }
-            ZOOKEEPERS => {
+            ZOOKEEPER_AUTHORIZER => {
                 let rule = "this authorizer needs ZooKeeper and was removed in Kafka 4.0";
                 self.error(AUTHORIZER, rule, &use_standard);
             }
@@ -52,27 +49,27 @@ impl Review<'_> {
         }
     }
 
-    fn authorizer_settings(&mut self) {
+    fn check_standard_authorizer(&mut self) {
         let users = super_users(self.values);
         if let Some(user) = users.iter().find(|user| !user.contains(':')) {
             let rule = format!("has {}, which is not of the form type:name", quote(user));
             let fix = "write it as User:name; a semicolon separates users";
             self.error(SUPER_USERS, &rule, fix);
         }
+
         // A distinguished name has commas of its own: `User:CN=a,OU=b`.
         let is_list = |user: &&String| {
             let mut others = user.split(',').skip(1);
             others.any(|part| part.trim().starts_with("User:"))
         };
         if let Some(user) = users.iter().find(is_list) {
-            let rule = format!(
-                "has the user {}, which seems to be a list of several \
-                users",
-                quote(user)
-            );
+            let user = quote(user);
+            let rule = format!("has the user {user}, which seems to be a list of several users");
             self.warn(SUPER_USERS, &rule, "separate users by semicolons");
         }
-        self.lockout(&users);
+
+        self.check_lockout(&users);
+
         let allow = self.values.text(ALLOW_EVERYONE).unwrap_or_default();
         if !allow.eq_ignore_ascii_case("true") && !allow.eq_ignore_ascii_case("false") {
             let rule = "is neither true nor false, which counts as false";
@@ -82,7 +79,7 @@ impl Review<'_> {
 
     /// Warns if the ACLs can lock out brokers and controllers, which need permissions on the
     /// cluster. On a listener without authentication they are User:ANONYMOUS.
-    fn lockout(&mut self, users: &BTreeSet<String>) {
+    fn check_lockout(&mut self, users: &BTreeSet<String>) {
         if !self.has_role(Role::Controller) {
             return;
         }
@@ -101,7 +98,7 @@ impl Review<'_> {
 
         let is_named = |user: &String| user.starts_with("User:") && user != ANONYMOUS;
         let is_open = allows_everyone(self.values);
-        let fate = if is_open {
+        let effect = if is_open {
             &format!(
                 "might have access only through {ALLOW_EVERYONE}, so the first ACL on the cluster \
                  resource can lock them out"
@@ -113,7 +110,7 @@ impl Review<'_> {
         if is_anonymous && !users.contains(ANONYMOUS) {
             let rule = format!(
                 "does not contain User:ANONYMOUS, the principal of brokers and controllers on the \
-                 listener {}: they {fate}",
+                 listener {}: they {effect}",
                 quote(&first.name)
             );
             let fix = "use a listener with client certificates or SASL, and add the principals of \
@@ -121,7 +118,7 @@ impl Review<'_> {
             self.warn(SUPER_USERS, &rule, fix);
         } else if !is_anonymous && !users.iter().any(is_named) {
             let rule =
-                format!("contains no authenticated principal: brokers and controllers {fate}");
+                format!("contains no authenticated principal: brokers and controllers {effect}");
             self.warn(SUPER_USERS, &rule, "add their principals as User:name");
         } else if !is_anonymous && is_open {
             let rule =

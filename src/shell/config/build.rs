@@ -20,14 +20,15 @@ pub(crate) fn config(values: &Values, facts: Facts) -> Config {
     let names = values.list(CONTROLLER_NAMES).unwrap_or_default();
     let log_dirs = log_dirs(values);
     let metadata_log_dir = values.text("metadata.log.dir").map(PathBuf::from);
-    let node_id = values
-        .number_of("node.id")
-        .and_then(|id| id.try_into().ok());
+    let node_id = values.number_of("node.id");
+    let node_id = node_id.and_then(|id| id.try_into().ok());
     let node_id = node_id.map_or(NodeId::NONE, NodeId);
     let listeners = facts.listeners.iter();
+    let listeners = listeners.map(|written| listener(values, names, written));
+
     Config {
         node_id,
-        listeners: listeners.map(|it| listener(values, names, it)).collect(),
+        listeners: listeners.collect(),
         advertised_listeners: advertised(node_id, names, &facts),
         controller_listener_names: names.to_vec(),
         early_start_listeners: early_start(values, names, &facts),
@@ -58,6 +59,7 @@ pub(crate) fn config(values: &Values, facts: Facts) -> Config {
     }
 }
 
+/// The listeners that open before the ACLs are loaded. Without an authorizer, none has to wait.
 fn early_start(values: &Values, names: &[String], facts: &Facts) -> BTreeSet<String> {
     let all = facts.listeners.iter().map(|listener| &listener.name);
     if values.text(AUTHORIZER).unwrap_or_default() == "" {
@@ -95,8 +97,9 @@ fn endpoint(written: &ParsedEndpoint) -> Endpoint {
 
 fn listener(values: &Values, names: &[String], written: &ParsedEndpoint) -> Listener {
     let prefix = keys::listener_prefix(&written.name);
-    // Unlike most keys, these do not fall back to the key without the prefix: that one limits the
-    // whole process.
+
+    // Unlike most configs, these do not fall back to the name without the prefix: that one limits
+    // the whole process.
     let limit = |name: &str| {
         let text = values.raw(&format!("{prefix}{name}"));
         let read = text.and_then(|text| keys::find(name)?.read(text).ok());
@@ -105,6 +108,7 @@ fn listener(values: &Values, names: &[String], written: &ParsedEndpoint) -> List
             _ => i32::MAX.unsigned_abs(),
         }
     };
+
     Listener {
         endpoint: endpoint(written),
         controller: names.contains(&written.name),

@@ -1,9 +1,9 @@
-//! Checks that compare several keys: roles, quorum and listeners. Other checks are in the files
-//! beside this one.
+//! Checks that compare several configs: roles, quorum and listeners. The order of all checks is
+//! here too; the others are in the files beside this one.
 
 use std::collections::BTreeMap;
 
-use kraftd_core::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER};
+use kraftd_core::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, listener_prefix};
 use kraftd_core::types::{NodeId, counted, quote};
 
 use super::finding::{Finding, Severity};
@@ -17,7 +17,7 @@ use super::review::{Facts, Purpose, Review};
 use super::values::Values;
 use super::voters::{self, WILDCARD};
 
-/// The finding for the file of a node that is only a broker.
+/// The refusal of a static config that belongs to a node with only the broker role.
 pub(crate) fn broker_file(values: &Values) -> Option<Finding> {
     let (severity, rule, fix) = match values.list(ROLES) {
         Some([role]) if role == "broker" => (
@@ -50,9 +50,12 @@ impl<'a> Review<'a> {
             findings,
             facts: Facts::default(),
         };
+
         review.roles();
         review.identity();
         review.quorum();
+
+        // These checks compare listeners, so they need valid endpoints.
         if review.endpoints() {
             review.controller_listeners();
             review.own_voter_port();
@@ -60,12 +63,15 @@ impl<'a> Review<'a> {
             review.inter_broker();
             review.early_start();
         }
+
         review.authorizer();
         review.broker_client();
         review.limits();
         review.facts.create_topic = review.read_create_topic_rules();
         review.facts.alter_config = review.read_alter_config_rules();
         review.exposure();
+
+        // The HTTP listener has configs of TLS with its own prefix.
         review.facts.http = listeners::http(values);
         review.plain_keys();
         review.prefixed_keys();
@@ -87,6 +93,7 @@ impl<'a> Review<'a> {
             findings,
             facts: Facts::default(),
         };
+
         review.authorizer();
         review.broker_client();
         review.useful_numbers();
@@ -107,6 +114,7 @@ impl<'a> Review<'a> {
         review.slips();
     }
 
+    /// Checks the name of the brokers' listener to which kraftd connects as a client.
     fn broker_client(&mut self) {
         let controllers = self.listener_names;
         let (key, rule) = match self.values.text(BROKER_CLIENT_LISTENER) {
@@ -118,12 +126,13 @@ impl<'a> Review<'a> {
             Some(name) if name.contains([':', ',', ' ']) => {
                 (BROKER_CLIENT_LISTENER, "is not the name of a listener")
             }
-            Some(name) if controllers.iter().any(|it| it.eq_ignore_ascii_case(name)) => {
+            Some(name) if controllers.iter().any(|own| own.eq_ignore_ascii_case(name)) => {
                 (BROKER_CLIENT_LISTENER, "is a controller listener")
             }
             Some(name) => return self.broker_client_listener(name),
             None => return,
         };
+
         let fix = "use one name from the brokers' advertised.listeners";
         self.find(Severity::Unsupported, key, rule, fix);
     }
@@ -131,21 +140,20 @@ impl<'a> Review<'a> {
     /// Checks that the protocol map has the brokers' listener `name`. A controller's static config
     /// need not list the brokers' listeners, but then it lists none.
     fn broker_client_listener(&mut self, name: &str) {
-        let own = self.listener_names;
-        let known = &self.facts.protocols;
-        let is_of_brokers =
-            |listed: &String| !own.iter().any(|mine| mine.eq_ignore_ascii_case(listed));
-        if self.values.is_set(PROTOCOL_MAP)
-            && known.keys().any(is_of_brokers)
-            && !known.contains_key(&name.to_uppercase())
-        {
+        let controllers = self.listener_names;
+        let is_of_brokers = |listed: &String| {
+            !controllers
+                .iter()
+                .any(|own| own.eq_ignore_ascii_case(listed))
+        };
+        let mapped = &self.facts.protocols;
+        let lists_brokers = self.values.is_set(PROTOCOL_MAP) && mapped.keys().any(is_of_brokers);
+
+        if lists_brokers && !mapped.contains_key(&name.to_uppercase()) {
+            let rule = "is not in listener.security.protocol.map";
             let fix = "correct the name, or add the listener to the map; `kraftd protections \
                 FILE` tests the connection";
-            self.warn(
-                BROKER_CLIENT_LISTENER,
-                "is not in listener.security.protocol.map",
-                fix,
-            );
+            self.warn(BROKER_CLIENT_LISTENER, rule, fix);
         }
     }
 
@@ -156,72 +164,72 @@ impl<'a> Review<'a> {
             _ => Role::Controller,
         };
         self.facts.roles = roles.iter().map(role).collect();
+
         if self.has_role(Role::Broker) {
-            self.find(
-                Severity::Unsupported,
-                ROLES,
-                "kraftd runs only the controller role",
-                "keep this node.id and directory for the broker, and run kraftd with another \
-                 node.id and directory: follow docs/guide/combined-nodes.md",
-            );
+            let rule = "kraftd runs only the controller role";
+            let fix = "keep this node.id and directory for the broker, and run kraftd with another \
+                 node.id and directory: follow docs/guide/combined-nodes.md";
+            self.find(Severity::Unsupported, ROLES, rule, fix);
         }
     }
 
     fn identity(&mut self) {
         let node = self.values.number_of("node.id");
         if node.is_some() && node != self.values.number_of("broker.id") {
-            self.error(
-                "broker.id",
-                "must equal node.id when both are set",
-                "remove broker.id, node.id replaces it",
-            );
+            let rule = "must equal node.id when both are set";
+            let fix = "remove broker.id, node.id replaces it";
+            self.error("broker.id", rule, fix);
         }
     }
 
+    /// Parses the voters and the bootstrap servers, and checks them against each other.
     fn quorum(&mut self) {
-        let before = self.findings.len();
+        let findings_before = self.findings.len();
         let entries = self.values.list(VOTERS).unwrap_or_default();
         match voters::parse(entries) {
             Ok(voters) => self.facts.voters = voters,
             Err(error) => self.refuse(VOTERS, &error, "write it as id@host:port,id@host:port"),
         }
+
         let servers = self.values.list(SERVERS).unwrap_or_default();
         match voters::parse_servers(servers) {
             Ok(servers) => self.facts.servers = servers,
             Err(error) => self.refuse(SERVERS, &error, "write it as host:port,host:port"),
         }
-        if self.findings.len() > before || self.facts.roles.is_empty() {
+
+        // The remaining checks need both lists and the roles.
+        if self.findings.len() > findings_before || self.facts.roles.is_empty() {
             return;
         }
+
         if entries.is_empty() && servers.is_empty() {
-            self.error(
-                SERVERS,
-                "neither this config nor controller.quorum.voters lists a controller",
-                "set controller.quorum.bootstrap.servers to the host:port of the controllers",
-            );
+            let rule = "neither this config nor controller.quorum.voters lists a controller";
+            let fix = "set controller.quorum.bootstrap.servers to the host:port of the controllers";
+            self.error(SERVERS, rule, fix);
         }
+
         self.own_voter();
         self.other_voters();
+
         if entries.len() > self.facts.voters.len() {
             let rule = "has a duplicate id; the last entry is used";
             self.warn(VOTERS, rule, "remove the other entries");
         }
         if !entries.is_empty() && !servers.is_empty() {
-            self.find(
-                Severity::Note,
-                SERVERS,
-                "has no effect on the quorum while controller.quorum.voters is set",
-                "for a static quorum (kraft.version 0) remove this config; for a dynamic quorum \
-                 remove controller.quorum.voters",
-            );
+            let rule = "has no effect on the quorum while controller.quorum.voters is set";
+            let fix = "for a static quorum (kraft.version 0) remove this config; for a dynamic quorum \
+                 remove controller.quorum.voters";
+            self.find(Severity::Note, SERVERS, rule, fix);
         }
     }
 
+    /// Checks that a static quorum contains this node if it is a controller, and not otherwise.
     fn own_voter(&mut self) {
         let Some(node) = self.values.number_of("node.id") else {
             return;
         };
         let is_voter = self.facts.voters.keys().any(|id| i64::from(id.0) == node);
+
         if self.has_role(Role::Controller) {
             if !self.facts.voters.is_empty() && !is_voter {
                 let rule = format!("must contain this controller's node.id {node}");
@@ -230,6 +238,7 @@ impl<'a> Review<'a> {
             }
             return;
         }
+
         if is_voter {
             let rule = format!("must not contain this broker's node.id {node}");
             self.error(VOTERS, &rule, "list only controllers");
@@ -248,11 +257,16 @@ impl<'a> Review<'a> {
         let (Some((_, voter)), Some(listener)) = (voter, self.peer_listener()) else {
             return;
         };
+
+        // Port 0 lets the system choose, so it can match any other.
         let port = i32::from(voter.port);
-        let mut all = self.facts.advertised.iter().chain(&self.facts.listeners);
-        if port == 0 || all.any(|it| it.name == listener.name && [0, port].contains(&it.port)) {
+        let matches =
+            |own: &ParsedEndpoint| own.name == listener.name && [0, port].contains(&own.port);
+        let mut endpoints = self.facts.advertised.iter().chain(&self.facts.listeners);
+        if port == 0 || endpoints.any(matches) {
             return;
         }
+
         let rule = format!(
             "has port {port} for this node, but the node's listener {} has port {}",
             quote(&listener.name),
@@ -266,16 +280,19 @@ impl<'a> Review<'a> {
     fn other_voters(&mut self) {
         let own = self.values.number_of("node.id");
         let is_own = |id: NodeId| own == Some(i64::from(id.0));
-        let mut ids: BTreeMap<String, NodeId> = BTreeMap::new();
+
+        let mut ids_by_address: BTreeMap<String, NodeId> = BTreeMap::new();
         let mut found = Vec::new();
         for (id, address) in &self.facts.voters {
+            let lacks_port = address.port == 0 && !is_own(*id);
+            let normalized = address.to_string().to_lowercase();
             if address.host == WILDCARD {
                 let rule = "has the host 0.0.0.0, to which no peer can connect".to_owned();
                 found.push((Severity::Error, rule));
-            } else if id.0 < 0 || address.host.is_empty() || (address.port == 0 && !is_own(*id)) {
+            } else if id.0 < 0 || address.host.is_empty() || lacks_port {
                 let rule = format!("has no valid id, host and port for voter {id}");
                 found.push((Severity::Unsupported, rule));
-            } else if let Some(other) = ids.insert(address.to_string().to_lowercase(), *id) {
+            } else if let Some(other) = ids_by_address.insert(normalized, *id) {
                 let address = quote(&address.to_string());
                 let rule = format!("has the address {address} for voter {other} and voter {id}");
                 found.push((Severity::Unsupported, rule));
@@ -285,6 +302,7 @@ impl<'a> Review<'a> {
             let fix = "give each voter an address that its peers can reach";
             self.find(severity, VOTERS, &rule, fix);
         }
+
         let voters = self.facts.voters.len();
         if voters > 0 && voters.is_multiple_of(2) {
             let tolerated = (voters - 1) / 2;
@@ -305,16 +323,18 @@ impl<'a> Review<'a> {
                 return false;
             }
         }
+
         if self.unknown_controller_listener() {
             return false;
         }
-        let before = self.findings.len();
+
+        let findings_before = self.findings.len();
         self.facts.listeners = self.parse_endpoints(LISTENERS);
         self.facts.advertised = self.parse_endpoints(ADVERTISED);
         if let Err(error) = listeners::distinct_ports(&self.facts.listeners) {
             self.refuse(LISTENERS, &error, "give each listener its own port");
         }
-        self.findings.len() == before
+        self.findings.len() == findings_before
     }
 
     fn parse_endpoints(&mut self, key: &str) -> Vec<ParsedEndpoint> {
@@ -322,28 +342,27 @@ impl<'a> Review<'a> {
         let list = match listeners::endpoints(entries, &self.facts.protocols) {
             Ok(list) => list,
             Err(error) => {
-                self.refuse(
-                    key,
-                    &error,
-                    "correct the listener or listener.security.protocol.map",
-                );
+                let fix = "correct the listener or listener.security.protocol.map";
+                self.refuse(key, &error, fix);
                 return Vec::new();
             }
         };
+
         if let Err(error) = listeners::distinct_names(&list) {
             self.refuse(key, &error, "give each listener its own name");
         }
-        if let Some(endpoint) = list.iter().find(|it| u16::try_from(it.port).is_err()) {
+        if let Some(endpoint) = list
+            .iter()
+            .find(|parsed| u16::try_from(parsed.port).is_err())
+        {
             let rule = format!("has port {}, but ports are from 0 to 65535", endpoint.port);
             self.error(key, &rule, "correct the port");
         }
-        let is_wildcard = |it: &ParsedEndpoint| it.host.as_deref() == Some(WILDCARD);
+        let is_wildcard = |parsed: &ParsedEndpoint| parsed.host.as_deref() == Some(WILDCARD);
         if key == ADVERTISED && list.iter().any(is_wildcard) {
-            self.error(
-                key,
-                "has the host 0.0.0.0, to which no peer can connect",
-                "advertise a host or address that others can reach",
-            );
+            let rule = "has the host 0.0.0.0, to which no peer can connect";
+            let fix = "advertise a host or address that others can reach";
+            self.error(key, rule, fix);
         }
         list
     }
@@ -353,21 +372,22 @@ impl<'a> Review<'a> {
         if !self.has_role(Role::Controller) || self.listener_names.is_empty() {
             return;
         }
+
         let names = self.listener_names;
         if let Some(name) = names.iter().find(|name| !self.listens(name)) {
             self.not_a_listener(name);
         }
+
+        // Only a combined node has listeners for clients too.
         if self.has_role(Role::Broker) {
             return;
         }
         let mut listeners = self.facts.listeners.iter();
-        if let Some(other) = listeners.find(|it| !names.contains(&it.name)) {
+        if let Some(other) = listeners.find(|listener| !names.contains(&listener.name)) {
             let other = quote(&other.name);
-            self.error(
-                LISTENERS,
-                &format!("has {other}, but a controller has only controller listeners"),
-                "remove that listener, or add its name to controller.listener.names",
-            );
+            let rule = format!("has {other}, but a controller has only controller listeners");
+            let fix = "remove that listener, or add its name to controller.listener.names";
+            self.error(LISTENERS, &rule, fix);
         }
     }
 
@@ -381,11 +401,9 @@ impl<'a> Review<'a> {
 
         let name = quote(name);
         let upper = quote(&upper);
-        self.error(
-            CONTROLLER_NAMES,
-            &format!("has {name}, which is not defined in listeners{case}"),
-            &format!("add {upper}://host:port to listeners, or correct the name"),
-        );
+        let rule = format!("has {name}, which is not defined in listeners{case}");
+        let fix = format!("add {upper}://host:port to listeners, or correct the name");
+        self.error(CONTROLLER_NAMES, &rule, &fix);
     }
 
     /// Reports a controller listener that `listeners` does not have. Without a protocol map the
@@ -395,15 +413,15 @@ impl<'a> Review<'a> {
         if self.values.is_set(PROTOCOL_MAP) || !self.has_role(Role::Controller) {
             return false;
         }
-        let listeners = self.values.list(LISTENERS).unwrap_or_default();
-        if !listeners
-            .iter()
-            .all(|entry| listeners::is_well_formed(entry))
-        {
+
+        // The parser of the endpoints judges an entry of any other form.
+        let entries = self.values.list(LISTENERS).unwrap_or_default();
+        if !entries.iter().all(|entry| listeners::is_well_formed(entry)) {
             return false;
         }
+
         let is_listener = |name: &str| {
-            let mut all = listeners.iter().filter_map(|it| it.split_once("://"));
+            let mut all = entries.iter().filter_map(|entry| entry.split_once("://"));
             all.any(|(own, _)| own.eq_ignore_ascii_case(name))
         };
         let unknown = self.listener_names.iter().find(|name| !is_listener(name));
@@ -414,7 +432,7 @@ impl<'a> Review<'a> {
     }
 
     fn listens(&self, name: &str) -> bool {
-        self.facts.listeners.iter().any(|e| e.name == name)
+        self.facts.listeners.iter().any(|own| own.name == name)
     }
 
     /// Checks the listeners of a node with the broker role, for `format` and `info`.
@@ -425,19 +443,19 @@ impl<'a> Review<'a> {
         if !self.has_role(Role::Controller) {
             self.controllers_of_a_broker();
         }
+
         let advertised = match self.values.list(ADVERTISED) {
             Some(_) => &self.facts.advertised,
             None => &self.facts.listeners,
         };
         let names = self.listener_names;
-        let clients = advertised.iter().map(|it| it.name.clone());
+        let clients = advertised.iter().map(|endpoint| endpoint.name.clone());
         let clients: Vec<_> = clients.filter(|name| !names.contains(name)).collect();
+
         if clients.is_empty() {
-            self.error(
-                ADVERTISED,
-                "has no listener for clients",
-                "add a listener that controller.listener.names does not contain",
-            );
+            let rule = "has no listener for clients";
+            let fix = "add a listener that controller.listener.names does not contain";
+            self.error(ADVERTISED, rule, fix);
         }
         if let Some(name) = clients.iter().find(|name| !self.listens(name)) {
             let rule = format!("has {}, which is not defined in listeners", quote(name));
@@ -445,21 +463,22 @@ impl<'a> Review<'a> {
         }
     }
 
+    /// Checks `controller.listener.names` of a broker, which only connects to these listeners.
     fn controllers_of_a_broker(&mut self) {
         let names = self.listener_names;
         if let Some(name) = names.iter().find(|name| self.listens(name)) {
-            self.error(
-                CONTROLLER_NAMES,
-                &format!("has {}, which is a listener of this broker", quote(name)),
-                "remove it from listeners: only controllers open a controller listener",
-            );
+            let rule = format!("has {}, which is a listener of this broker", quote(name));
+            let fix = "remove it from listeners: only controllers open a controller listener";
+            self.error(CONTROLLER_NAMES, &rule, fix);
         }
+
         let has_protocol = |name: &str| self.facts.protocols.contains_key(&name.to_uppercase());
         if let Some(name) = names.iter().find(|name| !has_protocol(name)) {
             let name = quote(name);
             let rule = format!("has {name}, which is not in {PROTOCOL_MAP}");
             self.error(CONTROLLER_NAMES, &rule, "add it to the map");
         }
+
         if names.len() > 1 {
             let rule = "a broker uses only the first listener name";
             self.warn(CONTROLLER_NAMES, rule, "remove the others");
@@ -492,24 +511,28 @@ impl<'a> Review<'a> {
                 self.find(Severity::Note, INTER_BROKER, rule, fix);
             }
         }
-        let by_name = name
-            .as_ref()
-            .and_then(|name| self.facts.protocols.get(name));
+        self.inter_broker_mechanism(severity, name);
+    }
+
+    /// Checks that an inter-broker listener with SASL enables the mechanism that brokers use on it.
+    fn inter_broker_mechanism(&mut self, severity: Severity, name: Option<String>) {
+        const MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
+
+        let protocols = &self.facts.protocols;
+        let by_name = name.as_ref().and_then(|name| protocols.get(name).copied());
         let by_protocol = self.values.text(INTER_BROKER_PROTOCOL).unwrap_or_default();
-        let protocol = by_name
-            .copied()
-            .or_else(|| listeners::protocol(by_protocol));
+        let protocol = by_name.or_else(|| listeners::protocol(by_protocol));
         if !protocol.is_some_and(SecurityProtocol::has_sasl) {
             return;
         }
-        const MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
+
         let mechanism = self.values.text(MECHANISM).unwrap_or_default();
         let enabled = self.values.list("sasl.enabled.mechanisms");
-        let is_enabled = enabled.is_some_and(|all| all.iter().any(|it| it == mechanism));
-        let listener = name
-            .unwrap_or_else(|| by_protocol.to_owned())
-            .to_lowercase();
-        let own = format!("listener.name.{listener}.sasl.enabled.mechanisms");
+        let is_enabled = enabled.is_some_and(|all| all.iter().any(|one| one == mechanism));
+
+        // Without a name, the listener is called like its protocol.
+        let listener = name.as_deref().unwrap_or(by_protocol);
+        let own = listener_prefix(listener) + "sasl.enabled.mechanisms";
         if !is_enabled && !self.values.is_set(&own) {
             let rule = "must be one of sasl.enabled.mechanisms";
             self.find(severity, MECHANISM, rule, "add it there");

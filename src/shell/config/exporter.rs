@@ -38,8 +38,8 @@ pub fn is_exporter(argument: &str) -> bool {
     Agent::parse("", argument).is_some()
 }
 
-/// The address that HTTP takes over. Reports the others. Agents count only under the name `java`:
-/// `KAFKA_OPTS` may be meant for a broker.
+/// The plugin's address that kraftd's HTTP listener takes over. Each other one gets a finding.
+/// Agents count only if kraftd runs under the name `java`: `KAFKA_OPTS` may be meant for a broker.
 pub(super) fn find(
     values: &Values,
     jvm: &Options,
@@ -48,12 +48,14 @@ pub(super) fn find(
 ) -> Option<Exporter> {
     findings.extend(remote_jmx(jvm, is_java));
 
+    let reporter = reporter(values).map(|exporter| (exporter, None));
     let agents = agents(jvm).map(Agent::exporter);
     let mut served = None;
-    for (exporter, obstacle) in reporter(values).into_iter().chain(agents) {
+    for (exporter, obstacle) in reporter.into_iter().chain(agents) {
         let is_optional = exporter.origin == AGENT && !is_java;
         let mut fix = format!("set {HTTP_LISTENER} to an address, and let Prometheus scrape it");
         let is_lost = obstacle.is_some() && !values.is_set(HTTP_LISTENER);
+
         let rule = match obstacle {
             _ if values.is_set(HTTP_LISTENER) || served.is_some() => {
                 "is not served, since kraftd has only one HTTP listener".to_owned()
@@ -82,16 +84,18 @@ pub(super) fn find(
     served
 }
 
-fn reporter(values: &Values) -> Option<(Exporter, Option<String>)> {
+/// The address of Strimzi's metrics reporter, if the static config enables it.
+fn reporter(values: &Values) -> Option<Exporter> {
     let mut classes = values.list("metric.reporters")?.iter();
-    classes.find(|it| it.starts_with("io.strimzi.kafka.metrics."))?;
+    classes.find(|class| class.starts_with("io.strimzi.kafka.metrics."))?;
+
     let is_enabled = values.raw(&format!("{LISTENER}.enable"));
     let exporter = Exporter {
         origin: LISTENER,
         address: values.raw(LISTENER).unwrap_or("http://:8080").trim().into(),
     };
-    let is_enabled = is_enabled.is_none_or(|it| it.trim().eq_ignore_ascii_case("true"));
-    is_enabled.then_some((exporter, None))
+    let is_enabled = is_enabled.is_none_or(|text| text.trim().eq_ignore_ascii_case("true"));
+    is_enabled.then_some(exporter)
 }
 
 fn remote_jmx(jvm: &Options, is_java: bool) -> Option<Finding> {

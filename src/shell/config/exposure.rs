@@ -43,10 +43,7 @@ impl Review<'_> {
     /// there is a leader, and there is none while its peers cannot connect. A single voter elects
     /// itself.
     fn late_controllers(&mut self, early: &[String]) {
-        let has_authorizer = self
-            .values
-            .text(AUTHORIZER)
-            .is_some_and(|class| !class.is_empty());
+        let class = self.values.text(AUTHORIZER).unwrap_or_default();
         let Some(first) = self
             .listener_names
             .first()
@@ -54,9 +51,10 @@ impl Review<'_> {
         else {
             return;
         };
-        if !has_authorizer || !self.has_role(Role::Controller) {
+        if class.is_empty() || !self.has_role(Role::Controller) {
             return;
         }
+
         let severity = match self.facts.voters.len().max(self.facts.servers.len()) {
             0 | 1 => Severity::Warning,
             _ => Severity::Unsupported,
@@ -89,11 +87,8 @@ impl Review<'_> {
 
         // Kafka ships a file for one machine: no host to listen on, and localhost advertised.
         let is_as_shipped = |listener: &&ParsedEndpoint| {
-            let advertised = self
-                .facts
-                .advertised
-                .iter()
-                .find(|endpoint| endpoint.name == listener.name);
+            let mut advertised = self.facts.advertised.iter();
+            let advertised = advertised.find(|endpoint| endpoint.name == listener.name);
             let host = advertised.and_then(|endpoint| endpoint.host.as_deref());
             listener.host.is_none() && Config::is_loopback(host)
         };

@@ -58,11 +58,11 @@ pub enum FindingKind {
 /// What a message shows in the place of a secret.
 pub(super) const HIDDEN: &str = "[hidden]";
 
-/// The rule of a warning about an unknown key.
+/// The rule of a warning about an unknown config.
 pub(super) const UNREAD: &str = "unknown config, which kraftd ignores";
 
-/// The fixes for a key that is of no use here. Operators and charts give brokers and controllers
-/// the same settings, and a broker or its plugins may need the key.
+/// The fixes for a config that is of no use here. Operators and charts give brokers and controllers
+/// the same configs, and a broker or its plugins may need this one.
 pub(super) const SHARED: &str = "keep it only if brokers share these configs";
 pub(super) const RENAME: &str = "correct the name, or keep it only if a plugin reads it";
 
@@ -137,12 +137,14 @@ impl Finding {
     #[must_use]
     pub fn problem(&self) -> String {
         let key = &self.key;
+
         // A user may put credentials into any address, which the rule then quotes too.
         let hide = |text: &str| {
             URL_PASSWORD
                 .replace_all(text, format!("://{HIDDEN}@"))
                 .into_owned()
         };
+
         let rule = hide(&self.rule);
         match (self.origin.as_deref(), &self.value.as_deref().map(hide)) {
             (Some(PropertyOrigin::Flag(flag)), Some(value)) => {
@@ -178,11 +180,8 @@ impl PropertyOrigins {
 /// Adds the findings of a later stage, such as that of the keystores. Those about a property that
 /// is refused already would only be a consequence.
 pub fn add_further(findings: &mut Vec<Finding>, mut further: Vec<Finding>) {
-    further.retain(|new| {
-        !findings
-            .iter()
-            .any(|old| old.refuses() && old.key == new.key)
-    });
+    let is_refused = |key: &str| findings.iter().any(|old| old.refuses() && old.key == key);
+    further.retain(|new| !is_refused(&new.key));
     findings.append(&mut further);
 }
 

@@ -37,15 +37,15 @@ pub fn options() -> &'static Options {
 pub fn command_line() -> Option<Vec<String>> {
     let mut words = env::args_os();
     let is_java = Path::new(&words.next()?).file_name()? == "java";
-    is_java.then(|| words.map(|it| it.to_string_lossy().into()).collect())
+    is_java.then(|| words.map(|word| word.to_string_lossy().into()).collect())
 }
 
 /// Splits the arguments of `java` before the main class.
 #[must_use]
 pub fn split(line: &[String]) -> (&[String], &[String]) {
     let mut at = 0;
-    while let Some(word) = line.get(at).filter(|it| it.starts_with(['-', '@'])) {
-        at += 1 + usize::from(WITH_VALUE.split(' ').any(|it| it == word));
+    while let Some(word) = line.get(at).filter(|word| word.starts_with(['-', '@'])) {
+        at += 1 + usize::from(WITH_VALUE.split(' ').any(|option| option == word));
     }
     line.split_at(at.min(line.len()))
 }
@@ -77,9 +77,9 @@ impl Options {
     /// The value of `-DNAME=VALUE`. The last one counts; without `=` it is empty.
     #[must_use]
     pub fn property(&self, name: &str) -> Option<&str> {
-        let properties = self.0.iter().filter_map(|it| it.strip_prefix("-D"));
-        let mut pairs = properties.map(|it| it.split_once('=').unwrap_or((it, "")));
-        pairs.rfind(|(it, _)| *it == name).map(|(_, value)| value)
+        let properties = self.words().filter_map(|word| word.strip_prefix("-D"));
+        let mut pairs = properties.map(|text| text.split_once('=').unwrap_or((text, "")));
+        pairs.rfind(|(key, _)| *key == name).map(|(_, value)| value)
     }
 
     /// Like [`Self::property`], but falls back to the value that a JVM itself gives a common
@@ -89,7 +89,7 @@ impl Options {
         let own = match name {
             "user.home" => env::var("HOME").ok(),
             "user.name" => env::var("USER").ok(),
-            "user.dir" => env::current_dir().ok().map(|it| it.display().to_string()),
+            "user.dir" => env::current_dir().ok().map(|dir| dir.display().to_string()),
             "file.separator" => Some("/".to_owned()),
             _ => None,
         };
@@ -106,8 +106,10 @@ impl Options {
 
     /// The jar and the argument of each `-javaagent`.
     pub fn agents(&self) -> impl Iterator<Item = (&str, &str)> {
-        let agents = self.words().filter_map(|it| it.strip_prefix("-javaagent:"));
-        agents.map(|it| it.split_once('=').unwrap_or((it, "")))
+        let agents = self
+            .words()
+            .filter_map(|word| word.strip_prefix("-javaagent:"));
+        agents.map(|agent| agent.split_once('=').unwrap_or((agent, "")))
     }
 
     /// All options.

@@ -23,25 +23,23 @@ impl Review<'_> {
         self.broker_limits();
     }
 
+    /// Reports numbers that are valid, but with which a controller hardly works.
     pub(super) fn useful_numbers(&mut self) {
         for key in keys::all() {
-            let problem = self
-                .values
-                .get(key.name)
-                .and_then(|value| too_small(key, value));
+            let value = self.values.get(key.name);
+            let problem = value.and_then(|value| too_small(key, value));
             if let Some((severity, rule, fix)) = problem {
                 self.find(severity, key.name, rule, &fix);
             }
         }
+
         const REPLICAS: &str = "default.replication.factor";
         if self.values.number(REPLICAS) > i16::MAX.into() {
-            self.find(
-                Unsupported,
-                REPLICAS,
-                "is not a valid replication factor",
-                "lower it",
-            );
+            let rule = "is not a valid replication factor";
+            let fix = "lower it";
+            self.find(Unsupported, REPLICAS, rule, fix);
         }
+
         let heartbeat = self.values.number("broker.heartbeat.interval.ms");
         let session = self.values.number("broker.session.timeout.ms");
         if heartbeat * 2 > session {
@@ -62,16 +60,15 @@ impl Review<'_> {
             let fix = "raise it, or remove it";
             self.error("queued.max.request.bytes", &rule, fix);
         }
+
         const DELAY: &str = "connection.failed.authentication.delay.ms";
         let idle = values.number("connections.max.idle.ms");
         if idle >= 0 && values.number(DELAY) >= idle {
             let rule = format!("must be below connections.max.idle.ms, which is {idle}");
-            self.error(
-                DELAY,
-                &rule,
-                "lower this config, or raise connections.max.idle.ms",
-            );
+            let fix = "lower this config, or raise connections.max.idle.ms";
+            self.error(DELAY, &rule, fix);
         }
+
         for key in ["socket.send.buffer.bytes", "socket.receive.buffer.bytes"] {
             if values.number(key) < -1 || values.number(key) == 0 {
                 let rule = "must be above 0, or -1 for the system's default";
@@ -94,8 +91,9 @@ impl Review<'_> {
 
     fn directories(&mut self) {
         const BYTES_MAX: usize = 4095;
-        let values = self.values;
         const METADATA_DIR: &str = "metadata.log.dir";
+
+        let values = self.values;
         if let Some(dir) = values.text(METADATA_DIR)
             && (dir.is_empty() || dir.len() > BYTES_MAX)
         {
@@ -109,6 +107,7 @@ impl Review<'_> {
                 self.error(key, &rule, "set it to an existing directory");
             }
         }
+
         if !values.is_set("log.dirs") && !values.is_set("log.dir") {
             let (rule, fix) = if values.is_set(METADATA_DIR) {
                 (
@@ -125,6 +124,7 @@ impl Review<'_> {
             };
             self.warn("log.dirs", rule, fix);
         }
+
         for key in [
             "internal.metadata.log.segment.bytes",
             "internal.metadata.max.batch.size.in.bytes",
@@ -144,6 +144,7 @@ impl Review<'_> {
         if values.milliseconds(&["log.roll.jitter.ms", "log.roll.jitter.hours"]) < 0 {
             self.error("log.roll.jitter.ms", "must not be negative", "correct it");
         }
+
         let retention = [
             "log.retention.ms",
             "log.retention.minutes",
@@ -167,16 +168,14 @@ impl Review<'_> {
             let rule = "must not be above replica.socket.timeout.ms or replica.lag.time.max.ms";
             self.warn(WAIT, rule, "lower it, or a broker rejects this config");
         }
+
         const BUFFER: &str = "log.cleaner.dedupe.buffer.size";
         let threads = values.number("log.cleaner.threads");
         if threads == 0 || values.number(BUFFER) / threads <= 1 << 20 {
             let rule = "must be above 1 MiB for each of log.cleaner.threads";
-            self.warn(
-                BUFFER,
-                rule,
-                "raise it or lower log.cleaner.threads; otherwise a broker \
-                rejects this config",
-            );
+            let fix = "raise it or lower log.cleaner.threads; otherwise a broker rejects this \
+                config";
+            self.warn(BUFFER, rule, fix);
         }
     }
 }
@@ -193,6 +192,7 @@ pub(super) fn too_small(key: &Key, value: &Value) -> Option<(Severity, &'static 
         Harm::Unsupported => Unsupported,
         Harm::Risky | Harm::RiskyUnlessZero => Warning,
     };
+
     let least = key.advised.unwrap_or(missed).least;
     let default = key.default.unwrap_or_default();
     let fix = format!("set it to at least {least}, or remove it for the default {default}");

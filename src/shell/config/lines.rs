@@ -1,4 +1,4 @@
-//! The settings of a file with their places, for messages that name a line.
+//! The properties of a file with their places, for messages that name a line.
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +9,7 @@ use super::finding::HIDDEN;
 use super::properties::{self, Malformed, ReadError};
 use super::secret_names;
 
-/// One setting as it is written.
+/// One property as it is written.
 #[derive(Clone)]
 pub struct Line {
     /// The number of the property's first line, from 1.
@@ -120,7 +120,7 @@ pub(super) fn numbered_lines(bytes: &[u8]) -> impl Iterator<Item = (usize, &[u8]
     (1..).zip(bytes.chunk_by(move |byte, next| !is_end(*byte, *next)))
 }
 
-/// The bytes of the file, in which the lines of some settings are empty comments.
+/// The bytes of the file, with an empty comment in place of each line of a dropped property.
 ///
 /// # Errors
 /// The file is unreadable or malformed.
@@ -134,6 +134,7 @@ pub fn without_keys(path: &Path, is_dropped: impl Fn(&str) -> bool) -> Result<Ve
             is_dropping = is_dropped(&lines[at].key);
         }
         kept.extend(if is_dropping { b"#\n" } else { text });
+        // A backslash continues the dropped property on the next line.
         is_dropping &= text.trim_ascii_end().ends_with(b"\\");
     }
     Ok(kept)

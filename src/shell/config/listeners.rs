@@ -99,14 +99,16 @@ pub(crate) fn protocol_map(values: &Values) -> Result<ProtocolMap, ListError> {
     let written = csv_map(values.text(PROTOCOL_MAP).unwrap_or_default())?;
     for (name, value) in BTreeMap::from_iter(written) {
         let protocol = protocol(&value).ok_or(ListError::UnknownProtocol { name: value })?;
-        let listener = normal(&name)?;
+        let listener = normalized_name(&name)?;
         if map.insert(listener.clone(), protocol).is_some() {
             return Err(ListError::MappedTwice { listener });
         }
     }
+
     if values.is_set(PROTOCOL_MAP) {
         return Ok(map);
     }
+
     let controllers = values.list(CONTROLLER_NAMES).unwrap_or_default();
     let listeners = values.list(LISTENERS).unwrap_or_default();
     let prefixes = listeners.iter().filter_map(|entry| entry.split_once(':'));
@@ -123,7 +125,7 @@ pub(crate) fn protocol_map(values: &Values) -> Result<ProtocolMap, ListError> {
 }
 
 /// A listener's name in capitals, as Java compares it.
-pub(crate) fn normal(name: &str) -> Result<String, ListError> {
+pub(crate) fn normalized_name(name: &str) -> Result<String, ListError> {
     if name.trim().is_empty() {
         return Err(ListError::Unnamed);
     }
@@ -148,7 +150,7 @@ fn endpoint(entry: &str, map: &ProtocolMap) -> Result<ParsedEndpoint, ListError>
         let entry = entry.to_owned();
         return Err(ListError::Malformed { entry });
     };
-    let name = normal(&groups[1])?;
+    let name = normalized_name(&groups[1])?;
     let Ok(port) = groups[3].parse() else {
         let entry = entry.to_owned();
         return Err(ListError::InvalidPort { entry });

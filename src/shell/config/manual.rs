@@ -73,6 +73,7 @@ fn scope(key: &Key) -> String {
         _ if key.name.starts_with("max.connection") => Some("dynamic"),
         _ => None,
     };
+
     let scopes: Vec<&str> = reach.into_iter().chain(mode).collect();
     if scopes.is_empty() {
         "static".to_owned()
@@ -83,7 +84,10 @@ fn scope(key: &Key) -> String {
 
 fn values(key: &Key) -> String {
     let kind = format!("{:?}", key.kind).to_lowercase();
-    match key.required.map_or(key.rule, |it| Rule::AtLeast(it.least)) {
+    match key
+        .required
+        .map_or(key.rule, |minimum| Rule::AtLeast(minimum.least))
+    {
         Rule::AtLeast(least) => format!("{kind}, at least {least}"),
         Rule::Between(least, most) => format!("{kind}, {least} to {most}"),
         Rule::OneOf(texts) | Rule::OneOfAnyCase(texts) | Rule::SomeOf(texts) => {
@@ -125,7 +129,7 @@ fn is_of_oauth(key: &Key) -> bool {
     ];
     starts
         .iter()
-        .any(|it| key.name.starts_with(&format!("sasl.{it}.")))
+        .any(|start| key.name.starts_with(&format!("sasl.{start}.")))
 }
 
 fn tables() -> String {
@@ -133,7 +137,7 @@ fn tables() -> String {
     for (reader, title, usual_scope) in TABLES {
         let _ = writeln!(text, "## {title}\n\nScope, unless noted: {usual_scope}.\n");
         text.push_str("| Config | Default | Values | Description |\n|---|---|---|---|\n");
-        let (named, described): (Vec<_>, Vec<_>) = public(reader).partition(|it| is_of_oauth(it));
+        let (named, described): (Vec<_>, Vec<_>) = public(reader).partition(|key| is_of_oauth(key));
         for key in described {
             let _ = writeln!(text, "{}", row(key, usual_scope));
         }
@@ -141,11 +145,12 @@ fn tables() -> String {
             text.push_str(
                 "\nThe OAUTHBEARER configs have Kafka's meanings and defaults:\n\n```text\n",
             );
-            text.extend(named.iter().map(|it| format!("{}\n", it.name)));
+            text.extend(named.iter().map(|key| format!("{}\n", key.name)));
             text.push_str("```\n");
         }
         text.push('\n');
     }
+
     for (reader, title, introduction) in LISTS {
         let _ = writeln!(text, "## {title}\n\n{introduction}\n\n```text");
         for key in public(reader) {

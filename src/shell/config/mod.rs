@@ -1,9 +1,10 @@
 //! The configuration: reads a `server.properties` file and overrides into a valid [`Config`], or
 //! reports every [`Finding`] at once.
 //!
-//! A key that asks for something that kraftd does not support refuses the start: to ignore it
-//! would silently change what the operator configured. An unknown key is a warning. Valid keys
-//! that only brokers read make one note, because brokers and controllers often share a file.
+//! A config that asks for something that kraftd does not support refuses the start: to ignore it
+//! would silently change what the operator configured. An unknown config is a warning. Valid
+//! configs that only brokers read make one note, because brokers and controllers often share a
+//! file.
 //!
 //! Steps: `source` reads the properties with their origins, `providers` replaces `${...}`,
 //! `values` reads each key by the table in [`keys`], `checks` and the files beside it compare
@@ -125,9 +126,11 @@ impl Reviewed {
         self.redaction.apply(&mut findings);
 
         let is_refused = findings.iter().any(Finding::refuses);
-        let (Some(config), false) = (self.config, is_refused) else {
-            return Err(findings);
+        let config = match self.config {
+            Some(config) if !is_refused => config,
+            _ => return Err(findings),
         };
+
         let is_note = |finding: &Finding| finding.severity == Severity::Note;
         let (notes, warnings) = findings.into_iter().partition(is_note);
         Ok(Loaded {
@@ -221,9 +224,9 @@ pub fn read_roles(path: &Path, overrides: &[String]) -> Result<Vec<String>, Find
     let mut pairs = Source::read(Some(path), &Override::parse(overrides, None))?.pairs;
     pairs.retain(|key, _| key == ROLES || key.starts_with(providers::PROVIDERS));
     providers::resolve(&mut pairs, Environment::of_process());
-    Ok(pairs
-        .get(ROLES)
-        .map_or_else(Vec::new, |it| keys::split_list(&it.text)))
+
+    let roles = pairs.get(ROLES).map_or("", |entry| &entry.text);
+    Ok(keys::split_list(roles))
 }
 
 fn review_source(purpose: Purpose, mut source: Source, environment: Environment<'_>) -> Reviewed {
@@ -231,7 +234,10 @@ fn review_source(purpose: Purpose, mut source: Source, environment: Environment<
     let redaction = std::mem::take(&mut source.redaction);
     let joined_secrets = std::mem::take(&mut source.joined_secrets);
     let (values, mut findings) = read_values(source, environment);
-    if let (Purpose::Start, Some(finding)) = (purpose, checks::broker_file(&values)) {
+
+    if purpose == Purpose::Start
+        && let Some(finding) = checks::broker_file(&values)
+    {
         // Other findings would hide that this is the wrong file.
         return Reviewed::refused(finding, origins, redaction);
     }
@@ -244,6 +250,7 @@ fn review_source(purpose: Purpose, mut source: Source, environment: Environment<
     let is_java = jvm::command_line().is_some();
     let exporter = exporter::find(&values, jvm::options(), is_java, &mut findings);
     values.provided().hide(&mut findings);
+
     if purpose == Purpose::Storage {
         for finding in &mut findings {
             if finding.severity == Severity::Unsupported {

@@ -13,7 +13,7 @@ pub use kraftd_core::types::SecurityProtocol;
 use super::provided::Provided;
 use super::redaction::Redaction;
 
-/// A valid configuration. The comment of each field names its key.
+/// A valid configuration. The comment of each field names its config.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
     /// `node.id`.
@@ -57,7 +57,7 @@ pub struct Config {
     /// Every key that the file or an override sets, known or not, as text after indirection.
     /// Holds secrets: never print it.
     pub originals: BTreeMap<String, Secret>,
-    /// The settings whose values come from providers.
+    /// The configs whose values come from providers.
     pub provided: Provided,
     /// The names and values in `originals` that no message may show.
     pub redaction: Redaction,
@@ -248,14 +248,14 @@ impl Config {
 
     /// This node's entry of `controller.quorum.voters`, unless its host is a wildcard.
     pub fn own_voter_address(&self) -> Option<&HostPort> {
-        let is_wildcard = |host: &str| host.parse::<IpAddr>().is_ok_and(|it| it.is_unspecified());
+        let is_wildcard = |host: &str| host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
         let address = self.quorum.voters.get(&self.node_id);
-        address.filter(|it| !is_wildcard(&it.host))
+        address.filter(|address| !is_wildcard(&address.host))
     }
 
     /// The controller listeners, in the order of `listeners`.
     pub fn controller_listeners(&self) -> impl Iterator<Item = &Listener> {
-        self.listeners.iter().filter(|l| l.controller)
+        self.listeners.iter().filter(|listener| listener.controller)
     }
 
     /// True when only this machine can reach `host`; `None` is every address.

@@ -79,12 +79,15 @@ fn resolve(resolver: &impl Resolver) -> String {
     if name.is_empty() {
         return "localhost".to_owned();
     }
+
+    // An IPv4 address wins, because `false` sorts first.
     let addresses = resolver.addresses(&name).into_iter();
     let Some(address) = addresses.min_by_key(IpAddr::is_ipv6) else {
         return name;
     };
+
     let canonical = resolver.name_of(address);
-    let canonical = canonical.filter(|it| resolver.addresses(it).contains(&address));
+    let canonical = canonical.filter(|host| resolver.addresses(host).contains(&address));
     let canonical = canonical.unwrap_or_else(|| address.to_string());
     std::cmp::max_by_key(name, canonical, |host| quality(host))
 }
@@ -97,16 +100,16 @@ pub fn should_keep(recorded: &str, servers: &[HostPort]) -> bool {
 }
 
 fn is_better(resolver: &impl Resolver, recorded: &str, own: &str, servers: &[HostPort]) -> bool {
-    // The name of a pod may have no address until the pod is ready.
-    quality(recorded) > quality(own)
-        && (first_label(recorded).eq_ignore_ascii_case(&resolver.host_name())
-            || servers
-                .iter()
-                .any(|it| it.host.eq_ignore_ascii_case(recorded))
-            || resolver
-                .addresses(recorded)
-                .into_iter()
-                .any(|it| resolver.is_local(it)))
+    if quality(recorded) <= quality(own) {
+        return false;
+    }
+
+    // The name of a pod may have no address until the pod is ready, so the names are tried first.
+    let is_recorded = |server: &HostPort| server.host.eq_ignore_ascii_case(recorded);
+    let is_local = |address| resolver.is_local(address);
+    first_label(recorded).eq_ignore_ascii_case(&resolver.host_name())
+        || servers.iter().any(is_recorded)
+        || resolver.addresses(recorded).into_iter().any(is_local)
 }
 
 #[cfg(test)]

@@ -26,9 +26,9 @@ struct Prefixed<'a> {
     key: &'static Key,
 }
 
-/// What a key needs that none of these protocols has.
-fn missing(key: &Key, protocols: &[SecurityProtocol]) -> Option<&'static str> {
-    let any = |has: fn(SecurityProtocol) -> bool| protocols.iter().any(|it| has(*it));
+/// "TLS" or "SASL", if the config is for that, and none of these protocols uses it.
+fn missing_security(key: &Key, protocols: &[SecurityProtocol]) -> Option<&'static str> {
+    let any = |has: fn(SecurityProtocol) -> bool| protocols.iter().copied().any(has);
     match key.reader {
         Reader::Tls if !any(SecurityProtocol::has_tls) => Some("TLS"),
         Reader::Sasl if !any(SecurityProtocol::has_sasl) => Some("SASL"),
@@ -37,10 +37,11 @@ fn missing(key: &Key, protocols: &[SecurityProtocol]) -> Option<&'static str> {
 }
 
 impl Review<'_> {
-    /// Checks keys of TLS and SASL without a prefix.
+    /// Checks the configs of TLS and SASL that have no prefix.
     pub(super) fn plain_keys(&mut self) {
         let listeners = self.facts.listeners.iter().chain(&self.facts.http);
         let protocols: Vec<_> = listeners.map(|listener| listener.protocol).collect();
+
         for key in keys::all().filter(|key| self.values.is_set(key.name)) {
             let Some(value) = self.values.get(key.name) else {
                 continue;
@@ -49,11 +50,12 @@ impl Review<'_> {
                 continue;
             }
 
-            if let Some(what) = missing(key, &protocols) {
-                // Without such a listener of the brokers, the operator may believe that the
-                // controller's listener is protected. But Bitnami's image adds the list of
+            if let Some(what) = missing_security(key, &protocols) {
+                // Unless a listener of the brokers needs the config, the operator may believe that
+                // it protects the controller's listener. But Bitnami's image adds the list of
                 // mechanisms to every file.
-                if key.name == MECHANISMS || missing(key, &self.protocols_of_brokers()).is_none() {
+                let is_for_brokers = missing_security(key, &self.protocols_of_brokers()).is_none();
+                if is_for_brokers || key.name == MECHANISMS {
                     self.facts.unused.push(key.name.to_owned());
                 } else if !value.to_string().is_empty() {
                     let rule = format!("has no effect: no listener uses {what}");
@@ -103,7 +105,7 @@ impl Review<'_> {
         Some(self.values.finding(Unsupported, name, rule, fix))
     }
 
-    /// Checks keys with the prefix of a listener.
+    /// Checks the configs with the prefix of a listener.
     pub(super) fn prefixed_keys(&mut self) {
         for (name, text) in self.values.texts() {
             let Some(rest) = name.strip_prefix(LISTENER_PREFIX) else {
@@ -234,7 +236,7 @@ impl Review<'_> {
     fn without_effect(&self, prefixed: &Prefixed<'_>, value: &Value) -> Option<Finding> {
         let ParsedEndpoint { name, protocol, .. } = prefixed.listener;
         let name = quote(name);
-        if let Some(what) = missing(prefixed.key, &[*protocol]) {
+        if let Some(what) = missing_security(prefixed.key, &[*protocol]) {
             if is_default(prefixed.key, Some(value)) {
                 return None;
             }
@@ -257,7 +259,7 @@ impl Review<'_> {
         Some(self.values.finding(severity, prefixed.name, rule, &fix))
     }
 
-    /// The mechanisms that a listener enables, and the one with which this node logs in to others.
+    /// The mechanisms that a listener enables, and the one that this node uses towards its peers.
     fn mechanisms(&self, listener: &ParsedEndpoint) -> Vec<String> {
         let own = keys::listener_prefix(&listener.name) + MECHANISMS;
         let mut all = match self.values.raw(&own) {

@@ -144,6 +144,7 @@ pub(super) fn parse_lines(text: &str) -> Result<Vec<Property>, Malformed> {
 fn parse_text(text: &str) -> Result<Vec<Property>, Malformed> {
     let text = without_comments(text);
     let lines = PropertiesIter::new_with_encoding(text.as_bytes(), UTF_8);
+
     let mut pairs = Vec::new();
     for line in lines {
         let line = line.map_err(|error| Malformed {
@@ -171,22 +172,16 @@ fn without_comments(text: &str) -> String {
     while !rest.is_empty() {
         let end = rest.find(['\n', '\r']).unwrap_or(rest.len());
         let (line, after) = rest.split_at(end);
-        let comment = !continued && {
-            let start = line.trim_start_matches([' ', '\t', '\x0c']);
-            start.starts_with(['#', '!'])
-        };
-        if comment {
-            continued = false;
-        } else {
-            let slashes = line.len() - line.trim_end_matches('\\').len();
-            continued = slashes % 2 == 1;
-            let dangling = continued && after.is_empty();
-            kept.push_str(if dangling {
-                &line[..line.len() - 1]
-            } else {
-                line
-            });
+
+        let start = line.trim_start_matches([' ', '\t', '\x0c']);
+        let is_comment = !continued && start.starts_with(['#', '!']);
+        if !is_comment {
+            continued = ends_with_continuation(line);
+            let is_dangling = continued && after.is_empty();
+            kept.push_str(&line[..line.len() - usize::from(is_dangling)]);
         }
+
+        // Every line end stays, so that the library reports the right line numbers.
         let ending = if after.starts_with("\r\n") {
             2
         } else {
@@ -198,13 +193,18 @@ fn without_comments(text: &str) -> String {
     kept
 }
 
+/// Whether a line ends with a backslash that is not itself escaped.
+fn ends_with_continuation(line: &str) -> bool {
+    let backslashes = line.len() - line.trim_end_matches('\\').len();
+    backslashes % 2 == 1
+}
+
 /// The number of the first line that does not continue because blanks follow its backslash.
 pub(crate) fn broken_continuation(bytes: &[u8]) -> Option<usize> {
     let text = without_comments(&decode_latin1(bytes));
     let is_broken = |line: &str| {
         let visible = line.trim_end_matches([' ', '\t']);
-        let slashes = visible.len() - visible.trim_end_matches('\\').len();
-        visible.len() < line.len() && slashes % 2 == 1
+        visible.len() < line.len() && ends_with_continuation(visible)
     };
     text.lines().position(is_broken).map(|at| at + 1)
 }
@@ -214,9 +214,10 @@ pub(crate) fn broken_continuation(bytes: &[u8]) -> Option<usize> {
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, ReadError> {
     type Contents = BTreeMap<PathBuf, Result<Vec<u8>, ReadError>>;
     static PIPES: Mutex<Contents> = Mutex::new(BTreeMap::new());
-    if !path.metadata().is_ok_and(|it| it.file_type().is_fifo()) {
+    if !path.metadata().is_ok_and(|file| file.file_type().is_fifo()) {
         return read_now(path);
     }
+
     let mut pipes = PIPES.lock().unwrap_or_else(PoisonError::into_inner);
     let first = pipes.entry(path.to_path_buf());
     first.or_insert_with(|| read_now(path)).clone()
@@ -227,6 +228,7 @@ fn read_now(path: &Path) -> Result<Vec<u8>, ReadError> {
         path: path.to_path_buf(),
         cause: Arc::new(cause),
     };
+
     let mut bytes = Vec::new();
     let mut limited = File::open(path).map_err(failed)?.take(FILE_BYTES_MAX + 1);
     limited.read_to_end(&mut bytes).map_err(failed)?;

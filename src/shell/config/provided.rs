@@ -30,32 +30,32 @@ impl fmt::Debug for Provided {
 impl Provided {
     pub(super) fn of(pairs: &Pairs) -> Self {
         let mut pairs = pairs.clone();
-        pairs.retain(|key, it| key.starts_with(PROVIDERS) || it.text != it.written);
+        pairs.retain(|key, entry| key.starts_with(PROVIDERS) || entry.text != entry.written);
         Self(pairs)
     }
 
     /// Whether [`Self::read_tls`] may send requests.
     #[must_use]
     pub fn is_remote(&self) -> bool {
-        self.0
-            .values()
-            .any(|it| Kind::of(it.written.trim()).is_some())
+        let mut entries = self.0.values();
+        entries.any(|entry| Kind::of(entry.written.trim()).is_some())
     }
 
-    /// The present values of the keys of TLS. Blocks.
+    /// Asks the providers again for the values of the TLS configs. This call blocks.
     ///
     /// # Errors
     /// Why one of them has no value now.
     pub fn read_tls(&self) -> Result<Self, Finding> {
         let is_tls =
-            |key: &str| keys::find_prefixed(key).is_some_and(|it| it.reader == Reader::Tls);
+            |key: &str| keys::find_prefixed(key).is_some_and(|config| config.reader == Reader::Tls);
         let mut pairs = self.0.clone();
-        pairs.retain(|key, it| key.starts_with(PROVIDERS) || (is_tls(key) && !it.is_unresolved));
+        pairs.retain(|key, entry| {
+            key.starts_with(PROVIDERS) || (is_tls(key) && !entry.is_unresolved)
+        });
+
         let findings = resolve(&mut pairs, Environment::of_process());
-        match findings
-            .into_iter()
-            .find(|finding| !finding.key.starts_with(PROVIDERS))
-        {
+        let is_about_value = |finding: &Finding| !finding.key.starts_with(PROVIDERS);
+        match findings.into_iter().find(is_about_value) {
             Some(finding) => Err(finding),
             None => Ok(Self(pairs)),
         }
@@ -81,12 +81,11 @@ impl Provided {
 
     /// The keys with their values.
     pub fn texts(&self) -> impl Iterator<Item = (String, String)> {
-        self.0
-            .iter()
-            .map(|(key, it)| (key.clone(), it.text.clone()))
+        let pairs = self.0.iter();
+        pairs.map(|(key, entry)| (key.clone(), entry.text.clone()))
     }
 
-    /// Shows the variable in the place of its value: a key in the wrong setting stays secret.
+    /// Shows the variable instead of its value, so that a secret in the wrong config stays hidden.
     pub fn hide(&self, findings: &mut [Finding]) {
         for finding in findings {
             // The value of a flag or an environment variable has replaced that of the file.
@@ -105,10 +104,13 @@ impl Provided {
     /// Like [`Self::hide`], for a message that starts with the name of a config.
     #[must_use]
     pub fn hide_in(&self, message: &str) -> String {
-        let names =
-            |key: &str| keys::find_prefixed(key).is_some_and(|it| message.contains(it.name));
+        let names = |key: &str| {
+            keys::find_prefixed(key).is_some_and(|config| message.contains(config.name))
+        };
         let entries = self.0.iter().filter(|(key, _)| names(key));
-        entries.fold(message.to_owned(), |message, (_, it)| mask(&message, it))
+        entries.fold(message.to_owned(), |message, (_, entry)| {
+            mask(&message, entry)
+        })
     }
 }
 
@@ -120,6 +122,8 @@ fn mask(message: &str, entry: &Entry) -> String {
     let length = PART.min(value.len()).max(SHORTEST);
     let written = letters(&entry.written);
     let shown = letters(message);
+
+    // A run of characters is secret if the value has it, and the written text does not.
     let known: BTreeSet<_> = written.windows(length).collect();
     let secret: BTreeSet<_> = value
         .windows(length)
@@ -129,10 +133,9 @@ fn mask(message: &str, entry: &Entry) -> String {
     let mut text = String::new();
     let mut hidden_until = None;
     for (at, letter) in message.chars().enumerate() {
-        if shown
-            .get(at..at + length)
-            .is_some_and(|window| secret.contains(window))
-        {
+        let window = shown.get(at..at + length);
+        if window.is_some_and(|window| secret.contains(window)) {
+            // Runs that overlap or touch share one mask.
             if hidden_until < Some(at) {
                 text.push_str("[hidden]");
             }

@@ -1,17 +1,17 @@
-//! Collects findings about the TLS or SASL settings of one listener.
+//! Collects findings about the TLS or SASL configs of one listener.
 
 use kraftd_core::types::quote;
 
 use crate::config::keys::{self, Kind};
 use crate::config::{Finding, FindingKind, Scope, Severity};
 
-/// The findings so far, and the settings that they concern.
+/// The findings so far, and the configs that they concern.
 pub(crate) struct Report<'a> {
     pub(crate) scope: &'a Scope,
     pub(crate) found: Vec<Finding>,
 }
 
-/// An invalid setting, before its full name and value are added.
+/// An invalid config, before its full name and value are added.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Problem {
     pub(crate) severity: Severity,
@@ -88,6 +88,7 @@ impl<'a> Report<'a> {
                 super::hide_url_credentials(key, &text.0)
             }
         });
+
         let kind = if key.starts_with("ssl.") || key.starts_with("kraftd.ssl.") {
             FindingKind::Tls
         } else {

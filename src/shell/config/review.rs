@@ -68,7 +68,7 @@ impl Review<'_> {
     /// The listener to which brokers and other controllers connect.
     pub(crate) fn peer_listener(&self) -> Option<&ParsedEndpoint> {
         let name = self.listener_names.first()?;
-        self.facts.listeners.iter().find(|it| it.name == *name)
+        self.facts.listeners.iter().find(|own| own.name == *name)
     }
 
     pub(crate) fn has_role(&self, role: Role) -> bool {

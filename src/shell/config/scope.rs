@@ -70,7 +70,7 @@ impl Config {
 }
 
 impl Scope {
-    /// Settings that stand alone, such as the `ssl.*` options of a JAAS entry.
+    /// Configs that stand alone, such as the `ssl.*` options of a JAAS entry.
     #[must_use]
     pub fn of(texts: BTreeMap<String, String>) -> Self {
         let texts = texts.into_iter();
@@ -149,12 +149,16 @@ impl Scope {
     /// The name under which `key` is set, for messages; the name to set where it is not.
     #[must_use]
     pub fn name_of(&self, key: &str) -> String {
-        if let (Some(section), jaas::KEY, None) = (&self.jaas, key, self.own(key)) {
+        // Without `sasl.jaas.config` for this scope, the entry comes from the JAAS file.
+        if let Some(section) = &self.jaas
+            && key == jaas::KEY
+            && self.own(key).is_none()
+        {
             return section.name.clone();
         }
-        let found = self
-            .candidates(key)
-            .find(|name| self.texts.contains_key(name));
+
+        let mut names = self.candidates(key);
+        let found = names.find(|name| self.texts.contains_key(name));
         found.unwrap_or_else(|| format!("{}{}", self.prefix(), self.written(key)))
     }
 
@@ -167,7 +171,7 @@ impl Scope {
     /// The text that is set, without defaults.
     #[must_use]
     pub fn set(&self, key: &str) -> Option<&Secret> {
-        self.candidates(key).find_map(|it| self.texts.get(&it))
+        self.candidates(key).find_map(|name| self.texts.get(&name))
     }
 
     /// The value of a STRING, PASSWORD or CLASS key; `None` where it is not set and has no default.
@@ -245,7 +249,7 @@ impl Scope {
     /// The parsed value of a config. An invalid value counts as not set: the checks of the file
     /// have rejected it.
     fn value(&self, name: &str) -> Option<Value> {
-        let text = self.set(name).map(|it| it.0.as_str());
+        let text = self.set(name).map(|text| text.0.as_str());
         match keys::find(name) {
             Some(key) => key.value_or_default(text),
             None => text.map(|text| Value::Text(text.to_owned())),

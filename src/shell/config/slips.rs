@@ -46,13 +46,16 @@ fn is_invisible(letter: char) -> bool {
 
 /// The text that an editor shows: files are read as Latin-1, and mostly written as UTF-8.
 fn as_in_editor(text: &str) -> String {
-    let bytes: Option<Vec<u8>> = text.chars().map(|it| u8::try_from(it).ok()).collect();
+    let bytes: Option<Vec<u8>> = text
+        .chars()
+        .map(|letter| u8::try_from(letter).ok())
+        .collect();
     let decoded = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
     decoded.unwrap_or_else(|| text.to_owned())
 }
 
 fn find_invisible(text: &str, part: &str) -> Option<Slip> {
-    let code = u32::from(text.chars().find(|it| is_invisible(*it))?);
+    let code = u32::from(text.chars().find(|letter| is_invisible(*letter))?);
     let rule = format!("has the invisible character U+{code:04X} in its {part}");
     Some((rule, "remove the character, or type the line again"))
 }
@@ -62,29 +65,38 @@ fn find_in_value(key: &Key, raw: &str) -> Option<Slip> {
     let text = keys::trim(&shown);
     let entries = keys::split_list(text);
     let is_expression = key.name.ends_with(".rules") || key.name.ends_with(".pattern");
-    let (rule, fix) = if let Some(slip) = find_invisible(text, "value") {
+
+    if let Some(slip) = find_invisible(text, "value") {
         return Some(slip);
-    } else if !is_expression && VARIABLE.is_match(text) {
+    }
+
+    let (rule, fix) = if !is_expression && VARIABLE.is_match(text) {
         let fix = "write the value, or use ${env:NAME} with config.providers";
         ("has a variable that no config provider replaced", fix)
     } else if key.kind == Kind::Password {
+        // A password may contain any character.
         return None;
-    } else if is_quoted(text) || text.split([',', ';']).any(|it| is_quoted(it.trim())) {
+    } else if is_quoted(text) || text.split([',', ';']).any(|entry| is_quoted(entry.trim())) {
         (
             "has quotes, which are part of the value",
             "remove the quotes",
         )
-    } else if let Some(mark) = [" #", "\t#", " // "].iter().find(|it| text.contains(**it)) {
+    } else if let Some(mark) = [" #", "\t#", " // "]
+        .iter()
+        .find(|mark| text.contains(**mark))
+    {
         let mark = mark.trim();
         let rule = format!(
             "has a {mark}, which does not start a comment here: the rest of the \
             line is part of the value"
         );
         return Some((rule, "move the comment to a line of its own, after a #"));
-    } else if is_path(key) && entries.iter().any(|it| it.starts_with('~')) {
+    } else if is_path(key) && entries.iter().any(|path| path.starts_with('~')) {
         let rule = "has a ~, which is not replaced by the home directory";
         (rule, "use an absolute path")
-    } else if DIRECTORY_KEYS.contains(&key.name) && entries.iter().any(|it| !it.starts_with('/')) {
+    } else if DIRECTORY_KEYS.contains(&key.name)
+        && entries.iter().any(|path| !path.starts_with('/'))
+    {
         let rule = "has a relative path, which depends on the working directory of each command";
         (rule, "use an absolute path")
     } else if shown != raw {
@@ -106,9 +118,12 @@ impl Review<'_> {
             let Some(key) = keys::find_prefixed(&intended) else {
                 continue;
             };
+
             if let Some(slip) = find_invisible(&shown, "name") {
                 let unknown = quote(name);
-                self.findings.retain(|it| it.key != unknown || it.refuses());
+                // The slip replaces the warning about an unknown config.
+                self.findings
+                    .retain(|old| old.key != unknown || old.refuses());
                 self.report_slip(&intended, slip);
             } else if let Some(slip) = find_in_value(key, text)
                 && !self.values.is_unresolved(name)
@@ -121,7 +136,7 @@ impl Review<'_> {
     /// Adds a slip to the error about its key, because a failed start shows only errors. Without an
     /// error it is a warning.
     fn report_slip(&mut self, name: &str, (rule, fix): Slip) {
-        let is_error = |it: &&mut Finding| it.key == name && it.refuses();
+        let is_error = |finding: &&mut Finding| finding.key == name && finding.refuses();
         if let Some(error) = self.findings.iter_mut().find(is_error) {
             error.rule = format!("{} (it {rule})", error.rule);
             fix.clone_into(&mut error.fix);

@@ -143,6 +143,7 @@ fn cut_joined_secret(line: &mut Line) -> Option<Finding> {
     if line.joins.is_empty() || !secret_names::has_public_value(&line.key) {
         return None;
     }
+
     let of_kafka = secret_names::find_secret_property(&line.value);
     let of_plugin = line.joins.iter().copied().find(|start| {
         let continued = line.value.get(*start..);

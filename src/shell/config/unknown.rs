@@ -74,12 +74,14 @@ pub(super) fn usage(name: &str) -> Usage {
     {
         return Usage::Fine;
     }
+
     if let Some((_, fix)) = REMOVED.iter().find(|(removed, _)| *removed == name) {
         return Usage::Problem(Warning, "was removed in Kafka 4.0", fix);
     }
     if is_of_plugin(name) || is_removed(name) {
         return Usage::Unused;
     }
+
     if name.starts_with("kraftd.") {
         let fix = "correct the name or remove it";
         return Usage::Unknown(Unsupported, "kraftd has no config with this name", fix);

@@ -4,6 +4,7 @@
 use kraftd_core::keys::{self, Key, LISTENER_PREFIX, Reader, Value};
 
 use super::finding::{Finding, FindingKind, Severity, first_names};
+use super::names::CONTROLLER_NAMES;
 use super::pairs::Pairs;
 use super::redaction::Redaction;
 use super::unknown;
@@ -40,12 +41,14 @@ pub(super) fn is_only_for_brokers(name: &str, pairs: &Pairs) -> bool {
         let is_of_brokers = keys::find(name).is_some_and(|key| key.reader == Reader::Brokers);
         return is_of_brokers || (keys::find(name).is_none() && unknown::is_of_plugin(name));
     };
-    let controllers = pairs
-        .get("controller.listener.names")
-        .map_or("", |entry| &entry.written);
+
+    let controllers = pairs.get(CONTROLLER_NAMES);
+    let controllers = controllers.map_or("", |entry| &entry.written);
     let mut own_listeners = keys::split_list(controllers);
     own_listeners.push("http".to_owned());
     let is_prefix = |listener: &String| rest.starts_with(&format!("{}.", listener.to_lowercase()));
+
+    // While a variable hides the controller listeners, any listener may be one of them.
     !controllers.contains("${") && !own_listeners.iter().any(is_prefix)
 }
 

@@ -56,11 +56,13 @@ impl Values {
 
     fn value_of(&self, key: &'static Key, findings: &mut Vec<Finding>) -> Option<Value> {
         let text = self.text_of(key.name)?;
+
         // Kafka 3.9 allows a wider range for some configs of brokers.
         let former = keys::find_former(keys::BROKER, key.name);
         let value = key
             .read(text)
             .or_else(|error| former.ok_or(error)?.read(text));
+
         match &value {
             Ok(Value::List(entries)) if entries.len() < keys::split_list(text).len() => {
                 let rule = "has a duplicate entry, which is ignored";
@@ -70,7 +72,8 @@ impl Values {
             // `node.id` and `broker.id` stand for each other: the finding is about the one that is
             // set.
             Err(_) if self.is_set(key.name) => {
-                // Java does not start. Files are shared with brokers, and their keys do no harm.
+                // The Java controller would not start. But files are shared with brokers, and an
+                // invalid config of a broker does no harm here.
                 let severity = match key.reader {
                     Reader::Brokers | Reader::Validation => Severity::Warning,
                     _ => Severity::Error,
@@ -223,7 +226,8 @@ impl Values {
 
 /// What to do about an invalid value.
 pub(crate) fn correction(key: &Key) -> String {
-    // Without such a line, a protection ends, or a broker that shares the file deletes messages.
+    // Never advise to remove these: a protection would end, or a broker that shares the file would
+    // delete messages.
     let protective = [
         "retention",
         "cleanup.policy",
@@ -293,7 +297,7 @@ pub(super) fn usage(key: &Key, value: Option<&Value>) -> Usage {
 
 /// Whether a name is a line of a PEM text: its mark, or base64.
 fn is_pem(name: &str) -> bool {
-    let base64 = |c: char| c.is_ascii_alphanumeric() || c == '+' || c == '/';
+    let base64 = |letter: char| letter.is_ascii_alphanumeric() || letter == '+' || letter == '/';
     name.starts_with("-----") || (name.len() >= 40 && name.chars().all(base64))
 }
 

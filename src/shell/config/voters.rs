@@ -66,7 +66,7 @@ fn host_port(text: &str) -> Option<HostPort> {
 /// Whether Java accepts the text as a host: letters, digits and `-%._:`, or nothing.
 pub(crate) fn is_host(text: &str) -> bool {
     text.chars()
-        .all(|c| c.is_ascii_alphanumeric() || "-%._:".contains(c))
+        .all(|letter| letter.is_ascii_alphanumeric() || "-%._:".contains(letter))
 }
 
 #[cfg(test)]

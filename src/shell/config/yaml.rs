@@ -180,6 +180,7 @@ fn parse_strictly(text: &str) -> Result<Node, Error> {
         '\t' if is_json => ' ',
         _ => letter,
     });
+
     let mut parser = Parser::new(letters);
     let mut open: Vec<Open> = Vec::new();
     let mut anchored: BTreeMap<usize, Node> = BTreeMap::new();
@@ -189,6 +190,7 @@ fn parse_strictly(text: &str) -> Result<Node, Error> {
         let (event, _) = parser
             .next_token()
             .map_err(|error| syntax_error(text, error))?;
+
         let (node, anchor) = match event {
             Event::StreamEnd => return Ok(Node::Null),
             Event::SequenceStart(anchor, _) | Event::MappingStart(anchor, _) => {
@@ -227,6 +229,7 @@ fn parse_strictly(text: &str) -> Result<Node, Error> {
         if total_bytes > BYTES_MAX {
             return Err(Error::TooLarge);
         }
+
         match open.last_mut() {
             Some(parent) => parent.children.push(node),
             None => return Ok(node),
