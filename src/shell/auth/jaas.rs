@@ -188,7 +188,7 @@ mod tests {
                 "Tea {};",
                 "no section controller.KafkaServer or KafkaServer",
             ),
-            ("K\0a\0f\0", "UTF-16"),
+            ("K\0a\0f\0", "line 1 needs '{'"),
         ] {
             let error = found(text, PLAIN, false).unwrap_err();
             assert!(error.contains(words) && !error.contains("Tea"), "{error}");

@@ -217,8 +217,8 @@ impl<'a> Review<'a> {
         }
         if !entries.is_empty() && !servers.is_empty() {
             let rule = "has no effect on the quorum while controller.quorum.voters is set";
-            let fix = "for a static quorum (kraft.version 0) remove this config; for a dynamic quorum \
-                 remove controller.quorum.voters";
+            let fix = "for a static quorum (kraft.version 0) remove this config; for a dynamic \
+                 quorum remove controller.quorum.voters";
             self.find(Severity::Note, SERVERS, rule, fix);
         }
     }

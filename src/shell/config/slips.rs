@@ -15,6 +15,9 @@ pub const DIRECTORY_KEYS: [&str; 3] = ["log.dirs", "log.dir", "metadata.log.dir"
 
 const QUOTES: [char; 8] = ['"', '\'', '`', '‘', '’', '“', '”', '„'];
 
+/// What starts a comment after a value in other formats.
+const COMMENT_MARKS: [&str; 3] = [" #", "\t#", " // "];
+
 /// `${NAME}`, `$(NAME)`, `{{ name }}`, and `$NAME` at the start of a word.
 static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"\$\{[^}]+\}|\$\([^)]+\)|\{\{.+\}\}|\B\$[A-Z][A-Z_]+\b")
@@ -46,10 +49,8 @@ fn is_invisible(letter: char) -> bool {
 
 /// The text that an editor shows: files are read as Latin-1, and mostly written as UTF-8.
 fn as_in_editor(text: &str) -> String {
-    let bytes: Option<Vec<u8>> = text
-        .chars()
-        .map(|letter| u8::try_from(letter).ok())
-        .collect();
+    let bytes = text.chars().map(|letter| u8::try_from(letter).ok());
+    let bytes: Option<Vec<u8>> = bytes.collect();
     let decoded = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
     decoded.unwrap_or_else(|| text.to_owned())
 }
@@ -64,6 +65,7 @@ fn find_in_value(key: &Key, raw: &str) -> Option<Slip> {
     let shown = as_in_editor(raw);
     let text = keys::trim(&shown);
     let entries = keys::split_list(text);
+    let has_relative_path = entries.iter().any(|path| !path.starts_with('/'));
     let is_expression = key.name.ends_with(".rules") || key.name.ends_with(".pattern");
 
     if let Some(slip) = find_invisible(text, "value") {
@@ -77,14 +79,9 @@ fn find_in_value(key: &Key, raw: &str) -> Option<Slip> {
         // A password may contain any character.
         return None;
     } else if is_quoted(text) || text.split([',', ';']).any(|entry| is_quoted(entry.trim())) {
-        (
-            "has quotes, which are part of the value",
-            "remove the quotes",
-        )
-    } else if let Some(mark) = [" #", "\t#", " // "]
-        .iter()
-        .find(|mark| text.contains(**mark))
-    {
+        let rule = "has quotes, which are part of the value";
+        (rule, "remove the quotes")
+    } else if let Some(mark) = COMMENT_MARKS.iter().find(|mark| text.contains(**mark)) {
         let mark = mark.trim();
         let rule = format!(
             "has a {mark}, which does not start a comment here: the rest of the \
@@ -94,9 +91,7 @@ fn find_in_value(key: &Key, raw: &str) -> Option<Slip> {
     } else if is_path(key) && entries.iter().any(|path| path.starts_with('~')) {
         let rule = "has a ~, which is not replaced by the home directory";
         (rule, "use an absolute path")
-    } else if DIRECTORY_KEYS.contains(&key.name)
-        && entries.iter().any(|path| !path.starts_with('/'))
-    {
+    } else if DIRECTORY_KEYS.contains(&key.name) && has_relative_path {
         let rule = "has a relative path, which depends on the working directory of each command";
         (rule, "use an absolute path")
     } else if shown != raw {

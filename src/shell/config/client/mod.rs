@@ -148,9 +148,8 @@ impl ClientConfig {
         let overrides = Override::of_arguments(options.overrides);
         let mut source = read_source(options.file, &overrides)?;
         if options.is_offline {
-            source
-                .pairs
-                .retain(|key, _| !SELECTORS.contains(&key.as_str()));
+            let pairs = &mut source.pairs;
+            pairs.retain(|key, _| !SELECTORS.contains(&key.as_str()));
         }
 
         let peers = options.servers.as_ref().map(|given| given.peers);
@@ -176,10 +175,9 @@ impl ClientConfig {
         }
 
         // The HTTP port in a controller's file is that controller's.
-        let is_overridden = overrides
-            .iter()
-            .any(|property| property.key == HTTP_LISTENER);
+        let is_overridden = overrides.iter().any(|one| one.key == HTTP_LISTENER);
         choose_http(&mut source, options, is_of_node && !is_overridden);
+
         let place = options.place.clone();
         Ok(Self::build(source, servers, listener, peers, place))
     }
@@ -232,12 +230,14 @@ impl ClientConfig {
 
         let protocol = take(connection::protocol(&pairs), &mut refusals);
         let servers = take(servers, &mut refusals).unwrap_or_default();
+
         let mut request_timeout = None;
         let mut api_timeout = None;
         let mut ignored = Vec::new();
         if !is_of_node {
             let mut timeout = |key| take(connection::timeout(&pairs, key), &mut refusals).flatten();
             api_timeout = timeout(API_TIMEOUT);
+            // No single request may take longer than the whole call.
             request_timeout =
                 timeout(REQUEST_TIMEOUT).map(|limit| limit.min(api_timeout.unwrap_or(limit)));
             ignored = properties::ignored(&pairs, &prefix, &source.redaction);

@@ -95,6 +95,7 @@ fn parse_entry(module: Token, tokens: &mut Tokens) -> Result<Entry, EntryError> 
             Some(key) => key.text(),
             None => return Err(EntryError::Unterminated),
         };
+
         let position = tokens.at;
         let value = match tokens.next() {
             Some(Token::Sign('=')) => tokens.next().and_then(Token::text),

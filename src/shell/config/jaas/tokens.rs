@@ -40,10 +40,8 @@ impl Tokens {
 
     /// The line of the last token, from 1.
     pub(super) fn line(&self) -> usize {
-        1 + self.text[..self.at]
-            .iter()
-            .filter(|it| **it == '\n')
-            .count()
+        let read = self.text[..self.at].iter();
+        1 + read.filter(|letter| **letter == '\n').count()
     }
 
     fn is_word(&self, letter: char) -> bool {
@@ -73,7 +71,7 @@ impl Tokens {
                 '\'' => return Some(Token::Single(self.quoted(first))),
                 _ if self.is_word(first) => {
                     let rest = &self.text[self.at..];
-                    let end = rest.iter().position(|it| !self.is_word(*it));
+                    let end = rest.iter().position(|letter| !self.is_word(*letter));
                     let word = &rest[..end.unwrap_or(rest.len())];
                     self.at += word.len();
                     return Some(Token::Text(word.iter().collect()));
@@ -88,19 +86,19 @@ impl Tokens {
 
     /// Reads a number; a `-` without one is a sign.
     fn number(&mut self) -> Token {
+        let is_numeric = |letter: char| letter == '.' || letter.is_ascii_digit();
         if self.peek() == Some('-') {
             self.at += 1;
-            if !self
-                .peek()
-                .is_some_and(|it| it == '.' || it.is_ascii_digit())
-            {
+            if !self.peek().is_some_and(is_numeric) {
                 return Token::Sign('-');
             }
         }
+
+        // A second dot begins the next token.
         let mut dots = 0;
         while let Some(next) = self.peek() {
             dots += usize::from(next == '.');
-            if dots > 1 || !(next == '.' || next.is_ascii_digit()) {
+            if dots > 1 || !is_numeric(next) {
                 break;
             }
             self.at += 1;
@@ -127,6 +125,7 @@ impl Tokens {
         text
     }
 
+    /// Reads what follows a backslash in a quoted text.
     fn escape(&mut self) -> Option<char> {
         let first = self.read()?;
         let Some(mut code) = first.to_digit(8) else {
@@ -141,9 +140,11 @@ impl Tokens {
                 other => other,
             });
         };
-        // Up to three digits, and no more than \377.
-        for _ in 0..if first <= '3' { 2 } else { 1 } {
-            let Some(digit) = self.peek().and_then(|it| it.to_digit(8)) else {
+
+        // An octal escape has up to three digits, and is at most \377.
+        let further_digits = if first <= '3' { 2 } else { 1 };
+        for _ in 0..further_digits {
+            let Some(digit) = self.peek().and_then(|next| next.to_digit(8)) else {
                 break;
             };
             self.at += 1;
@@ -152,6 +153,7 @@ impl Tokens {
         char::from_u32(code)
     }
 
+    /// Skips `/* ... */`, or else the rest of the line: a single `/` starts a comment too.
     fn skip_comment(&mut self) {
         self.at += 1;
         if self.read() == Some('*') {
@@ -163,7 +165,7 @@ impl Tokens {
                 last = Some(next);
             }
         } else {
-            while self.peek().is_some_and(|it| !matches!(it, '\n' | '\r')) {
+            while self.peek().is_some_and(|next| !matches!(next, '\n' | '\r')) {
                 self.at += 1;
             }
         }

@@ -126,7 +126,7 @@ impl Translator {
     fn add(&mut self, ast: &Ast) -> Result<(), SyntaxError> {
         match ast {
             Ast::Empty(_) => {}
-            Ast::Flags(set) => self.set(&set.flags)?,
+            Ast::Flags(set) => self.set_modes(&set.flags)?,
             Ast::Literal(literal) => {
                 self.text.push('[');
                 self.add_range(literal.c, literal.c);
@@ -151,7 +151,7 @@ impl Translator {
         Ok(())
     }
 
-    fn set(&mut self, flags: &Flags) -> Result<(), SyntaxError> {
+    fn set_modes(&mut self, flags: &Flags) -> Result<(), SyntaxError> {
         let mut is_on = true;
         for item in &flags.items {
             match item.kind {
@@ -184,12 +184,15 @@ impl Translator {
     }
 
     fn add_repetition(&mut self, repetition: &Repetition) -> Result<(), SyntaxError> {
+        // The parser reads Java's possessive `a*+` as a repetition of a repetition.
         if matches!(*repetition.ast, Ast::Repetition(_)) {
             return Err(SyntaxError::PossessiveQuantifier);
         }
+
         self.text.push_str("(?:");
         self.add(&repetition.ast)?;
         self.text.push(')');
+
         let count = match &repetition.op.kind {
             RepetitionKind::ZeroOrOne => "?".to_owned(),
             RepetitionKind::ZeroOrMore => "*".to_owned(),
@@ -214,10 +217,11 @@ impl Translator {
                 let _ = write!(self.text, "(?<{}>", name.name);
             }
             GroupKind::NonCapturing(flags) => {
-                self.set(flags)?;
+                self.set_modes(flags)?;
                 self.text.push_str("(?:");
             }
         }
+
         self.add(&group.ast)?;
         self.text.push(')');
         self.modes = outer;
@@ -296,6 +300,7 @@ impl Translator {
             "Alnum" => "0-9a-zA-Z",
             _ => return Err(SyntaxError::UnsupportedNamedClass),
         };
+
         let not = if class.negated { "^" } else { "" };
         let _ = write!(self.text, "[{not}{letters}]");
         Ok(())

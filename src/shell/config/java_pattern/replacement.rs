@@ -31,6 +31,7 @@ impl Replacement {
         let mut parts = Vec::new();
         let mut text = String::new();
         let mut rest = replacement.chars();
+
         while let Some(letter) = rest.next() {
             match letter {
                 '\\' => text.extend(rest.next()),
@@ -52,6 +53,7 @@ impl Replacement {
                 letter => text.push(letter),
             }
         }
+
         parts.push(Part::Text(text));
         Some(Self(parts))
     }
@@ -67,7 +69,8 @@ impl Replacement {
     }
 }
 
-/// The group that `text` names after a `$`, and the rest of the text.
+/// The group that `text` names after a `$`, and the rest of the text. The group is `None` if its
+/// number is too large.
 fn find_group<'a>(
     text: &'a str,
     groups: usize,
@@ -75,14 +78,17 @@ fn find_group<'a>(
 ) -> Option<(Option<usize>, &'a str)> {
     if let Some(text) = text.strip_prefix('{') {
         let (name, rest) = text.split_once('}')?;
-        let group = pattern.capture_names().position(|it| it == Some(name))?;
+        let group = pattern.capture_names().position(|own| own == Some(name))?;
         return Some((Some(group), rest));
     }
-    let digit = |text: &str| text.chars().next().and_then(|it| it.to_digit(10));
+
+    let digit = |text: &str| text.chars().next().and_then(|first| first.to_digit(10));
     let mut group = digit(text)? as usize;
     if group > groups {
         return (groups > 0).then_some((None, text));
     }
+
+    // A further digit belongs to the number only while the pattern has such a group.
     let mut rest = &text[1..];
     while let Some(next) = digit(rest) {
         let longer = group * 10 + next as usize;

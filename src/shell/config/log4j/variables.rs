@@ -64,6 +64,7 @@ impl<'a> Variables<'a> {
             Some((name, default)) => (name, Some(default.to_owned())),
             None => (variable, None),
         };
+
         let (lookup, name) = name.split_once(':').unwrap_or(("sys", name));
         let outside = match lookup {
             "sys" => self.options.system_property(name),

@@ -1,4 +1,5 @@
-//! The checks of derived files. They may run on another machine than the node.
+//! The checks of the static configs that `kraftd move` derives. They may run on another machine
+//! than the node.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -28,7 +29,7 @@ pub enum Checked {
 pub fn check(derived: &Derived<'_>) -> Result<Checked, Vec<Finding>> {
     let file = &derived.file;
     let load = |purpose, file: &NodeFile| {
-        let source = Source::of_lines(file.settings().cloned().collect(), &[]);
+        let source = Source::of_lines(file.properties().cloned().collect(), &[]);
         let loaded = review_source(purpose, source, Environment::of_process()).finish();
         loaded.map_err(|findings| Vec::from_iter(findings.into_iter().filter(Finding::refuses)))
     };
@@ -39,25 +40,24 @@ pub fn check(derived: &Derived<'_>) -> Result<Checked, Vec<Finding>> {
     } else {
         (Purpose::Start, None)
     };
+
     let mut findings = match load(purpose, file) {
         Ok(_) if file.is_broker() => return Ok(Checked::Other(missing_files(derived))),
         Ok(mut loaded) => {
             let is_new = |key: &str| file.get(key) != derived.base.get(key);
             loaded.warnings.retain(|warning| is_new(&warning.key));
-            return Ok(Checked::Controller(
-                Box::new(loaded.config),
-                loaded.warnings,
-            ));
+            let config = Box::new(loaded.config);
+            return Ok(Checked::Controller(config, loaded.warnings));
         }
         Err(findings) => findings,
     };
 
     findings.retain(|finding| !known.iter().flatten().any(|old| old.key == finding.key));
+
+    // A provider may work on the node's machine even if it fails on this one.
     let (unresolved, errors): (Vec<_>, Vec<_>) = findings.into_iter().partition(|finding| {
-        let has_reference = file
-            .get(&finding.key)
-            .is_some_and(|text| text.contains("${"));
-        has_reference || finding.key.ends_with(".param.allowed.paths")
+        let text = file.get(&finding.key).unwrap_or_default();
+        text.contains("${") || finding.key.ends_with(".param.allowed.paths")
     });
     if !errors.is_empty() {
         Err(errors)
@@ -68,7 +68,7 @@ pub fn check(derived: &Derived<'_>) -> Result<Checked, Vec<Finding>> {
     }
 }
 
-/// The files that the controller's settings add to a broker's file, and that are missing here.
+/// The files that the controller's configs add to a broker's file, and that are missing here.
 fn missing_files(derived: &Derived<'_>) -> Vec<Finding> {
     let Derived { file, base, .. } = derived;
     let keys = file.keys().filter(|key| key.ends_with("store.location"));
@@ -82,7 +82,7 @@ fn missing_files(derived: &Derived<'_>) -> Vec<Finding> {
         finding.showing(Some(path))
     }));
 
-    let source = Source::of_lines(file.settings().cloned().collect(), &[]);
+    let source = Source::of_lines(file.properties().cloned().collect(), &[]);
     source.redaction.apply(&mut findings);
     findings
 }

@@ -1,5 +1,5 @@
 //! The file of a broker that becomes a voter. One file now serves both roles, so each key has one
-//! value. The controller's settings must stay, and the broker's must not change unnoticed.
+//! value. The controller's configs must stay, and the broker's must not change unnoticed.
 
 use std::collections::BTreeSet;
 
@@ -20,8 +20,8 @@ const ACCESS: [&str; 4] = [
     "principal.builder.class",
 ];
 
-/// The start of the keys for a key store, whose certificate names one machine.
-const KEY_STORE: &str = "ssl.key";
+/// The start of the keys for a keystore, whose certificate names one machine.
+const KEYSTORE: &str = "ssl.key";
 
 /// Builds the static config of a combined node from those of a broker and a voter. `decided` has
 /// the configs for which the operator gives a value.
@@ -36,10 +36,8 @@ pub(super) fn combined(
         join_lists(&mut file, voter, key);
     }
     if broker.get(EARLY_START).is_some() {
-        file.set_list(
-            EARLY_START,
-            &[broker.list(EARLY_START), voter.controller_listeners()].concat(),
-        );
+        let early = [broker.list(EARLY_START), voter.controller_listeners()].concat();
+        file.set_list(EARLY_START, &early);
     }
 
     let mut conflicts = BTreeSet::from(ACCESS);
@@ -49,11 +47,12 @@ pub(super) fn combined(
     if broker.controller_listeners().first() != voter.controller_listeners().first() {
         conflicts.insert(CONTROLLER_NAMES);
     }
+
     for key in inherited(voter) {
         match keys::find_prefixed(key).map(|known| known.reader) {
             Some(Reader::Tls | Reader::Sasl | Reader::Java) => {}
             _ if [PROTOCOL_MAP, PROVIDERS].contains(&key) => {}
-            // Brokers read these too. A further key can shorten their retention.
+            // Brokers read these too, and an added config can shorten their retention.
             Some(Reader::Topics | Reader::Validation) => {
                 if broker.effective(key) != voter.effective(key) {
                     conflicts.insert(key);
@@ -64,8 +63,9 @@ pub(super) fn combined(
             _ => drop(conflicts.insert(key)),
         }
     }
+
     for prefix in listener_prefixes(voter) {
-        secure(&mut file, broker, voter, &prefix);
+        copy_security(&mut file, broker, voter, &prefix);
     }
 
     let undecided = conflicts.difference(decided).map(|key| RoleConflict {
@@ -87,12 +87,8 @@ pub(super) fn combined(
 /// Adds the entries whose name, the part before a colon, the broker lacks.
 fn join_lists(file: &mut NodeFile, voter: &NodeFile, key: &str) {
     let name = |entry: &str| {
-        entry
-            .split(':')
-            .next()
-            .unwrap_or_default()
-            .trim()
-            .to_uppercase()
+        let name = entry.split(':').next().unwrap_or_default();
+        name.trim().to_uppercase()
     };
     let mut entries = keys::split_list(file.effective(key).unwrap_or_default());
     let known = Vec::from_iter(entries.iter().map(|entry| name(entry)));
@@ -105,19 +101,19 @@ fn join_lists(file: &mut NodeFile, voter: &NodeFile, key: &str) {
     }
 }
 
-/// Gives one controller listener the TLS and SASL settings that it had, below its own prefix. A
-/// broker keeps its own key store, with which it has reached the controllers so far.
-fn secure(file: &mut NodeFile, broker: &NodeFile, voter: &NodeFile, prefix: &str) {
+/// Gives one controller listener the TLS and SASL configs that it had, below its own prefix. A
+/// broker keeps its own keystore, with which it has reached the controllers so far.
+fn copy_security(file: &mut NodeFile, broker: &NodeFile, voter: &NodeFile, prefix: &str) {
     let broker_keys = security_keys(broker, prefix);
     let voter_keys = security_keys(voter, prefix);
-    let has_key_store = broker_keys.iter().any(|name| name.starts_with(KEY_STORE));
+    let has_keystore = broker_keys.iter().any(|name| name.starts_with(KEYSTORE));
 
     for name in broker_keys.union(&voter_keys) {
         let prefixed = format!("{prefix}{name}");
         let value = voter.get(&prefixed).or_else(|| voter.effective(name));
         let present = broker.get(&prefixed).or_else(|| broker.effective(name));
         if let Some(value) = value.filter(|value| Some(*value) != present)
-            && !(has_key_store && name.starts_with(KEY_STORE))
+            && !(has_keystore && name.starts_with(KEYSTORE))
         {
             file.set(&prefixed, value);
         }

@@ -18,7 +18,7 @@ use crate::config::names::{
 /// The log directory of a new controller, as in the package's static config.
 pub(super) const DEFAULT_DIRECTORY: &str = "/var/lib/kraftd/data";
 
-/// A setting for all new voters, or for one.
+/// A property for all new voters, or for one.
 #[derive(Clone, Debug)]
 pub struct Override {
     node: Option<NodeId>,
@@ -119,7 +119,7 @@ pub struct Derived<'a> {
 }
 
 impl Derived<'_> {
-    /// `key=value` of each setting that the base lacks, without secrets.
+    /// `key=value` of each property that the base lacks, without secrets.
     pub fn changes(&self) -> Vec<String> {
         let keys = self.file.keys();
         let changed = keys.filter(|key| self.file.get(key) != self.base.get(key));
@@ -156,9 +156,13 @@ pub fn derive<'a>(files: &'a Files, target: &Target<'_>) -> Result<Vec<Derived<'
             }
             None => controller(id, voter),
         };
+
         listen(&mut file, voter, address);
         target.list_voters(&mut file);
-        (target.overrides_of(id)).for_each(|one| one.apply(&mut file));
+        for property in target.overrides_of(id) {
+            property.apply(&mut file);
+        }
+
         check_directories(id, &file, own)?;
         derived.push(Derived {
             id,
@@ -190,6 +194,7 @@ pub fn differences(files: &Files) -> Vec<String> {
     keys.retain(|key| {
         BTreeSet::from_iter(voters.iter().map(|(_, file)| file.effective(key))).len() > 1
     });
+
     let describe = |key: &&str| {
         let values = (voters.iter()).map(|(id, file)| format!("node {id} has {}", file.shown(key)));
         Vec::from_iter(values).join("; ")
@@ -227,7 +232,7 @@ fn check_listeners(file: &NodeFile) -> Result<(), MoveError> {
     Ok(())
 }
 
-/// The old voter with the same id, or else on the same machine, because key stores belong to one
+/// The old voter with the same id, or else on the same machine, because keystores belong to one
 /// machine. Among equals, each has one successor in turn.
 fn predecessor<'a>(
     files: &'a Files,
@@ -237,18 +242,17 @@ fn predecessor<'a>(
 ) -> Result<&'a NodeFile, MoveError> {
     let voters = files.iter().filter(|(_, file)| file.is_controller());
     let found = voters.min_by_key(|(old, file)| {
+        let is_other_id = **old != id;
+        let is_other_machine = !file.hosts().contains(&machine(&address.host));
         let successors = taken.iter().filter(|other| other == old).count();
-        (
-            **old != id,
-            !file.hosts().contains(&machine(&address.host)),
-            successors,
-        )
+        (is_other_id, is_other_machine, successors)
     });
     let (old, file) = found.ok_or(MoveError::NoController)?;
     taken.push(*old);
     Ok(file)
 }
 
+/// The static config of a new controller, with what it inherits from `voter`.
 fn controller(id: NodeId, voter: &NodeFile) -> NodeFile {
     let mut file = NodeFile::empty(&voter.path);
     file.set(ROLES, "controller");
@@ -258,6 +262,7 @@ fn controller(id: NodeId, voter: &NodeFile) -> NodeFile {
     file
 }
 
+/// The static config of a node that is only a broker after the move.
 fn broker(old: &NodeFile) -> NodeFile {
     let mut file = old.clone();
     file.set_list(ROLES, &["broker".to_owned()]);
@@ -286,9 +291,11 @@ fn listen(file: &mut NodeFile, voter: &NodeFile, address: &HostPort) {
         bound.extend(file.effective(LISTENERS).map(str::to_owned));
     }
 
-    // With only the controller in that key, a broker would advertise nothing.
+    // With only the controller listener in `advertised.listeners`, a broker would advertise none of
+    // its own.
     let may_advertise = !file.is_broker() || !advertised.is_empty();
     let is_same_host = (voter.controller_address()).is_some_and(|old| old.host == address.host);
+
     let names = voter.controller_listeners();
     for mut endpoint in voter.endpoints(LISTENERS) {
         let Some(at) = names.iter().position(|name| endpoint.is(name)) else {

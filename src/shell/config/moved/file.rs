@@ -17,25 +17,25 @@ use crate::config::names::{
 use crate::config::secret_names::{continues_secret_name, find_secret_property};
 use crate::config::{read_texts, voters};
 
-/// The lines of one setting, or one other line.
+/// The lines of one property, or one other line.
 #[derive(Clone)]
 struct Part {
-    setting: Option<Line>,
+    property: Option<Line>,
     /// The bytes of the lines, including the last line end.
     bytes: Vec<u8>,
 }
 
 impl Part {
     fn sets(&self, key: &str) -> bool {
-        self.setting.as_ref().is_some_and(|line| line.key == key)
+        self.property.as_ref().is_some_and(|line| line.key == key)
     }
 
-    /// Whether the next line of the file belongs to this setting.
+    /// Whether the next line of the file belongs to this property.
     fn continues(&self) -> bool {
         let text = self.bytes.strip_suffix(b"\n").unwrap_or(&self.bytes);
         let text = text.strip_suffix(b"\r").unwrap_or(text);
         let slashes = text.iter().rev().take_while(|byte| **byte == b'\\');
-        self.setting.is_some() && slashes.count() % 2 == 1
+        self.property.is_some() && slashes.count() % 2 == 1
     }
 }
 
@@ -64,13 +64,13 @@ impl NodeFile {
             match file.parts.last_mut().filter(|part| part.continues()) {
                 Some(part) => part.bytes.extend(text),
                 None => file.parts.push(Part {
-                    setting: lines.next_if(|line| line.number <= number),
+                    property: lines.next_if(|line| line.number <= number),
                     bytes: text.to_vec(),
                 }),
             }
         }
 
-        // An empty line ends a value, so that a further setting can follow.
+        // An empty line ends a value, so that a further property can follow.
         if let Some(part) = file.parts.last_mut().filter(|part| part.continues()) {
             part.bytes.push(b'\n');
         }
@@ -88,7 +88,7 @@ impl NodeFile {
     #[must_use]
     pub fn resolved(mut self) -> Self {
         let (texts, _) = read_texts(Some(&self.path), &[]).unwrap_or_default();
-        for line in self.parts.iter_mut().flat_map(|part| &mut part.setting) {
+        for line in self.parts.iter_mut().flat_map(|part| &mut part.property) {
             if let Some(text) = texts.get(&line.key) {
                 line.value.clone_from(text);
             }
@@ -100,29 +100,29 @@ impl NodeFile {
         Vec::from_iter(self.parts.iter().flat_map(|part| &part.bytes).copied())
     }
 
-    pub(super) fn settings(&self) -> impl DoubleEndedIterator<Item = &Line> {
-        self.parts.iter().flat_map(|part| &part.setting)
+    pub(super) fn properties(&self) -> impl DoubleEndedIterator<Item = &Line> {
+        self.parts.iter().flat_map(|part| &part.property)
     }
 
     /// The names of the properties, in the order of the file.
     pub(super) fn keys(&self) -> impl Iterator<Item = &str> {
-        self.settings().map(|line| line.key.as_str())
+        self.properties().map(|line| line.key.as_str())
     }
 
     pub fn texts(&self) -> BTreeMap<String, String> {
-        let pairs = self.settings();
+        let pairs = self.properties();
         BTreeMap::from_iter(pairs.map(|line| (line.key.clone(), line.value.clone())))
     }
 
     /// The value of a property. As in Java, the last value counts.
     pub fn get(&self, key: &str) -> Option<&str> {
-        let line = self.settings().rfind(|line| line.key == key)?;
+        let line = self.properties().rfind(|line| line.key == key)?;
         Some(trim(&line.value))
     }
 
-    /// The setting for a message, without a secret.
+    /// The property for a message, without a secret.
     pub(super) fn shown(&self, key: &str) -> String {
-        let Some(line) = self.settings().rfind(|line| line.key == key) else {
+        let Some(line) = self.properties().rfind(|line| line.key == key) else {
             // The key is from the file of another node, whose line is not known here.
             let name = if continues_secret_name(key) {
                 HIDDEN
@@ -139,18 +139,15 @@ impl NodeFile {
         } else {
             shown_value(key, trim(&line.value))
         };
-        format!(
-            "{}={}",
-            line.shown_name(),
-            value.as_deref().unwrap_or(HIDDEN)
-        )
+        let value = value.as_deref().unwrap_or(HIDDEN);
+        format!("{}={value}", line.shown_name())
     }
 
     /// Whether this file has a password that `old` lacks.
     pub fn adds_secret_to(&self, old: &Self) -> bool {
-        self.settings().any(|line| {
+        self.properties().any(|line| {
             keys::find_prefixed(&line.key).is_some_and(|key| key.kind == keys::Kind::Password)
-                && !old.settings().any(|other| other.value == line.value)
+                && !old.properties().any(|other| other.value == line.value)
         })
     }
 
@@ -165,9 +162,8 @@ impl NodeFile {
             SERVERS,
             AUTO_JOIN,
         ];
-        let lines = old
-            .settings()
-            .filter(|line| !usual.contains(&line.key.as_str()));
+        let is_unusual = |line: &&Line| !usual.contains(&line.key.as_str());
+        let lines = old.properties().filter(is_unusual);
         let reverted = lines.filter(|line| self.get(&line.key) != old.get(&line.key));
         Vec::from_iter(reverted.map(Line::shown_name))
     }
@@ -194,8 +190,8 @@ impl NodeFile {
 
     pub(super) fn set(&mut self, key: &str, value: &str) {
         let bytes = format!("{}={}\n", escape(key, "=: #!"), escape(value, "")).into_bytes();
-        let setting = Some(Line::unnumbered(key.to_owned(), value.to_owned()));
-        self.put(key, Part { setting, bytes });
+        let property = Some(Line::unnumbered(key.to_owned(), value.to_owned()));
+        self.put(key, Part { property, bytes });
     }
 
     /// Sets a property to a list. An empty list removes the property.
@@ -207,7 +203,7 @@ impl NodeFile {
         }
     }
 
-    /// Copies the lines of a setting as they are.
+    /// Copies the lines of a property as they are.
     pub(super) fn inherit(&mut self, key: &str, source: &Self) {
         if let Some(part) = source.parts.iter().rfind(|part| part.sets(key)) {
             self.put(key, part.clone());
@@ -269,11 +265,8 @@ impl NodeFile {
 
     /// The endpoints in the list `key`, without the entries that are a `${...}` as a whole.
     pub(super) fn endpoints(&self, key: &str) -> Vec<Endpoint> {
-        Vec::from_iter(
-            self.list(key)
-                .iter()
-                .filter_map(|text| Endpoint::parse(text)),
-        )
+        let entries = self.list(key);
+        Vec::from_iter(entries.iter().filter_map(|text| Endpoint::parse(text)))
     }
 
     /// The names under which other nodes know the machine.
@@ -348,10 +341,10 @@ impl Endpoint {
 fn escape(text: &str, special: &str) -> String {
     let mut escaped = String::new();
     for (at, unit) in text.encode_utf16().enumerate() {
+        let needs_backslash =
+            |letter| letter == '\\' || special.contains(letter) || (at == 0 && letter == ' ');
         match u8::try_from(unit).map(char::from) {
-            Ok(letter)
-                if letter == '\\' || special.contains(letter) || (at, letter) == (0, ' ') =>
-            {
+            Ok(letter) if needs_backslash(letter) => {
                 escaped.extend(['\\', letter]);
             }
             Ok(letter @ ' '..='~') => escaped.push(letter),

@@ -49,7 +49,8 @@ pub(crate) type Api<'a> = &'a dyn Fn(&Object) -> anyhow::Result<Data>;
 
 static CLIENT: OnceLock<Client> = OnceLock::new();
 
-/// Sets the client of this process: HTTP and TLS are built on this module.
+/// Sets the client of this process. This module cannot import that client, because HTTP
+/// and TLS depend on the config.
 pub fn use_client(client: Client) {
     CLIENT.get_or_init(|| client);
 }
@@ -121,8 +122,9 @@ impl<'a> Kubernetes<'a> {
 /// Whether Kubernetes allows this name of a namespace or an object.
 #[must_use]
 pub fn is_name(text: &str) -> bool {
-    let is_letter = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit();
-    text.starts_with(is_letter) && text.chars().all(|it| is_letter(it) || "-.".contains(it))
+    let is_alphanumeric = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
+    let is_valid = |letter: char| is_alphanumeric(letter) || "-.".contains(letter);
+    text.starts_with(is_alphanumeric) && text.chars().all(is_valid)
 }
 
 /// Translates `*`, `?` and `[...]` as in Java's globs.
@@ -135,6 +137,7 @@ fn glob(key: &str) -> Result<Regex, ResolveError> {
         (r"\]", "]"),
         (r"\-", "-"),
     ];
+
     let pattern = signs.iter().fold(regex::escape(key), |text, (from, to)| {
         text.replace(from, to)
     });

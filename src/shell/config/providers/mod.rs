@@ -72,10 +72,10 @@ pub(crate) fn resolve(pairs: &mut Pairs, environment: Environment<'_>) -> Vec<Fi
     let mut printed_rules = BTreeSet::new();
     for (key, entry) in pairs.iter_mut() {
         match replace(&entry.written, &providers) {
-            Ok((text, left)) => {
+            Ok((text, unresolved)) => {
                 entry.text = text;
-                entry.is_unresolved = !left.is_empty();
-                for (variable, result) in left {
+                entry.is_unresolved = !unresolved.is_empty();
+                for (variable, result) in unresolved {
                     let rule = format!("{} has no value, {result}", quote(variable));
                     let fix = "define the variable, or remove it";
                     findings.push(finding(Warning, key, &rule, fix));
@@ -101,6 +101,7 @@ fn finding(severity: Severity, key: &str, rule: &str, fix: &str) -> Finding {
     FindingKind::Provider.finding(severity, &quote(key), rule, fix)
 }
 
+/// The providers of `config.providers`, by name. One that cannot be created becomes a finding.
 fn configured<'a>(
     pairs: &Pairs,
     environment: Environment<'a>,
@@ -117,6 +118,7 @@ fn configured<'a>(
             findings.push(finding(Warning, PROVIDERS, &rule, &fix).showing(Some(names)));
             continue;
         };
+
         match provider(name, class.written.trim(), pairs, environment) {
             Ok(provider) => drop(providers.insert(name.to_owned(), provider)),
             // Its variables stay as they are, in configs that kraftd does not read.
@@ -206,15 +208,15 @@ fn canonical_paths(list: &str) -> Result<Vec<PathBuf>, SetupError> {
 }
 
 /// A variable without a value, and what stands in its place.
-type Left<'a> = (&'a str, &'static str);
+type UnresolvedVariable<'a> = (&'a str, &'static str);
 
 /// The text with its variables replaced, and the variables that have no value.
 fn replace<'a>(
     text: &'a str,
     providers: &BTreeMap<String, Provider<'_>>,
-) -> Result<(String, Vec<Left<'a>>), ResolveError> {
+) -> Result<(String, Vec<UnresolvedVariable<'a>>), ResolveError> {
     let mut replaced = String::with_capacity(text.len());
-    let mut left = Vec::new();
+    let mut unresolved = Vec::new();
     let mut copied = 0;
     for groups in VARIABLE.captures_iter(text) {
         let all = groups.get_match();
@@ -222,22 +224,25 @@ fn replace<'a>(
         let Some(provider) = providers.get(group(1)) else {
             continue;
         };
+
         replaced.push_str(&text[copied..all.start()]);
         if let Some(value) = provider.get(group(2), group(3))? {
             replaced.push_str(&value);
         } else if let Provider::Kubernetes(_) = provider {
-            left.push((all.as_str(), "since no key matches, and is removed"));
+            unresolved.push((all.as_str(), "since no key matches, and is removed"));
         } else {
             replaced.push_str(all.as_str());
-            left.push((all.as_str(), "so it is not replaced"));
+            unresolved.push((all.as_str(), "so it is not replaced"));
         }
+
         if replaced.len() as u64 > FILE_BYTES_MAX {
             return Err(ResolveError::TooLong);
         }
         copied = all.end();
     }
+
     replaced.push_str(&text[copied..]);
-    Ok((replaced, left))
+    Ok((replaced, unresolved))
 }
 
 impl Provider<'_> {
@@ -268,11 +273,11 @@ fn permitted(path: &str, allowed: Option<&[PathBuf]>) -> Option<PathBuf> {
     let Some(allowed) = allowed else {
         return Some(PathBuf::from(path));
     };
+
+    // Links and `..` must not lead out of the allowed paths.
     let real = fs::canonicalize(path).ok()?;
-    allowed
-        .iter()
-        .any(|root| real.starts_with(root))
-        .then_some(real)
+    let is_inside = allowed.iter().any(|root| real.starts_with(root));
+    is_inside.then_some(real)
 }
 
 fn from_file(path: &Path, key: &str) -> Result<Option<String>, ResolveError> {
