@@ -2,6 +2,7 @@
 
 pub mod aside;
 mod clock;
+mod connect_error;
 pub mod http;
 mod http_error;
 pub mod kubernetes;
@@ -10,7 +11,8 @@ mod stream;
 mod tls;
 
 pub use self::clock::wall_clock;
+pub use self::connect_error::TlsFailure;
 pub use self::stream::Stream;
 pub use self::tls::{
-    AcceptError, Expiry, SelfTest, Tls, TlsConfigError, TlsFailure, Urgency, fuzz,
+    AcceptError, Expiry, SelfTest, Tls, TlsConfigError, Urgency, fuzz,
 };

@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-use super::tls::ConnectError;
+use super::connect_error::ConnectError;
 
 /// A connection, after the handshake if it uses TLS.
 #[derive(Debug)]

@@ -5,7 +5,6 @@ use std::{fmt, io};
 use kraftd_core::types::quote;
 use thiserror::Error;
 
-use super::failure::TlsFailure;
 use super::words::{self, Role};
 use crate::config::Finding;
 use crate::pki::CertificateError;
@@ -53,23 +52,4 @@ pub enum AcceptError {
         quote(.subject)
     )]
     NoMappingRule { subject: String },
-}
-
-/// A failed connection to a server, inside an [`io::Error`].
-#[derive(Debug, Error)]
-#[error("{message}")]
-pub(in crate::net) struct ConnectError {
-    pub(in crate::net) message: String,
-    /// Why TLS has ended the connection; `None` for an error of the network.
-    pub(in crate::net) failure: Option<TlsFailure>,
-}
-
-impl ConnectError {
-    /// The server has sent an alert after this node withheld its certificate for `reason`.
-    pub(in crate::net) const fn certificate_withheld(reason: String) -> Self {
-        Self {
-            message: reason,
-            failure: Some(TlsFailure::ClientCertificateRejected),
-        }
-    }
 }

@@ -4,7 +4,6 @@ mod changes;
 mod constraints;
 mod error;
 mod expiry;
-mod failure;
 pub mod fuzz;
 mod host;
 mod load;
@@ -27,10 +26,8 @@ use std::sync::Arc;
 use std::{fmt, io};
 
 use arc_swap::ArcSwap;
-pub(super) use error::ConnectError;
 pub use error::{AcceptError, TlsConfigError};
 pub use expiry::{Expiry, Urgency};
-pub use failure::TlsFailure;
 use kraftd_core::types::Principal;
 use load::Loaded;
 use reload::Watch;
@@ -42,6 +39,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use words::Role;
 
 use super::aside;
+use super::connect_error::{ConnectError, TlsFailure};
 use super::stream::{Stream, is_alert};
 use crate::config::report::Report;
 use crate::config::{Finding, Scope, SecurityProtocol};

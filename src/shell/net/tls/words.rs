@@ -6,7 +6,7 @@ use kraftd_core::types::quote;
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error, OtherError, PeerIncompatible};
 
-use super::failure::TlsFailure;
+use crate::net::TlsFailure;
 use crate::pki::{self, Certificate};
 
 /// Why a certificate is rejected.
