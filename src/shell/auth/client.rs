@@ -8,7 +8,7 @@ use kraftd_core::types::{Timestamp, quote};
 
 #[cfg(feature = "gssapi")]
 use super::gssapi;
-use super::jaas::Entry;
+use super::jaas::{Entry, hidden};
 use super::mechanisms::{self, Mechanism};
 use super::{ClientExchange, SaslClientError, oauth, plain, scram};
 use crate::config::{Finding, Scope, Severity};
@@ -80,12 +80,9 @@ impl ClientLogin {
             Mechanism::Scram(mechanism) => {
                 let (name, password) = user(&own, &entry, &mut findings);
                 if !name.is_empty() && !scram::is_name(&name) {
-                    findings.push(super::jaas::hidden(
-                        &own,
-                        Severity::Unsupported,
-                        "has a username that is not ASCII, which Kafka's SCRAM servers reject",
-                        "use a username of ASCII letters",
-                    ));
+                    let rule = "has a username that is not ASCII, which Kafka's SCRAM servers reject";
+                    let fix = "use a username of ASCII letters";
+                    findings.push(hidden(&own, Severity::Unsupported, rule, fix));
                 }
                 let token = option(&entry, scram::TOKEN_EXTENSION);
                 Credential::Scram {
@@ -163,15 +160,10 @@ fn user(scope: &Scope, entry: &Entry, findings: &mut Vec<Finding>) -> (String, S
     let password = option(entry, "password");
     for (key, value) in [("username", user), ("password", password)] {
         if value.is_empty() {
-            findings.push(super::jaas::hidden(
-                scope,
-                Severity::Unsupported,
-                &format!(
-                    "has no {key}, so this node cannot authenticate to {}",
-                    scope.peers()
-                ),
-                &format!("add the option {key}=\"...\""),
-            ));
+            let peers = scope.peers();
+            let rule = format!("has no {key}, so this node cannot authenticate to {peers}");
+            let fix = format!("add the option {key}=\"...\"");
+            findings.push(hidden(scope, Severity::Unsupported, &rule, &fix));
         }
     }
     (user.to_owned(), password.to_owned())
@@ -185,16 +177,15 @@ fn option<'a>(entry: &'a Entry, key: &str) -> &'a str {
 /// configuration.
 fn check_own_user(scope: &Scope, entry: &Entry, name: &str, password: &str) -> Option<Finding> {
     let is_known = plain::Users::new(entry).check(name, password) == Some(true);
+    if is_known || name.is_empty() {
+        return None;
+    }
+
     let user = quote(name);
-    (!is_known && !name.is_empty()).then(|| {
-        super::jaas::hidden(
-            scope,
-            Severity::Warning,
-            &format!("does not accept its own user '{user}' with this password"),
-            &format!(
-                "set the option user_{user} to the same password, unless the other controllers use \
-                 different JAAS entries"
-            ),
-        )
-    })
+    let rule = format!("does not accept its own user '{user}' with this password");
+    let fix = format!(
+        "set the option user_{user} to the same password, unless the other controllers use \
+         different JAAS entries"
+    );
+    Some(hidden(scope, Severity::Warning, &rule, &fix))
 }

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 
 use kraftd_core::types::quote;
 
+use super::{finding, oauth};
 pub use crate::config::jaas::{Entry, parse};
 use crate::config::jaas::{KEY, PROPERTY};
-use crate::config::{Finding, FindingKind, Scope, Severity};
+use crate::config::{Finding, Scope, Severity};
 
 pub(super) const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 pub(super) const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
 pub(super) const KERBEROS: &str = "com.sun.security.auth.module.Krb5LoginModule";
-const OAUTH: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
+const BUILT_IN: [&str; 4] = [PLAIN, SCRAM, KERBEROS, oauth::LOGIN_MODULE];
 
 /// The entry of the mechanism `name`, whose login module is `module`. `scope` is the scope of the
 /// mechanism.
@@ -52,23 +53,18 @@ pub(super) fn find(scope: &Scope, name: &str, module: &str) -> Result<Entry, Fin
     } else {
         " on this listener"
     };
-    Err(Finding {
-        severity: Severity::Error,
-        kind: FindingKind::Authentication,
-        origin: None,
-        key: format!("{}{KEY}", scope.prefix()),
-        value: None,
-        rule: format!("is not set, and {name} needs a JAAS entry{place}{others}"),
-        fix: format!(
-            "set it to \"{module} required ... ;\", or specify a JAAS file with \
-             KAFKA_OPTS=-D{PROPERTY}=FILE"
-        ),
-    })
+    let key = format!("{}{KEY}", scope.prefix());
+    let rule = format!("is not set, and {name} needs a JAAS entry{place}{others}");
+    let fix = format!(
+        "set it to \"{module} required ... ;\", or specify a JAAS file with \
+         KAFKA_OPTS=-D{PROPERTY}=FILE"
+    );
+    Err(finding(Severity::Error, key, None, &rule, &fix))
 }
 
 /// The options of all entries with `module`; the first value of each counts.
 fn merge(scope: &Scope, entries: &[Entry], name: &str, module: &str) -> Result<Entry, Finding> {
-    let is_plugin = |it: &Entry| ![PLAIN, SCRAM, KERBEROS, OAUTH].contains(&&*it.module);
+    let is_plugin = |entry: &Entry| !BUILT_IN.contains(&entry.module.as_str());
     if let Some(at) = entries.iter().position(is_plugin) {
         // The text may be a password that an unpaired quote has displaced.
         let rule = format!("entry {} has a login module that is a Java plugin", at + 1);
@@ -79,12 +75,8 @@ fn merge(scope: &Scope, entries: &[Entry], name: &str, module: &str) -> Result<E
     let (own, others): (Vec<_>, Vec<_>) = entries.iter().partition(|it| it.module == module);
     if own.is_empty() && !has_password(module) {
         let rule = format!("has no entry for {name}");
-        return Err(hidden(
-            scope,
-            Severity::Error,
-            &rule,
-            &format!("add an entry with {module}"),
-        ));
+        let fix = format!("add an entry with {module}");
+        return Err(hidden(scope, Severity::Error, &rule, &fix));
     }
     // Java logs in with the user of either module, whatever the mechanism.
     let others = others
@@ -102,15 +94,8 @@ fn merge(scope: &Scope, entries: &[Entry], name: &str, module: &str) -> Result<E
 
 /// A finding on the JAAS entry, whose value is a secret.
 pub(super) fn hidden(scope: &Scope, severity: Severity, rule: &str, fix: &str) -> Finding {
-    Finding {
-        severity,
-        kind: FindingKind::Authentication,
-        origin: None,
-        key: scope.name_of(KEY),
-        value: scope.own(KEY).map(|_| "[hidden]".to_owned()),
-        rule: rule.to_owned(),
-        fix: fix.to_owned(),
-    }
+    let value = scope.own(KEY).map(|_| "[hidden]".to_owned());
+    finding(severity, scope.name_of(KEY), value, rule, fix)
 }
 
 #[cfg(test)]

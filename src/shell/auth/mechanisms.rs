@@ -9,8 +9,8 @@ use kraftd_core::types::scram::ScramMechanism;
 #[cfg(feature = "gssapi")]
 use super::gssapi;
 use super::jaas::{self, Entry, hidden};
-use super::{Credentials, ServerExchange, oauth, plain, scram};
-use crate::config::{Finding, FindingKind, Scope, Severity};
+use super::{Credentials, JAVA_PLUGIN, ServerExchange, finding, oauth, plain, scram};
+use crate::config::{Finding, Scope, Severity};
 
 const ENABLED: &str = "sasl.enabled.mechanisms";
 
@@ -52,11 +52,7 @@ impl Mechanism {
         match self {
             Self::Plain => &[PLAIN_HANDLER, LOGIN, LOGIN_HANDLER],
             // Java cannot create its own handler from a name.
-            Self::Scram(_) => &[
-                ("sasl.server.callback.handler.class", ""),
-                LOGIN,
-                LOGIN_HANDLER,
-            ],
+            Self::Scram(_) => &[SCRAM_HANDLER, LOGIN, LOGIN_HANDLER],
             // `oauth` checks its handlers, of which Kafka has several.
             Self::OauthBearer => &[LOGIN],
             #[cfg(feature = "gssapi")]
@@ -69,6 +65,7 @@ const PLAIN_HANDLER: (&str, &str) = (
     "sasl.server.callback.handler.class",
     "org.apache.kafka.common.security.plain.internals.PlainServerCallbackHandler",
 );
+const SCRAM_HANDLER: (&str, &str) = ("sasl.server.callback.handler.class", "");
 const LOGIN: (&str, &str) = (
     "sasl.login.class",
     "org.apache.kafka.common.security.authenticator.DefaultLogin",
@@ -130,15 +127,11 @@ impl Mechanisms {
         let names = scope.list(ENABLED);
         let mut findings = Vec::new();
         if names.is_empty() {
-            findings.push(Finding {
-                severity: Severity::Unsupported,
-                kind: FindingKind::Authentication,
-                origin: None,
-                key: scope.name_of(ENABLED),
-                value: Some(String::new()),
-                rule: "no client can authenticate without a mechanism".to_owned(),
-                fix: "list at least one mechanism, for example SCRAM-SHA-512".to_owned(),
-            });
+            let rule = "no client can authenticate without a mechanism";
+            let fix = "list at least one mechanism, for example SCRAM-SHA-512";
+            let key = scope.name_of(ENABLED);
+            let value = Some(String::new());
+            findings.push(finding(Severity::Unsupported, key, value, rule, fix));
         }
         let mut offers = Vec::new();
         for name in &names {
@@ -225,12 +218,9 @@ impl Offer {
             Mechanism::Plain => {
                 let users = plain::Users::new(&entry);
                 if users.is_empty() {
-                    return Err(vec![hidden(
-                        &scope,
-                        Severity::Unsupported,
-                        "defines no user, so no client can authenticate with PLAIN",
-                        "add an option user_NAME=\"PASSWORD\" for each user",
-                    )]);
+                    let rule = "defines no user, so no client can authenticate with PLAIN";
+                    let fix = "add an option user_NAME=\"PASSWORD\" for each user";
+                    return Err(vec![hidden(&scope, Severity::Unsupported, rule, fix)]);
                 }
                 Server::Plain(Arc::new(users))
             }
@@ -243,50 +233,34 @@ impl Offer {
             #[cfg(feature = "gssapi")]
             Mechanism::Gssapi => Server::Gssapi(gssapi::Acceptor::new(&scope, &entry)?),
         };
-        let offer = Self {
-            session_ms_max: session_ms
-                .and_then(|it| u64::try_from(it).ok())
-                .filter(|it| *it > 0),
-            server,
-        };
+        let session_ms_max = session_ms.filter(|ms| *ms > 0).map(i64::unsigned_abs);
+        let offer = Self { session_ms_max, server };
         Ok((offer, warnings))
     }
 }
 
 /// Finds the mechanism `name`, a value of `key`.
 pub(super) fn find(scope: &Scope, key: &str, name: &str) -> Result<Mechanism, Finding> {
-    let is_set = scope.set(key).is_some();
     if let Some(mechanism) = Mechanism::find(name) {
         return Ok(mechanism);
     }
 
-    let (rule, fix) = if name == "GSSAPI" {
-        (
-            "GSSAPI (Kerberos) is not part of this build".to_owned(),
-            "use another mechanism, or build kraftd with the cargo feature gssapi",
-        )
+    let shown = quote(name);
+    let (mut rule, fix) = if name == "GSSAPI" {
+        let fix = "use another mechanism, or build kraftd with the cargo feature gssapi";
+        ("GSSAPI (Kerberos) is not part of this build".to_owned(), fix)
     } else {
-        (
-            format!(
-                "'{}' is not a SASL mechanism that Kafka supports",
-                quote(name)
-            ),
-            "use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI, in upper case",
-        )
+        let rule = format!("'{shown}' is not a SASL mechanism that Kafka supports");
+        let fix = "use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI, in upper case";
+        (rule, fix)
     };
-    Err(Finding {
-        severity: Severity::Unsupported,
-        kind: FindingKind::Authentication,
-        origin: None,
-        key: scope.name_of(key),
-        value: is_set.then(|| quote(name)),
-        rule: if is_set {
-            rule
-        } else {
-            format!("is not set, and the default does not work: {rule}")
-        },
-        fix: fix.to_owned(),
-    })
+
+    let value = scope.set(key).map(|_| shown);
+    if value.is_none() {
+        rule = format!("is not set, and the default does not work: {rule}");
+    }
+    let key = scope.name_of(key);
+    Err(finding(Severity::Unsupported, key, value, &rule, fix))
 }
 
 /// The JAAS entry of a mechanism on a listener, after the checks that both sides share. `scope` is
@@ -310,13 +284,9 @@ pub(super) fn entry(
 
 /// A finding if `class` is not the class that is built in.
 pub(super) fn plugin(scope: &Scope, key: &str, builtin: &str, class: &str) -> Option<Finding> {
-    (class != builtin).then(|| Finding {
-        severity: Severity::Unsupported,
-        kind: FindingKind::Authentication,
-        origin: None,
-        key: scope.name_of(key),
-        value: Some(quote(class)),
-        rule: "is a Java plugin, which cannot run in kraftd".to_owned(),
-        fix: "remove the config to use Kafka's default class, which is built in".to_owned(),
+    let fix = "remove the config to use Kafka's default class, which is built in";
+    (class != builtin).then(|| {
+        let key = scope.name_of(key);
+        finding(Severity::Unsupported, key, Some(quote(class)), JAVA_PLUGIN, fix)
     })
 }

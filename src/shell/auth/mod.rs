@@ -24,6 +24,24 @@ use kraftd_core::types::{Principal, Timestamp};
 pub use mechanisms::Mechanisms;
 pub use scram::is_scram_password;
 
+use crate::config::{Finding, FindingKind, Severity};
+
+/// The rule that a config breaks if it names a class other than Kafka's own.
+const JAVA_PLUGIN: &str = "is a Java plugin, which cannot run in kraftd";
+
+/// A finding about the SASL config with the full name `key`. `value` must contain no secret.
+pub(crate) fn finding(severity: Severity, key: String, value: Option<String>, rule: &str, fix: &str) -> Finding {
+    Finding {
+        severity,
+        kind: FindingKind::Authentication,
+        origin: None,
+        key,
+        value,
+        rule: rule.to_owned(),
+        fix: fix.to_owned(),
+    }
+}
+
 /// The server side of one login.
 pub trait ServerExchange: Send {
     /// Processes a token of the client.
@@ -51,8 +69,20 @@ pub struct Login {
     pub expires_at: Option<Timestamp>,
 }
 
+impl Login {
+    /// The authentication of the principal `User:name`.
+    fn of_user(name: String, expires_at: Option<Timestamp>) -> Self {
+        let principal = Principal {
+            name,
+            ..Principal::default()
+        };
+        Self { principal, expires_at }
+    }
+}
+
 /// Why a login failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{reason}")]
 pub struct LoginError {
     /// The message for the client, as in Java; `None` for Java's generic message, which names only
     /// the mechanism.
@@ -61,13 +91,12 @@ pub struct LoginError {
     pub reason: SaslServerError,
 }
 
-impl fmt::Display for LoginError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.reason.fmt(f)
+impl From<SaslServerError> for LoginError {
+    /// A failure with a reason for the log. The client receives Java's generic message.
+    fn from(reason: SaslServerError) -> Self {
+        Self { message: None, reason }
     }
 }
-
-impl std::error::Error for LoginError {}
 
 /// The client side of one login.
 pub trait ClientExchange: Send {

@@ -1,11 +1,10 @@
 //! PLAIN (RFC 4616): `[authzid] NUL user NUL password`.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 
 use hmac::{Hmac, KeyInit, Mac};
-use kraftd_core::types::{Principal, Timestamp};
+use kraftd_core::types::Timestamp;
 use sha2::Sha256;
 
 use super::jaas::Entry;
@@ -20,12 +19,6 @@ const USER_PREFIX: &str = "user_";
 pub(super) struct Users {
     key: [u8; 32],
     passwords: BTreeMap<String, [u8; 32]>,
-}
-
-impl fmt::Debug for Users {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.passwords.keys()).finish()
-    }
 }
 
 impl Users {
@@ -103,20 +96,11 @@ impl ServerExchange for Server {
         if !authorization.is_empty() && authorization != name {
             let message = "Client requested an authorization id that is different from username";
             let requested = authorization.to_owned();
-            return Err(fail(
-                message,
-                SaslServerError::PlainAuthorizationId { account, requested },
-            ));
+            let reason = SaslServerError::PlainAuthorizationId { account, requested };
+            return Err(fail(message, reason));
         }
 
-        let principal = Principal {
-            name: name.to_owned(),
-            ..Principal::default()
-        };
-        let login = Login {
-            principal,
-            expires_at: None,
-        };
+        let login = Login::of_user(name.to_owned(), None);
         Ok(ServerStep::Done(Vec::new(), login))
     }
 }

@@ -14,9 +14,9 @@
 //! | `pem_certificates`, `pem_key` | PEM text | certificates in DER; one PKCS#8 key |
 //! | `decrypt_key` | an encrypted PKCS#8 key, and its password | the plain key |
 //!
-//! The other exports are the types of these results and errors, and two of Java's rules for names
-//! (`fold`, `is_host_name`). A parsed certificate is not yet trusted: `net::tls` verifies
-//! signatures, paths, dates and host names.
+//! The other exports are the types of these results and errors, two of Java's rules for names
+//! (`fold`, `is_host_name`), and `wrap`, which writes a DER value. A parsed certificate is not yet
+//! trusted: `net::tls` verifies signatures, paths, dates and host names.
 //!
 //! # What to audit
 //!
@@ -45,7 +45,8 @@ mod x509;
 pub(crate) use content::{KeyEntry, StoreContent};
 // Tests build and corrupt certificates.
 #[cfg(test)]
-pub(crate) use der::{BITS, OCTETS, OID, SEQUENCE, SET, Value, wrap};
+pub(crate) use der::{BITS, OCTETS, OID, SET, Value};
+pub(crate) use der::{INTEGER, SEQUENCE, wrap};
 pub use error::CertificateError;
 pub(crate) use error::{DecryptError, ForeignFormat, PemError, StoreError};
 pub(crate) use passwords::decrypt_key;

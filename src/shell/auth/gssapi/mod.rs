@@ -18,8 +18,9 @@ use libgssapi::name::Name;
 use libgssapi::oid::{GSS_MECH_KRB5, GSS_NT_KRB5_PRINCIPAL, GSS_NT_USER_NAME, OidSet};
 pub(super) use server::Acceptor;
 
+use super::finding;
 use super::jaas::{self, Entry, hidden};
-use crate::config::{Config, Finding, FindingKind, Scope, Severity, jvm};
+use crate::config::{Config, Finding, Scope, Severity, jvm};
 
 /// The name of the mechanism.
 pub(super) const MECHANISM: &str = "GSSAPI";
@@ -99,25 +100,18 @@ impl Identity {
                  {}={keytab} and {}={keytab}",
                 KEYTABS[0], KEYTABS[1]
             );
-            return Err(refuse(
-                "names a keytab that the Kerberos library does not read",
-                &fix,
-            ));
+            let rule = "names a keytab that the Kerberos library does not read";
+            return Err(refuse(rule, &fix));
         }
 
         let in_entry = option("serviceName");
         let configured = scope.text(SERVICE).unwrap_or_default();
         let service = match (in_entry, configured.as_str()) {
             ("", "") => {
-                return Err(vec![Finding {
-                    severity: Severity::Error,
-                    kind: FindingKind::Authentication,
-                    origin: None,
-                    key: scope.name_of(SERVICE),
-                    value: None,
-                    rule: "is required for GSSAPI".to_owned(),
-                    fix: "set it to the first part of the Kafka principals, usually kafka".into(),
-                }]);
+                let key = scope.name_of(SERVICE);
+                let rule = "is required for GSSAPI";
+                let fix = "set it to the first part of the Kafka principals, usually kafka";
+                return Err(vec![finding(Severity::Error, key, None, rule, fix)]);
             }
             ("", service) | (service, "") => service,
             (in_entry, configured) if in_entry == configured => in_entry,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kraftd_core::types::{Principal, Timestamp, quote};
+use kraftd_core::types::{Timestamp, quote};
 use libgssapi::context::{SecurityContext as _, ServerCtx};
 use libgssapi::credential::CredUsage;
 
@@ -11,8 +11,8 @@ use super::error::GssapiError;
 use super::names::Rules;
 use super::{Identity, NO_LAYER, acquire, default_realm, text};
 use crate::auth::jaas::{Entry, hidden};
-use crate::auth::{Login, LoginError, SaslServerError, ServerExchange, ServerStep};
-use crate::config::{Finding, FindingKind, Scope, Severity};
+use crate::auth::{Login, LoginError, SaslServerError, ServerExchange, ServerStep, finding};
+use crate::config::{Finding, Scope, Severity};
 
 const RULES: &str = "sasl.kerberos.principal.to.local.rules";
 
@@ -37,24 +37,15 @@ impl Acceptor {
             return Err(vec![hidden(scope, Severity::Error, &rule, fix)]);
         }
         let refuse = |rule: String, fix: &str| {
-            vec![Finding {
-                severity: Severity::Error,
-                kind: FindingKind::Authentication,
-                origin: None,
-                key: scope.name_of(RULES),
-                value: scope.set(RULES).map(|text| quote(&text.0)),
-                rule,
-                fix: fix.to_owned(),
-            }]
+            let key = scope.name_of(RULES);
+            let value = scope.set(RULES).map(|text| quote(&text.0));
+            vec![finding(Severity::Error, key, value, &rule, fix)]
         };
         let realm = default_realm()
             .map_err(|error| refuse(error.to_string(), "set default_realm in krb5.conf"))?;
-        let rules = Rules::parse(&scope.list(RULES), &realm).map_err(|error| {
-            refuse(
-                error.to_string(),
-                "write DEFAULT or RULE:[n:format](regex)s/a/b/",
-            )
-        })?;
+        let fix = "write DEFAULT or RULE:[n:format](regex)s/a/b/";
+        let rules = Rules::parse(&scope.list(RULES), &realm);
+        let rules = rules.map_err(|error| refuse(error.to_string(), fix))?;
         Ok(Arc::new(Self { principal, rules }))
     }
 
@@ -95,10 +86,7 @@ impl ServerExchange for Exchange {
             State::Over => Err(GssapiError::ExchangeOver),
         };
         // Clients receive Java's generic message.
-        result.map_err(|error| LoginError {
-            message: None,
-            reason: SaslServerError::Gssapi(error),
-        })
+        result.map_err(|error| LoginError::from(SaslServerError::Gssapi(error)))
     }
 }
 
@@ -139,13 +127,6 @@ impl Exchange {
         let name = text(&name)?;
         let short = self.acceptor.rules.apply(&name);
         let short = short.ok_or(GssapiError::NoMappingRule { principal: name })?;
-        let login = Login {
-            principal: Principal {
-                name: short,
-                ..Principal::default()
-            },
-            expires_at: None,
-        };
-        Ok(ServerStep::Done(Vec::new(), login))
+        Ok(ServerStep::Done(Vec::new(), Login::of_user(short, None)))
     }
 }

@@ -102,31 +102,23 @@ impl Assertion {
         let Some(key) = path(report, "private.key.file", jvm) else {
             let key = format!("{PREFIX}private.key.file");
             let fix = format!("set either this config or {PREFIX}file");
-            report.add_shown(
-                Severity::Error,
-                &key,
-                "is required to sign the assertion (JWT) for \
-                the identity provider",
-                &fix,
-            );
+            let rule = "is required to sign the assertion (JWT) for the identity provider";
+            report.add_shown(Severity::Error, &key, rule, &fix);
             return None;
         };
 
         let claim = |name: &str| Some((name.into(), text(scope, &format!("claim.{name}"))?.into()));
         let seconds = |name: &str| scope.number(&format!("{PREFIX}claim.{name}.seconds"));
-        let is_ec = text(scope, "algorithm").is_some_and(|name| name.eq_ignore_ascii_case("ES256"));
+        let algorithm = match text(scope, "algorithm") {
+            Some(name) if name.eq_ignore_ascii_case("ES256") => Algorithm::ES256,
+            _ => Algorithm::RS256,
+        };
+        let claims = ["aud", "iss", "sub"].into_iter().filter_map(claim);
         Some(Self::Signed(Box::new(Signer {
             key,
             passphrase: text(scope, "private.key.passphrase").map(Secret),
-            algorithm: if is_ec {
-                Algorithm::ES256
-            } else {
-                Algorithm::RS256
-            },
-            claims: ["aud", "iss", "sub"]
-                .into_iter()
-                .filter_map(claim)
-                .collect(),
+            algorithm,
+            claims: claims.collect(),
             template: path(report, "template.file", jvm),
             seconds_before: seconds("nbf").unwrap_or_default(),
             seconds_after: seconds("exp").unwrap_or_default(),

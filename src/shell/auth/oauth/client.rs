@@ -11,13 +11,13 @@ use kraftd_core::types::Timestamp;
 use super::claims::{self, Jwt};
 use super::endpoint::Endpoint;
 use super::error::TokenError;
-use super::login::{self, Unsecured};
+use super::login::{self, UnsecuredIssuer};
 use super::message;
 use super::refresh::Refresh;
 use super::request::{Grant, Request};
 use super::signed::claim_name;
 use crate::auth::jaas::Entry;
-use crate::auth::{ClientExchange, SaslClientError};
+use crate::auth::{ClientExchange, JAVA_PLUGIN, SaslClientError};
 use crate::config::jvm::{self, Options};
 use crate::config::report::Report;
 use crate::config::{Finding, Scope, Severity};
@@ -55,18 +55,6 @@ pub enum Origin {
     File(PathBuf),
     /// An identity provider that issues tokens.
     Provider(Box<Request>),
-}
-
-/// The settings of tokens without a signature.
-#[derive(Debug)]
-pub struct UnsecuredIssuer(Unsecured);
-
-impl UnsecuredIssuer {
-    /// A new token, valid from `now`.
-    #[must_use]
-    pub fn token(&self, now: Timestamp) -> String {
-        self.0.token(now)
-    }
 }
 
 struct Token {
@@ -108,23 +96,18 @@ impl TokenSource {
             }
             Some(HANDLER_ENDPOINT) => (read_endpoint(&mut report, options, jvm), "extension_"),
             Some(_) => {
-                let rule = "is a Java plugin, which cannot run in kraftd";
                 let fix = format!("set it to {HANDLER_ENDPOINT}");
-                report.add_shown(Severity::Unsupported, HANDLER, rule, &fix);
+                report.add_shown(Severity::Unsupported, HANDLER, JAVA_PLUGIN, &fix);
                 (None, "extension_")
             }
         };
         let extensions = login::extensions(options, prefix).unwrap_or_else(|error| {
-            report.add_hidden(
-                Severity::Error,
-                JAAS,
-                &error.to_string(),
-                "correct the option",
-            );
+            let fix = "correct the option";
+            report.add_hidden(Severity::Error, JAAS, &error.to_string(), fix);
             BTreeMap::new()
         });
         let principal_claim = match &origin {
-            Some(Origin::UnsecuredIssuer(own)) => own.0.principal_claim.clone(),
+            Some(Origin::UnsecuredIssuer(issuer)) => issuer.principal_claim.clone(),
             _ => claim_name(&mut report, "sasl.oauthbearer.sub.claim.name"),
         };
         let refresh = Refresh::new(scope);
@@ -145,11 +128,10 @@ impl TokenSource {
     /// # Errors
     /// If there is no token, or it has expired.
     pub fn start(
-        self: &Arc<Self>,
+        &self,
         now: Timestamp,
     ) -> Result<Box<dyn ClientExchange>, SaslClientError> {
-        let token = self.current.load_full();
-        let token = token.ok_or(SaslClientError::NoToken)?;
+        let token = self.current.load_full().ok_or(SaslClientError::NoToken)?;
         if token.expires <= now {
             return Err(SaslClientError::TokenExpired);
         }
@@ -201,8 +183,8 @@ impl TokenSource {
 }
 
 fn read_own(report: &mut Report<'_>, options: &BTreeMap<String, String>) -> Option<Origin> {
-    match Unsecured::new(options) {
-        Ok(token) => Some(Origin::UnsecuredIssuer(UnsecuredIssuer(token))),
+    match UnsecuredIssuer::new(options) {
+        Ok(issuer) => Some(Origin::UnsecuredIssuer(issuer)),
         Err(error) => {
             let peers = report.scope.peers();
             let rule = format!("yields no token for authenticating to {peers}: {error}");

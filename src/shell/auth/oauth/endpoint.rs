@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use hyper::Uri;
 use hyper::http::uri::Scheme;
 
-use super::proxy::Proxies;
+use super::proxy::{Proxies, bracketed};
 use crate::config::Severity;
 use crate::config::jvm::Options;
 use crate::config::report::Report;
@@ -185,16 +185,10 @@ impl HttpUrl {
     /// The host and port in the form of `Host` headers and URLs.
     #[must_use]
     pub fn authority(&self) -> String {
-        let host = &self.host;
-        let port = self.port;
-        let host = if host.contains(':') {
-            format!("[{host}]")
-        } else {
-            host.clone()
-        };
-        match (self.is_tls, port) {
+        let host = bracketed(&self.host);
+        match (self.is_tls, self.port) {
             (true, 443) | (false, 80) => host,
-            _ => format!("{host}:{port}"),
+            (_, port) => format!("{host}:{port}"),
         }
     }
 }

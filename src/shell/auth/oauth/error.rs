@@ -136,13 +136,13 @@ pub enum TokenResponseError {
     NoToken,
 }
 
-/// An invalid option of a JAAS entry. `option` is its name.
+/// An invalid option of a JAAS entry. A variant holds its name, never its value.
 #[derive(Debug, PartialEq, Eq, Error)]
 pub(super) enum JaasOptionError {
-    #[error("its option {} is not a number", quote(.option))]
-    NotNumber { option: String },
-    #[error("its option {} is not allowed, because kraftd sets this claim", quote(.option))]
-    ReservedClaim { option: String },
+    #[error("its option {} is not a number", quote(.0))]
+    NotNumber(String),
+    #[error("its option {} is not allowed, because kraftd sets this claim", quote(.0))]
+    ReservedClaim(String),
     #[error("it has no option unsecuredLoginStringClaim_{} with a name", quote(.claim))]
     NoPrincipal { claim: String },
     #[error("its option unsecuredLoginLifetimeSeconds is not a positive number")]
@@ -150,9 +150,9 @@ pub(super) enum JaasOptionError {
     #[error(
         "its option {} is invalid: it needs a name of letters, not 'auth', and a value of \
          printable ASCII",
-        quote(.option)
+        quote(.0)
     )]
-    InvalidExtension { option: String },
+    InvalidExtension(String),
     #[error("unsecuredValidatorAllowableClockSkewMs is not a number from 0 to 2147483647")]
     InvalidClockSkew,
 }

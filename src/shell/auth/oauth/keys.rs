@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::claims::{self, Jwt, decode};
 use super::error::{JwkError, KeySetError, TokenError};
+use crate::pki::{INTEGER, SEQUENCE, wrap};
 
 /// The most keys that are tried for one token. Each costs the check of a signature, and providers
 /// publish a few keys at a time.
@@ -98,17 +99,11 @@ impl KeySet {
         let algorithm = SignatureKind::named(name).ok_or(TokenError::UnsupportedAlgorithm)?;
         let id = claims::text(&jwt.header, "kid")?;
 
-        let keys = self
-            .keys
-            .iter()
-            .filter(|key| (id.is_none() || key.id.as_deref() == id) && key.kind.fits(algorithm));
-        let mut keys: Vec<&Key> = keys.collect();
+        let is_named = |key: &Key| id.is_none() || key.id.as_deref() == id;
+        let mut keys = Vec::from_iter(self.keys.iter().filter(|key| is_named(key)));
+        keys.retain(|key| key.kind.fits(algorithm));
         if keys.len() > 1 {
-            keys.retain(|key| {
-                key.algorithm
-                    .as_deref()
-                    .is_none_or(|intended| intended == name)
-            });
+            keys.retain(|key| key.algorithm.as_deref().is_none_or(|alg| alg == name));
         }
         if keys.is_empty() {
             let mut skipped = self.skipped.iter();
@@ -261,20 +256,12 @@ fn es512_to_der(signature: &[u8]) -> Option<Vec<u8>> {
     }
     let mut numbers = Vec::new();
     for number in [r, s] {
-        let start = number.iter().position(|it| *it != 0)?;
+        let digits = &number[number.iter().position(|byte| *byte != 0)?..];
         // A leading bit would make the number negative.
-        let padding = usize::from(number[start] >= 0x80);
-        let length = u8::try_from(HALF - start + padding).ok()?;
-        numbers.extend([2, length]);
-        numbers.resize(numbers.len() + padding, 0);
-        numbers.extend(&number[start..]);
+        let padding: &[u8] = if digits[0] >= 0x80 { &[0] } else { &[] };
+        numbers.extend(wrap(INTEGER, &[padding, digits].concat()));
     }
-    let length = u8::try_from(numbers.len()).ok()?;
-    let header = match length {
-        0..0x80 => vec![0x30, length],
-        _ => vec![0x30, 0x81, length],
-    };
-    Some([header, numbers].concat())
+    Some(wrap(SEQUENCE, &numbers))
 }
 
 #[cfg(test)]

@@ -13,16 +13,16 @@ use super::message;
 const PREFIX: &str = "unsecuredLogin";
 const LIFETIME_SECONDS: i64 = 3600;
 
-/// The content of an unsecured token.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) struct Unsecured {
+/// Creates tokens without a signature.
+#[derive(Debug)]
+pub struct UnsecuredIssuer {
     /// All claims except the times.
     claims: Map<String, Value>,
     pub(super) principal_claim: String,
     lifetime_seconds: i64,
 }
 
-impl Unsecured {
+impl UnsecuredIssuer {
     /// Builds the content of a token from the options of a JAAS entry.
     ///
     /// # Errors
@@ -40,19 +40,13 @@ impl Unsecured {
                 "StringClaim" => json!(text),
                 "NumberClaim" => match text.trim().parse::<f64>() {
                     Ok(number) if number.is_finite() => json!(number),
-                    _ => {
-                        return Err(JaasOptionError::NotNumber {
-                            option: key.clone(),
-                        });
-                    }
+                    _ => return Err(JaasOptionError::NotNumber(key.clone())),
                 },
                 "ListClaim" => list(text),
                 _ => continue,
             };
             if name == "exp" || name == "iat" {
-                return Err(JaasOptionError::ReservedClaim {
-                    option: key.clone(),
-                });
+                return Err(JaasOptionError::ReservedClaim(key.clone()));
             }
             if !name.is_empty() {
                 claims.insert(name.to_owned(), value);
@@ -62,11 +56,8 @@ impl Unsecured {
         let option = |name: &str| options.get(&format!("{PREFIX}{name}"));
         let claim = option("PrincipalClaimName").map(|name| name.trim());
         let claim = claim.filter(|name| !name.is_empty()).unwrap_or("sub");
-        let name = claims
-            .get(claim)
-            .and_then(Value::as_str)
-            .unwrap_or_default();
-        if name.trim().is_empty() {
+        let name = claims.get(claim).and_then(Value::as_str);
+        if name.is_none_or(|name| name.trim().is_empty()) {
             let claim = claim.to_owned();
             return Err(JaasOptionError::NoPrincipal { claim });
         }
@@ -84,8 +75,9 @@ impl Unsecured {
         })
     }
 
-    /// The token, valid from `now`.
-    pub(super) fn token(&self, now: Timestamp) -> String {
+    /// A new token, valid from `now`.
+    #[must_use]
+    pub fn token(&self, now: Timestamp) -> String {
         let mut claims = self.claims.clone();
         let now = now.0 as f64 / 1000.0;
         claims.insert("iat".to_owned(), json!(now));
@@ -121,9 +113,7 @@ pub(super) fn extensions(
             continue;
         };
         if !message::is_key(name) || name == "auth" || !message::is_value(value) {
-            return Err(JaasOptionError::InvalidExtension {
-                option: key.clone(),
-            });
+            return Err(JaasOptionError::InvalidExtension(key.clone()));
         }
         found.insert(name.to_owned(), value.clone());
     }

@@ -105,10 +105,7 @@ pub(super) fn parse(message: &[u8]) -> Result<First<'_>, MessageError> {
 pub(super) fn first(token: &str, extensions: &BTreeMap<String, String>) -> Vec<u8> {
     let mut text = format!("n,,{SEPARATOR}auth=Bearer {token}");
     for (key, value) in extensions {
-        text.push(SEPARATOR);
-        text.push_str(key);
-        text.push('=');
-        text.push_str(value);
+        text.push_str(&format!("{SEPARATOR}{key}={value}"));
     }
     text.extend([SEPARATOR, SEPARATOR]);
     text.into_bytes()
@@ -125,13 +122,10 @@ pub(super) fn is_value(text: &str) -> bool {
 
 /// Whether `text` is a valid SASL name: ASCII, where `=2C` stands for a comma and `=3D` for `=`.
 fn is_sasl_name(text: &str) -> bool {
-    let mut parts = text.split('=');
-    let first = parts.next().unwrap_or_default();
-    let is_escaped = |it: &str| it.starts_with("2C") || it.starts_with("3D");
-    let is_valid = |it: u8| it.is_ascii() && it != 0;
-    !text.is_empty()
-        && (first.bytes().all(is_valid)
-            && parts.all(|it| is_escaped(it) && it.bytes().all(is_valid)))
+    let is_ascii = text.bytes().all(|byte| byte.is_ascii() && byte != 0);
+    let mut escapes = text.split('=').skip(1);
+    let is_escape = |rest: &str| rest.starts_with("2C") || rest.starts_with("3D");
+    !text.is_empty() && is_ascii && escapes.all(is_escape)
 }
 
 #[cfg(test)]

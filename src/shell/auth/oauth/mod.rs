@@ -19,10 +19,11 @@ mod tests;
 mod unsecured;
 
 pub use assertion::AssertionError;
-pub use client::{Origin, TokenSource, UnsecuredIssuer};
+pub use client::{Origin, TokenSource};
 pub use endpoint::{Endpoint, HttpUrl, Trust, UrlError};
 pub use error::{ClaimProblem, JwkError, KeySetError, TokenError, TokenResponseError};
 pub use keys::KeySet;
+pub use login::UnsecuredIssuer;
 pub use message::MessageError;
 pub use proxy::{Proxies, Proxy, SocksUnsupported};
 pub use request::Request;

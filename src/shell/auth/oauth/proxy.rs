@@ -42,13 +42,11 @@ impl Proxies {
             Some("") => String::new(),
             hosts => format!("{}|{LOOPBACK}", hosts.unwrap_or_default().to_lowercase()),
         };
+        let socks_host = jvm.property("socksProxyHost");
         Self {
             http: Proxy::new(jvm, "http.proxy", 80),
             https: Proxy::new(jvm, "https.proxy", 443),
-            has_socks: !jvm
-                .property("socksProxyHost")
-                .unwrap_or_default()
-                .is_empty(),
+            has_socks: socks_host.is_some_and(|host| !host.is_empty()),
             direct,
         }
     }
@@ -58,22 +56,24 @@ impl Proxies {
     /// # Errors
     /// If Java would use a SOCKS proxy.
     pub fn select(&self, is_tls: bool, host: &str) -> Result<Option<&Proxy>, SocksUnsupported> {
-        let host = if host.contains(':') {
-            format!("[{host}]").to_lowercase()
-        } else {
-            host.to_lowercase()
-        };
-        if self
-            .direct
-            .split('|')
-            .any(|pattern| matches(pattern, &host))
-        {
+        let host = bracketed(host).to_lowercase();
+        let mut direct_hosts = self.direct.split('|');
+        if direct_hosts.any(|pattern| matches(pattern, &host)) {
             return Ok(None);
         }
         match if is_tls { &self.https } else { &self.http } {
             None if self.has_socks => Err(SocksUnsupported),
             proxy => Ok(proxy.as_ref()),
         }
+    }
+}
+
+/// A host as it is written in a URL: an IPv6 address has brackets.
+pub(super) fn bracketed(host: &str) -> String {
+    if host.contains(':') {
+        format!("[{host}]")
+    } else {
+        host.to_owned()
     }
 }
 

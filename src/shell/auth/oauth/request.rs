@@ -72,8 +72,7 @@ impl Request {
     ) -> Self {
         let ms = |key: &str| {
             let ms = scope.number(&format!("sasl.login.{key}.ms"));
-            ms.and_then(|it| u64::try_from(it).ok())
-                .map(Duration::from_millis)
+            u64::try_from(ms?).ok().map(Duration::from_millis)
         };
         Self {
             url,

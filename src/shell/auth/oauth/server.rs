@@ -1,6 +1,5 @@
 //! The server side: validates the tokens of clients.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +14,7 @@ use super::message;
 use super::proxy::Proxies;
 use super::{signed, unsecured};
 use crate::auth::jaas::Entry;
-use crate::auth::{Login, LoginError, SaslServerError, ServerExchange, ServerStep};
+use crate::auth::{JAVA_PLUGIN, Login, LoginError, SaslServerError, ServerExchange, ServerStep};
 use crate::config::jvm::{self, Options};
 use crate::config::report::Report;
 use crate::config::{Finding, Scope, Severity};
@@ -89,9 +88,8 @@ impl Validator {
             None | Some(HANDLER_UNSECURED) => read_unsecured(&mut report, jaas),
             Some(HANDLER_SIGNED) => read_signed(&mut report, jaas, jvm),
             Some(_) => {
-                let rule = "is a Java plugin, which cannot run in kraftd";
                 let fix = format!("set it to {HANDLER_SIGNED}");
-                report.add_shown(Severity::Unsupported, HANDLER, rule, &fix);
+                report.add_shown(Severity::Unsupported, HANDLER, JAVA_PLUGIN, &fix);
                 None
             }
         };
@@ -183,12 +181,6 @@ struct Exchange {
     tokens_left: u8,
 }
 
-impl fmt::Debug for Exchange {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Exchange").finish_non_exhaustive()
-    }
-}
-
 impl ServerExchange for Exchange {
     fn step(&mut self, token: &[u8], now: Timestamp) -> Result<ServerStep, LoginError> {
         // After a rejection, the client acknowledges it or sends another token.
@@ -202,10 +194,7 @@ impl ServerExchange for Exchange {
         }
 
         self.tokens_left = self.tokens_left.saturating_sub(1);
-        let first = message::parse(token).map_err(|error| LoginError {
-            message: None,
-            reason: SaslServerError::TokenMessage(error),
-        })?;
+        let first = message::parse(token).map_err(SaslServerError::TokenMessage)?;
         let login = match self.validator.check(first.token, now) {
             Ok(login) => login,
             Err(error) => {

@@ -1,6 +1,6 @@
 //! Signed tokens, with the rules of Kafka's `OAuthBearerValidatorCallbackHandler`.
 
-use kraftd_core::types::{Principal, Timestamp};
+use kraftd_core::types::Timestamp;
 use serde_json::Value;
 
 use super::claims::{self, Claims, Jwt};
@@ -37,32 +37,14 @@ impl Rules {
         };
         // Scopes have no effect in Kafka, so kraftd does not read them.
         claim_name(report, "sasl.oauthbearer.scope.claim.name");
-        let unchecked = [
-            (
-                AUDIENCE,
-                "sasl.oauthbearer.allow.unverified.audience",
-                rules.audiences.is_empty(),
-                "for any audience",
-            ),
-            (
-                ISSUER,
-                "sasl.oauthbearer.allow.unverified.issuer",
-                rules.issuer.is_none(),
-                "from any issuer",
-            ),
-        ];
-        for (key, allow, is_missing, what) in unchecked {
-            if !is_missing {
-                continue;
-            }
-            if scope.boolean(allow) {
-                let rule = format!("is not set, so tokens are accepted {what}");
-                report.add_shown(Severity::Warning, key, &rule, "set it");
-            } else {
-                let fix = format!("set it, or set {allow}=true to accept tokens {what}");
-                let rule = "is required to check signed tokens";
-                report.add_shown(Severity::Error, key, rule, &fix);
-            }
+
+        if rules.audiences.is_empty() {
+            let opt_out = "sasl.oauthbearer.allow.unverified.audience";
+            report_unverified(report, AUDIENCE, opt_out, "for any audience");
+        }
+        if rules.issuer.is_none() {
+            let opt_out = "sasl.oauthbearer.allow.unverified.issuer";
+            report_unverified(report, ISSUER, opt_out, "from any issuer");
         }
         rules
     }
@@ -92,14 +74,8 @@ impl Rules {
         claims::text(claims, "jti")?;
         claims::text(claims, "sub")?;
 
-        let principal = Principal {
-            name: claims::subject(claims, &self.principal_claim)?,
-            ..Principal::default()
-        };
-        Ok(Login {
-            principal,
-            expires_at: Some(expires),
-        })
+        let name = claims::subject(claims, &self.principal_claim)?;
+        Ok(Login::of_user(name, Some(expires)))
     }
 
     fn check_times(&self, claims: &Claims, now: Timestamp) -> Result<Timestamp, TokenError> {
@@ -162,6 +138,19 @@ impl Rules {
     }
 }
 
+/// Reports that `key` is not set, so that a claim is not verified. This is an error unless the
+/// config `opt_out` allows it.
+fn report_unverified(report: &mut Report<'_>, key: &str, opt_out: &str, accepted: &str) {
+    if report.scope.boolean(opt_out) {
+        let rule = format!("is not set, so tokens are accepted {accepted}");
+        report.add_shown(Severity::Warning, key, &rule, "set it");
+    } else {
+        let rule = "is required to check signed tokens";
+        let fix = format!("set it, or set {opt_out}=true to accept tokens {accepted}");
+        report.add_shown(Severity::Error, key, rule, &fix);
+    }
+}
+
 fn trimmed(report: &Report<'_>, key: &str) -> Option<String> {
     let text = report.scope.text(key)?;
     let text = text.trim();
@@ -171,12 +160,8 @@ fn trimmed(report: &Report<'_>, key: &str) -> Option<String> {
 /// The name of a claim, which must not be blank.
 pub(super) fn claim_name(report: &mut Report<'_>, key: &str) -> String {
     trimmed(report, key).unwrap_or_else(|| {
-        report.add_shown(
-            Severity::Error,
-            key,
-            "must not be blank",
-            "set it to a claim name, or remove it",
-        );
+        let fix = "set it to a claim name, or remove it";
+        report.add_shown(Severity::Error, key, "must not be blank", fix);
         String::new()
     })
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use kraftd_core::types::{Principal, Timestamp};
+use kraftd_core::types::Timestamp;
 use serde_json::Value;
 
 use super::claims::{self, Claims, Jwt};
@@ -54,24 +54,14 @@ impl Rules {
             return Err(TokenError::UnexpectedSignature);
         }
 
-        let name = claims::text(&jwt.claims, &self.principal_claim)?.unwrap_or_default();
+        let claim = &self.principal_claim;
+        let name = claims::text(&jwt.claims, claim)?.unwrap_or_default();
         if name.trim().is_empty() {
-            return Err(TokenError::claim(
-                &self.principal_claim,
-                ClaimProblem::Blank,
-            ));
+            return Err(TokenError::claim(claim, ClaimProblem::Blank));
         }
         let expires_at = self.check_times(&jwt.claims, now)?;
         self.check_scope(&jwt.claims)?;
-
-        let principal = Principal {
-            name: name.to_owned(),
-            ..Principal::default()
-        };
-        Ok(Login {
-            principal,
-            expires_at: Some(expires_at),
-        })
+        Ok(Login::of_user(name.to_owned(), Some(expires_at)))
     }
 
     /// Checks the times of a token, and returns its expiry. `nbf` is ignored, as in Kafka.
@@ -99,16 +89,12 @@ impl Rules {
     }
 
     fn check_scope(&self, claims: &Claims) -> Result<(), TokenError> {
-        let scopes = match claims.get(&self.scope_claim) {
+        let claim = &self.scope_claim;
+        let scopes = match claims.get(claim) {
             None | Some(Value::Null) => &[],
             Some(Value::Array(scopes)) => scopes.as_slice(),
             Some(text @ Value::String(_)) => std::slice::from_ref(text),
-            Some(_) => {
-                return Err(TokenError::claim(
-                    &self.scope_claim,
-                    ClaimProblem::NotTextOrList,
-                ));
-            }
+            Some(_) => return Err(TokenError::claim(claim, ClaimProblem::NotTextOrList)),
         };
         let scopes: Vec<&str> = scopes
             .iter()

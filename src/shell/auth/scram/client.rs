@@ -37,13 +37,8 @@ impl Client {
         password: &str,
         is_token: bool,
     ) -> Self {
-        Self::with_nonce(
-            mechanism,
-            name,
-            password,
-            is_token,
-            &random::text(random::bytes()),
-        )
+        let nonce = random::text(random::bytes());
+        Self::with_nonce(mechanism, name, password, is_token, &nonce)
     }
 
     pub(super) fn with_nonce(

@@ -53,7 +53,7 @@ pub(super) struct Challenge {
 }
 
 enum Account {
-    User(Principal, ScramCredential),
+    User(String, ScramCredential),
     Token(TokenCredential),
     UnknownUser,
     UnknownToken,
@@ -80,8 +80,7 @@ impl Server {
         now: Timestamp,
         nonce: &str,
     ) -> Result<Challenge, LoginError> {
-        let first = ClientFirst::parse(token)
-            .ok_or_else(|| fail(SaslServerError::ScramFirstMessageInvalid))?;
+        let first = ClientFirst::parse(token).ok_or(SaslServerError::ScramFirstMessageInvalid)?;
         let is_token = first.extension(TOKEN_EXTENSION);
         let is_token = is_token.is_some_and(|it| it.eq_ignore_ascii_case("true"));
         let name = if is_token {
@@ -105,11 +104,7 @@ impl Server {
         } else {
             let user = self.credentials.scram(self.mechanism, &first.name);
             user.map_or(Account::UnknownUser, |credential| {
-                let principal = Principal {
-                    name: first.name.clone(),
-                    ..Principal::default()
-                };
-                Account::User(principal, credential)
+                Account::User(first.name.clone(), credential)
             })
         };
 
@@ -122,7 +117,7 @@ impl Server {
         };
         if iterations < ScramMechanism::ITERATIONS_MIN {
             let min = ScramMechanism::ITERATIONS_MIN;
-            return Err(fail(SaslServerError::ScramWeakCredential {
+            return Err(LoginError::from(SaslServerError::ScramWeakCredential {
                 account: name,
                 iterations,
                 min,
@@ -145,10 +140,9 @@ impl Server {
         challenge: Challenge,
         token: &[u8],
     ) -> Result<ServerStep, LoginError> {
-        let last = ClientFinal::parse(token)
-            .ok_or_else(|| fail(SaslServerError::ScramFinalMessageInvalid))?;
+        let last = ClientFinal::parse(token).ok_or(SaslServerError::ScramFinalMessageInvalid)?;
         if last.nonce != challenge.nonce {
-            return Err(fail(SaslServerError::ScramNonceMismatch));
+            return Err(SaslServerError::ScramNonceMismatch.into());
         }
 
         let name = challenge.name;
@@ -175,27 +169,23 @@ impl Server {
         let key = self.mechanism.hash(&xor(&signature, &last.proof));
         let is_proven = is_equal(&key, &stored) && last.proof.len() == signature.len();
 
-        let (principal, expires_at) = match challenge.account {
-            Account::UnknownUser => return Err(fail(SaslServerError::UnknownUser(name))),
+        let login = match challenge.account {
+            Account::UnknownUser => return Err(SaslServerError::UnknownUser(name).into()),
             Account::UnknownToken => {
-                return Err(fail(SaslServerError::UnknownDelegationToken(name)));
+                return Err(SaslServerError::UnknownDelegationToken(name).into());
             }
-            _ if !is_proven => return Err(fail(SaslServerError::WrongPassword(name))),
-            Account::User(principal, _) => (principal, None),
-            Account::Token(token) => {
-                let owner = Principal {
+            _ if !is_proven => return Err(SaslServerError::WrongPassword(name).into()),
+            Account::User(user, _) => Login::of_user(user, None),
+            Account::Token(token) => Login {
+                principal: Principal {
                     token_authenticated: true,
                     ..token.owner
-                };
-                (owner, Some(token.expires_at))
-            }
+                },
+                expires_at: Some(token.expires_at),
+            },
         };
 
         let signature = self.mechanism.hmac(&server, &text);
-        let login = Login {
-            principal,
-            expires_at,
-        };
         let token = format!("v={}", encode(&signature)).into_bytes();
         Ok(ServerStep::Done(token, login))
     }
@@ -204,7 +194,7 @@ impl Server {
 impl ServerExchange for Server {
     fn step(&mut self, token: &[u8], now: Timestamp) -> Result<ServerStep, LoginError> {
         if token.len() > MESSAGE_BYTES_MAX {
-            return Err(fail(SaslServerError::ScramMessageTooLong));
+            return Err(SaslServerError::ScramMessageTooLong.into());
         }
         if let Some(challenge) = self.challenge.take() {
             return self.finish(challenge, token);
@@ -213,13 +203,5 @@ impl ServerExchange for Server {
         let token = challenge.server_first.clone().into_bytes();
         self.challenge = Some(challenge);
         Ok(ServerStep::Challenge(token))
-    }
-}
-
-/// A failure with a reason for the log. The client receives Java's generic message.
-const fn fail(reason: SaslServerError) -> LoginError {
-    LoginError {
-        message: None,
-        reason,
     }
 }

@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hyper::StatusCode;
-use kraftd_core::types::quote;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::failures::{Failures, Retries};
-use super::http::{Answer, Call, Client};
-use super::{check_trust, file};
+use super::http::{Call, Client};
+use super::{check_trust, config_error, file};
 use crate::auth::oauth::{Endpoint, HttpUrl, KeySet, KeySource, Validator};
-use crate::config::{Finding, FindingKind, Scope, Severity};
+use crate::config::{Finding, Scope};
 
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 /// The interval of checks for a changed file.
@@ -42,15 +41,12 @@ pub fn load_keys(scope: &Scope, validator: &Validator) -> Vec<Finding> {
             source.keys.store(Arc::new(keys));
             Vec::new()
         }
-        Err(error) => vec![Finding {
-            severity: Severity::Error,
-            kind: FindingKind::Authentication,
-            origin: None,
-            key: quote(&scope.name_of(URL)),
-            value: Some(quote(&source.endpoint.to_string())),
-            rule: format!("yields no keys to validate tokens: {error:#}"),
-            fix: "point it to a readable JWKS file".to_owned(),
-        }],
+        Err(error) => {
+            let value = source.endpoint.to_string();
+            let rule = format!("yields no keys to validate tokens: {error:#}");
+            let fix = "point it to a readable JWKS file";
+            vec![config_error(scope, URL, &value, &rule, fix)]
+        }
     }
 }
 
@@ -70,15 +66,11 @@ async fn follow_file(source: &KeySource, path: &Path) {
     let mut failures = Failures::default();
     let mut last = Vec::new();
     loop {
-        let read = file::read_later(path.to_owned()).await;
-        match read {
+        match file::read_later(path.to_owned()).await {
             Ok(text) if text == last => {}
             Ok(text) => {
-                accept(
-                    source,
-                    KeySet::parse(&text).map_err(Into::into),
-                    &mut failures,
-                );
+                let keys = KeySet::parse(&text).map_err(Into::into);
+                accept(source, keys, &mut failures);
                 last = text;
             }
             Err(error) => accept(source, Err(error), &mut failures),
@@ -122,16 +114,10 @@ pub(super) async fn fetch(url: &HttpUrl, source: &KeySource) -> anyhow::Result<K
     let client = Client::new(url, &source.trust, [TIMEOUT; 2]).await?;
     let answer = client.send(url, Call::like_java(&source.proxies)).await?;
 
-    let Answer {
-        status,
-        body,
-        source: responder,
-    } = answer;
-    ensure!(
-        status == StatusCode::OK,
-        "{responder}: the response is {status}"
-    );
-    KeySet::parse(&body).context(responder)
+    let status = answer.status;
+    let responder = answer.source;
+    ensure!(status == StatusCode::OK, "{responder}: the response is {status}");
+    KeySet::parse(&answer.body).context(responder)
 }
 
 /// Uses the new keys or, after a failure, keeps the old ones.

@@ -13,23 +13,29 @@ use kraftd_core::types::quote;
 pub use tokens::{follow_tokens, load_token, renew};
 
 use super::http::{self, BYTES_MAX};
+use crate::auth::finding;
 use crate::auth::oauth::{HttpUrl, Trust};
 use crate::config::{Finding, FindingKind, Scope, Severity};
 
 const JAAS: &str = "sasl.jaas.config";
 
-/// Checks that the trust store in the options `ssl...` of a JAAS entry is readable.
+/// An error in the config `key`. `value` must contain no secret.
+fn config_error(scope: &Scope, key: &str, value: &str, rule: &str, fix: &str) -> Finding {
+    let key = quote(&scope.name_of(key));
+    finding(Severity::Error, key, Some(quote(value)), rule, fix)
+}
+
+/// Checks that the truststore in the options `ssl...` of a JAAS entry is readable.
 fn check_trust(scope: &Scope, url: &HttpUrl, trust: &Trust) -> Vec<Finding> {
-    let refusal = http::load_tls(url, trust).err().map(|reason| Finding {
-        severity: Severity::Error,
+    let Err(reason) = http::load_tls(url, trust) else {
+        return Vec::new();
+    };
+
+    let rule = format!("has invalid options for TLS: {reason}");
+    let fix = "correct the JAAS options that start with 'ssl.'; if they set no truststore, correct \
+               -Djavax.net.ssl.trustStore";
+    vec![Finding {
         kind: FindingKind::Tls,
-        origin: None,
-        key: quote(&scope.name_of(JAAS)),
-        value: Some("[hidden]".to_owned()),
-        rule: format!("has invalid options for TLS: {reason}"),
-        fix: "correct the JAAS options that start with 'ssl.'; if they set no truststore, correct \
-            -Djavax.net.ssl.trustStore"
-            .to_owned(),
-    });
-    Vec::from_iter(refusal)
+        ..config_error(scope, JAAS, "[hidden]", &rule, fix)
+    }]
 }

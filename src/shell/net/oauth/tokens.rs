@@ -15,9 +15,9 @@ use uuid::Uuid;
 use super::failures::{Failures, Retries};
 use super::file;
 use super::http::{Answer, Call, Client};
-use super::{JAAS, check_trust};
+use super::{JAAS, check_trust, config_error};
 use crate::auth::oauth::{Origin, Request, TokenSource};
-use crate::config::{Finding, FindingKind, Scope, Severity};
+use crate::config::{Finding, Scope};
 use crate::net::wall_clock;
 
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
@@ -42,39 +42,28 @@ pub fn load_token(scope: &Scope, tokens: &TokenSource) -> Vec<Finding> {
     let (key, value, token) = match &tokens.origin {
         Origin::UnsecuredIssuer(own) => (JAAS, "[hidden]".to_owned(), Ok(own.token(now))),
         Origin::File(path) => {
-            let value = quote(&format!("file:{}", path.display()));
+            let value = format!("file:{}", path.display());
             (URL, value, file::read(path).map(text))
         }
         Origin::Provider(request) => return check_request(scope, request),
     };
     let accepted = token.and_then(|token| Ok(tokens.accept(&token, now, chance())?));
-    let refusal = accepted.err().map(|error| Finding {
-        severity: Severity::Error,
-        kind: FindingKind::Authentication,
-        origin: None,
-        key: quote(&scope.name_of(key)),
-        value: Some(value),
-        rule: format!(
-            "yields no token for authenticating to {}: {error:#}",
-            scope.peers()
-        ),
-        fix: "point it to a readable file with a valid token (JWT)".to_owned(),
-    });
-    Vec::from_iter(refusal)
+    let Err(error) = accepted else {
+        return Vec::new();
+    };
+
+    let peers = scope.peers();
+    let rule = format!("yields no token for authenticating to {peers}: {error:#}");
+    let fix = "point it to a readable file with a valid token (JWT)";
+    vec![config_error(scope, key, &value, &rule, fix)]
 }
 
 fn check_request(scope: &Scope, request: &Request) -> Vec<Finding> {
     let mut findings = check_trust(scope, &request.url, &request.trust);
     if let Err(reason) = request.content(wall_clock(), file::read) {
-        findings.push(Finding {
-            severity: Severity::Error,
-            kind: FindingKind::Authentication,
-            origin: None,
-            key: quote(&scope.name_of(URL)),
-            value: Some(quote(&request.url.to_string())),
-            rule: format!("needs an assertion, but {reason}"),
-            fix: "correct the file".to_owned(),
-        });
+        let url = request.url.to_string();
+        let rule = format!("needs an assertion, but {reason}");
+        findings.push(config_error(scope, URL, &url, &rule, "correct the file"));
     }
     findings
 }
