@@ -1,6 +1,6 @@
 //! The keys and certificates of a store, whatever its format.
 
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
+use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
 use super::error::{DecryptError, StoreError};
 use super::passwords;
@@ -28,36 +28,16 @@ pub(crate) struct KeyEntry {
     pub(crate) chain: Vec<CertificateDer<'static>>,
 }
 
-/// A private key in PKCS#8.
-pub(crate) struct Pkcs8(Vec<u8>);
+/// A private key in PKCS#8. Its `Debug` output has no part of the key.
+pub(crate) type Pkcs8 = PrivatePkcs8KeyDer<'static>;
 
-impl Pkcs8 {
-    /// Decrypts the key with this alias.
-    pub(super) fn decrypt(bytes: &[u8], password: &str, alias: &str) -> Result<Self, StoreError> {
-        let key = passwords::decrypt_key(bytes, password);
-        key.map(Self).map_err(|error| match error {
-            DecryptError::Password => StoreError::KeyPassword {
-                alias: alias.to_owned(),
-            },
-            other => other.into(),
-        })
-    }
-}
-
-impl From<Vec<u8>> for Pkcs8 {
-    fn from(der: Vec<u8>) -> Self {
-        Self(der)
-    }
-}
-
-impl From<Pkcs8> for PrivateKeyDer<'static> {
-    fn from(key: Pkcs8) -> Self {
-        PrivatePkcs8KeyDer::from(key.0).into()
-    }
-}
-
-impl std::fmt::Debug for Pkcs8 {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("[hidden]")
-    }
+/// Decrypts the private key with this alias.
+pub(super) fn unlock_key(bytes: &[u8], password: &str, alias: &str) -> Result<Pkcs8, StoreError> {
+    let key = passwords::decrypt_key(bytes, password);
+    key.map(Pkcs8::from).map_err(|error| match error {
+        DecryptError::Password => StoreError::KeyPassword {
+            alias: alias.to_owned(),
+        },
+        other => other.into(),
+    })
 }

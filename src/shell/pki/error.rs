@@ -59,8 +59,8 @@ pub(crate) enum StoreError {
     UnsupportedAlgorithm,
     #[error("is encrypted with a public key")]
     PublicKeyEncryption,
-    #[error("{0}")]
-    Pem(PemError),
+    #[error(transparent)]
+    Pem(#[from] PemError),
 }
 
 impl From<DecryptError> for StoreError {
@@ -70,12 +70,6 @@ impl From<DecryptError> for StoreError {
             DecryptError::Password => Self::Password,
             DecryptError::Unsupported => Self::UnsupportedAlgorithm,
         }
-    }
-}
-
-impl From<PemError> for StoreError {
-    fn from(error: PemError) -> Self {
-        Self::Pem(error)
     }
 }
 

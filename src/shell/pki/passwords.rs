@@ -33,11 +33,8 @@ type Cipher = fn(&[u8], &[u8], &[u8]) -> Option<Vec<u8>>;
 pub(crate) fn decrypt_key(encrypted: &[u8], password: &str) -> Result<Vec<u8>, DecryptError> {
     let fields = Value::parse(encrypted).and_then(|it| it.fields(SEQUENCE));
     let [algorithm, bytes] = fields.ok_or(DecryptError::Damaged)?;
-    let key = decrypt(
-        algorithm,
-        bytes.of(OCTETS).ok_or(DecryptError::Damaged)?,
-        password,
-    )?;
+    let bytes = bytes.of(OCTETS).ok_or(DecryptError::Damaged)?;
+    let key = decrypt(algorithm, bytes, password)?;
     PrivateKeyInfoRef::try_from(&key[..]).map_err(|_| DecryptError::Password)?;
     Ok(key)
 }
@@ -75,27 +72,28 @@ fn decrypt_pbes2(
     bytes: &[u8],
     password: &str,
 ) -> Result<Vec<u8>, DecryptError> {
-    let is_cheap = |it: &pbes2::Parameters| match &it.kdf {
-        pbes2::Kdf::Pbkdf2(it) => it.iteration_count <= ITERATIONS_MAX,
-        pbes2::Kdf::Scrypt(it) => {
-            let factors = [
-                it.cost_parameter,
-                it.block_size.into(),
-                it.parallelization.into(),
-            ];
-            it.cost_parameter > 1
-                && (1..=SCRYPT_COST_MAX).contains(&factors.map(u128::from).iter().product())
+    let parameters = pbes2::Parameters::from_der(parameters.raw);
+    let parameters = parameters.map_err(|_| DecryptError::Unsupported)?;
+    if !is_within_cost_limit(&parameters.kdf) {
+        return Err(DecryptError::Unsupported);
+    }
+
+    let plain = parameters.decrypt(password, bytes).ok();
+    let value = plain.and_then(|plain| der::from_ber(&plain));
+    value.ok_or(DecryptError::Password)
+}
+
+fn is_within_cost_limit(derivation: &pbes2::Kdf) -> bool {
+    match derivation {
+        pbes2::Kdf::Pbkdf2(pbkdf2) => pbkdf2.iteration_count <= ITERATIONS_MAX,
+        pbes2::Kdf::Scrypt(scrypt) => {
+            let cost = u128::from(scrypt.cost_parameter)
+                * u128::from(scrypt.block_size)
+                * u128::from(scrypt.parallelization);
+            scrypt.cost_parameter > 1 && (1..=SCRYPT_COST_MAX).contains(&cost)
         }
         _ => false,
-    };
-    let parameters = pbes2::Parameters::from_der(parameters.raw).ok();
-    let parameters = parameters
-        .filter(is_cheap)
-        .ok_or(DecryptError::Unsupported)?;
-    let plain = parameters.decrypt(password, bytes).ok();
-    plain
-        .and_then(|it| der::from_ber(&it))
-        .ok_or(DecryptError::Password)
+    }
 }
 
 fn decrypt_cbc<C: BlockCipherDecrypt + KeyInit>(
@@ -112,12 +110,8 @@ pub(super) fn check_mac(mac: Value<'_>, bytes: &[u8], password: &str) -> Result<
     let read = || {
         let [digest, salt, rounds] = mac.optional([SEQUENCE, OCTETS, der::INTEGER])?;
         let [hash, expected] = digest?.fields(SEQUENCE)?;
-        Some((
-            hash.algorithm()?.0,
-            expected.of(OCTETS)?,
-            salt?.content,
-            rounds,
-        ))
+        let (hash, _) = hash.algorithm()?;
+        Some((hash, expected.of(OCTETS)?, salt?.content, rounds))
     };
     let (hash, expected, salt, rounds) = read().ok_or(DecryptError::Damaged)?;
     let rounds = rounds.map_or(Ok(1), iterations)?;

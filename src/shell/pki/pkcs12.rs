@@ -2,7 +2,7 @@
 
 use rustls::pki_types::CertificateDer;
 
-use super::content::{KeyEntry, Pkcs8, StoreContent, TrustedEntry};
+use super::content::{KeyEntry, StoreContent, TrustedEntry, unlock_key};
 use super::der::{self, INTEGER, OCTETS, OID, SEQUENCE, SET, Value};
 use super::error::StoreError;
 use super::passwords;
@@ -142,7 +142,7 @@ impl Bags {
         for (at, bag) in self.keys.iter().enumerate() {
             let alias = alias(bag, at);
             let key = match (bag.is_encrypted, key_password) {
-                (true, Some(password)) => Some(Pkcs8::decrypt(&bag.value, password, &alias)?),
+                (true, Some(password)) => Some(unlock_key(&bag.value, password, &alias)?),
                 (true, None) => None,
                 (false, _) => Some(bag.value.clone().into()),
             };
@@ -167,15 +167,12 @@ impl Bags {
     fn chain(&self, key: &Bag, all: &[Certificate<'_>]) -> Vec<CertificateDer<'static>> {
         let bags = || self.certificates.iter();
         let name = |bag: &Bag| bag.name.as_deref().map(str::to_lowercase);
-        let key_bag = bags().find(|bag| key.id.is_some() && bag.id == key.id);
-        let key_bag =
-            key_bag.or_else(|| bags().find(|bag| key.name.is_some() && name(bag) == name(key)));
-        let is_only = key.id.is_none() && self.keys.len() == 1;
-        let key_bag = if is_only {
-            key_bag.or_else(|| bags().next())
-        } else {
-            key_bag
-        };
+        let by_id = bags().find(|bag| key.id.is_some() && bag.id == key.id);
+        let by_name = || bags().find(|bag| key.name.is_some() && name(bag) == name(key));
+        let mut key_bag = by_id.or_else(by_name);
+        if key_bag.is_none() && key.id.is_none() && self.keys.len() == 1 {
+            key_bag = bags().next();
+        }
 
         // The own certificate is in the chain even if it is malformed, so that a finding says why.
         let mut chain = Vec::from_iter(key_bag.map(|bag| CertificateDer::from(bag.value.clone())));

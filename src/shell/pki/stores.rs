@@ -2,7 +2,7 @@
 
 use rustls::pki_types::CertificateDer;
 
-use super::content::{Pkcs8, StoreContent};
+use super::content::{Pkcs8, StoreContent, unlock_key};
 use super::der::Value;
 use super::error::{ForeignFormat, PemError, StoreError};
 use super::{jks, pem, pkcs12};
@@ -65,9 +65,7 @@ pub(crate) fn pem_key(text: &str, password: Option<&str>) -> Result<Pkcs8, Store
         ("PRIVATE KEY", None) => Ok(section.bytes.into()),
         ("PRIVATE KEY", Some(_)) => Err(PemError::NeedlessPassword.into()),
         ("ENCRYPTED PRIVATE KEY", None) => Err(PemError::MissingPassword.into()),
-        ("ENCRYPTED PRIVATE KEY", Some(password)) => {
-            Pkcs8::decrypt(&section.bytes, password, "key")
-        }
+        ("ENCRYPTED PRIVATE KEY", Some(password)) => unlock_key(&section.bytes, password, "key"),
         (label, _) => {
             let label = pem::printable_label(label);
             Err(PemError::NotPkcs8 { label }.into())

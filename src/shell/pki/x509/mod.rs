@@ -56,10 +56,8 @@ impl<'a> Certificate<'a> {
         let (version, fields) = match &fields[..] {
             [first, rest @ ..] if first.tag == 0xa0 => {
                 let number = first.fields(0xa0).and_then(|[value]| value.number());
-                (
-                    field("version", number.filter(|number| *number < 3))? + 1,
-                    rest,
-                )
+                let number = field("version", number.filter(|number| *number < 3))?;
+                (number + 1, rest)
             }
             all => (1, all),
         };
@@ -81,16 +79,14 @@ impl<'a> Certificate<'a> {
 
         let times = validity.each(SEQUENCE, time::read);
         let [starts, ends] = field("validity", times.and_then(|times| times.try_into().ok()))?;
+        let serial = serial.of(INTEGER).filter(|bytes| !bytes.is_empty());
         let certificate = Self {
             raw,
             signed: signed.raw,
             algorithm: field("signature algorithm", Algorithm::read(algorithm))?,
             signature: field("signature", whole_bytes(signature))?,
             version,
-            serial: field(
-                "serial",
-                serial.of(INTEGER).filter(|bytes| !bytes.is_empty()),
-            )?,
+            serial: field("serial", serial)?,
             issuer: field("issuer", Name::read(issuer).filter(|name| !name.is_empty()))?,
             subject: field("subject", Name::read(subject))?,
             starts,
@@ -114,13 +110,10 @@ impl<'a> Certificate<'a> {
     pub(crate) fn names_issuer(&self, issuer: &Certificate<'_>) -> bool {
         let extensions = &self.extensions;
         let ids = extensions.authority_key_id.zip(issuer.extensions.key_id);
-        let serial = if issuer.version == 3 {
-            extensions.authority_serial
-        } else {
-            None
-        };
-        ids.is_none_or(|(wanted, id)| wanted == id)
-            && serial.is_none_or(|wanted| wanted == issuer.serial)
+        let serial = extensions.authority_serial;
+        let serial_fits =
+            issuer.version != 3 || serial.is_none_or(|serial| serial == issuer.serial);
+        ids.is_none_or(|(wanted, id)| wanted == id) && serial_fits
     }
 }
 

@@ -148,12 +148,8 @@ impl<'a> Attribute<'a> {
     }
 
     fn written(&self, naming: Naming) -> String {
-        let text = if self.value.tag == UNIVERSAL {
-            None
-        } else {
-            self.text.as_ref()
-        };
-        match (self.keyword(), text, naming) {
+        match (self.keyword(), &self.text, naming) {
+            _ if self.value.tag == UNIVERSAL => self.in_hex(),
             (Some(keyword), Some(text), Naming::Jdk25) => format!("{keyword}={}", escape(text)),
             (Some(keyword), Some(_), Naming::Jdk17) => {
                 let text = String::from_utf8_lossy(self.value.content);
@@ -211,10 +207,8 @@ pub(crate) fn utf16(bytes: &[u8]) -> Option<String> {
     let (units, []) = bytes.as_chunks() else {
         return None;
     };
-    String::from_utf16(&Vec::from_iter(
-        units.iter().copied().map(u16::from_be_bytes),
-    ))
-    .ok()
+    let units = Vec::from_iter(units.iter().copied().map(u16::from_be_bytes));
+    String::from_utf16(&units).ok()
 }
 
 /// Removes the differences between names that Java ignores: case and runs of spaces.
