@@ -80,7 +80,8 @@ impl ClientLogin {
             Mechanism::Scram(mechanism) => {
                 let (name, password) = user(&own, &entry, &mut findings);
                 if !name.is_empty() && !scram::is_name(&name) {
-                    let rule = "has a username that is not ASCII, which Kafka's SCRAM servers reject";
+                    let rule =
+                        "has a username that is not ASCII, which Kafka's SCRAM servers reject";
                     let fix = "use a username of ASCII letters";
                     findings.push(hidden(&own, Severity::Unsupported, rule, fix));
                 }

@@ -234,7 +234,10 @@ impl Offer {
             Mechanism::Gssapi => Server::Gssapi(gssapi::Acceptor::new(&scope, &entry)?),
         };
         let session_ms_max = session_ms.filter(|ms| *ms > 0).map(i64::unsigned_abs);
-        let offer = Self { session_ms_max, server };
+        let offer = Self {
+            session_ms_max,
+            server,
+        };
         Ok((offer, warnings))
     }
 }
@@ -248,7 +251,10 @@ pub(super) fn find(scope: &Scope, key: &str, name: &str) -> Result<Mechanism, Fi
     let shown = quote(name);
     let (mut rule, fix) = if name == "GSSAPI" {
         let fix = "use another mechanism, or build kraftd with the cargo feature gssapi";
-        ("GSSAPI (Kerberos) is not part of this build".to_owned(), fix)
+        (
+            "GSSAPI (Kerberos) is not part of this build".to_owned(),
+            fix,
+        )
     } else {
         let rule = format!("'{shown}' is not a SASL mechanism that Kafka supports");
         let fix = "use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI, in upper case";
@@ -287,6 +293,12 @@ pub(super) fn plugin(scope: &Scope, key: &str, builtin: &str, class: &str) -> Op
     let fix = "remove the config to use Kafka's default class, which is built in";
     (class != builtin).then(|| {
         let key = scope.name_of(key);
-        finding(Severity::Unsupported, key, Some(quote(class)), JAVA_PLUGIN, fix)
+        finding(
+            Severity::Unsupported,
+            key,
+            Some(quote(class)),
+            JAVA_PLUGIN,
+            fix,
+        )
     })
 }

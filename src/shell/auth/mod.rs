@@ -30,7 +30,13 @@ use crate::config::{Finding, FindingKind, Severity};
 const JAVA_PLUGIN: &str = "is a Java plugin, which cannot run in kraftd";
 
 /// A finding about the SASL config with the full name `key`. `value` must contain no secret.
-pub(crate) fn finding(severity: Severity, key: String, value: Option<String>, rule: &str, fix: &str) -> Finding {
+pub(crate) fn finding(
+    severity: Severity,
+    key: String,
+    value: Option<String>,
+    rule: &str,
+    fix: &str,
+) -> Finding {
     Finding {
         severity,
         kind: FindingKind::Authentication,
@@ -76,7 +82,10 @@ impl Login {
             name,
             ..Principal::default()
         };
-        Self { principal, expires_at }
+        Self {
+            principal,
+            expires_at,
+        }
     }
 }
 
@@ -94,7 +103,10 @@ pub struct LoginError {
 impl From<SaslServerError> for LoginError {
     /// A failure with a reason for the log. The client receives Java's generic message.
     fn from(reason: SaslServerError) -> Self {
-        Self { message: None, reason }
+        Self {
+            message: None,
+            reason,
+        }
     }
 }
 

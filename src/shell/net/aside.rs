@@ -49,11 +49,8 @@ pub(crate) async fn run<T: Send + 'static>(work: impl Future<Output = T> + Send 
     };
     let mut task = JoinSet::new();
     task.spawn_on(work, &aside);
-    match task
-        .join_next()
-        .await
-        .map(|ended| ended.map_err(JoinError::try_into_panic))
-    {
+    let ended = task.join_next().await;
+    match ended.map(|result| result.map_err(JoinError::try_into_panic)) {
         Some(Ok(result)) => result,
         Some(Err(Ok(reason))) => panic::resume_unwind(reason),
         // The process stops.

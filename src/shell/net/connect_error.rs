@@ -42,7 +42,9 @@ impl TlsFailure {
     #[must_use]
     pub const fn fix_at_server(self) -> Option<&'static str> {
         match self {
-            Self::ServerCertificateExpired => Some("renew the certificate in the server's keystore"),
+            Self::ServerCertificateExpired => {
+                Some("renew the certificate in the server's keystore")
+            }
             Self::ServerCertificateNotYetValid => Some(
                 "replace the certificate in the server's keystore, unless the clock of this \
                  machine is behind",
@@ -51,7 +53,9 @@ impl TlsFailure {
                 "give the server a certificate for that host, or connect to a name in its \
                  certificate",
             ),
-            Self::ServerCertificateInvalid => Some("replace the certificate in the server's keystore"),
+            Self::ServerCertificateInvalid => {
+                Some("replace the certificate in the server's keystore")
+            }
             Self::ServerNotTrusted | Self::ClientCertificateRejected | Self::Protocol => None,
         }
     }

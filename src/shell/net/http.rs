@@ -162,18 +162,12 @@ impl Client {
         proxy: Option<&Proxy>,
         call: &Call,
     ) -> Result<Response<Bytes>, TransportError> {
-        let connect = timeout(self.connect_timeout, self.connect(url, proxy));
-        let stream = connect.await.map_err(|_| TransportError::ConnectTimeout {
-            limit: self.connect_timeout,
-        })??;
+        let stream = timeout(self.connect_timeout, self.connect(url, proxy)).await;
+        let stream = stream.map_err(|_| TransportError::ConnectTimeout(self.connect_timeout))??;
 
         let request = request(url, proxy.is_some() && !url.is_tls, call)?;
-        let exchange = timeout(self.read_timeout, exchange(stream, request, call.bytes_max));
-        exchange
-            .await
-            .map_err(|_| TransportError::ResponseTimeout {
-                limit: self.read_timeout,
-            })?
+        let response = timeout(self.read_timeout, exchange(stream, request, call.bytes_max)).await;
+        response.map_err(|_| TransportError::ResponseTimeout(self.read_timeout))?
     }
 
     async fn connect(
@@ -209,7 +203,8 @@ async fn open_tunnel(tcp: &mut TcpStream, url: &HttpUrl) -> Result<(), Transport
     let request = Request::connect(target)
         .header(header::HOST, url.authority())
         .header(header::USER_AGENT, AGENT)
-        .body(Full::default())?;
+        .body(Full::default())
+        .map_err(TransportError::InvalidRequest)?;
 
     match exchange(tcp, request, BYTES_MAX).await?.status() {
         status if status.is_success() => Ok(()),
@@ -244,7 +239,7 @@ fn request(
             .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded"),
     };
     let body = Full::new(call.form.clone().unwrap_or_default());
-    Ok(request.body(body)?)
+    request.body(body).map_err(TransportError::InvalidRequest)
 }
 
 /// Sends one request on a new connection and returns the response.
@@ -259,10 +254,14 @@ async fn exchange(
         .allow_obsolete_multiline_headers_in_responses(true)
         .ignore_invalid_headers_in_responses(true)
         .handshake(TokioIo::new(stream));
-    let (mut sender, connection) = connection.await?;
+    let (mut sender, connection) = connection.await.map_err(TransportError::InvalidResponse)?;
     let mut response = pin!(async {
         let response = sender.send_request(request).await;
-        read_body(response?, bytes_max).await
+        read_body(
+            response.map_err(TransportError::InvalidResponse)?,
+            bytes_max,
+        )
+        .await
     });
     tokio::select! {
         response = &mut response => response,
@@ -276,16 +275,15 @@ async fn read_body(
     bytes_max: usize,
 ) -> Result<Response<Bytes>, TransportError> {
     let (head, mut body) = response.into_parts();
-    let has_length = [header::CONTENT_LENGTH, header::TRANSFER_ENCODING]
-        .iter()
-        .any(|name| head.headers.contains_key(name));
+    let has_length = head.headers.contains_key(header::CONTENT_LENGTH)
+        || head.headers.contains_key(header::TRANSFER_ENCODING);
     let mut bytes = Vec::new();
     while let Some(frame) = body.frame().await {
         let data = match frame {
             Ok(frame) => frame.into_data().unwrap_or_default(),
             // Many servers end such a body without TLS's close_notify.
             Err(error) if !has_length && is_end_of_stream(&error) => break,
-            Err(error) => return Err(error.into()),
+            Err(error) => return Err(TransportError::InvalidResponse(error)),
         };
         if bytes.len() + data.len() > bytes_max {
             return Err(TransportError::ResponseTooLarge { bytes_max });

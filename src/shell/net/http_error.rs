@@ -44,34 +44,22 @@ impl HttpError {
 pub enum TransportError {
     #[error("no connection: {cause}")]
     Connect { cause: io::Error },
-    #[error("no connection within {} ms", .limit.as_millis())]
-    ConnectTimeout { limit: Duration },
+    #[error("no connection within {} ms", .0.as_millis())]
+    ConnectTimeout(Duration),
     #[error("the proxy's response to CONNECT is {status}")]
     TunnelRefused { status: StatusCode },
     #[error("no TLS for this URL")]
     TlsMissing,
     #[error("{cause}")]
     Handshake { cause: io::Error },
-    #[error("{cause}")]
-    InvalidRequest { cause: hyper::http::Error },
-    #[error("no complete response within {} ms", .limit.as_millis())]
-    ResponseTimeout { limit: Duration },
-    #[error("no valid response: {}", with_source(.cause))]
-    InvalidResponse { cause: hyper::Error },
+    #[error("{0}")]
+    InvalidRequest(hyper::http::Error),
+    #[error("no complete response within {} ms", .0.as_millis())]
+    ResponseTimeout(Duration),
+    #[error("no valid response: {}", with_source(.0))]
+    InvalidResponse(hyper::Error),
     #[error("the response has more than {bytes_max} bytes")]
     ResponseTooLarge { bytes_max: usize },
-}
-
-impl From<hyper::Error> for TransportError {
-    fn from(cause: hyper::Error) -> Self {
-        Self::InvalidResponse { cause }
-    }
-}
-
-impl From<hyper::http::Error> for TransportError {
-    fn from(cause: hyper::http::Error) -> Self {
-        Self::InvalidRequest { cause }
-    }
 }
 
 /// The message of an error with that of its source, because hyper's own message names only the step

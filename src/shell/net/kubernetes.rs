@@ -115,11 +115,8 @@ fn account_file(name: &str, other: Option<&str>) -> anyhow::Result<String> {
 fn own_namespace() -> anyhow::Result<String> {
     let name = variable("KUBERNETES_NAMESPACE").map_or_else(|| account_file("namespace", None), Ok);
     let name = name.map_err(|error| anyhow!("the variable has no namespace, and {error:#}"))?;
-    ensure!(
-        is_name(&name),
-        "the pod's namespace \"{}\" is invalid",
-        quote(&name)
-    );
+    let shown = quote(&name);
+    ensure!(is_name(&name), "the pod's namespace \"{shown}\" is invalid");
     Ok(name)
 }
 
@@ -171,10 +168,10 @@ fn decode(kind: Kind, body: &[u8]) -> Option<Data> {
     let data: Option<BTreeMap<String, String>> =
         serde_json::from_value(object["data"].take()).ok()?;
     let values = data.into_iter().flatten().map(|(key, text)| match kind {
-        Kind::Secret => Some((
-            key,
-            String::from_utf8_lossy(&STANDARD.decode(text).ok()?).into(),
-        )),
+        Kind::Secret => {
+            let bytes = STANDARD.decode(text).ok()?;
+            Some((key, String::from_utf8_lossy(&bytes).into()))
+        }
         Kind::ConfigMap => Some((key, text)),
     });
     values.collect()

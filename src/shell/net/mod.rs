@@ -13,6 +13,4 @@ mod tls;
 pub use self::clock::wall_clock;
 pub use self::connect_error::TlsFailure;
 pub use self::stream::Stream;
-pub use self::tls::{
-    AcceptError, Expiry, SelfTest, Tls, TlsConfigError, Urgency, fuzz,
-};
+pub use self::tls::{AcceptError, Expiry, SelfTest, Tls, TlsConfigError, Urgency, fuzz};

@@ -127,10 +127,7 @@ impl TokenSource {
     ///
     /// # Errors
     /// If there is no token, or it has expired.
-    pub fn start(
-        &self,
-        now: Timestamp,
-    ) -> Result<Box<dyn ClientExchange>, SaslClientError> {
+    pub fn start(&self, now: Timestamp) -> Result<Box<dyn ClientExchange>, SaslClientError> {
         let token = self.current.load_full().ok_or(SaslClientError::NoToken)?;
         if token.expires <= now {
             return Err(SaslClientError::TokenExpired);

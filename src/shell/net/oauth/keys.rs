@@ -116,7 +116,10 @@ pub(super) async fn fetch(url: &HttpUrl, source: &KeySource) -> anyhow::Result<K
 
     let status = answer.status;
     let responder = answer.source;
-    ensure!(status == StatusCode::OK, "{responder}: the response is {status}");
+    ensure!(
+        status == StatusCode::OK,
+        "{responder}: the response is {status}"
+    );
     KeySet::parse(&answer.body).context(responder)
 }
 

@@ -13,6 +13,8 @@ use crate::pki::fold;
 /// The first rule that the change from `old` to `new` violates.
 pub(super) fn check(scope: &Scope, old: &Loaded, new: &Loaded) -> Result<(), Problem> {
     const STORE: &str = "ssl.keystore.location";
+    const TRUSTSTORE: &str = "ssl.truststore.location";
+
     let before = &old.entries;
     let after = &new.entries;
     if before.is_empty() != after.is_empty() {
@@ -21,11 +23,7 @@ pub(super) fn check(scope: &Scope, old: &Loaded, new: &Loaded) -> Result<(), Pro
     }
     if new.has_trust_store && !old.has_trust_store {
         let rule = "must not be added while kraftd is running";
-        return Err(Problem::error(
-            "ssl.truststore.location",
-            rule,
-            "restart kraftd",
-        ));
+        return Err(Problem::error(TRUSTSTORE, rule, "restart kraftd"));
     }
 
     let allows_subjects = scope.boolean("ssl.allow.dn.changes");

@@ -44,9 +44,8 @@ pub struct Expiry {
 impl Expiry {
     pub(super) fn new(subject: String, starts: UnixTime, ends: UnixTime) -> Self {
         let ms = |time: UnixTime| {
-            i64::try_from(time.as_secs())
-                .unwrap_or(i64::MAX)
-                .saturating_mul(1_000)
+            let seconds = i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
+            seconds.saturating_mul(1_000)
         };
         Self {
             subject,
@@ -59,13 +58,11 @@ impl Expiry {
     /// expire first.
     pub(crate) fn judge(chain: &[CertificateDer<'_>]) -> Option<Handshake> {
         let now = wall_clock();
-        let certificates = chain
-            .iter()
-            .filter_map(|bytes| Certificate::parse(bytes).ok());
-        let expiries = certificates
-            .map(|certificate| Self::new(String::new(), certificate.starts, certificate.ends))
-            .enumerate();
-        let used = expiries.filter(|(position, expiry)| *position == 0 || expiry.end > now);
+        let certificates = chain.iter().filter_map(|der| Certificate::parse(der).ok());
+        let expiries = certificates.map(|link| Self::new(String::new(), link.starts, link.ends));
+        let used = expiries
+            .enumerate()
+            .filter(|(position, expiry)| *position == 0 || expiry.end > now);
         let (_, first) = used.min_by_key(|(_, expiry)| expiry.end)?;
 
         Some(Handshake {

@@ -23,20 +23,13 @@ pub(super) fn names<'a>(certificate: &'a Certificate<'_>) -> Vec<GeneralName<'a>
         _ => false,
     });
 
-    let has_host = alternative
-        .iter()
-        .any(|name| matches!(name, GeneralName::Host(_)));
-    let common = if has_host {
-        None
-    } else {
-        common.map(GeneralName::Host)
-    };
-    common.into_iter().chain(usable.cloned()).collect()
-}
-
-/// Joins names with commas, for messages.
-pub(super) fn list(names: &[GeneralName<'_>]) -> String {
-    Vec::from_iter(names.iter().map(ToString::to_string)).join(", ")
+    let mut names = Vec::new();
+    let is_host = |name: &GeneralName<'_>| matches!(name, GeneralName::Host(_));
+    if !alternative.iter().any(is_host) {
+        names.extend(common.map(GeneralName::Host));
+    }
+    names.extend(usable.cloned());
+    names
 }
 
 /// The names that match a host. Name constraints apply to the same list.
@@ -107,11 +100,8 @@ pub(super) fn reaches(pattern: &str, domain: &str) -> bool {
 fn matches(pattern: &str, host: &str) -> bool {
     let pattern = pattern.to_ascii_lowercase();
     let host = host.to_ascii_lowercase();
-    if pattern
-        .rsplit('.')
-        .next()
-        .is_some_and(|last| last.contains('*'))
-    {
+    let last_label = pattern.rsplit('.').next().unwrap_or_default();
+    if last_label.contains('*') {
         return false;
     }
 

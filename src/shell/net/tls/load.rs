@@ -11,7 +11,7 @@ use rustls::{ClientConfig, ServerConfig};
 
 use super::expiry::Urgency;
 use super::own::{OwnKey, OwnKeys};
-use super::principals::{self, Principals};
+use super::principals::{self, CHECK_ACLS, Principals};
 use super::rules::Rules;
 use super::settings::{ClientAuth, Settings, Source, Usage};
 use super::trust::Trust;
@@ -20,8 +20,7 @@ use super::{outdated, signature, sources, words};
 use crate::config::report::{Problem, Report};
 use crate::config::{Finding, Scope, SecurityProtocol, Severity, jvm};
 use crate::net::wall_clock;
-use crate::pki::StoreContent;
-use crate::pki::{Certificate, Naming};
+use crate::pki::{Certificate, Naming, StoreContent};
 
 /// The data for handshakes, built from one state of the settings and files.
 pub(super) struct Loaded {
@@ -77,11 +76,8 @@ fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
     }
     let unusable = |error: rustls::Error| {
         let rule = format!("has no version that is compatible with the cipher suites: {error}");
-        Problem::dead(
-            "ssl.enabled.protocols",
-            rule,
-            "remove both this config and ssl.cipher.suites",
-        )
+        let fix = "remove both this config and ssl.cipher.suites";
+        Problem::dead("ssl.enabled.protocols", rule, fix)
     };
     let server = ServerConfig::builder_with_provider(Arc::clone(&settings.provider));
     let server = report.take(server.with_protocol_versions(versions).map_err(unusable))?;
@@ -144,11 +140,8 @@ fn own_keys(
     let at = keys_setting(Some(source));
     if content.keys.is_empty() {
         let rule = "is a keystore without a private key";
-        report.add(Problem::dead(
-            at,
-            rule,
-            "use the keystore that contains the private key, not the truststore",
-        ));
+        let fix = "use the keystore that contains the private key, not the truststore";
+        report.add(Problem::dead(at, rule, fix));
         return None;
     }
 
@@ -202,35 +195,24 @@ fn warn_of_readers(report: &mut Report<'_>, at: &'static str, source: &Source) {
 
 fn warn_of_forms(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey], checks_host: bool) {
     for key in keys {
-        let certificate = key
-            .certified
-            .cert
-            .first()
-            .and_then(|it| Certificate::parse(it).ok());
-        if let Some(why) = certificate.and_then(|it| outdated::reason(&it, checks_host)) {
-            let rule = format!(
-                "has the certificate of \"{}\", which {why}",
-                quote(&key.subject)
-            );
-            report.add(Problem::warning(at, rule, outdated::RENEW));
+        if let Some(certificate) = key.certificate()
+            && let Some(why) = outdated::reason(&certificate, checks_host)
+        {
+            report.add(Problem::warning(at, key.rule(why), outdated::RENEW));
         }
     }
 }
 
 fn warn_of_dates(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey]) {
     for key in keys {
-        let starts = key.starts;
-        let ends = key.ends;
         let when = match key.expiry().urgency(wall_clock()) {
-            Urgency::Expired => format!("expired on {}", words::date(ends)),
-            Urgency::None if starts <= UnixTime::now() => continue,
-            Urgency::None => format!("is not valid before {}", words::date(starts)),
-            _ => format!("expires on {}", words::date(ends)),
+            Urgency::Expired => format!("expired on {}", words::date(key.ends)),
+            Urgency::None if key.starts <= UnixTime::now() => continue,
+            Urgency::None => format!("is not valid before {}", words::date(key.starts)),
+            _ => format!("expires on {}", words::date(key.ends)),
         };
-
-        let subject = quote(&key.subject);
-        let rule = format!("has the certificate of \"{subject}\", which {when}");
-        report.add(Problem::warning(at, rule, "renew the certificate"));
+        let fix = "renew the certificate";
+        report.add(Problem::warning(at, key.rule(&when), fix));
     }
 }
 
@@ -322,10 +304,7 @@ fn warn_of_subjects<'a>(
     if let Some(first) = differences.next() {
         let count = differences.count() + 1;
         let rule = format!("has a certificate with {first} (such certificates: {count})");
-        let fix = format!(
-            "for each client with such a subject, {}",
-            principals::CHECK_ACLS
-        );
+        let fix = format!("for each client with such a subject, {CHECK_ACLS}");
         report.add(Problem::warning(at, rule, fix));
     }
 }

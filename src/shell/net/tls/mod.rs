@@ -124,12 +124,11 @@ impl Tls {
 
     fn reload_at(&self, scope: &Scope, now: UnixTime) -> Result<bool, TlsConfigError> {
         let Shared { loaded, watch } = &*self.shared;
-        let new = watch.load(scope, &loaded.load(), now)?;
-        let is_new = new.is_some();
-        if let Some(new) = new {
-            loaded.store(Arc::new(new));
-        }
-        Ok(is_new)
+        let Some(new) = watch.load(scope, &loaded.load(), now)? else {
+            return Ok(false);
+        };
+        loaded.store(Arc::new(new));
+        Ok(true)
     }
 
     /// Performs the handshake with a client. The principal comes from its certificate; it is

@@ -62,7 +62,7 @@ pub(super) fn check_strictly<'a>(
 }
 
 /// The subjects of the peers that caused a warning.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Warnings(Mutex<BTreeSet<String>>);
 
 impl Warnings {

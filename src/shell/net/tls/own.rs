@@ -1,7 +1,7 @@
 //! This node's own keys and certificates, and their selection in a handshake.
 
-use std::fmt;
 use std::sync::{Arc, OnceLock};
+use std::{fmt, iter};
 
 use kraftd_core::types::quote;
 use rustls::client::ResolvesClientCert;
@@ -83,11 +83,9 @@ impl OwnKey {
         let chain = entry.chain.iter();
         let chain = Vec::from_iter(chain.filter_map(|der| Certificate::parse(der).ok()));
         let valid = chain.iter().filter(|link| link.ends > UnixTime::now());
-        let first_to_end = [&certificate]
-            .into_iter()
-            .chain(valid)
-            .min_by_key(|link| link.ends);
-        let first_to_end = first_to_end.unwrap_or(&certificate);
+        let used = iter::once(&certificate).chain(valid);
+        let first_to_end = used.min_by_key(|link| link.ends).unwrap_or(&certificate);
+        let issuers = chain.iter().map(|link| link.issuer.canonical.clone());
 
         Ok(Self {
             subject: certificate.subject.to_string(),
@@ -95,13 +93,21 @@ impl OwnKey {
             starts: certificate.starts,
             ends: first_to_end.ends,
             lifetime_starts: first_to_end.starts,
-            issuers: chain
-                .iter()
-                .map(|link| link.issuer.canonical.clone())
-                .collect(),
+            issuers: issuers.collect(),
             alias: entry.alias,
             certified: Arc::new(CertifiedKey::new(entry.chain.clone(), key)),
         })
+    }
+
+    /// The key's own certificate, which is the first of its chain.
+    pub(super) fn certificate(&self) -> Option<Certificate<'_>> {
+        Certificate::parse(self.certified.cert.first()?).ok()
+    }
+
+    /// The rule of a finding about the certificate. `why` is a predicate of the certificate.
+    pub(super) fn rule(&self, why: &str) -> String {
+        let subject = quote(&self.subject);
+        format!("has the certificate of \"{subject}\", which {why}")
     }
 
     pub(super) fn expiry(&self) -> Expiry {
@@ -119,16 +125,10 @@ impl fmt::Display for OwnKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let subject = quote(&self.subject);
         let ends = words::date(self.ends);
-        let names = match self
-            .certified
-            .cert
-            .first()
-            .map(|der| Certificate::parse(der))
-        {
-            Some(Ok(certificate)) => host::list(&host::names(&certificate)),
-            _ => String::new(),
-        };
-        write!(f, "\"{subject}\" for {}, valid until {ends}", quote(&names))
+        let certificate = self.certificate();
+        let names = certificate.iter().flat_map(host::names);
+        let names = quote(&Vec::from_iter(names.map(|name| name.to_string())).join(", "));
+        write!(f, "\"{subject}\" for {names}, valid until {ends}")
     }
 }
 
@@ -180,9 +180,7 @@ impl ResolvesClientCert for Offer {
         authorities: &[&[u8]],
         schemes: &[SignatureScheme],
     ) -> Option<Arc<CertifiedKey>> {
-        let authorities = authorities.iter();
-        let authorities = authorities.filter_map(|name| Name::parse(name));
-        let authorities: Vec<_> = authorities.collect();
+        let authorities = Vec::from_iter(authorities.iter().filter_map(|name| Name::parse(name)));
         let names: Vec<_> = authorities.iter().map(|it| &it.canonical).collect();
         let fits =
             |key: &OwnKey| names.is_empty() || key.issuers.iter().any(|it| names.contains(&it));

@@ -97,17 +97,15 @@ pub(super) fn check_purpose(certificate: &Certificate<'_>, role: Role) -> Result
 }
 
 fn check_dates(certificate: &Certificate<'_>, now: UnixTime) -> Result<(), Rejection> {
-    match (certificate.starts, certificate.ends) {
-        (_, end) if now > end => {
-            let why = format!("expired on {}", words::date(end));
-            Err(Rejection::of(Cause::Expired, why))
-        }
-        (start, _) if now < start => {
-            let why = format!("is not valid before {}", words::date(start));
-            Err(Rejection::of(Cause::NotYetValid, why))
-        }
-        _ => Ok(()),
+    if now > certificate.ends {
+        let why = format!("expired on {}", words::date(certificate.ends));
+        return Err(Rejection::of(Cause::Expired, why));
     }
+    if now < certificate.starts {
+        let why = format!("is not valid before {}", words::date(certificate.starts));
+        return Err(Rejection::of(Cause::NotYetValid, why));
+    }
+    Ok(())
 }
 
 fn check_extensions(certificate: &Certificate<'_>) -> Result<(), Rejection> {

@@ -3,7 +3,6 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::{Mutex, PoisonError};
 
-use kraftd_core::types::quote;
 use rustls::pki_types::UnixTime;
 
 use super::error::TlsConfigError;
@@ -145,17 +144,14 @@ impl Watch {
 }
 
 fn texts(scope: &Scope) -> Vec<Option<Secret>> {
-    let texts = KEYS.iter().map(|key| scope.set(key).cloned());
-    texts.collect()
+    KEYS.iter().map(|key| scope.set(key).cloned()).collect()
 }
 
 /// Pairs each of `texts` that is set with the full name of its config.
 fn changed(scope: &Scope, texts: &[Option<Secret>]) -> Vec<(String, String)> {
-    let texts = KEYS.iter().zip(texts);
-    let texts = texts.filter_map(|(key, text)| Some((key, text.as_ref()?)));
-    texts
-        .map(|(key, text)| (scope.name_of(key), text.0.clone()))
-        .collect()
+    let pairs = KEYS.iter().zip(texts);
+    let set = pairs.filter_map(|(key, text)| Some((scope.name_of(key), text.clone()?.0)));
+    set.collect()
 }
 
 /// Rejects new certificates outside their validity. Those in use already are kept: a changed trust
@@ -167,18 +163,20 @@ fn check_dates(
     retry_at: &mut Option<UnixTime>,
 ) -> Result<(), Problem> {
     for key in &new.keys.0 {
-        let mut used = old.keys.0.iter();
-        let when = match () {
-            () if used.any(|it| it.certified.cert == key.certified.cert) => continue,
-            () if now > key.ends => format!("expired on {}", words::date(key.ends)),
-            () if now < key.starts => {
-                *retry_at = Some(key.starts);
-                format!("is not valid before {}", words::date(key.starts))
-            }
-            () => continue,
+        let mut in_use = old.keys.0.iter();
+        if in_use.any(|used| used.certified.cert == key.certified.cert) {
+            continue;
+        }
+
+        let when = if now > key.ends {
+            format!("expired on {}", words::date(key.ends))
+        } else if now < key.starts {
+            *retry_at = Some(key.starts);
+            format!("is not valid before {}", words::date(key.starts))
+        } else {
+            continue;
         };
-        let subject = quote(&key.subject);
-        let rule = format!("has the certificate of \"{subject}\", which {when}");
+        let rule = key.rule(&when);
         let fix = "use a certificate that is currently valid";
         return Err(Problem::error("ssl.keystore.location", rule, fix));
     }

@@ -79,22 +79,15 @@ impl Rule {
         let replacement = group(4);
         let compiled = Pattern::new(pattern).map_err(|reason| {
             let rule = format!("has a pattern that kraftd does not support: {reason}");
-            Problem::dead(
-                KEY,
-                rule,
-                format!("rewrite \"{}\" without that construct", quote(pattern)),
-            )
+            let fix = format!("rewrite \"{}\" without that construct", quote(pattern));
+            Problem::dead(KEY, rule, fix)
         })?;
-        let replacement =
-            Replacement::of_principal(replacement, &compiled.part).ok_or_else(|| {
-                let rule = format!("has the replacement \"{}\"", quote(replacement));
-                let rule = format!("{rule}, in which a $ does not refer to a group of the pattern");
-                Problem::dead(
-                    KEY,
-                    rule,
-                    "refer to a group that the pattern has, or write \\$",
-                )
-            })?;
+        let Some(replacement) = Replacement::of_principal(replacement, &compiled.part) else {
+            let rule = format!("has the replacement \"{}\"", quote(replacement));
+            let rule = format!("{rule}, in which a $ does not refer to a group of the pattern");
+            let fix = "refer to a group that the pattern has, or write \\$";
+            return Err(Problem::dead(KEY, rule, fix));
+        };
 
         Ok(Some(Self::Replace {
             pattern: compiled,

@@ -1,7 +1,6 @@
 //! Whether a node with the same settings would accept this node's certificate. Controllers connect
 //! to each other in both directions, and open connections hide a certificate that cannot work.
 
-use kraftd_core::types::quote;
 use rustls::pki_types::UnixTime;
 
 use super::host;
@@ -10,7 +9,6 @@ use super::own::OwnKey;
 use super::words::{self, Role};
 use crate::config::Severity;
 use crate::config::report::Problem;
-use crate::pki::Certificate;
 
 const REPLACE: &str = "replace such certificates of all controllers, brokers and tools before you \
                        switch to kraftd, even if the JVM accepts them";
@@ -61,8 +59,8 @@ impl SelfTest {
             return [Ok(()), Ok(()), Ok(()), Ok(())];
         };
 
-        let mut keys = loaded.keys.0.iter();
-        let client = keys.find(|key| check_chain(loaded, key, Role::Client, None, now).is_ok());
+        let as_client = |key: &OwnKey| check_chain(loaded, key, Role::Client, None, now);
+        let client = loaded.keys.0.iter().find(|key| as_client(key).is_ok());
         let client = loaded.checks_clients.then_some(client.unwrap_or(first));
         let host = if loaded.checks_host {
             self.host.as_deref()
@@ -73,21 +71,17 @@ impl SelfTest {
         [
             check_chain(loaded, first, Role::Server, host, now),
             host.map_or(Ok(()), |host| check_host(loaded, first, host)),
-            client.map_or(Ok(()), |key| {
-                check_chain(loaded, key, Role::Client, None, now)
-            }),
+            client.map_or(Ok(()), as_client),
             client.map_or(Ok(()), |key| check_principal(loaded, key)),
         ]
     }
 }
 
 fn problem(loaded: &Loaded, key: &OwnKey, role: Role, why: &str, fix: &str) -> Problem {
-    let rule = format!(
-        "has the certificate of \"{}\", which {why}, so controllers with the same TLS configs \
-         reject this node as a {}",
-        quote(&key.subject),
-        words::peer(role)
-    );
+    let rule = key.rule(why);
+    let peer = words::peer(role);
+    let rule =
+        format!("{rule}, so controllers with the same TLS configs reject this node as a {peer}");
     Problem::error(loaded.keys_setting, rule, fix)
 }
 
@@ -118,21 +112,15 @@ fn check_chain(
 }
 
 fn check_host(loaded: &Loaded, key: &OwnKey, host: &str) -> Result<(), Problem> {
-    let certificate = key
-        .certified
-        .cert
-        .first()
-        .and_then(|it| Certificate::parse(it).ok());
-    let verdict = certificate.map_or(Ok(()), |it| host::check(&it, host));
+    let certificate = key.certificate();
+    let verdict = certificate.map_or(Ok(()), |certificate| host::check(&certificate, host));
     let fix = "add the host to subjectAltName, or use another host";
     verdict.map_err(|mismatch| problem(loaded, key, Role::Server, &mismatch.to_string(), fix))
 }
 
 fn check_principal(loaded: &Loaded, key: &OwnKey) -> Result<(), Problem> {
-    let certificate = key.certified.cert.first();
-    let certificate = certificate.and_then(|it| Certificate::parse(it).ok());
-    let both = loaded.principals.as_ref().zip(certificate);
-    if both.is_none_or(|(principals, it)| principals.map(&it.subject).is_some()) {
+    let both = loaded.principals.as_ref().zip(key.certificate());
+    if both.is_none_or(|(principals, certificate)| principals.map(&certificate.subject).is_some()) {
         return Ok(());
     }
     let why = "matches no rule of ssl.principal.mapping.rules";

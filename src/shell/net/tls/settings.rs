@@ -9,7 +9,7 @@ use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 
 use crate::config::report::{Problem, Report};
-use crate::config::{Secret, SecurityProtocol, Severity};
+use crate::config::{Scope, Secret, SecurityProtocol};
 use crate::pki::Naming;
 
 pub(super) const NAMING: &str = "kraftd.ssl.subject.names";
@@ -67,10 +67,8 @@ impl Settings {
     /// Reads the TLS configs. Returns `None` if a problem makes them unusable.
     pub(super) fn read(report: &mut Report<'_>, usage: Usage) -> Option<Self> {
         let scope = report.scope;
-        let keys = key_source(report, usage);
-        let keys = report.take(keys);
-        let trust = trust_source(report);
-        let trust = report.take(trust);
+        let keys = report.take(key_source(scope, usage));
+        let trust = report.take(trust_source(scope));
         let client_auth = match usage {
             // On SASL listeners, only the key with the listener's prefix applies.
             Usage::Listener(SecurityProtocol::SaslSsl)
@@ -103,24 +101,14 @@ impl Settings {
     }
 }
 
-fn store_type(report: &Report<'_>, key: &str) -> String {
-    report.scope.text(key).unwrap_or_default()
-}
-
-/// Checks the type of a keystore or truststore. PEM must be in capitals; Java's own types may be in
-/// any case.
-fn check_type(key: &'static str, kind: &str) -> Result<(), Problem> {
-    match kind {
-        "PEM" => Ok(()),
-        kind if ["JKS", "PKCS12"]
-            .iter()
-            .any(|it| it.eq_ignore_ascii_case(kind)) =>
-        {
-            Ok(())
-        }
-        kind if kind.eq_ignore_ascii_case("PEM") => {
-            Err(Problem::error(key, "must be in upper case", "write PEM"))
-        }
+/// Checks the type of a keystore or truststore, and returns whether it is PEM. PEM must be in
+/// capitals; Java's own types may be in any case.
+fn is_pem_type(scope: &Scope, key: &'static str) -> Result<bool, Problem> {
+    let written = scope.text(key).unwrap_or_default();
+    match written.to_ascii_uppercase().as_str() {
+        "JKS" | "PKCS12" => Ok(false),
+        "PEM" if written == "PEM" => Ok(true),
+        "PEM" => Err(Problem::error(key, "must be in upper case", "write PEM")),
         _ => {
             let rule = "must be JKS, PKCS12 or PEM";
             let fix = "convert the file with: keytool -importkeystore -deststoretype PKCS12";
@@ -129,18 +117,13 @@ fn check_type(key: &'static str, kind: &str) -> Result<(), Problem> {
     }
 }
 
-fn key_source(report: &Report<'_>, usage: Usage) -> Result<Option<Source>, Problem> {
-    const TYPE: &str = "ssl.keystore.type";
+fn key_source(scope: &Scope, usage: Usage) -> Result<Option<Source>, Problem> {
     const PATH: &str = "ssl.keystore.location";
     const PASSWORD: &str = "ssl.keystore.password";
     const KEY: &str = "ssl.keystore.key";
     const CHAIN: &str = "ssl.keystore.certificate.chain";
 
-    let scope = report.scope;
-    let kind = store_type(report, TYPE);
-    check_type(TYPE, &kind)?;
-    let is_pem = kind == "PEM";
-
+    let is_pem = is_pem_type(scope, "ssl.keystore.type")?;
     let path = scope.text(PATH);
     let password = scope.secret(PASSWORD);
     let key = scope.secret(KEY);
@@ -158,11 +141,8 @@ fn key_source(report: &Report<'_>, usage: Usage) -> Result<Option<Source>, Probl
         }
         (_, Some(_), None) => {
             let rule = "needs ssl.keystore.certificate.chain too";
-            Err(Problem::error(
-                KEY,
-                rule,
-                "set ssl.keystore.certificate.chain to the certificates",
-            ))
+            let fix = "set ssl.keystore.certificate.chain to the certificates";
+            Err(Problem::error(KEY, rule, fix))
         }
         (Some(_), Some(_), _) => {
             let rule = "must not be set together with ssl.keystore.key";
@@ -174,11 +154,8 @@ fn key_source(report: &Report<'_>, usage: Usage) -> Result<Option<Source>, Probl
         })),
         (_, None, Some(_)) => {
             let rule = "needs ssl.keystore.key too";
-            Err(Problem::error(
-                CHAIN,
-                rule,
-                "set ssl.keystore.key to the private key",
-            ))
+            let fix = "set ssl.keystore.key to the private key";
+            Err(Problem::error(CHAIN, rule, fix))
         }
         (Some(path), None, None) if is_pem => Ok(Some(Source::PemFile(path.into()))),
         (Some(path), None, None) => match password {
@@ -204,17 +181,12 @@ fn key_source(report: &Report<'_>, usage: Usage) -> Result<Option<Source>, Probl
     }
 }
 
-fn trust_source(report: &Report<'_>) -> Result<Option<Source>, Problem> {
-    const TYPE: &str = "ssl.truststore.type";
+fn trust_source(scope: &Scope) -> Result<Option<Source>, Problem> {
     const PATH: &str = "ssl.truststore.location";
     const PASSWORD: &str = "ssl.truststore.password";
     const CERTIFICATES: &str = "ssl.truststore.certificates";
 
-    let scope = report.scope;
-    let kind = store_type(report, TYPE);
-    check_type(TYPE, &kind)?;
-    let is_pem = kind == "PEM";
-
+    let is_pem = is_pem_type(scope, "ssl.truststore.type")?;
     let path = scope.text(PATH);
     let password = scope.secret(PASSWORD);
     let certificates = scope.secret(CERTIFICATES);
@@ -243,11 +215,8 @@ fn trust_source(report: &Report<'_>) -> Result<Option<Source>, Problem> {
         })),
         (None, None) if password.is_some() => {
             let rule = "is set without ssl.truststore.location";
-            Err(Problem::error(
-                PASSWORD,
-                rule,
-                "set the location, or remove the password",
-            ))
+            let fix = "set the location, or remove the password";
+            Err(Problem::error(PASSWORD, rule, fix))
         }
         (None, None) => Ok(None),
     }
@@ -288,21 +257,14 @@ fn versions(report: &mut Report<'_>) -> Vec<&'static SupportedProtocolVersion> {
 
     if !ignored.is_empty() {
         let names = ignored.join(", ");
-        let (severity, rule) = if enabled.is_empty() {
-            (
-                Severity::Unsupported,
-                "has only protocols that are no longer secure",
-            )
+        let fix = "use TLSv1.2 and TLSv1.3";
+        if enabled.is_empty() {
+            let rule = format!("has only protocols that are no longer secure: {names}");
+            report.add(Problem::dead(KEY, rule, fix));
         } else {
-            (
-                Severity::Warning,
-                "has protocols that are ignored, as they are not secure",
-            )
-        };
-        report.add(Problem {
-            severity,
-            ..Problem::dead(KEY, format!("{rule}: {names}"), "use TLSv1.2 and TLSv1.3")
-        });
+            let rule = format!("has protocols that are ignored, as they are not secure: {names}");
+            report.add(Problem::warning(KEY, rule, fix));
+        }
     }
     enabled
 }
@@ -315,37 +277,35 @@ fn provider(
     const KEY: &str = "ssl.cipher.suites";
     let mut provider = default_provider();
     let names = report.scope.list(KEY);
-    if !names.is_empty() {
-        let mut enabled = Vec::new();
-        let mut unknown = Vec::new();
-        for name in names {
-            let mut suites = provider.cipher_suites.iter();
-            match suites.find(|suite| suite_name(suite) == name) {
-                Some(suite) => enabled.push(*suite),
-                None => unknown.push(name),
-            }
-        }
-
-        let usable = enabled
-            .iter()
-            .any(|suite| versions.contains(&suite.version()));
-        let known: Vec<_> = provider.cipher_suites.iter().map(suite_name).collect();
-        let fix = format!("choose from {}", known.join(", "));
-        if !usable {
-            let rule = "has no cipher suite that kraftd can use with ssl.enabled.protocols";
-            report.add(Problem::dead(KEY, rule, fix));
-            return None;
-        }
-        if !unknown.is_empty() {
-            let rule = format!(
-                "has cipher suites that are ignored: {}",
-                quote(&unknown.join(", "))
-            );
-            report.add(Problem::warning(KEY, rule, fix));
-        }
-
-        provider.cipher_suites = enabled;
+    if names.is_empty() {
+        return Some(Arc::new(provider));
     }
+
+    let mut enabled = Vec::new();
+    let mut unknown = Vec::new();
+    for name in names {
+        let mut suites = provider.cipher_suites.iter();
+        match suites.find(|suite| suite_name(suite) == name) {
+            Some(suite) => enabled.push(*suite),
+            None => unknown.push(name),
+        }
+    }
+
+    let known: Vec<_> = provider.cipher_suites.iter().map(suite_name).collect();
+    let fix = format!("choose from {}", known.join(", "));
+    let is_usable = |suite: &SupportedCipherSuite| versions.contains(&suite.version());
+    if !enabled.iter().any(is_usable) {
+        let rule = "has no cipher suite that kraftd can use with ssl.enabled.protocols";
+        report.add(Problem::dead(KEY, rule, fix));
+        return None;
+    }
+    if !unknown.is_empty() {
+        let unknown = quote(&unknown.join(", "));
+        let rule = format!("has cipher suites that are ignored: {unknown}");
+        report.add(Problem::warning(KEY, rule, fix));
+    }
+
+    provider.cipher_suites = enabled;
     Some(Arc::new(provider))
 }
 

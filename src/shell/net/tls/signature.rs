@@ -134,10 +134,9 @@ fn signature_type(
         "2.16.840.1.101.3.4.2.1" => (alg_id::RSA_PSS_SHA256, 32),
         "2.16.840.1.101.3.4.2.2" => (alg_id::RSA_PSS_SHA384, 48),
         "2.16.840.1.101.3.4.2.3" => (alg_id::RSA_PSS_SHA512, 64),
-        other => {
-            return Err(Unsupported::Algorithm {
-                id: other.to_owned(),
-            });
+        _ => {
+            let id = pss.hash.clone();
+            return Err(Unsupported::Algorithm { id });
         }
     };
     if pss.mask_hash != pss.hash {

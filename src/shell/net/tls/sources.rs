@@ -12,23 +12,24 @@ use crate::config::report::Problem;
 use crate::config::{Secret, jvm};
 use crate::pki::{self, ForeignFormat, KeyEntry, PemError, StoreContent, StoreError};
 
-/// The names of the keys that configure a store.
+/// The names of the configs of a keystore or truststore, for findings.
 struct Names {
     location: &'static str,
     password: &'static str,
-    certificates: &'static str,
+    /// The config that has the PEM text if there is no file.
+    pem_text: &'static str,
 }
 
 const KEY_STORE: Names = Names {
     location: "ssl.keystore.location",
     password: "ssl.keystore.password",
-    certificates: "ssl.keystore.certificate.chain",
+    pem_text: "ssl.keystore.certificate.chain",
 };
 
 const TRUST_STORE: Names = Names {
     location: "ssl.truststore.location",
     password: "ssl.truststore.password",
-    certificates: "ssl.truststore.certificates",
+    pem_text: "ssl.truststore.certificates",
 };
 
 pub(super) const NOTHING_TRUSTED: &str = "is a truststore without a trusted certificate entry";
@@ -50,32 +51,26 @@ pub(super) fn read_keys(
         Source::Store { path, password } => {
             let password = text(password.as_ref());
             let content = pki::read_store(&read(names, path)?, password, key_password.or(password));
-            return content.map_err(|error| problem(error, names, Some(path), password));
+            return content.map_err(|error| problem(error, names, source));
         }
         Source::PemFile(path) => {
             let text = String::from_utf8_lossy(&read(names, path)?).into_owned();
-            let text = Secret(text);
             (text.clone(), text)
         }
         Source::PemText { certificates, key } => {
-            let key = key.clone();
-            (
-                certificates.clone(),
-                key.unwrap_or_else(|| Secret(String::new())),
-            )
+            let key = text(key.as_ref()).unwrap_or_default();
+            (certificates.0.clone(), key.to_owned())
         }
     };
-    let path = source.path().map(|it| it.as_path());
-    let failed = |at: &'static str| {
-        let location = if path.is_some() { names.location } else { at };
-        let names = Names {
-            location,
-            ..KEY_STORE
-        };
-        move |error| problem(error, &names, path, None)
+
+    let key_names = Names {
+        pem_text: "ssl.keystore.key",
+        ..KEY_STORE
     };
-    let key = pki::pem_key(&key.0, key_password).map_err(failed("ssl.keystore.key"))?;
-    let chain = pki::pem_certificates(&certificates.0).map_err(failed(names.certificates))?;
+    let key =
+        pki::pem_key(&key, key_password).map_err(|error| problem(error, &key_names, source))?;
+    let chain =
+        pki::pem_certificates(&certificates).map_err(|error| problem(error, names, source))?;
     Ok(StoreContent {
         keys: vec![KeyEntry {
             alias: "kafka".to_owned(),
@@ -90,41 +85,28 @@ pub(super) fn read_keys(
 /// certificate.
 pub(super) fn read_trust(source: &Source) -> Result<Vec<CertificateDer<'static>>, Problem> {
     let names = &TRUST_STORE;
-    let (certificates, path) = match source {
+    let certificates = match source {
         Source::Store { path, password } => {
             let password = text(password.as_ref());
             let content = pki::read_store(&read(names, path)?, password, None);
-            let content = content.map_err(|error| problem(error, names, Some(path), password))?;
+            let content = content.map_err(|error| problem(error, names, source))?;
             let own = content.keys.into_iter();
             let own = own.filter_map(|entry| entry.chain.into_iter().next());
             let trusted = content.trusted.into_iter().map(|entry| entry.certificate);
             return Ok(trusted.chain(own).collect());
         }
-        Source::PemFile(path) => {
-            let text = String::from_utf8_lossy(&read(names, path)?).into_owned();
-            (text, Some(path.as_path()))
-        }
-        Source::PemText { certificates, .. } => (certificates.0.clone(), None),
+        Source::PemFile(path) => String::from_utf8_lossy(&read(names, path)?).into_owned(),
+        Source::PemText { certificates, .. } => certificates.0.clone(),
     };
-    pki::pem_certificates(&certificates).map_err(|error| {
-        let location = match path {
-            Some(_) => names.location,
-            None => names.certificates,
-        };
-        let names = Names {
-            location,
-            ..TRUST_STORE
-        };
-        problem(error, &names, path, None)
-    })
+    pki::pem_certificates(&certificates).map_err(|error| problem(error, names, source))
 }
 
 /// Rejects the option with which a JVM checks revocation lists and OCSP.
 pub(super) fn check_revocation(options: &jvm::Options) -> Option<Problem> {
     const PROPERTY: &str = "com.sun.net.ssl.checkRevocation";
-    options
-        .property(PROPERTY)
-        .filter(|it| it.eq_ignore_ascii_case("true"))?;
+    if !options.property(PROPERTY)?.eq_ignore_ascii_case("true") {
+        return None;
+    }
     let rule = format!("kraftd would accept revoked certificates, although -D{PROPERTY} is true");
     let fix = "keep the Java controller, or remove that option";
     Some(Problem::dead(TRUST_STORE.location, rule, fix))
@@ -155,12 +137,9 @@ pub(super) fn read_jvm_trust(
 
     let kind = property("Type").unwrap_or("PKCS12").to_ascii_uppercase();
     if path == "NONE" || !["JKS", "PKCS12"].contains(&kind.as_str()) {
+        let rule = "is not a JKS or PKCS12 file";
         let fix = "export the CA certificates, and set this config to that file";
-        return Some(Err(about(Problem::dead(
-            at,
-            "is not a JKS or PKCS12 file",
-            fix,
-        ))));
+        return Some(Err(about(Problem::dead(at, rule, fix))));
     }
     if !Path::new(path).is_file() {
         let rule = "does not point to a file, so the public CAs are trusted";
@@ -173,13 +152,10 @@ pub(super) fn read_jvm_trust(
         path: path.into(),
         password: password.map(|text| Secret(text.to_owned())),
     };
-    let certificates = read_trust(&source).and_then(|trusted| {
-        if trusted.is_empty() {
-            Err(Problem::dead(at, NOTHING_TRUSTED, IMPORT))
-        } else {
-            Ok(trusted)
-        }
-    });
+    let certificates = match read_trust(&source) {
+        Ok(trusted) if trusted.is_empty() => Err(Problem::dead(at, NOTHING_TRUSTED, IMPORT)),
+        result => result,
+    };
     Some(certificates.map_err(about))
 }
 
@@ -194,46 +170,38 @@ fn read(names: &Names, path: &Path) -> Result<Vec<u8>, Problem> {
     match count {
         Ok(count) if count as u64 > STORE_BYTES_MAX => {
             let rule = "exceeds the size limit of 16 MB";
-            Err(Problem::dead(
-                names.location,
-                rule,
-                "point it to a JKS, PKCS12 or PEM file",
-            ))
+            let fix = "point it to a JKS, PKCS12 or PEM file";
+            Err(Problem::dead(names.location, rule, fix))
         }
         Ok(_) => Ok(bytes),
         Err(error) => {
             let error = crate::config::access::describe(path, &error);
             let rule = format!("cannot be read: {error}");
-            Err(Problem::error(
-                names.location,
-                rule,
-                "point it to a file that kraftd can read",
-            ))
+            let fix = "point it to a file that kraftd can read";
+            Err(Problem::error(names.location, rule, fix))
         }
     }
 }
 
 /// Names the setting to correct. Findings show the path as the value of the location, so only those
 /// about other settings repeat it.
-fn problem(
-    error: StoreError,
-    names: &Names,
-    path: Option<&Path>,
-    password: Option<&str>,
-) -> Problem {
-    let at = names.location;
-    let path = path
-        .map(|path| quote(&path.to_string_lossy()))
-        .unwrap_or_default();
+fn problem(error: StoreError, names: &Names, source: &Source) -> Problem {
+    let (at, path) = match source.path() {
+        Some(path) => (names.location, quote(&path.to_string_lossy())),
+        None => (names.pem_text, String::new()),
+    };
 
     match &error {
         StoreError::Damaged => {
             Problem::error(at, error.to_string(), "recreate the keystore or truststore")
         }
         StoreError::Password => {
-            let rule = match password {
-                Some(_) => format!("does not open \"{path}\""),
-                None => format!("is not set, but \"{path}\" is encrypted"),
+            let has_password =
+                matches!(source, Source::Store { password, .. } if password.is_some());
+            let rule = if has_password {
+                format!("does not open \"{path}\"")
+            } else {
+                format!("is not set, but \"{path}\" is encrypted")
             };
             Problem::error(names.password, rule, "set it to the password of that file")
         }
@@ -245,11 +213,10 @@ fn problem(
             };
             Problem::error("ssl.key.password", rule, "set the password of the key")
         }
-        StoreError::Format(ForeignFormat::Pem) => Problem::error(
-            at,
-            error.to_string(),
-            "set the keystore or truststore type to PEM",
-        ),
+        StoreError::Format(ForeignFormat::Pem) => {
+            let fix = "set the keystore or truststore type to PEM";
+            Problem::error(at, error.to_string(), fix)
+        }
         StoreError::Format(_) => {
             let fix = "convert it with: keytool -importkeystore -deststoretype PKCS12";
             Problem::error(at, error.to_string(), fix)

@@ -26,6 +26,7 @@ const STEPS_MAX: usize = 50;
 const SUBJECTS_BYTES_MAX: usize = 32_000;
 
 /// The certificates of a trust store.
+#[derive(Debug)]
 pub(super) struct Trust {
     /// The trusted certificates, by the [`Name::canonical`] form of their subjects.
     certificates: BTreeMap<Vec<String>, Vec<CertificateDer<'static>>>,

@@ -1,6 +1,5 @@
 //! Connects a trust store with rustls, for both directions of a connection.
 
-use std::fmt;
 use std::sync::Arc;
 
 use kraftd_core::types::quote;
@@ -17,6 +16,7 @@ use super::words::{self, Cause, Role};
 use crate::pki::Certificate;
 
 /// Checks the certificates of clients.
+#[derive(Debug)]
 pub(super) struct Clients {
     pub(super) trust: Arc<Trust>,
     /// Whether `ssl.client.auth` is `required`, and not `requested`.
@@ -24,6 +24,7 @@ pub(super) struct Clients {
 }
 
 /// Checks the certificates of servers.
+#[derive(Debug)]
 pub(super) struct Servers {
     pub(super) trust: Arc<Trust>,
     /// Whether `ssl.endpoint.identification.algorithm` turns on the check of the host name.
@@ -68,11 +69,11 @@ impl Trust {
         let key = RawPublicKeyEntity::try_from(&key).map_err(|_| refused())?;
         let mut mapping = algorithms.mapping.iter();
         let fitting = mapping.find(|(scheme, _)| *scheme == signed.scheme);
-        let mut fitting = fitting
-            .into_iter()
-            .flat_map(|(_, algorithms)| algorithms.iter());
+        let (_, fitting) = fitting.ok_or_else(refused)?;
         let signature = signed.signature();
-        if fitting.any(|algorithm| key.verify_signature(*algorithm, message, signature).is_ok()) {
+        let mut candidates = fitting.iter();
+        if candidates.any(|algorithm| key.verify_signature(*algorithm, message, signature).is_ok())
+        {
             Ok(HandshakeSignatureValid::assertion())
         } else {
             Err(refused())
@@ -171,17 +172,5 @@ impl ServerCertVerifier for Servers {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.trust.algorithms.supported_schemes()
-    }
-}
-
-impl fmt::Debug for Clients {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Clients").finish_non_exhaustive()
-    }
-}
-
-impl fmt::Debug for Servers {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Servers").finish_non_exhaustive()
     }
 }

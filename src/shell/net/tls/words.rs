@@ -1,6 +1,6 @@
 //! Messages about failed handshakes for operators.
 
-use std::{fmt, io};
+use std::io;
 
 use kraftd_core::types::quote;
 use rustls::pki_types::UnixTime;
@@ -88,19 +88,12 @@ pub(super) fn date(time: UnixTime) -> String {
 }
 
 /// Why a verifier rejects the peer's certificate, as an error that passes through rustls.
-#[derive(Debug)]
-pub(super) struct Refusal {
-    pub(super) sentence: String,
-    pub(super) cause: Cause,
+#[derive(Debug, thiserror::Error)]
+#[error("{sentence}")]
+struct Refusal {
+    sentence: String,
+    cause: Cause,
 }
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.sentence)
-    }
-}
-
-impl std::error::Error for Refusal {}
 
 /// The error for a certificate, with the alert that Java sends (46).
 pub(super) fn refusal(sentence: String) -> Error {
@@ -188,13 +181,15 @@ pub(super) fn handshake(error: &io::Error, role: Role) -> String {
 
 /// Whether the peer rejected this node's certificate.
 pub(super) fn rejects_certificate(error: &io::Error) -> bool {
+    let tls = error.get_ref().and_then(|inner| inner.downcast_ref());
+    matches!(tls, Some(Error::AlertReceived(alert)) if is_about_certificate(*alert))
+}
+
+fn is_about_certificate(alert: AlertDescription) -> bool {
     use AlertDescription as A;
-    let tls = error.get_ref().and_then(|it| it.downcast_ref::<Error>());
     matches!(
-        tls,
-        Some(Error::AlertReceived(
-            A::CertificateUnknown | A::UnknownCA | A::BadCertificate | A::CertificateExpired
-        ))
+        alert,
+        A::CertificateUnknown | A::UnknownCA | A::BadCertificate | A::CertificateExpired
     )
 }
 
@@ -208,7 +203,7 @@ fn no_suite(peer: &str) -> String {
 fn alerted(peer: &str, alert: AlertDescription) -> String {
     use AlertDescription as A;
     match alert {
-        A::CertificateUnknown | A::UnknownCA | A::BadCertificate | A::CertificateExpired => {
+        _ if is_about_certificate(alert) => {
             format!("the {peer} does not accept this node's certificate (alert {alert:?})")
         }
         A::CertificateRequired => {
