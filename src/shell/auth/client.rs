@@ -1,4 +1,4 @@
-//! Logins of this node at other controllers.
+//! The credentials with which this node authenticates to other controllers and to brokers.
 
 use std::fmt;
 use std::sync::Arc;
@@ -57,13 +57,16 @@ impl ClientLogin {
     pub fn new(scope: &Scope) -> Result<(Self, Vec<Finding>), Vec<Finding>> {
         let global = scope.global();
         let name = global.text(MECHANISM).unwrap_or_default();
-        let mechanism = mechanisms::find(&global, MECHANISM, &name).map_err(|it| vec![it])?;
+        let mechanism =
+            mechanisms::find(&global, MECHANISM, &name).map_err(|finding| vec![finding])?;
         let own = scope.for_mechanism(&name);
         let entry = mechanisms::entry(&own, mechanism, &name)?;
+
         let handler = scope
             .set(HANDLER)
             .and_then(|class| mechanisms::plugin(scope, HANDLER, HANDLER_BUILTIN, class.0.trim()));
         let mut findings = Vec::from_iter(handler);
+
         let credential = match mechanism {
             Mechanism::OauthBearer => {
                 let (tokens, warnings) = oauth::TokenSource::new(&own, &entry)?;
@@ -94,6 +97,7 @@ impl ClientLogin {
                 }
             }
         };
+
         if findings.iter().any(Finding::refuses) {
             return Err(findings);
         }
@@ -110,7 +114,7 @@ impl ClientLogin {
         &self.mechanism
     }
 
-    /// The name that the server authorizes, if the login shows it.
+    /// The name of the principal, if the credentials contain it. A token does not.
     #[must_use]
     pub fn user(&self) -> Option<&str> {
         match &self.credential {
@@ -120,7 +124,7 @@ impl ClientLogin {
         }
     }
 
-    /// Starts a login at `host`.
+    /// Starts a SASL exchange with the server at `host`.
     ///
     /// # Errors
     ///
@@ -155,7 +159,7 @@ impl ClientLogin {
     }
 }
 
-/// The user and password of an entry.
+/// The user and password of a JAAS entry. Adds a finding for each that is missing.
 fn user(scope: &Scope, entry: &Entry, findings: &mut Vec<Finding>) -> (String, String) {
     let user = option(entry, "username");
     let password = option(entry, "password");

@@ -1,4 +1,4 @@
-//! Finds the JAAS entry of a mechanism: in its key, or else in the JAAS file.
+//! Finds the JAAS entry of a mechanism: in `sasl.jaas.config`, or else in the JAAS file.
 
 use std::collections::BTreeMap;
 
@@ -71,21 +71,24 @@ fn merge(scope: &Scope, entries: &[Entry], name: &str, module: &str) -> Result<E
         let fix = format!("remove the entry; {} uses {module}", quote(name));
         return Err(hidden(scope, Severity::Unsupported, &rule, &fix));
     }
+
     let has_password = |module: &str| [PLAIN, SCRAM].contains(&module);
-    let (own, others): (Vec<_>, Vec<_>) = entries.iter().partition(|it| it.module == module);
+    let (own, others): (Vec<_>, Vec<_>) = entries.iter().partition(|entry| entry.module == module);
     if own.is_empty() && !has_password(module) {
         let rule = format!("has no entry for {name}");
         let fix = format!("add an entry with {module}");
         return Err(hidden(scope, Severity::Error, &rule, &fix));
     }
-    // Java logs in with the user of either module, whatever the mechanism.
+
+    // Java authenticates with the user of either module, whatever the mechanism.
     let others = others
         .into_iter()
-        .filter(|it| has_password(module) && has_password(&it.module));
-    let login = others.flat_map(|it| &it.options);
-    let login = login.filter(|(key, _)| ["username", "password"].contains(&key.as_str()));
+        .filter(|entry| has_password(module) && has_password(&entry.module));
+    let user = others.flat_map(|entry| &entry.options);
+    let user = user.filter(|(key, _)| ["username", "password"].contains(&key.as_str()));
+
     let mut options = BTreeMap::new();
-    for (key, value) in own.into_iter().flat_map(|it| &it.options).chain(login) {
+    for (key, value) in own.into_iter().flat_map(|entry| &entry.options).chain(user) {
         options.entry(key.clone()).or_insert_with(|| value.clone());
     }
     let module = module.to_owned();

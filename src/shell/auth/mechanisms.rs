@@ -25,7 +25,7 @@ pub(super) enum Mechanism {
 }
 
 impl Mechanism {
-    /// Finds a mechanism by name. The error is the violated rule and its fix.
+    /// Finds a mechanism by name. `None` if this build lacks it.
     fn find(name: &str) -> Option<Self> {
         match name {
             "PLAIN" => Some(Self::Plain),
@@ -47,7 +47,7 @@ impl Mechanism {
         }
     }
 
-    /// The keys of this mechanism that name a class, each with the class that is built in.
+    /// The configs of this mechanism that name a class, each with the class that is built in.
     fn classes(self) -> &'static [(&'static str, &'static str)] {
         match self {
             Self::Plain => &[PLAIN_HANDLER, LOGIN, LOGIN_HANDLER],
@@ -133,6 +133,7 @@ impl Mechanisms {
             let value = Some(String::new());
             findings.push(finding(Severity::Unsupported, key, value, rule, fix));
         }
+
         let mut offers = Vec::new();
         for name in &names {
             match Offer::new(scope, name) {
@@ -143,6 +144,7 @@ impl Mechanisms {
                 Err(refusals) => findings.extend(refusals),
             }
         }
+
         if findings.iter().any(Finding::refuses) {
             return Err(findings);
         }
@@ -161,7 +163,7 @@ impl Mechanisms {
         &self.names
     }
 
-    /// Starts a login; `None` for a mechanism that the listener does not offer.
+    /// Starts a SASL exchange; `None` for a mechanism that the listener does not offer.
     #[must_use]
     pub fn start(&self, mechanism: &str) -> Option<Box<dyn ServerExchange>> {
         Some(match &self.offer(mechanism)?.server {
@@ -209,10 +211,11 @@ impl Mechanisms {
 
 impl Offer {
     fn new(scope: &Scope, name: &str) -> Result<(Self, Vec<Finding>), Vec<Finding>> {
-        let mechanism = find(scope, ENABLED, name).map_err(|it| vec![it])?;
+        let mechanism = find(scope, ENABLED, name).map_err(|finding| vec![finding])?;
         let scope = scope.for_mechanism(name);
         let entry = entry(&scope, mechanism, name)?;
         let session_ms = scope.number("connections.max.reauth.ms");
+
         let mut warnings = Vec::new();
         let server = match mechanism {
             Mechanism::Plain => {
@@ -233,6 +236,7 @@ impl Offer {
             #[cfg(feature = "gssapi")]
             Mechanism::Gssapi => Server::Gssapi(gssapi::Acceptor::new(&scope, &entry)?),
         };
+
         let session_ms_max = session_ms.filter(|ms| *ms > 0).map(i64::unsigned_abs);
         let offer = Self {
             session_ms_max,
@@ -276,7 +280,7 @@ pub(super) fn entry(
     mechanism: Mechanism,
     name: &str,
 ) -> Result<Entry, Vec<Finding>> {
-    let entry = jaas::find(scope, name, mechanism.module()).map_err(|it| vec![it])?;
+    let entry = jaas::find(scope, name, mechanism.module()).map_err(|finding| vec![finding])?;
     let plugins = mechanism.classes().iter();
     let plugins: Vec<_> = plugins
         .filter_map(|(key, class)| plugin(scope, key, class, scope.own(key)?.0.trim()))
@@ -288,7 +292,7 @@ pub(super) fn entry(
     }
 }
 
-/// A finding if `class` is not the class that is built in.
+/// A finding if the config `key` names a `class` other than `builtin`, which kraftd implements.
 pub(super) fn plugin(scope: &Scope, key: &str, builtin: &str, class: &str) -> Option<Finding> {
     let fix = "remove the config to use Kafka's default class, which is built in";
     (class != builtin).then(|| {

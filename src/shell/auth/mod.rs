@@ -48,12 +48,12 @@ pub(crate) fn finding(
     }
 }
 
-/// The server side of one login.
+/// The server side of one SASL exchange.
 pub trait ServerExchange: Send {
     /// Processes a token of the client.
     ///
     /// # Errors
-    /// The login failed; the exchange is over.
+    /// The authentication has failed, and the exchange is over.
     fn step(&mut self, token: &[u8], now: Timestamp) -> Result<ServerStep, LoginError>;
 }
 
@@ -62,11 +62,11 @@ pub trait ServerExchange: Send {
 pub enum ServerStep {
     /// The next token for the client; the exchange continues.
     Challenge(Vec<u8>),
-    /// The client is logged in; it gets this last token, which may be empty.
+    /// The client is authenticated; it gets this last token, which may be empty.
     Done(Vec<u8>, Login),
 }
 
-/// A successful login.
+/// A successful authentication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Login {
     /// The principal of the client.
@@ -89,7 +89,7 @@ impl Login {
     }
 }
 
-/// Why a login failed.
+/// Why the authentication of a client has failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct LoginError {
@@ -110,13 +110,13 @@ impl From<SaslServerError> for LoginError {
     }
 }
 
-/// The client side of one login.
+/// The client side of one SASL exchange.
 pub trait ClientExchange: Send {
     /// Processes the server's last token (empty before the first one) and returns the next one to
     /// send; `None` when the exchange is complete and the server has authenticated itself.
     ///
     /// # Errors
-    /// If the server rejected the login or failed to authenticate itself.
+    /// If the server rejected the credentials or failed to authenticate itself.
     fn step(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, SaslClientError>;
 }
 
@@ -128,7 +128,7 @@ pub trait Credentials: Send + Sync {
     fn token(&self, id: &str) -> Option<TokenCredential>;
 }
 
-/// The data of a delegation token that a login needs.
+/// The data of a delegation token that SCRAM needs.
 #[derive(Clone, PartialEq, Eq)]
 pub struct TokenCredential {
     /// The token's HMAC in base64, which is the password.

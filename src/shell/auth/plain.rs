@@ -29,7 +29,7 @@ impl Users {
             passwords: BTreeMap::new(),
         };
         for (option, password) in &entry.options {
-            // Java rejects logins without user or password, so such options have no effect.
+            // Java rejects credentials without user or password, so such options have no effect.
             let name = option.strip_prefix(USER_PREFIX).unwrap_or_default();
             if !name.is_empty() && !password.is_empty() {
                 let password = users.mac(password).finalize().into_bytes().into();
@@ -46,6 +46,7 @@ impl Users {
     /// Whether the password is that of the user; `None` for an unknown user.
     pub(super) fn check(&self, name: &str, password: &str) -> Option<bool> {
         let known = self.passwords.get(name);
+        // An unknown user costs the same comparison as a known one.
         let expected = known.unwrap_or(&self.key);
         let is_equal = self.mac(password).verify_slice(expected).is_ok();
         known.map(|_| is_equal)
@@ -58,7 +59,7 @@ impl Users {
     }
 }
 
-/// The server side of a login.
+/// The server side of a PLAIN exchange.
 pub(super) struct Server(pub(super) Arc<Users>);
 
 impl ServerExchange for Server {
@@ -105,7 +106,7 @@ impl ServerExchange for Server {
     }
 }
 
-/// The client side of a login.
+/// The client side of a PLAIN exchange.
 pub(super) struct Client {
     token: Option<Vec<u8>>,
 }

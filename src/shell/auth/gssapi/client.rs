@@ -12,11 +12,11 @@ use crate::auth::jaas::Entry;
 use crate::auth::{ClientExchange, SaslClientError};
 use crate::config::{Finding, Scope};
 
-/// The client side of GSSAPI with its settings.
+/// The client side of GSSAPI with its principal and service name.
 pub(in crate::auth) struct Initiator(Identity);
 
 impl Initiator {
-    /// Reads the settings; `scope` is that of the mechanism GSSAPI.
+    /// Reads the configs; `scope` is that of the mechanism GSSAPI.
     ///
     /// # Errors
     /// All findings.
@@ -24,7 +24,7 @@ impl Initiator {
         Identity::new(scope, entry).map(Self)
     }
 
-    /// Starts a login at `host`.
+    /// Starts a SASL exchange with the server at `host`.
     pub(in crate::auth) fn start(&self, host: &str) -> Box<dyn ClientExchange> {
         let host = host.trim_matches(['[', ']']);
         Box::new(Exchange::Start {
@@ -40,9 +40,9 @@ enum Exchange {
         service: String,
     },
     Tickets(ClientCtx),
-    /// The server offers layers.
+    /// The next message is the server's offer of security layers.
     Offer(ClientCtx),
-    /// The server accepts the choice.
+    /// The client has chosen no security layer, and the server's last message must be empty.
     Last,
     Over,
 }

@@ -1,4 +1,4 @@
-//! GSSAPI (RFC 4752): Kerberos logins through the system's Kerberos library, without a security
+//! GSSAPI (RFC 4752): authentication through the system's Kerberos library, without a security
 //! layer; encryption needs TLS.
 //!
 //! The library reads only the keytab in an environment variable; [`environment`] returns the
@@ -53,7 +53,7 @@ pub fn environment_of(scopes: &[Scope]) -> Vec<(&'static str, String)> {
     };
 
     let mut variables: Vec<_> = KEYTABS.map(|name| (name, keytab.clone())).into();
-    // Keeps tickets in memory.
+    // The ticket cache is in the memory of this process.
     variables.push((TICKETS, "MEMORY:kraftd".to_owned()));
     let file = jvm::options().property("java.security.krb5.conf");
     variables.extend(file.map(|path| ("KRB5_CONFIG", path.to_owned())));
@@ -62,11 +62,14 @@ pub fn environment_of(scopes: &[Scope]) -> Vec<(&'static str, String)> {
 
 /// The keytab of an entry, as the value of the variables.
 fn keytab(entry: &Entry) -> Option<String> {
-    let path = entry.options.get("keyTab").filter(|it| !it.is_empty())?;
+    let path = entry
+        .options
+        .get("keyTab")
+        .filter(|path| !path.is_empty())?;
     Some(format!("FILE:{path}"))
 }
 
-/// The settings that both sides share.
+/// The Kerberos names of this node, which the client side and the server side share.
 struct Identity {
     /// The Kerberos principal, as `NAME/HOST@REALM`.
     principal: String,

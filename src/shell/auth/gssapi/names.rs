@@ -93,9 +93,11 @@ impl Rules {
         let (name, realm) = principal.split_once('@')?;
         let mut parts = vec![realm];
         parts.extend(name.split('/'));
+        // A principal has a realm, a name and at most one host.
         if parts.len() > 3 || realm.contains(['/', '@']) {
             return None;
         }
+
         let short = self.rules.iter().find_map(|rule| match rule {
             Rule::Default => (realm == self.realm).then(|| parts[1].to_owned()),
             Rule::Format(format) => format.apply(&parts),
@@ -107,10 +109,11 @@ impl Rules {
 
 impl Rule {
     fn new(found: &Captures<'_>) -> Result<Self, RuleProblem> {
-        let group = |at| found.get(at).map(|it| it.as_str());
+        let group = |at| found.get(at).map(|capture| capture.as_str());
         let (Some(components), Some(format)) = (group(1), group(2)) else {
             return Ok(Self::Default);
         };
+
         let components = components
             .parse()
             .map_err(|_| RuleProblem::NumberTooLarge)?;
@@ -126,6 +129,7 @@ impl Rule {
             }
             _ => None,
         };
+
         Ok(Self::Format(Format {
             components,
             format: parts(format, components, false)?,
@@ -149,15 +153,15 @@ impl Format {
         if parts.len() != self.components + 1 {
             return None;
         }
+
         let mut name = String::new();
         write(&mut name, &self.format, |group| parts.get(group).copied());
-        if self
-            .condition
-            .as_ref()
-            .is_some_and(|it| !it.is_match(&name))
+        if let Some(condition) = &self.condition
+            && !condition.is_match(&name)
         {
             return None;
         }
+
         if let Some(substitution) = &self.substitution {
             name = substitution.apply(&name);
         }
@@ -214,7 +218,7 @@ fn parts(text: &str, groups: usize, is_replacement: bool) -> Result<Vec<Part>, R
             '\\' if is_replacement => plain.extend(letters.next()),
             '$' => {
                 let mut number = None;
-                while let Some(digit) = letters.peek().and_then(|it| it.to_digit(10)) {
+                while let Some(digit) = letters.peek().and_then(|letter| letter.to_digit(10)) {
                     let longer = number.unwrap_or(0_usize).saturating_mul(10) + digit as usize;
                     if longer > groups && is_replacement && number.is_some() {
                         break;
@@ -222,7 +226,8 @@ fn parts(text: &str, groups: usize, is_replacement: bool) -> Result<Vec<Part>, R
                     number = Some(longer);
                     letters.next();
                 }
-                let number = number.filter(|it| *it <= groups);
+
+                let number = number.filter(|number| *number <= groups);
                 let number = number.ok_or(RuleProblem::InvalidReference)?;
                 parts.push(Part::Text(std::mem::take(&mut plain)));
                 parts.push(Part::Group(number));
@@ -230,6 +235,7 @@ fn parts(text: &str, groups: usize, is_replacement: bool) -> Result<Vec<Part>, R
             _ => plain.push(letter),
         }
     }
+
     parts.push(Part::Text(plain));
     Ok(parts)
 }

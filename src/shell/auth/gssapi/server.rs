@@ -24,7 +24,7 @@ pub(in crate::auth) struct Acceptor {
 }
 
 impl Acceptor {
-    /// Reads the settings; `scope` is that of the mechanism GSSAPI.
+    /// Reads the configs; `scope` is that of the mechanism GSSAPI.
     ///
     /// # Errors
     /// All findings.
@@ -36,6 +36,7 @@ impl Acceptor {
             let fix = "add the key to the keytab, or correct the option principal";
             return Err(vec![hidden(scope, Severity::Error, &rule, fix)]);
         }
+
         let refuse = |rule: String, fix: &str| {
             let key = scope.name_of(RULES);
             let value = scope.set(RULES).map(|text| quote(&text.0));
@@ -49,7 +50,7 @@ impl Acceptor {
         Ok(Arc::new(Self { principal, rules }))
     }
 
-    /// Starts a login.
+    /// Starts a SASL exchange with a client.
     pub(in crate::auth) fn start(self: &Arc<Self>) -> Box<dyn ServerExchange> {
         Box::new(Exchange {
             acceptor: Arc::clone(self),

@@ -69,16 +69,19 @@ pub(super) struct Signer {
     algorithm: Algorithm,
     claims: Claims,
     template: Option<PathBuf>,
+    /// How long before and after its creation an assertion is valid.
     seconds_before: i64,
     seconds_after: i64,
+    /// Whether each assertion gets a random `jti` claim.
     has_id: bool,
 }
 
 fn text(scope: &Scope, name: &str) -> Option<String> {
     let text = scope.text(&format!("{PREFIX}{name}"));
-    text.filter(|it| !it.is_empty())
+    text.filter(|text| !text.is_empty())
 }
 
+/// The absolute path in the config `name`. Adds a finding if the JVM options do not allow the file.
 fn path(report: &mut Report<'_>, name: &str, jvm: &Options) -> Option<PathBuf> {
     let path = text(report.scope, name)?;
     let path = std::path::absolute(&path).unwrap_or_else(|_| path.into());
@@ -93,7 +96,7 @@ impl Assertion {
         text(scope, "file").is_some() || text(scope, "claim.iss").is_some()
     }
 
-    /// Reads the settings. If they are invalid, adds a finding and returns `None`.
+    /// Reads the configs. If they are invalid, adds a finding and returns `None`.
     pub(super) fn read(report: &mut Report<'_>, jvm: &Options) -> Option<Self> {
         let scope = report.scope;
         if let Some(file) = path(report, "file", jvm) {
@@ -141,6 +144,7 @@ impl Assertion {
     }
 }
 
+/// Reads and parses the file of `config`. An error names both.
 fn load<T>(
     config: &'static str,
     path: &Path,

@@ -47,10 +47,11 @@ pub(super) fn decode(text: &str) -> Option<Vec<u8>> {
     ENGINE.decode(text.trim_end_matches('=')).ok()
 }
 
+/// Decodes the header or the claims of a token.
 fn object(part: &str) -> Option<Claims> {
     let bytes = decode(part)?;
     let value = serde_json::from_slice(&bytes).ok()?;
-    // Ambiguous if a name occurs twice: another validator may have used the first value.
+    // A name that occurs twice is ambiguous: another validator may have used the first value.
     if count_names(&bytes) != count_members(&value) {
         return None;
     }

@@ -1,4 +1,4 @@
-//! The client side: the token with which this node logs in at other controllers.
+//! The client side: the token with which this node authenticates to other controllers.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -72,7 +72,7 @@ impl fmt::Debug for Token {
 }
 
 impl TokenSource {
-    /// Reads the settings; `scope` is that of the mechanism OAUTHBEARER of the listener whose JAAS
+    /// Reads the configs; `scope` is that of the mechanism OAUTHBEARER of the listener whose JAAS
     /// entry this node uses. The first token is loaded later.
     ///
     /// # Errors
@@ -89,11 +89,13 @@ impl TokenSource {
     ) -> Result<(Arc<Self>, Vec<Finding>), Vec<Finding>> {
         let mut report = Report::new(scope);
         let options = &jaas.options;
-        let handler = scope.own(HANDLER).map(|it| it.0.trim());
+
+        let handler = scope.own(HANDLER).map(|class| class.0.trim());
         let (origin, prefix) = match handler {
-            None | Some(HANDLER_UNSECURED) => {
-                (read_own(&mut report, options), "unsecuredLoginExtension_")
-            }
+            None | Some(HANDLER_UNSECURED) => (
+                read_unsecured(&mut report, options),
+                "unsecuredLoginExtension_",
+            ),
             Some(HANDLER_ENDPOINT) => (read_endpoint(&mut report, options, jvm), "extension_"),
             Some(_) => {
                 let fix = format!("set it to {HANDLER_ENDPOINT}");
@@ -101,6 +103,7 @@ impl TokenSource {
                 (None, "extension_")
             }
         };
+
         let extensions = login::extensions(options, prefix).unwrap_or_else(|error| {
             let fix = "correct the option";
             report.add_hidden(Severity::Error, JAAS, &error.to_string(), fix);
@@ -110,6 +113,7 @@ impl TokenSource {
             Some(Origin::UnsecuredIssuer(issuer)) => issuer.principal_claim.clone(),
             _ => claim_name(&mut report, "sasl.oauthbearer.sub.claim.name"),
         };
+
         let refresh = Refresh::new(scope);
         let source = origin.map(|origin| {
             Arc::new(Self {
@@ -123,7 +127,7 @@ impl TokenSource {
         report.finish(source)
     }
 
-    /// Starts a login with the current token.
+    /// Starts a SASL exchange with the current token.
     ///
     /// # Errors
     /// If there is no token, or it has expired.
@@ -179,7 +183,8 @@ impl TokenSource {
     }
 }
 
-fn read_own(report: &mut Report<'_>, options: &BTreeMap<String, String>) -> Option<Origin> {
+/// Reads the JAAS options from which this node creates tokens without a signature.
+fn read_unsecured(report: &mut Report<'_>, options: &BTreeMap<String, String>) -> Option<Origin> {
     match UnsecuredIssuer::new(options) {
         Ok(issuer) => Some(Origin::UnsecuredIssuer(issuer)),
         Err(error) => {
@@ -192,6 +197,7 @@ fn read_own(report: &mut Report<'_>, options: &BTreeMap<String, String>) -> Opti
     }
 }
 
+/// Reads `sasl.oauthbearer.token.endpoint.url`, and the credentials for an identity provider.
 fn read_endpoint(
     report: &mut Report<'_>,
     options: &BTreeMap<String, String>,
@@ -203,12 +209,15 @@ fn read_endpoint(
         let class = scope.text(key).unwrap_or_default();
         class.strip_prefix(PACKAGE).unwrap_or_default().to_owned()
     };
-    // They differ in how much of its own token a client checks before the server checks all of it.
-    let validators = ["Default", "Client", "Broker"].map(|it| format!("{it}JwtValidator"));
+
+    // Kafka's validators differ only in how much of its own token a client checks before the server
+    // checks all of it.
+    let validators = ["Default", "Client", "Broker"].map(|kind| format!("{kind}JwtValidator"));
     if !validators.contains(&class(VALIDATOR)) {
         let rule = "is not a class that kraftd has built in";
         report.add_shown(Severity::Unsupported, VALIDATOR, rule, "remove it");
     }
+
     let (url, grant) = match (endpoint?, class(RETRIEVER).as_str()) {
         (Endpoint::File(path), "DefaultJwtRetriever" | "FileJwtRetriever") => {
             return Some(Origin::File(path));

@@ -84,7 +84,7 @@ pub(super) fn check_allowed(
     property: &str,
 ) {
     if let Some(list) = jvm.property(property)
-        && !list.split(',').any(|it| it.trim() == entry)
+        && !list.split(',').any(|allowed| allowed.trim() == entry)
     {
         let rule = format!("is not in -D{property}");
         let fix = "add the exact URL to that JVM option";
@@ -101,6 +101,7 @@ impl Endpoint {
             .map_err(|error| report.add_hidden(Severity::Error, key, &error.to_string(), fix))
             .ok()?;
         check_allowed(report, key, text.trim(), jvm, ALLOWED_URLS);
+
         let Self::Http(url) = &endpoint else {
             return Some(endpoint);
         };
@@ -125,7 +126,8 @@ impl Endpoint {
         if !scheme.eq_ignore_ascii_case("file") {
             return HttpUrl::parse(text).map(Self::Http);
         }
-        // As in Java: no escapes, no host, and no text after the path.
+
+        // As in Java, escapes are not decoded, and a host, a query or a fragment is ignored.
         let path = match rest.strip_prefix("//") {
             Some(rest) => rest.find('/').map(|start| &rest[start..]),
             None => Some(rest),
@@ -164,7 +166,8 @@ impl HttpUrl {
         let port = match authority.port() {
             Some(port) => port.as_u16(),
             None if authority.as_str() != authority.host() => return Err(UrlError::InvalidPort),
-            None => 80 + 363 * u16::from(is_tls),
+            None if is_tls => 443,
+            None => 80,
         };
 
         let target = url.path_and_query().map_or("", |target| target.as_str());
@@ -179,7 +182,7 @@ impl HttpUrl {
 
     fn is_loopback(&self) -> bool {
         let address = self.host.parse::<std::net::IpAddr>();
-        self.host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|it| it.is_loopback())
+        self.host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|ip| ip.is_loopback())
     }
 
     /// The host and port in the form of `Host` headers and URLs.

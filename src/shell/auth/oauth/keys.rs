@@ -40,7 +40,7 @@ enum Kind {
 impl fmt::Debug for KeySet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list()
-            .entries(self.keys.iter().map(|it| &it.id))
+            .entries(self.keys.iter().map(|key| &key.id))
             .finish()
     }
 }
@@ -102,6 +102,7 @@ impl KeySet {
         let is_named = |key: &Key| id.is_none() || key.id.as_deref() == id;
         let mut keys = Vec::from_iter(self.keys.iter().filter(|key| is_named(key)));
         keys.retain(|key| key.kind.fits(algorithm));
+        // The `alg` of a key only decides among several candidates.
         if keys.len() > 1 {
             keys.retain(|key| key.algorithm.as_deref().is_none_or(|alg| alg == name));
         }
@@ -124,6 +125,7 @@ impl KeySet {
     }
 }
 
+/// The algorithm in the header of a token. `jsonwebtoken` does not know ES512.
 #[derive(Clone, Copy)]
 enum SignatureKind {
     Known(Algorithm),
@@ -165,9 +167,9 @@ fn point(jwk: &Value, size: usize) -> Result<Vec<u8>, JwkError> {
 impl Kind {
     fn new(jwk: &Value) -> Result<Self, JwkError> {
         let operations = jwk["key_ops"].as_array();
-        if !(jwk["use"].is_null() || jwk["use"] == "sig")
-            || operations.is_some_and(|all| !all.iter().any(|operation| operation == "verify"))
-        {
+        let is_for_signatures = jwk["use"].is_null() || jwk["use"] == "sig";
+        let may_verify = operations.is_none_or(|all| all.iter().any(|name| name == "verify"));
+        if !is_for_signatures || !may_verify {
             return Err(JwkError::NotForSignatures);
         }
 
@@ -186,10 +188,8 @@ impl Kind {
             }
             ("RSA", _) => {
                 let modulus = number(jwk, "n")?;
-                let unused = modulus
-                    .first()
-                    .map_or(0, |byte| byte.leading_zeros() as usize);
-                let bits = modulus.len() * 8 - unused;
+                let unused = modulus.first().map_or(0, |byte| byte.leading_zeros());
+                let bits = modulus.len() * 8 - unused as usize;
                 if !(2048..=8192).contains(&bits) {
                     return Err(JwkError::RsaKeySize { bits });
                 }
@@ -208,7 +208,7 @@ impl Kind {
             (Self::P521(_), SignatureKind::Es512) => true,
             (Self::Known(key, only), SignatureKind::Known(algorithm)) => {
                 key.family() == algorithm.family()
-                    && only.is_none_or(|it| it == algorithm)
+                    && only.is_none_or(|only| only == algorithm)
                     && is_long_enough(key, algorithm)
             }
             _ => false,
@@ -244,7 +244,9 @@ fn is_long_enough(key: &DecodingKey, algorithm: Algorithm) -> bool {
         _ => return true,
     };
     key.family() == AlgorithmFamily::Hmac
-        && key.try_get_as_bytes().is_ok_and(|it| it.len() >= bytes)
+        && key
+            .try_get_as_bytes()
+            .is_ok_and(|secret| secret.len() >= bytes)
 }
 
 /// The two numbers of an ES512 signature (66 bytes each) as `SEQUENCE { INTEGER, INTEGER }`.
@@ -254,6 +256,7 @@ fn es512_to_der(signature: &[u8]) -> Option<Vec<u8>> {
     if s.len() != HALF {
         return None;
     }
+
     let mut numbers = Vec::new();
     for number in [r, s] {
         let digits = &number[number.iter().position(|byte| *byte != 0)?..];

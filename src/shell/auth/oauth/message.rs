@@ -112,11 +112,11 @@ pub(super) fn first(token: &str, extensions: &BTreeMap<String, String>) -> Vec<u
 }
 
 pub(super) fn is_key(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|it| it.is_ascii_alphabetic())
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphabetic())
 }
 
 pub(super) fn is_value(text: &str) -> bool {
-    let is_valid = |it: u8| matches!(it, b' '..=b'~' | b'\t' | b'\r' | b'\n');
+    let is_valid = |byte: u8| matches!(byte, b' '..=b'~' | b'\t' | b'\r' | b'\n');
     !text.is_empty() && text.bytes().all(is_valid)
 }
 

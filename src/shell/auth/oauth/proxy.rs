@@ -61,7 +61,9 @@ impl Proxies {
         if direct_hosts.any(|pattern| matches(pattern, &host)) {
             return Ok(None);
         }
-        match if is_tls { &self.https } else { &self.http } {
+
+        let proxy = if is_tls { &self.https } else { &self.http };
+        match proxy {
             None if self.has_socks => Err(SocksUnsupported),
             proxy => Ok(proxy.as_ref()),
         }
@@ -98,7 +100,7 @@ impl Proxy {
             .find(|(_, _, host)| !host.is_empty())?;
         let port = |prefix: &str| {
             let port = jvm.property(&format!("{prefix}Port"))?.parse().ok();
-            port.filter(|it: &u16| *it != 0)
+            port.filter(|port: &u16| *port != 0)
         };
         Some(Self {
             host: host.trim_matches(['[', ']']).to_owned(),

@@ -79,8 +79,8 @@ impl Request {
             trust: Trust::new(options),
             proxies: Proxies::new(jvm),
             grant,
-            connect_timeout: ms("connect.timeout").filter(|it| !it.is_zero()),
-            read_timeout: ms("read.timeout").filter(|it| !it.is_zero()),
+            connect_timeout: ms("connect.timeout").filter(|limit| !limit.is_zero()),
+            read_timeout: ms("read.timeout").filter(|limit| !limit.is_zero()),
             retry_backoff: ms("retry.backoff").unwrap_or_default(),
             retry_max: ms("retry.backoff.max").unwrap_or_default(),
         }
@@ -146,25 +146,25 @@ impl Grant {
 
         let id = credential(report, options, CLIENT_ID, "clientId");
         let secret = credential(report, options, CLIENT_SECRET, "clientSecret");
-        // Off by default, as in Kafka, since existing files contain encoded values.
+        // The encoding is off by default, as in Kafka, since existing configs have encoded values.
         let encode = if scope.boolean("sasl.oauthbearer.header.urlencode") {
             encode
         } else {
             |text: &str| text.to_owned()
         };
-        let login = STANDARD.encode(format!("{}:{}", encode(&id?), encode(&secret?)));
+        let basic = STANDARD.encode(format!("{}:{}", encode(&id?), encode(&secret?)));
 
         let fields = [
             ("grant_type", Some("client_credentials")),
             ("scope", scopes.as_deref()),
         ];
         let form = form(&fields, encode);
-        Some(Self::Secret(format!("Basic {login}"), form))
+        Some(Self::Secret(format!("Basic {basic}"), form))
     }
 
     /// An assertion as the grant (RFC 7523, section 2.1). Kafka reads no JAAS options for it.
     pub(super) fn of_assertion(report: &mut Report<'_>, jvm: &Options) -> Option<Self> {
-        let scopes = report.scope.text(SCOPE).filter(|it| !it.is_empty());
+        let scopes = report.scope.text(SCOPE).filter(|text| !text.is_empty());
         let fields = [
             ("grant_type", Some(JWT_GRANT)),
             ("scope", scopes.as_deref()),
@@ -179,6 +179,7 @@ fn encode(text: &str) -> String {
     form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }
 
+/// Joins the fields that have a value to the body of a form.
 fn form(fields: &[(&str, Option<&str>)], encode: fn(&str) -> String) -> String {
     let fields = fields.iter();
     let fields = fields.filter_map(|(name, value)| Some(format!("{name}={}", encode((*value)?))));
@@ -195,6 +196,7 @@ fn either(scope: &Scope, options: &JaasOptions, key: &str, option: &str) -> Opti
     (!text.is_empty()).then(|| text.to_owned())
 }
 
+/// Like [`either`], but adds a finding if neither is set.
 fn credential(
     report: &mut Report<'_>,
     options: &JaasOptions,

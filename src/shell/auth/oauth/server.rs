@@ -67,7 +67,7 @@ pub struct KeySource {
 }
 
 impl Validator {
-    /// Reads the settings of a listener; `scope` is that of its mechanism OAUTHBEARER. The keys for
+    /// Reads the configs of a listener; `scope` is that of its mechanism OAUTHBEARER. The keys for
     /// signed tokens are loaded later.
     ///
     /// # Errors
@@ -83,7 +83,7 @@ impl Validator {
         jvm: &Options,
     ) -> Result<(Arc<Self>, Vec<Finding>), Vec<Finding>> {
         let mut report = Report::new(scope);
-        let handler = scope.own(HANDLER).map(|it| it.0.trim());
+        let handler = scope.own(HANDLER).map(|class| class.0.trim());
         let rules = match handler {
             None | Some(HANDLER_UNSECURED) => read_unsecured(&mut report, jaas),
             Some(HANDLER_SIGNED) => read_signed(&mut report, jaas, jvm),
@@ -96,7 +96,7 @@ impl Validator {
         report.finish(rules.map(|rules| Arc::new(Self { rules })))
     }
 
-    /// Starts a login.
+    /// Starts a SASL exchange with a client.
     #[must_use]
     pub fn start(self: &Arc<Self>) -> Box<dyn ServerExchange> {
         Box::new(Exchange {
@@ -133,6 +133,7 @@ fn read_unsecured(report: &mut Report<'_>, jaas: &Entry) -> Option<Rules> {
     let rule = "accepts tokens without a signature, so every client can authenticate as any user";
     let fix = format!("set it to {HANDLER_SIGNED}");
     report.add_shown(Severity::Warning, HANDLER, rule, &fix);
+
     match unsecured::Rules::new(&jaas.options) {
         Ok(rules) => Some(Rules::Unsecured(rules)),
         Err(error) => {
@@ -151,6 +152,7 @@ fn read_signed(report: &mut Report<'_>, jaas: &Entry, jvm: &Options) -> Option<R
         let rule = "is not a class that kraftd has built in";
         report.add_shown(Severity::Unsupported, VALIDATOR, rule, "remove it");
     }
+
     let rules = signed::Rules::new(report);
     let endpoint = Endpoint::read(report, "sasl.oauthbearer.jwks.endpoint.url", jvm)?;
     let ms = |key: &str| {
@@ -161,6 +163,7 @@ fn read_signed(report: &mut Report<'_>, jaas: &Entry, jvm: &Options) -> Option<R
         let key = "sasl.oauthbearer.jwks.endpoint.refresh.ms";
         report.add_shown(Severity::Error, key, "must be positive", "remove it");
     }
+
     let source = KeySource {
         endpoint,
         trust: Trust::new(&jaas.options),

@@ -24,7 +24,7 @@ pub(super) struct Rules {
 }
 
 impl Rules {
-    /// Reads the settings and adds findings to `report`.
+    /// Reads the configs and adds findings to `report`.
     pub(super) fn new(report: &mut Report<'_>) -> Self {
         let scope = report.scope;
         let rules = Self {
@@ -71,6 +71,7 @@ impl Rules {
         let expires = self.check_times(claims, now)?;
         self.check_issuer(claims)?;
         self.check_audience(claims)?;
+        // These two claims are optional, but must be strings.
         claims::text(claims, "jti")?;
         claims::text(claims, "sub")?;
 
@@ -95,7 +96,7 @@ impl Rules {
         }
 
         if let Some(starts) = claims::number(claims, "nbf")? {
-            // It may be before 1970: some libraries write their zero time.
+            // `nbf` may be before 1970: some libraries write their zero time.
             let starts = starts.as_f64().map_or(i64::MAX, |seconds| seconds as i64);
             if now + self.clock_skew_seconds < starts {
                 return Err(TokenError::NotYetValid);

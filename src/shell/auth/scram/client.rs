@@ -10,7 +10,7 @@ use crate::auth::{ClientExchange, SaslClientError, random};
 /// computed in less than a second.
 const ITERATIONS_MAX: u32 = 1_000_000;
 
-/// The client side of a login.
+/// The client side of a SCRAM exchange.
 pub(in crate::auth) struct Client {
     mechanism: ScramMechanism,
     password: String,
@@ -83,7 +83,8 @@ impl Client {
         let mechanism = self.mechanism;
         let salted = mechanism.salted(self.password.as_bytes(), &server.salt, iterations);
         let keys = mechanism.keys(&salted);
-        // "biws" is the header `n,,`.
+
+        // "biws" is the header `n,,` in base64.
         let last = format!("c=biws,r={}", server.nonce);
         let text = signed(&self.first, server.text, &last);
         let client_key = mechanism.hmac(&salted, b"Client Key");

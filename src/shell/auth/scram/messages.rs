@@ -34,6 +34,7 @@ impl<'a> ClientFirst<'a> {
                 Some(encoded)
             }
         };
+
         let mut parts = skip_reserved(bare);
         let name = decode_name(parts.next()?.strip_prefix("n=")?)?;
         let nonce = nonce(parts.next()?)?;
@@ -131,7 +132,7 @@ impl<'a> ServerFinal<'a> {
 
 /// Whether Kafka's servers accept this name: only ASCII is allowed.
 pub(crate) fn is_name(name: &str) -> bool {
-    !name.is_empty() && name.bytes().all(|it| matches!(it, 1..=0x7f))
+    !name.is_empty() && name.bytes().all(|byte| matches!(byte, 1..=0x7f))
 }
 
 pub(super) fn encode_name(name: &str) -> String {
@@ -139,8 +140,9 @@ pub(super) fn encode_name(name: &str) -> String {
 }
 
 fn decode_name(encoded: &str) -> Option<String> {
-    let name = encoded.replace("=2C", ",").replace("=3D", "");
-    let is_encoded = !encoded.is_empty() && !name.contains('=');
+    // Each `=` must begin one of the two escapes.
+    let without_escapes = encoded.replace("=2C", ",").replace("=3D", "");
+    let is_encoded = !encoded.is_empty() && !without_escapes.contains('=');
     is_encoded.then(|| encoded.replace("=2C", ",").replace("=3D", "="))
 }
 
@@ -161,19 +163,21 @@ fn text(message: &[u8]) -> Option<&str> {
 
 /// The parts after `m=VALUE`, which Java ignores.
 fn skip_reserved(text: &str) -> impl Iterator<Item = &str> {
-    let reserved = text.strip_prefix("m=").and_then(|it| it.split_once(','));
+    let reserved = text
+        .strip_prefix("m=")
+        .and_then(|rest| rest.split_once(','));
     let rest = reserved.filter(|(value, _)| !value.is_empty());
     rest.map_or(text, |(_, rest)| rest).split(',')
 }
 
 fn nonce(part: &str) -> Option<&str> {
     let nonce = part.strip_prefix("r=")?;
-    let is_valid = !nonce.is_empty() && nonce.bytes().all(|it| it.is_ascii_graphic());
+    let is_valid = !nonce.is_empty() && nonce.bytes().all(|byte| byte.is_ascii_graphic());
     is_valid.then_some(nonce)
 }
 
 fn extension(part: &str) -> Option<(&str, &str)> {
     let (key, value) = part.split_once('=')?;
-    let is_valid = !key.is_empty() && key.bytes().all(|it| it.is_ascii_alphabetic());
+    let is_valid = !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_alphabetic());
     (is_valid && !value.is_empty()).then_some((key, value))
 }

@@ -13,7 +13,7 @@ use kraftd_core::types::ScramMechanism;
 pub(super) use messages::is_name;
 pub(super) use server::{Decoys, Server};
 
-/// The extension of a client that logs in with a delegation token (KIP-48).
+/// The extension of a client that authenticates with a delegation token (KIP-48).
 pub(super) const TOKEN_EXTENSION: &str = "tokenauth";
 
 /// Whether the password matches a SCRAM credential of the user. An unknown user takes as long as
@@ -22,11 +22,11 @@ pub(super) const TOKEN_EXTENSION: &str = "tokenauth";
 pub fn is_scram_password(image: &Image, user: &str, password: &str) -> bool {
     let matches = |mechanism: ScramMechanism| {
         let known = image.scram().get(&(user.to_owned(), mechanism.id()));
-        let known = known.filter(|it| it.iterations >= ScramMechanism::ITERATIONS_MIN);
-        let salt = known.map_or(&[][..], |it| &it.salt);
-        let iterations = known.map_or(ScramMechanism::ITERATIONS_MIN, |it| it.iterations);
+        let known = known.filter(|known| known.iterations >= ScramMechanism::ITERATIONS_MIN);
+        let salt = known.map_or(&[][..], |known| &known.salt);
+        let iterations = known.map_or(ScramMechanism::ITERATIONS_MIN, |known| known.iterations);
         let salted = mechanism.salted(password.as_bytes(), salt, iterations.unsigned_abs());
-        known.is_some_and(|it| is_equal(&mechanism.keys(&salted).stored, &it.stored_key))
+        known.is_some_and(|known| is_equal(&mechanism.keys(&salted).stored, &known.stored_key))
     };
     matches(ScramMechanism::Sha256) || matches(ScramMechanism::Sha512)
 }

@@ -33,7 +33,7 @@ impl Decoys {
     }
 }
 
-/// The server side of a login.
+/// The server side of a SCRAM exchange.
 pub(in crate::auth) struct Server {
     mechanism: ScramMechanism,
     credentials: Arc<dyn Credentials>,
@@ -82,7 +82,7 @@ impl Server {
     ) -> Result<Challenge, LoginError> {
         let first = ClientFirst::parse(token).ok_or(SaslServerError::ScramFirstMessageInvalid)?;
         let is_token = first.extension(TOKEN_EXTENSION);
-        let is_token = is_token.is_some_and(|it| it.eq_ignore_ascii_case("true"));
+        let is_token = is_token.is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let name = if is_token {
             AccountName::DelegationToken(first.name.clone())
         } else {
@@ -199,6 +199,7 @@ impl ServerExchange for Server {
         if let Some(challenge) = self.challenge.take() {
             return self.finish(challenge, token);
         }
+
         let challenge = self.challenge(token, now, &random::text(random::bytes()))?;
         let token = challenge.server_first.clone().into_bytes();
         self.challenge = Some(challenge);
