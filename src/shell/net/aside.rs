@@ -1,5 +1,5 @@
 //! Keeps work that can take long away from the workers that serve the quorum: TLS handshakes, the
-//! checks of logins, and queries to brokers.
+//! checks of credentials, and queries to brokers.
 //!
 //! While one worker computes, the other one may sleep without watching the sockets. So one long
 //! step delays every fetch, and on a busy machine the followers replace their silent leader. The
@@ -47,6 +47,8 @@ pub(crate) async fn run<T: Send + 'static>(work: impl Future<Output = T> + Send 
     let Some(aside) = ASIDE.with_borrow(Clone::clone) else {
         return Box::pin(work).await;
     };
+
+    // A `JoinSet` aborts its task when it is dropped.
     let mut task = JoinSet::new();
     task.spawn_on(work, &aside);
     let ended = task.join_next().await;

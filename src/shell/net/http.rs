@@ -145,11 +145,13 @@ impl Client {
                 // Java continues with a GET without body and credentials.
                 (call.form, call.authorization) = (None, None);
             }
+            // Credentials must not reach another server.
             if next.authority() != url.authority() {
                 call.authorization = None;
             }
             url = next;
         }
+
         Err(HttpError::TooManyRedirects {
             url,
             limit: REDIRECTS_MAX,
@@ -197,6 +199,7 @@ impl Client {
 /// Makes the proxy at the other end of `tcp` connect to the host of `url`.
 async fn open_tunnel(tcp: &mut TcpStream, url: &HttpUrl) -> Result<(), TransportError> {
     let mut target = url.authority();
+    // The target of CONNECT needs the port, which `authority` omits if it is the default.
     if url.port == 443 {
         target += ":443";
     }
@@ -255,13 +258,11 @@ async fn exchange(
         .ignore_invalid_headers_in_responses(true)
         .handshake(TokioIo::new(stream));
     let (mut sender, connection) = connection.await.map_err(TransportError::InvalidResponse)?;
+
     let mut response = pin!(async {
         let response = sender.send_request(request).await;
-        read_body(
-            response.map_err(TransportError::InvalidResponse)?,
-            bytes_max,
-        )
-        .await
+        let response = response.map_err(TransportError::InvalidResponse)?;
+        read_body(response, bytes_max).await
     });
     tokio::select! {
         response = &mut response => response,
@@ -277,6 +278,7 @@ async fn read_body(
     let (head, mut body) = response.into_parts();
     let has_length = head.headers.contains_key(header::CONTENT_LENGTH)
         || head.headers.contains_key(header::TRANSFER_ENCODING);
+
     let mut bytes = Vec::new();
     while let Some(frame) = body.frame().await {
         let data = match frame {
@@ -294,8 +296,8 @@ async fn read_body(
 }
 
 fn is_end_of_stream(error: &hyper::Error) -> bool {
-    let cause = error.source().and_then(|it| it.downcast_ref::<io::Error>());
-    cause.is_some_and(|it| it.kind() == io::ErrorKind::UnexpectedEof)
+    let cause: Option<&io::Error> = error.source().and_then(|source| source.downcast_ref());
+    cause.is_some_and(|cause| cause.kind() == io::ErrorKind::UnexpectedEof)
 }
 
 /// The redirect that Java follows: one to a URL with the same scheme.
@@ -308,6 +310,7 @@ fn redirect(url: &HttpUrl, response: &Response<Bytes>) -> Option<HttpUrl> {
     (next.is_tls == url.is_tls).then_some(next)
 }
 
+/// Resolves the `Location` of a redirect against the URL that has responded.
 fn absolute(url: &HttpUrl, place: &str) -> String {
     let scheme = if url.is_tls { "https" } else { "http" };
     let start = format!("{scheme}://{}", url.authority());

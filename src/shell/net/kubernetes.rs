@@ -79,7 +79,7 @@ pub fn is_pod() -> bool {
 }
 
 fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|it| !it.is_empty())
+    std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 /// The URL of the API server. There is no default, because the token must reach no other server.
@@ -165,6 +165,7 @@ fn decode(kind: Kind, body: &[u8]) -> Option<Data> {
     if *object.get("kind")? != format!("{kind:?}") {
         return None;
     }
+
     let data: Option<BTreeMap<String, String>> =
         serde_json::from_value(object["data"].take()).ok()?;
     let values = data.into_iter().flatten().map(|(key, text)| match kind {

@@ -38,7 +38,7 @@ impl Stream {
 
 /// Whether the peer ended the connection with a TLS alert.
 pub(super) fn is_alert(error: &io::Error) -> bool {
-    let tls = error.get_ref().and_then(|it| it.downcast_ref());
+    let tls = error.get_ref().and_then(|inner| inner.downcast_ref());
     matches!(tls, Some(rustls::Error::AlertReceived(_)))
 }
 

@@ -21,9 +21,10 @@ const FILE_PERIOD: Duration = Duration::from_secs(2);
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// The minimum time between refreshes for tokens with unknown keys, as in Java.
 const UNKNOWN_KEY_PERIOD: Duration = Duration::from_secs(60);
-/// The pause after all retries failed. It is shorter without keys, as no client can log in.
-const PAUSE_WITHOUT_KEYS: Duration = Duration::from_secs(10);
-const PAUSE_WITH_KEYS: Duration = Duration::from_secs(60);
+/// The backoff after all retries have failed. It is shorter without keys, because no client can
+/// authenticate then.
+const BACKOFF_WITHOUT_KEYS: Duration = Duration::from_secs(10);
+const BACKOFF_WITH_KEYS: Duration = Duration::from_secs(60);
 
 /// Reads the keys for a listener's signed tokens if they come from a file, and the trust store if
 /// they come over https.
@@ -36,6 +37,7 @@ pub fn load_keys(scope: &Scope, validator: &Validator) -> Vec<Finding> {
         Endpoint::File(path) => path,
         Endpoint::Http(url) => return check_trust(scope, url, &source.trust),
     };
+
     match file::read(path).and_then(|text| Ok(KeySet::parse(&text)?)) {
         Ok(keys) => {
             source.keys.store(Arc::new(keys));
@@ -91,12 +93,16 @@ async fn follow_url(source: &KeySource, url: &HttpUrl) {
                 break keys;
             }
         };
-        let pause = match &keys {
+
+        let interval = match &keys {
             Ok(_) => source.refresh,
-            Err(_) if source.keys.load().is_empty() => PAUSE_WITHOUT_KEYS,
-            Err(_) => source.refresh.min(PAUSE_WITH_KEYS),
+            Err(_) if source.keys.load().is_empty() => BACKOFF_WITHOUT_KEYS,
+            Err(_) => source.refresh.min(BACKOFF_WITH_KEYS),
         };
         accept(source, keys, &mut failures);
+
+        // A token with an unknown key causes an early refresh. Any client can send one, so these
+        // refreshes are limited.
         let unknown_key = async {
             source.unknown_key.notified().await;
             if let Some(last) = expedited {
@@ -104,7 +110,7 @@ async fn follow_url(source: &KeySource, url: &HttpUrl) {
             }
         };
         tokio::select! {
-            () = sleep_until(started + pause) => {}
+            () = sleep_until(started + interval) => {}
             () = unknown_key => expedited = Some(Instant::now()),
         }
     }

@@ -1,4 +1,4 @@
-//! The token with which this node logs in at other controllers.
+//! The token with which this node authenticates to other controllers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,14 +23,14 @@ use crate::net::wall_clock;
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
 /// The timeout where the configuration sets none.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// Java's pause after all retries failed.
-const PAUSE: Duration = Duration::from_secs(10);
+/// Java's backoff after all retries have failed.
+const BACKOFF: Duration = Duration::from_secs(10);
 /// The minimum time between renewals, and the maximum time between reads of the wall clock, which
 /// may change.
 const RENEWAL_PERIOD_MIN: Duration = Duration::from_secs(1);
-const CLOCK_PERIOD_MAX: u64 = 60_000;
+const CLOCK_PERIOD_MS_MAX: u64 = 60_000;
 /// Status codes after which Java does not retry.
-const FINAL: [u16; 17] = [
+const FINAL_STATUSES: [u16; 17] = [
     400, 401, 402, 403, 404, 405, 406, 407, 409, 410, 411, 412, 413, 414, 415, 501, 505,
 ];
 
@@ -40,13 +40,14 @@ const FINAL: [u16; 17] = [
 pub fn load_token(scope: &Scope, tokens: &TokenSource) -> Vec<Finding> {
     let now = wall_clock();
     let (key, value, token) = match &tokens.origin {
-        Origin::UnsecuredIssuer(own) => (JAAS, "[hidden]".to_owned(), Ok(own.token(now))),
+        Origin::UnsecuredIssuer(issuer) => (JAAS, "[hidden]".to_owned(), Ok(issuer.token(now))),
         Origin::File(path) => {
             let value = format!("file:{}", path.display());
             (URL, value, file::read(path).map(text))
         }
         Origin::Provider(request) => return check_request(scope, request),
     };
+
     let accepted = token.and_then(|token| Ok(tokens.accept(&token, now, chance())?));
     let Err(error) = accepted else {
         return Vec::new();
@@ -74,9 +75,10 @@ pub async fn follow_tokens(tokens: Arc<TokenSource>) {
     loop {
         let rest = tokens.refresh_at().map_or(0, |at| at.0 - wall_clock().0);
         if let Ok(ms @ 1..) = u64::try_from(rest) {
-            sleep(Duration::from_millis(ms.min(CLOCK_PERIOD_MAX))).await;
+            sleep(Duration::from_millis(ms.min(CLOCK_PERIOD_MS_MAX))).await;
             continue;
         }
+
         match renew(&tokens).await {
             Ok(()) => {
                 if failures.end() {
@@ -89,7 +91,7 @@ pub async fn follow_tokens(tokens: Arc<TokenSource>) {
                 if failures.is_due(&reason) {
                     tracing::warn!("Cannot renew the OAUTHBEARER token: {reason}");
                 }
-                sleep(PAUSE).await;
+                sleep(BACKOFF).await;
             }
         }
     }
@@ -101,7 +103,7 @@ pub async fn follow_tokens(tokens: Arc<TokenSource>) {
 /// The reason, without secrets.
 pub async fn renew(tokens: &TokenSource) -> anyhow::Result<()> {
     let token = match &tokens.origin {
-        Origin::UnsecuredIssuer(own) => own.token(wall_clock()),
+        Origin::UnsecuredIssuer(issuer) => issuer.token(wall_clock()),
         Origin::File(path) => {
             let read = file::read_later(path.clone()).await;
             text(read.map_err(|error| anyhow!("the file {} {error:#}", path.display()))?)
@@ -117,9 +119,11 @@ pub(super) async fn fetch(request: &Request) -> anyhow::Result<String> {
     let timeouts = timeouts.map(|timeout| timeout.unwrap_or(TIMEOUT));
     let client = Client::new(&request.url, &request.trust, timeouts).await?;
 
+    // An assertion is read from a file or signed, which may block.
     let own = request.clone();
     let content = tokio::task::spawn_blocking(move || own.content(wall_clock(), file::read)).await;
     let (authorization, form) = content.map_err(|_| anyhow!("this node is stopping"))??;
+
     let authorization = authorization.map(HeaderValue::try_from).transpose();
     let mut authorization =
         authorization.map_err(|_| anyhow!("the client credentials cannot be sent"))?;
@@ -142,7 +146,7 @@ pub(super) async fn fetch(request: &Request) -> anyhow::Result<String> {
                 return Request::token(&answer.body).context(answer.source);
             }
             Ok(answer) => {
-                let is_final = FINAL.contains(&answer.status.as_u16());
+                let is_final = FINAL_STATUSES.contains(&answer.status.as_u16());
                 (anyhow!("{}: {}", answer.source, refusal(&answer)), is_final)
             }
             Err(error) => (error.into(), false),

@@ -1,4 +1,4 @@
-//! Java's rules for changed stores: which names a listener must keep.
+//! Kafka's rules for a reload of the keystore or truststore: which names a listener must keep.
 
 use kraftd_core::types::quote;
 

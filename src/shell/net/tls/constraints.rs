@@ -149,9 +149,8 @@ fn implied_name<'a>(certificate: &'a Certificate<'_>) -> Option<GeneralName<'a>>
         None => return None,
     };
     let mut others = alternative(certificate).iter();
-    others
-        .all(|it| discriminant(it) != discriminant(&name))
-        .then_some(name)
+    let is_implied = others.all(|other| discriminant(other) != discriminant(&name));
+    is_implied.then_some(name)
 }
 
 /// Parses an IP address. For Java, fewer than four decimal numbers are an address too: the last
@@ -179,6 +178,8 @@ fn address(text: &str) -> Option<IpAddr> {
     text.parse().ok().or_else(short)
 }
 
+/// Whether the constraints of one CA allow `name`. Only constraints of the name's type apply. A
+/// name that cannot be compared with one of them is not permitted by it, but is excluded by it.
 fn fits(
     name: &GeneralName<'_>,
     permitted: &[GeneralName<'_>],
@@ -188,6 +189,7 @@ fn fits(
     let mut permitted = permitted.iter().filter(applies).peekable();
     let is_permitted =
         permitted.peek().is_none() || permitted.any(|base| contains(base, name) == Some(true));
+
     let is_excluded = excluded.iter().filter(applies).any(|base| {
         let is_covered = match (name, base) {
             (GeneralName::Host(name), GeneralName::Host(base)) => host::reaches(name, base),
@@ -217,13 +219,14 @@ fn contains(base: &GeneralName<'_>, name: &GeneralName<'_>) -> Option<bool> {
         (N::Mail(base), N::Mail(name)) => has_host(base, name.rsplit('@').next()?),
         (N::Uri(base), N::Uri(name)) => {
             let authority = name.split_once("://")?.1.split(['/', '?', '#']).next()?;
-            let host = authority.split_once('@').map_or(authority, |it| it.1);
+            let (_user, host) = authority.split_once('@').unwrap_or(("", authority));
             let (host, port) = host.split_once(':').unwrap_or((host, "0"));
+
             // Java finds no host if a label ends with a hyphen, or the last begins with a digit.
             let last = host.rsplit('.').next()?;
             let is_plain = is_host_name(host)
-                && !host.split('.').any(|it| it.ends_with('-'))
-                && last.starts_with(|it: char| it.is_ascii_alphabetic())
+                && !host.split('.').any(|label| label.ends_with('-'))
+                && last.starts_with(|first: char| first.is_ascii_alphabetic())
                 && !port.starts_with('+')
                 && port.parse::<u16>().is_ok();
             is_plain.then(|| has_host(base, host))?
@@ -233,8 +236,10 @@ fn contains(base: &GeneralName<'_>, name: &GeneralName<'_>) -> Option<bool> {
             let mut bytes = address.iter().zip(network).zip(mask);
             let is_inside =
                 base.len() == 2 * address.len() && bytes.all(|((a, b), mask)| (a ^ b) & mask == 0);
+
             // For Java, a network with bits outside of its mask contains nothing.
-            let is_exact = network.iter().zip(mask).all(|(it, mask)| it & !mask == 0);
+            let mut network_bytes = network.iter().zip(mask);
+            let is_exact = network_bytes.all(|(byte, mask)| byte & !mask == 0);
             (is_exact || !is_inside).then_some(is_inside)?
         }
         (N::Directory(base), N::Directory(name)) => name.canonical.starts_with(&base.canonical),

@@ -32,19 +32,19 @@ pub fn chain(bytes: &[u8], algorithms: WebPkiSupportedAlgorithms) -> bool {
     }
     let trust = Trust::new(std::slice::from_ref(trusted), algorithms, false);
     let verdicts = [Role::Client, Role::Server]
-        .map(|it| trust.judge(own, others, UnixTime::now(), it, Some(HOST)));
+        .map(|role| trust.judge(own, others, UnixTime::now(), role, Some(HOST)));
     verdicts.iter().any(Result::is_ok)
 }
 
 /// Whether a JKS or PKCS12 store opens.
 #[must_use]
 pub fn store(bytes: &[u8], password: Option<&str>) -> bool {
-    pki::read_store(bytes, password, password).is_ok_and(|it| !Entry::all(&it).is_empty())
+    pki::read_store(bytes, password, password).is_ok_and(|content| !Entry::all(&content).is_empty())
 }
 
 /// Whether a PEM text has a key or certificates.
 #[must_use]
 pub fn pem(text: &str, password: &str) -> bool {
-    let keys = [None, Some(password)].map(|it| pki::pem_key(text, it));
+    let keys = [None, Some(password)].map(|password| pki::pem_key(text, password));
     pki::pem_certificates(text).is_ok() || keys.iter().any(Result::is_ok)
 }

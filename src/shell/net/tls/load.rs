@@ -1,4 +1,4 @@
-//! Builds the TLS state of a listener from its settings and stores.
+//! Builds the TLS state of a listener from its configs, its keystore and its truststore.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::config::{Finding, Scope, SecurityProtocol, Severity, jvm};
 use crate::net::wall_clock;
 use crate::pki::{Certificate, Naming, StoreContent};
 
-/// The data for handshakes, built from one state of the settings and files.
+/// The data for handshakes, built from one state of the configs and files.
 pub(super) struct Loaded {
     pub(super) server: Arc<ServerConfig>,
     /// The config of outgoing connections, without the keys, which each connection adds.
@@ -30,13 +30,13 @@ pub(super) struct Loaded {
     pub(super) keys: Arc<OwnKeys>,
     /// The mapping from certificates to principals; `None` if principals come from SASL.
     pub(super) principals: Option<Principals>,
-    /// All entries of the key store.
+    /// All entries of the keystore.
     pub(super) entries: Vec<Entry>,
     pub(super) has_trust_store: bool,
     pub(super) trust: Arc<Trust>,
     pub(super) checks_clients: bool,
     pub(super) checks_host: bool,
-    /// The setting that has the keys, for findings.
+    /// The config that has the keys, for findings.
     pub(super) keys_setting: &'static str,
 }
 
@@ -94,7 +94,7 @@ fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
     let mut server = server
         .with_client_cert_verifier(verifier)
         .with_cert_resolver(Arc::clone(&keys) as _);
-    // A resumed session would not be checked against a changed trust store.
+    // A resumed session would not be checked against a changed truststore.
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
 
@@ -176,7 +176,7 @@ fn own_keys(
     }
 
     warn_of_dates(report, at, &keys);
-    warn_of_forms(report, at, &keys, settings.checks_host);
+    warn_of_outdated(report, at, &keys, settings.checks_host);
     warn_of_readers(report, at, source);
     (!keys.is_empty()).then_some((OwnKeys(keys), entries))
 }
@@ -193,7 +193,8 @@ fn warn_of_readers(report: &mut Report<'_>, at: &'static str, source: &Source) {
     }
 }
 
-fn warn_of_forms(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey], checks_host: bool) {
+/// Warns of certificates that Java accepts and current TLS libraries do not.
+fn warn_of_outdated(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey], checks_host: bool) {
     for key in keys {
         if let Some(certificate) = key.certificate()
             && let Some(why) = outdated::reason(&certificate, checks_host)
@@ -216,6 +217,8 @@ fn warn_of_dates(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey]) {
     }
 }
 
+/// Reads the trusted certificates: from the configured truststore, or else from that of the JVM
+/// options, or else the public CAs of the system.
 fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<Trust> {
     let algorithms = settings.provider.signature_verification_algorithms;
     let mut warnings = Vec::from_iter(sources::check_revocation(jvm::options()));
@@ -223,17 +226,20 @@ fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<T
         None => sources::read_jvm_trust(jvm::options(), &mut warnings),
         Some(source) => Some(sources::read_trust(source)),
     };
-    warnings.into_iter().for_each(|it| report.add(it));
+    warnings.into_iter().for_each(|warning| report.add(warning));
+
     let is_public = configured.is_none();
     let certificates = match configured {
         None => rustls_native_certs::load_native_certs().certs,
         Some(certificates) => report.take(certificates)?,
     };
+
     if is_public && settings.client_auth != ClientAuth::None {
         let rule = "is not set, so clients with a certificate of any public CA are accepted";
         let fix = "set it to a truststore with the CA of your clients";
         report.add(Problem::warning("ssl.truststore.location", rule, fix));
     }
+
     let trust = Trust::new(&certificates, algorithms, settings.is_strict);
     let at = match &settings.trust {
         Some(Source::PemText { .. }) => "ssl.truststore.certificates",
@@ -244,8 +250,9 @@ fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<T
         warn_of_unreadable(report, at, &certificates);
         warn_of_subjects(report, at, certificates.iter(), naming(settings, usage));
     }
-    if trust.subjects().is_empty() && !trust.is_empty() && settings.client_auth != ClientAuth::None
-    {
+
+    let has_too_many_subjects = trust.subjects().is_empty() && !trust.is_empty();
+    if has_too_many_subjects && settings.client_auth != ClientAuth::None {
         let rule = "has too many subjects to list in the TLS handshake, so a client with several \
                     certificates may send one that is not trusted";
         let fix = "give such a client one certificate, or trust CAs instead of single clients";
@@ -254,6 +261,7 @@ fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<T
             ..Problem::warning(at, rule, fix)
         });
     }
+
     if trust.is_empty() {
         let fix = sources::IMPORT;
         report.add(match &settings.trust {
@@ -272,7 +280,7 @@ fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<T
 }
 
 fn warn_of_unreadable(report: &mut Report<'_>, at: &'static str, trusted: &[CertificateDer<'_>]) {
-    let results = trusted.iter().map(|it| Certificate::parse(it).err());
+    let results = trusted.iter().map(|der| Certificate::parse(der).err());
     let mut unread = (1..).zip(results).filter_map(|(at, why)| Some((at, why?)));
     if let Some((number, why)) = unread.next() {
         let rule = format!(
@@ -297,9 +305,9 @@ fn warn_of_subjects<'a>(
     certificates: impl Iterator<Item = &'a CertificateDer<'a>>,
     naming: Option<Naming>,
 ) {
-    let mut differences = certificates.filter_map(|it| {
+    let mut differences = certificates.filter_map(|der| {
         let naming = naming?;
-        principals::difference(&Certificate::parse(it).ok()?.subject, naming)
+        principals::difference(&Certificate::parse(der).ok()?.subject, naming)
     });
     if let Some(first) = differences.next() {
         let count = differences.count() + 1;
@@ -312,10 +320,10 @@ fn warn_of_subjects<'a>(
 /// Warns of trusted certificates whose keys kraftd cannot use. Java accepts more keys, and the
 /// peers that depend on them are unknown before they connect.
 fn warn_of_keys(report: &mut Report<'_>, at: &'static str, trusted: &[CertificateDer<'_>]) {
-    let trusted = trusted.iter().filter_map(|it| Certificate::parse(it).ok());
-    let mut unusable = trusted.filter_map(|it| {
-        let key = signature::unusable(&it.key, false)?;
-        Some((quote(&it.subject.to_string()), key))
+    let mut unusable = trusted.iter().filter_map(|der| {
+        let certificate = Certificate::parse(der).ok()?;
+        let key = signature::unusable(&certificate.key, false)?;
+        Some((quote(&certificate.subject.to_string()), key))
     });
     if let Some((subject, key)) = unusable.next() {
         let rule = format!(
@@ -329,7 +337,7 @@ fn warn_of_keys(report: &mut Report<'_>, at: &'static str, trusted: &[Certificat
     }
 }
 
-/// The names in one certificate of a key store: that of a private key, or a trusted one.
+/// The names in one certificate of a keystore: that of a private key, or a trusted one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
     alias: String,

@@ -1,4 +1,4 @@
-//! TLS for both directions of a listener's connections, with Kafka's `ssl.*` settings.
+//! TLS for both directions of a listener's connections, with Kafka's `ssl.*` configs.
 
 mod changes;
 mod constraints;
@@ -59,10 +59,10 @@ struct Shared {
 const HANDSHAKE: u8 = 0x16;
 
 impl Tls {
-    /// Reads the stores and rules of a listener.
+    /// Reads the keystore, the truststore and the principal mapping rules of a listener.
     ///
     /// # Errors
-    /// All findings, if one of them is an error: settings that Java rejects at startup, and those
+    /// All findings, if one of them is an error: configs that Java rejects at startup, and those
     /// with which every connection fails in Java.
     pub fn load(
         scope: &Scope,
@@ -101,19 +101,23 @@ impl Tls {
     ) -> Result<(Self, Vec<Finding>), Vec<Finding>> {
         let watch = Watch::new(scope, usage, self_test.clone());
         let (loaded, found) = load::load(scope, usage)?;
+
         let mut report = Report { scope, found };
-        let problems = self_test.map(|it| it.findings(&loaded, UnixTime::now()));
-        problems.into_iter().flatten().for_each(|it| report.add(it));
+        let problems = self_test.map(|test| test.findings(&loaded, UnixTime::now()));
+        for problem in problems.into_iter().flatten() {
+            report.add(problem);
+        }
+
         let loaded = ArcSwap::from_pointee(loaded);
         let shared = Arc::new(Shared { loaded, watch });
         Ok((Self { shared }, report.found))
     }
 
-    /// Reloads keys and trust stores for both directions if a store or its settings changed;
-    /// returns `true` if so. `scope` contains the current settings. As in Java, only changes of the
-    /// settings that name and open the stores apply, and only with the listener's prefix. Open
+    /// Reloads the keystore and the truststore if a file or its configs have changed, and returns
+    /// whether it did. `scope` contains the effective config. As in Java, only changes of the
+    /// configs that name and open these files apply, and only with the listener's prefix. Open
     /// connections are not affected. This function reads files, so it must run on a blocking
-    /// thread; it is cheap if nothing changed.
+    /// thread; it is cheap if nothing has changed.
     ///
     /// # Errors
     /// If the changed stores are unusable: the old ones remain in use.
@@ -225,7 +229,7 @@ impl Tls {
     /// its client only after the client's handshake. `None` for errors of the network.
     #[must_use]
     pub fn explain(error: &io::Error) -> Option<String> {
-        let is_tls = error.get_ref().is_some_and(|it| it.is::<rustls::Error>());
+        let is_tls = error.get_ref()?.is::<rustls::Error>();
         is_tls.then(|| words::handshake(error, Role::Server))
     }
 

@@ -21,11 +21,14 @@ pub(super) const RENEW: &str =
 /// What is outdated about a certificate, as the end of a sentence about it.
 pub(super) fn reason(certificate: &Certificate<'_>, is_server: bool) -> Option<&'static str> {
     let has_names = !certificate.extensions.names.is_empty();
-    match () {
-        () if certificate.version < 3 => Some("has X.509 version 1"),
-        () if certificate.extensions.is_ca => Some("is a CA certificate"),
-        () if is_server && !has_names => Some("names its host only in the CN"),
-        () => None,
+    if certificate.version < 3 {
+        Some("has X.509 version 1")
+    } else if certificate.extensions.is_ca {
+        Some("is a CA certificate")
+    } else if is_server && !has_names {
+        Some("names its host only in the CN")
+    } else {
+        None
     }
 }
 
@@ -38,7 +41,7 @@ pub(super) fn check_strictly<'a>(
     role: Role,
     algorithms: WebPkiSupportedAlgorithms,
 ) -> Result<(), Rejection> {
-    let anchors = trusted.filter_map(|it| anchor_from_trusted_cert(it).ok());
+    let anchors = trusted.filter_map(|der| anchor_from_trusted_cert(der).ok());
     let anchors: Vec<_> = anchors.collect();
     let usage = match role {
         Role::Client => KeyUsage::client_auth(),
@@ -48,6 +51,7 @@ pub(super) fn check_strictly<'a>(
         let path = own.verify_for_usage(algorithms.all, &anchors, others, now, usage, None, None);
         path.map(drop)
     });
+
     verdict.map_err(|error| {
         let why = match error {
             Error::UnsupportedCertVersion => "is of X.509 version 1".to_owned(),

@@ -139,8 +139,8 @@ impl OwnKeys {
         fits: impl Fn(&OwnKey) -> bool,
     ) -> Option<Arc<CertifiedKey>> {
         let mut keys = self.0.iter();
-        let key = keys.find(|it| fits(it) && it.certified.key.choose_scheme(schemes).is_some());
-        key.map(|it| Arc::clone(&it.certified))
+        let key = keys.find(|key| fits(key) && key.certified.key.choose_scheme(schemes).is_some());
+        key.map(|key| Arc::clone(&key.certified))
     }
 
     /// The key whose certificate expires first.
@@ -181,9 +181,10 @@ impl ResolvesClientCert for Offer {
         schemes: &[SignatureScheme],
     ) -> Option<Arc<CertifiedKey>> {
         let authorities = Vec::from_iter(authorities.iter().filter_map(|name| Name::parse(name)));
-        let names: Vec<_> = authorities.iter().map(|it| &it.canonical).collect();
-        let fits =
-            |key: &OwnKey| names.is_empty() || key.issuers.iter().any(|it| names.contains(&it));
+        let names: Vec<_> = authorities.iter().map(|name| &name.canonical).collect();
+        let is_named = |issuer: &Vec<String>| names.contains(&issuer);
+        let fits = |key: &OwnKey| names.is_empty() || key.issuers.iter().any(is_named);
+
         if let Some(key) = self.keys.0.first()
             && !self.keys.0.iter().any(fits)
         {

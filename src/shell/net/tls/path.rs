@@ -28,7 +28,7 @@ pub(super) fn check(
         let checked = check_dates(certificate, now)
             .and_then(|()| check_extensions(certificate))
             .and_then(|()| check_issuer(certificate, &path[..at]));
-        checked.map_err(|it| it.at(at, certificate))?;
+        checked.map_err(|rejection| rejection.at(at, certificate))?;
         if at > 0 {
             constraints::check(certificate, &path[..at], false, host)?;
         }
@@ -47,7 +47,7 @@ pub(super) fn check_anchor(
     if anchor.version == 3 && !may_sign(anchor) {
         return rejected(NO_CA);
     }
-    if path.last().is_some_and(|it| !it.names_issuer(anchor)) {
+    if path.last().is_some_and(|last| !last.names_issuer(anchor)) {
         return rejected("has a key id or serial number that differs from authorityKeyIdentifier");
     }
     constraints::check(anchor, path, true, host)
@@ -60,15 +60,15 @@ pub(super) fn check_searched(
     now: UnixTime,
 ) -> Result<(), Rejection> {
     let covers = |time| anchor.starts <= time && time <= anchor.ends;
-    let outlives = |it: &&Certificate<'_>| covers(it.starts) && covers(it.ends);
+    let outlives = |last: &&Certificate<'_>| covers(last.starts) && covers(last.ends);
+    let is_self_issued_twice =
+        |pair: &[&Certificate<'_>]| pair[0].is_self_issued() && pair[1].is_self_issued();
+
     let why = if path.len() > 1 && !covers(now) {
         "a trusted CA that is not valid now"
     } else if anchor.version < 3 && !path.last().is_some_and(outlives) {
         "a trusted CA of version 1 with a shorter validity than the certificate below it"
-    } else if path
-        .windows(2)
-        .any(|it| it[0].is_self_issued() && it[1].is_self_issued())
-    {
+    } else if path.windows(2).any(is_self_issued_twice) {
         "two certificates in a row whose subject is their issuer"
     } else {
         return Ok(());
@@ -84,11 +84,15 @@ pub(super) fn check_purpose(certificate: &Certificate<'_>, role: Role) -> Result
     };
     let fits = |id: &String| id == purpose || id == ANY_PURPOSE || others.contains(&id.as_str());
     let own = &certificate.extensions;
-    let lack = if own.key_usage.is_some_and(|it| it & DIGITAL_SIGNATURE == 0) {
+    let has_bit = |bits: Option<u8>, bit: u8| bits.is_none_or(|bits| bits & bit != 0);
+    let has_purpose = own.purposes.as_ref().is_none_or(|ids| ids.iter().any(fits));
+
+    // An extension that is missing restricts nothing.
+    let lack = if !has_bit(own.key_usage, DIGITAL_SIGNATURE) {
         "keyUsage lacks digitalSignature".to_owned()
-    } else if own.purposes.as_ref().is_some_and(|it| !it.iter().any(fits)) {
+    } else if !has_purpose {
         format!("extendedKeyUsage lacks {name}Auth")
-    } else if own.netscape_type.is_some_and(|it| it & netscape_bit == 0) {
+    } else if !has_bit(own.netscape_type, netscape_bit) {
         format!("nsCertType lacks {name}")
     } else {
         return Ok(());
@@ -117,7 +121,7 @@ fn check_extensions(certificate: &Certificate<'_>) -> Result<(), Rejection> {
 
 fn may_sign(certificate: &Certificate<'_>) -> bool {
     let own = &certificate.extensions;
-    own.is_ca && own.key_usage.is_none_or(|it| it & KEY_CERT_SIGN != 0)
+    own.is_ca && own.key_usage.is_none_or(|bits| bits & KEY_CERT_SIGN != 0)
 }
 
 /// Checks that a certificate may sign the path `below` it.
@@ -131,8 +135,10 @@ fn check_issuer(
     if !may_sign(certificate) {
         return Err(NO_CA.to_owned().into());
     }
-    let count = authorities.iter().filter(|it| !it.is_self_issued());
-    let count = count.count();
+
+    // Self-issued certificates do not count towards pathlen (RFC 5280, section 4.2.1.9).
+    let counted = authorities.iter().filter(|ca| !ca.is_self_issued());
+    let count = counted.count();
     match certificate.extensions.path_length {
         Some(most) if count > most as usize => {
             Err(format!("allows {most} CAs below it (pathlen), but has {count}").into())

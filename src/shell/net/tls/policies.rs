@@ -41,6 +41,7 @@ pub(super) fn check(path: &[&Certificate<'_>]) -> Result<(), Rejection> {
         let checked = state.add(certificate, at == 0);
         checked.map_err(|error| Rejection::from(error.to_string()).at(at, certificate))?;
     }
+
     if state.until_required == 0 && state.valid.is_empty() {
         let why = "lacks a certificate policy that its chain requires";
         return Err(why.to_owned().into());
@@ -56,6 +57,8 @@ impl<'a> State<'a> {
         if !is_peer {
             self.map(&own.policy_mappings, self.until_no_mapping > 0)?;
         }
+
+        // Each counter goes down, and the certificate may lower it further.
         let all = [
             &mut self.until_required,
             &mut self.until_no_mapping,
@@ -75,7 +78,7 @@ impl<'a> State<'a> {
         if own.has_critical_qualifier && !above.is_empty() {
             return Err(PolicyError::CriticalQualifier);
         }
-        if allows_any && own.policies.iter().any(|it| it == ANY) {
+        if allows_any && own.policies.iter().any(|id| id == ANY) {
             self.valid.extend(&above);
         }
         let fits = |id: &&str| *id != ANY && (above.contains(id) || above.contains(ANY));

@@ -1,4 +1,4 @@
-//! Detects changed settings and files and reloads them.
+//! Detects changed configs, keystores and truststores, and reloads them.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::{Mutex, PoisonError};
@@ -13,7 +13,7 @@ use super::{changes, words};
 use crate::config::report::{Problem, Report};
 use crate::config::{Scope, Secret};
 
-/// The settings that Java's controller can change at runtime. It stores changes of other settings
+/// The configs that the Java controller can change at runtime. It stores changes of other configs
 /// without applying them.
 const KEYS: [&str; 10] = [
     "ssl.keystore.type",
@@ -44,7 +44,7 @@ impl Stamp {
     }
 }
 
-/// One state of the settings and files.
+/// One state of the configs and files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct State {
     /// The values of [`KEYS`].
@@ -72,10 +72,10 @@ struct Seen {
     retry_at: Option<UnixTime>,
 }
 
-/// Watches the settings and files of one listener.
+/// Watches the configs and files of one listener.
 #[derive(Debug)]
 pub(super) struct Watch {
-    /// The settings at the start.
+    /// The configs at the start.
     scope: Scope,
     usage: Usage,
     self_test: Option<SelfTest>,
@@ -98,7 +98,7 @@ impl Watch {
         }
     }
 
-    /// Reloads everything if a setting or file changed since the last call; `None` if not.
+    /// Reloads everything if a config or a file has changed since the last call; `None` if not.
     ///
     /// # Errors
     /// Why the changed state is unusable, once per state.
@@ -150,8 +150,9 @@ fn texts(scope: &Scope) -> Vec<Option<Secret>> {
 /// Pairs each of `texts` that is set with the full name of its config.
 fn changed(scope: &Scope, texts: &[Option<Secret>]) -> Vec<(String, String)> {
     let pairs = KEYS.iter().zip(texts);
-    let set = pairs.filter_map(|(key, text)| Some((scope.name_of(key), text.clone()?.0)));
-    set.collect()
+    let set = pairs.filter_map(|(key, text)| Some((key, text.as_ref()?)));
+    let named = set.map(|(key, text)| (scope.name_of(key), text.0.clone()));
+    named.collect()
 }
 
 /// Rejects new certificates outside their validity. Those in use already are kept: a changed trust

@@ -43,6 +43,7 @@ impl Rules {
     pub(super) fn parse(text: &str) -> Result<Self, Problem> {
         let failed = |rule: String| Problem::error(KEY, rule, "correct the rule");
         let rule = Regex::new(RULE).map_err(|error| failed(error.to_string()))?;
+
         let mut rules = Vec::new();
         let mut rest = text;
         while !rest.is_empty() {

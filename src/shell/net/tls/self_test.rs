@@ -1,4 +1,4 @@
-//! Whether a node with the same settings would accept this node's certificate. Controllers connect
+//! Whether a node with the same configs would accept this node's certificate. Controllers connect
 //! to each other in both directions, and open connections hide a certificate that cannot work.
 
 use rustls::pki_types::UnixTime;
@@ -23,7 +23,7 @@ pub struct SelfTest {
 }
 
 impl SelfTest {
-    /// The findings at a start. None prevents it: the peers may have other trust stores.
+    /// The findings at a start. None prevents it: the peers may have other truststores.
     pub(super) fn findings(&self, loaded: &Loaded, now: UnixTime) -> Vec<Problem> {
         // Dates have their own findings.
         let is_valid = |key: &OwnKey| key.starts <= now && now <= key.ends;
@@ -53,6 +53,8 @@ impl SelfTest {
         pairs.try_for_each(|(old, new)| if old.is_ok() { new } else { Ok(()) })
     }
 
+    /// The results of four checks: the chain and the host name as a server, and the chain and the
+    /// principal as a client. A check that does not apply passes.
     fn run(&self, loaded: &Loaded, now: UnixTime) -> [Result<(), Problem>; 4] {
         // A server sends its first key, a client one that the server trusts.
         let Some(first) = loaded.keys.0.first() else {

@@ -1,4 +1,4 @@
-//! The TLS settings of one listener, with all checks that need no file.
+//! The TLS configs of one listener, with all checks that need no file.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::pki::Naming;
 
 pub(super) const NAMING: &str = "kraftd.ssl.subject.names";
 
-/// The location of a store.
+/// The location of a keystore or truststore.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Source {
     /// A JKS or PKCS12 file.
@@ -47,7 +47,7 @@ pub(super) enum ClientAuth {
     Required,
 }
 
-/// All settings, without the content of the stores.
+/// All TLS configs, without the content of the keystore and the truststore.
 #[derive(Clone, Debug)]
 pub(super) struct Settings {
     /// The location of the keystore; `None` only for clients.
@@ -69,8 +69,9 @@ impl Settings {
         let scope = report.scope;
         let keys = report.take(key_source(scope, usage));
         let trust = report.take(trust_source(scope));
+
         let client_auth = match usage {
-            // On SASL listeners, only the key with the listener's prefix applies.
+            // On SASL listeners, only the config with the listener's prefix applies.
             Usage::Listener(SecurityProtocol::SaslSsl)
                 if scope.own("ssl.client.auth").is_none() =>
             {
@@ -80,6 +81,7 @@ impl Settings {
         };
         let versions = versions(report);
         let provider = provider(report, &versions);
+
         Some(Self {
             keys: keys?,
             key_password: scope.secret("ssl.key.password"),
@@ -315,7 +317,7 @@ fn suite_name(suite: &SupportedCipherSuite) -> String {
     name.replacen("TLS13_", "TLS_", 1)
 }
 
-/// The purpose of the settings.
+/// The connections for which the TLS configs are read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Usage {
     /// A listener, and connections to other controllers.

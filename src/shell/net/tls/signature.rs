@@ -1,5 +1,6 @@
 //! Checks the signatures of certificates, and names the algorithms and keys that are not accepted.
 
+use kraftd_core::types::quote;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{AlgorithmIdentifier, alg_id};
 
@@ -54,7 +55,7 @@ pub(super) fn check(
 ) -> Result<(), Rejection> {
     let mut key = &anchor.key;
     for (at, certificate) in path.iter().enumerate().rev() {
-        verify(certificate, key, algorithms).map_err(|it| it.at(at, certificate))?;
+        verify(certificate, key, algorithms).map_err(|rejection| rejection.at(at, certificate))?;
         key = &certificate.key;
     }
     Ok(())
@@ -94,8 +95,10 @@ fn is_allowed(key: &PublicKey<'_>, used: Option<&Pss>) -> bool {
     else {
         return true;
     };
-    used.is_some_and(|it| {
-        it.hash == own.hash && it.mask_hash == own.mask_hash && it.salt_bytes >= own.salt_bytes
+    used.is_some_and(|used| {
+        used.hash == own.hash
+            && used.mask_hash == own.mask_hash
+            && used.salt_bytes >= own.salt_bytes
     })
 }
 
@@ -151,5 +154,5 @@ fn signature_type(
 
 fn name(id: &str) -> String {
     let known = NAMES.iter().find(|(known, _)| *known == id);
-    known.map_or_else(|| kraftd_core::types::quote(id), |it| it.1.to_owned())
+    known.map_or_else(|| quote(id), |(_, name)| (*name).to_owned())
 }

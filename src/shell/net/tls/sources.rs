@@ -1,4 +1,4 @@
-//! Reads key stores and trust stores from the configured locations, and explains errors.
+//! Reads keystores and truststores from the configured locations, and explains errors.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -40,7 +40,7 @@ pub(super) const IMPORT: &str =
 /// The maximum size of a store file.
 const STORE_BYTES_MAX: u64 = 16 << 20;
 
-/// Reads the keys of a key store.
+/// Reads the keys of a keystore.
 pub(super) fn read_keys(
     source: &Source,
     key_password: Option<&Secret>,
@@ -81,7 +81,7 @@ pub(super) fn read_keys(
     })
 }
 
-/// Reads the certificates of a trust store. From an entry with a key, Java trusts the key's own
+/// Reads the certificates of a truststore. From an entry with a key, Java trusts the key's own
 /// certificate.
 pub(super) fn read_trust(source: &Source) -> Result<Vec<CertificateDer<'static>>, Problem> {
     let names = &TRUST_STORE;
@@ -112,7 +112,7 @@ pub(super) fn check_revocation(options: &jvm::Options) -> Option<Problem> {
     Some(Problem::dead(TRUST_STORE.location, rule, fix))
 }
 
-/// Reads the trust store that Java uses if Kafka names none. `None` if the options of the JVM name
+/// Reads the truststore that Java uses if Kafka names none. `None` if the options of the JVM name
 /// none either, or no file: Java then trusts the public CAs.
 pub(super) fn read_jvm_trust(
     options: &jvm::Options,
@@ -160,13 +160,14 @@ pub(super) fn read_jvm_trust(
 }
 
 fn text(secret: Option<&Secret>) -> Option<&str> {
-    secret.map(|it| it.0.as_str())
+    secret.map(|secret| secret.0.as_str())
 }
 
 fn read(names: &Names, path: &Path) -> Result<Vec<u8>, Problem> {
     let mut bytes = Vec::new();
     let file = File::open(path);
     let count = file.and_then(|file| file.take(STORE_BYTES_MAX + 1).read_to_end(&mut bytes));
+
     match count {
         Ok(count) if count as u64 > STORE_BYTES_MAX => {
             let rule = "exceeds the size limit of 16 MB";
@@ -183,8 +184,8 @@ fn read(names: &Names, path: &Path) -> Result<Vec<u8>, Problem> {
     }
 }
 
-/// Names the setting to correct. Findings show the path as the value of the location, so only those
-/// about other settings repeat it.
+/// Turns an error into a finding on the config to correct. Findings show the path as the value of
+/// the location, so only those about other configs repeat it.
 fn problem(error: StoreError, names: &Names, source: &Source) -> Problem {
     let (at, path) = match source.path() {
         Some(path) => (names.location, quote(&path.to_string_lossy())),

@@ -1,4 +1,4 @@
-//! Checks peers against a trust store: finds a path from a peer's certificate to a trusted one, as
+//! Checks peers against a truststore: finds a path from a peer's certificate to a trusted one, as
 //! Java does. The rules of the web, which webpki applies, reject many chains of company CAs.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +25,7 @@ const STEPS_MAX: usize = 50;
 /// above 32 KiB, and TLS cannot encode a list above 64 KiB.
 const SUBJECTS_BYTES_MAX: usize = 32_000;
 
-/// The certificates of a trust store.
+/// The certificates of a truststore.
 #[derive(Debug)]
 pub(super) struct Trust {
     /// The trusted certificates, by the [`Name::canonical`] form of their subjects.
@@ -53,12 +53,15 @@ impl Trust {
                 named.or_default().push(der.clone());
             }
         }
-        if subjects.iter().map(|it| 2 + it.len()).sum::<usize>() > SUBJECTS_BYTES_MAX {
+
+        // In the handshake, each name follows its length in two bytes.
+        let list_bytes: usize = subjects.iter().map(|name| 2 + name.len()).sum();
+        if list_bytes > SUBJECTS_BYTES_MAX {
             subjects.clear();
         }
         Self {
             certificates,
-            subjects: subjects.iter().map(|it| it.to_vec().into()).collect(),
+            subjects: subjects.iter().map(|name| name.to_vec().into()).collect(),
             algorithms,
             is_strict,
             warnings: outdated::Warnings::default(),
@@ -186,6 +189,7 @@ impl<'a> Search<'a> {
         };
         let ordered = search.ordered();
         search.is_ordered = ordered.is_some();
+
         let is_valid = match ordered {
             Some(length) => search.is_valid(&Vec::from_iter(0..length)),
             None => search.extend(&[0]),
@@ -209,7 +213,7 @@ impl<'a> Search<'a> {
             }
             let key = pair[1].key.raw;
             let mut trusted = self.trust.named(&pair[1].subject);
-            if trusted.any(|it| it.key.raw == key) {
+            if trusted.any(|anchor| anchor.key.raw == key) {
                 return Some(at + 1);
             }
         }

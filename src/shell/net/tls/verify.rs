@@ -1,4 +1,4 @@
-//! Connects a trust store with rustls, for both directions of a connection.
+//! Connects a truststore with rustls, for both directions of a connection.
 
 use std::sync::Arc;
 
@@ -65,6 +65,7 @@ impl Trust {
             return verify_tls13_signature_with_raw_key(message, &key, signed, algorithms);
         }
 
+        // In TLS 1.2, one signature scheme can stand for several algorithms, so each is tried.
         let refused = || words::refusal("the peer does not hold its certificate's key".to_owned());
         let key = RawPublicKeyEntity::try_from(&key).map_err(|_| refused())?;
         let mut mapping = algorithms.mapping.iter();
@@ -83,8 +84,10 @@ impl Trust {
 
 /// The subject of a certificate, for messages.
 pub(super) fn subject(certificate: &CertificateDer<'_>) -> String {
-    let subject = Certificate::parse(certificate).map(|it| it.subject.to_string());
-    subject.map_or_else(|_| "without a readable name".to_owned(), |it| quote(&it))
+    match Certificate::parse(certificate) {
+        Ok(certificate) => quote(&certificate.subject.to_string()),
+        Err(_) => "without a readable name".to_owned(),
+    }
 }
 
 impl ClientCertVerifier for Clients {

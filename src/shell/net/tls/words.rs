@@ -139,7 +139,7 @@ pub(super) const fn peer(role: Role) -> &'static str {
 /// Why a handshake with a peer failed.
 pub(super) fn handshake(error: &io::Error, role: Role) -> String {
     let peer = peer(role);
-    let tls = error.get_ref().and_then(|it| it.downcast_ref::<Error>());
+    let tls = error.get_ref().and_then(|inner| inner.downcast_ref());
     let Some(tls) = tls else {
         return match error.kind() {
             io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
@@ -148,6 +148,7 @@ pub(super) fn handshake(error: &io::Error, role: Role) -> String {
             _ => format!("TLS handshake failed: {error}"),
         };
     };
+
     let reason = match tls {
         Error::InvalidCertificate(CertificateError::Other(OtherError(refusal))) => {
             refusal.to_string()
