@@ -1,11 +1,11 @@
-//! The keys and certificates of a store, whatever its format.
+//! The keys and certificates of a keystore or truststore, whatever its format.
 
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
 use super::error::{DecryptError, StoreError};
 use super::passwords;
 
-/// The content of a store.
+/// The content of a keystore or truststore.
 #[derive(Debug, Default)]
 pub(crate) struct StoreContent {
     pub(crate) keys: Vec<KeyEntry>,

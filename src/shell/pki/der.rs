@@ -39,7 +39,9 @@ fn header(bytes: &[u8]) -> Option<(u8, Option<usize>, &[u8])> {
         0x80 => Some((tag, None, rest)),
         0x81..=0x84 => {
             let (length, rest) = rest.split_at_checked(usize::from(first & 0x7f))?;
-            let length = length.iter().fold(0, |sum, it| sum << 8 | usize::from(*it));
+            let length = length
+                .iter()
+                .fold(0, |sum, byte| sum << 8 | usize::from(*byte));
             Some((tag, Some(length), rest))
         }
         _ => None,
@@ -49,15 +51,15 @@ fn header(bytes: &[u8]) -> Option<(u8, Option<usize>, &[u8])> {
 impl<'a> Value<'a> {
     /// The value that `bytes` consist of.
     pub(crate) fn parse(bytes: &'a [u8]) -> Option<Self> {
-        Self::split(bytes)
-            .filter(|it| it.1.is_empty())
-            .map(|it| it.0)
+        let (value, rest) = Self::split(bytes)?;
+        rest.is_empty().then_some(value)
     }
 
     /// The first value and the following bytes.
     pub(crate) fn split(bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
         let (tag, length, after) = header(bytes)?;
         let (content, rest) = after.split_at_checked(length?)?;
+        // DER allows only the shortest encoding of a length.
         let is_shortest = bytes[1] < 0x80 || (content.len() >= 0x80 && bytes[2] != 0);
         let raw = &bytes[..bytes.len() - rest.len()];
         is_shortest.then_some((Self { tag, content, raw }, rest))
@@ -102,12 +104,12 @@ impl<'a> Value<'a> {
 
     /// The content as a number from 0 to `i32::MAX`, whatever the tag.
     pub(crate) fn count(self) -> Option<u32> {
-        let mut bytes = self.content.iter();
-        let sum = bytes.try_fold(0_i32, |sum, it| {
-            Some(sum.checked_mul(256)? | i32::from(*it))
-        });
-        self.content.first().filter(|it| **it < 0x80)?;
-        sum?.try_into().ok()
+        // The first bit is the sign.
+        if *self.content.first()? >= 0x80 {
+            return None;
+        }
+        let add = |sum: i32, byte: &u8| Some(sum.checked_mul(256)? | i32::from(*byte));
+        self.content.iter().try_fold(0, add)?.try_into().ok()
     }
 
     /// An INTEGER from 0 to `i32::MAX`.
@@ -137,7 +139,8 @@ impl<'a> Value<'a> {
     pub(crate) fn algorithm(self) -> Option<(String, Option<Self>)> {
         match self.items(SEQUENCE)?[..] {
             [id] => Some((id.oid()?, None)),
-            [id, parameters] => Some((id.oid()?, Some(parameters).filter(|it| it.raw != NULL))),
+            [id, parameters] if parameters.raw == NULL => Some((id.oid()?, None)),
+            [id, parameters] => Some((id.oid()?, Some(parameters))),
             _ => None,
         }
     }
@@ -149,7 +152,7 @@ pub(crate) fn by_tags<'a, const N: usize>(
     tags: [u8; N],
 ) -> Option<[Option<Value<'a>>; N]> {
     let mut values = values.iter().copied().peekable();
-    let found = tags.map(|tag| values.next_if(|it| it.tag == tag));
+    let found = tags.map(|tag| values.next_if(|value| value.tag == tag));
     values.next().is_none().then_some(found)
 }
 
@@ -217,7 +220,7 @@ fn convert(bytes: &mut &[u8], depth: usize) -> Option<Vec<u8>> {
 pub(crate) fn joined(value: Value<'_>) -> Option<Vec<u8>> {
     match value.tag & CONSTRUCTED {
         0 => Some(value.content.to_vec()),
-        _ => Some(value.each(value.tag, |it| it.of(OCTETS))?.concat()),
+        _ => Some(value.each(value.tag, |piece| piece.of(OCTETS))?.concat()),
     }
 }
 
@@ -226,6 +229,7 @@ pub(crate) fn wrap(tag: u8, content: &[u8]) -> Vec<u8> {
     let length = content.len().to_be_bytes();
     let first = length.iter().position(|byte| *byte != 0);
     let length = &length[first.unwrap_or(length.len() - 1)..];
+
     let mut out = vec![tag];
     match length {
         [short] if *short < 0x80 => {}

@@ -23,11 +23,13 @@ pub(super) fn read(
 ) -> Result<StoreContent, StoreError> {
     let mut reader = Reader(bytes);
     let (mut content, encrypted) = reader.entries().ok_or(StoreError::Damaged)?;
+
     let covered = &bytes[..bytes.len() - reader.0.len()];
     let checksum = reader.take(HASH_BYTES).ok_or(StoreError::Damaged)?;
-    if password.is_some_and(|it| hash(it, &[WHITENER, covered]) != checksum) {
+    if password.is_some_and(|password| hash(password, &[WHITENER, covered]) != checksum) {
         return Err(StoreError::Password);
     }
+
     if let Some(password) = password.and(key_password) {
         for (entry, key) in content.keys.iter_mut().zip(encrypted) {
             let key = decrypt(key, password);

@@ -31,10 +31,11 @@ type Cipher = fn(&[u8], &[u8], &[u8]) -> Option<Vec<u8>>;
 
 /// Decrypts a PKCS#8 key.
 pub(crate) fn decrypt_key(encrypted: &[u8], password: &str) -> Result<Vec<u8>, DecryptError> {
-    let fields = Value::parse(encrypted).and_then(|it| it.fields(SEQUENCE));
+    let fields = Value::parse(encrypted).and_then(|value| value.fields(SEQUENCE));
     let [algorithm, bytes] = fields.ok_or(DecryptError::Damaged)?;
     let bytes = bytes.of(OCTETS).ok_or(DecryptError::Damaged)?;
     let key = decrypt(algorithm, bytes, password)?;
+    // A wrong password can yield bytes with valid padding.
     PrivateKeyInfoRef::try_from(&key[..]).map_err(|_| DecryptError::Password)?;
     Ok(key)
 }
@@ -115,6 +116,7 @@ pub(super) fn check_mac(mac: Value<'_>, bytes: &[u8], password: &str) -> Result<
     };
     let (hash, expected, salt, rounds) = read().ok_or(DecryptError::Damaged)?;
     let rounds = rounds.map_or(Ok(1), iterations)?;
+
     let compute = match hash.as_str() {
         "1.3.14.3.2.26" => compute_mac::<Sha1>,
         "2.16.840.1.101.3.4.2.1" => compute_mac::<sha2::Sha256>,
@@ -125,7 +127,9 @@ pub(super) fn check_mac(mac: Value<'_>, bytes: &[u8], password: &str) -> Result<
         "2.16.840.1.101.3.4.2.6" => compute_mac::<sha2::Sha512_256>,
         _ => return Err(DecryptError::Unsupported),
     };
-    let fits = encodings(password).any(|it| compute(&it, salt, rounds, bytes) == expected);
+
+    let fits =
+        encodings(password).any(|encoded| compute(&encoded, salt, rounds, bytes) == expected);
     fits.then_some(()).ok_or(DecryptError::Password)
 }
 
@@ -180,6 +184,7 @@ fn derive<D: Digest + BlockSizeUser>(
         }
         output.extend_from_slice(&hash);
 
+        // Each block of the input is a big-endian number, to which the hash and 1 are added.
         let addend = fill(&hash);
         for number in input.chunks_mut(block) {
             let mut carry = 1;

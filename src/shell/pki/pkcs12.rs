@@ -139,6 +139,7 @@ impl Bags {
         let readable = self.certificates.iter();
         let readable =
             Vec::from_iter(readable.filter_map(|bag| Certificate::parse(&bag.value).ok()));
+
         for (at, bag) in self.keys.iter().enumerate() {
             let alias = alias(bag, at);
             let key = match (bag.is_encrypted, key_password) {

@@ -1,4 +1,4 @@
-//! The content of key stores and trust stores. The first bytes determine the format, as in Java.
+//! The content of keystores and truststores. The first bytes determine the format, as in Java.
 
 use rustls::pki_types::CertificateDer;
 

@@ -171,7 +171,9 @@ fn subtrees(list: Option<Value<'_>>) -> Option<Vec<GeneralName<'_>>> {
 fn policy(value: Value<'_>) -> Option<(String, bool)> {
     let [id, qualifiers] = value.optional([OID, SEQUENCE])?;
     if let Some(all) = qualifiers {
-        let kinds = all.each(SEQUENCE, |it| it.fields::<2>(SEQUENCE)?[0].oid())?;
+        let kinds = all.each(SEQUENCE, |qualifier| {
+            qualifier.fields::<2>(SEQUENCE)?[0].oid()
+        })?;
         kinds.first()?;
     }
     Some((id?.oid()?, qualifiers.is_some()))

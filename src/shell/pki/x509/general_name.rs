@@ -28,7 +28,7 @@ impl<'a> GeneralName<'a> {
             0xa0 => {
                 let [id, content] = value.fields(0xa0)?;
                 content.fields::<1>(0xa0)?;
-                Self::Other(id.oid().filter(|it| !is_standard_extension(it))?)
+                Self::Other(id.oid().filter(|id| !is_standard_extension(id))?)
             }
             0x81 => Self::Mail(text()?),
             0x82 => Self::Host(text()?),
@@ -95,32 +95,33 @@ pub(super) fn is_standard_extension(id: &str) -> bool {
         "1.3.6.1.5.5.7.48.",
         "2.16.840.1.113730.1.",
     ];
-    arcs.iter().any(|it| id.starts_with(it))
+    arcs.iter().any(|arc| id.starts_with(arc))
 }
 
 /// Whether `text` is a host name by Java's rule: labels of letters, digits and hyphens, which do
 /// not begin with a hyphen.
 pub(crate) fn is_host_name(text: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
     text.split('.').all(|label| {
-        label.starts_with(|it: char| it.is_ascii_alphanumeric())
-            && label
-                .bytes()
-                .all(|it| it.is_ascii_alphanumeric() || it == b'-')
+        label.starts_with(|first: char| first.is_ascii_alphanumeric())
+            && label.bytes().all(is_allowed)
     })
 }
 
 fn is_mail(text: &str) -> bool {
-    !matches!(text.split_once('@').map_or(text, |it| it.1), "" | ".")
+    let domain = text.split_once('@').map_or(text, |(_, domain)| domain);
+    !matches!(domain, "" | ".")
 }
 
 /// Whether `text` is an absolute URI (RFC 2396) whose host has no dot at its end.
 fn is_uri(text: &str) -> bool {
     let consists_of = |text: &str, signs: &str| {
-        let is_allowed = |it: char| it.is_ascii_alphanumeric() || signs.contains(it);
-        let is_escape = |it: &str| it.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+        let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || signs.contains(letter);
+        let is_escape = |hex: &str| hex.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
         text.chars().all(is_allowed) && text.split('%').skip(1).all(is_escape)
     };
     let is_part = |text: &str| consists_of(text, "-_.!~*'();/?:@&=+$,%");
+
     let (text, fragment) = text.split_once('#').unwrap_or((text, ""));
     let (scheme, mut rest) = text.split_once(':').unwrap_or_default();
     let mut is_valid = !matches!(rest, "" | "//");
@@ -128,19 +129,20 @@ fn is_uri(text: &str) -> bool {
         let (authority, path) = after.split_at(after.find(['/', '?']).unwrap_or(after.len()));
         let literal = authority
             .strip_prefix('[')
-            .and_then(|it| it.split_once(']'));
+            .and_then(|inner| inner.split_once(']'));
         is_valid &= match literal {
             Some((address, port)) => {
-                let is_port = |it: &str| !it.starts_with('+') && it.parse::<u16>().is_ok();
+                let is_port = |port: &str| !port.starts_with('+') && port.parse::<u16>().is_ok();
                 address.parse::<Ipv6Addr>().is_ok()
                     && (port.is_empty() || port.strip_prefix(':').is_some_and(is_port))
             }
-            None => is_part(authority) && !authority.split(':').any(|it| it.ends_with('.')),
+            None => is_part(authority) && !authority.split(':').any(|part| part.ends_with('.')),
         };
         rest = path;
     }
+
     is_valid
-        && scheme.starts_with(|it: char| it.is_ascii_alphabetic())
+        && scheme.starts_with(|first: char| first.is_ascii_alphabetic())
         && consists_of(scheme, "+-.")
         && is_part(rest)
         && is_part(fragment)

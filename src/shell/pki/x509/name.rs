@@ -88,20 +88,25 @@ impl<'a> Name<'a> {
 
     /// The name as the text from which a principal is derived.
     pub(crate) fn text(&self, naming: Naming) -> String {
-        let parts = self.parts.iter().rev();
-        let parts = parts.map(|all| Vec::from_iter(all.iter().map(|it| it.written(naming))));
-        Vec::from_iter(parts.map(|it| it.join("+"))).join(",")
+        let mut parts = Vec::new();
+        for part in self.parts.iter().rev() {
+            let attributes = part.iter().map(|attribute| attribute.written(naming));
+            parts.push(Vec::from_iter(attributes).join("+"));
+        }
+        parts.join(",")
     }
 
     /// The first CN of the most specific part that has one, as in Java.
     pub(crate) fn common_name(&self) -> Option<&str> {
-        let mut all = self.parts.iter().rev().flatten();
-        all.find(|it| it.id == COMMON_NAME)?.text.as_deref()
+        let mut attributes = self.parts.iter().rev().flatten();
+        let common_name = attributes.find(|attribute| attribute.id == COMMON_NAME)?;
+        common_name.text.as_deref()
     }
 
     pub(crate) fn mail_addresses(&self) -> impl Iterator<Item = &str> {
-        let all = self.parts.iter().flatten().filter(|it| it.id == MAIL);
-        all.map(|it| it.text.as_deref().unwrap_or_default())
+        let attributes = self.parts.iter().flatten();
+        let addresses = attributes.filter(|attribute| attribute.id == MAIL);
+        addresses.map(|address| address.text.as_deref().unwrap_or_default())
     }
 }
 
@@ -129,12 +134,12 @@ impl<'a> Attribute<'a> {
                 Some(bytes.iter().copied().map(char::from).collect())
             }
             // JDK 25 rejects pairs of surrogates too.
-            BMP => Some(utf16(bytes).filter(|it| 2 * it.chars().count() == bytes.len())?),
+            BMP => Some(utf16(bytes).filter(|text| 2 * text.chars().count() == bytes.len())?),
             UNIVERSAL => {
                 let (letters, []) = bytes.as_chunks() else {
                     return None;
                 };
-                let letter = |it: &[u8; 4]| char::from_u32(u32::from_be_bytes(*it));
+                let letter = |unit: &[u8; 4]| char::from_u32(u32::from_be_bytes(*unit));
                 Some(letters.iter().map(letter).collect::<Option<_>>()?)
             }
             _ => None,
@@ -144,7 +149,8 @@ impl<'a> Attribute<'a> {
     }
 
     fn keyword(&self) -> Option<&'static str> {
-        KEYWORDS.iter().find(|it| it.0 == self.id).map(|it| it.1)
+        let (_, keyword) = KEYWORDS.into_iter().find(|(id, _)| *id == self.id)?;
+        Some(keyword)
     }
 
     fn written(&self, naming: Naming) -> String {
@@ -174,7 +180,7 @@ impl<'a> Attribute<'a> {
             (Some(keyword), Some(text), UTF8 | PRINTABLE) => {
                 // Java escapes a leading `#` before it removes spaces.
                 let mark = if text.starts_with('#') { "\\" } else { "" };
-                let text = fold(text.trim_matches(|it| it <= ' '));
+                let text = fold(text.trim_matches(|letter| letter <= ' '));
                 format!("{keyword}={mark}{}", escape(&text))
             }
             _ => self.in_hex(),
@@ -182,10 +188,12 @@ impl<'a> Attribute<'a> {
     }
 }
 
+/// Escapes the value of an attribute as Java does in the form of RFC 2253.
 fn escape(value: &str) -> String {
     let is_space = |letter: char| letter == ' ' || letter == '\r';
     let leading = value.len() - value.trim_start_matches(is_space).len();
     let trailing = value.trim_end_matches(is_space).len();
+
     let mut text = String::with_capacity(value.len());
     for (at, letter) in value.char_indices() {
         match letter {
@@ -214,7 +222,7 @@ pub(crate) fn utf16(bytes: &[u8]) -> Option<String> {
 /// Removes the differences between names that Java ignores: case and runs of spaces.
 pub(crate) fn fold(name: &str) -> String {
     let text = name.to_uppercase().to_lowercase();
-    let words = text.split(' ').filter(|it| !it.is_empty());
+    let words = text.split(' ').filter(|word| !word.is_empty());
     words.collect::<Vec<_>>().join(" ")
 }
 
