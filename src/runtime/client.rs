@@ -10,13 +10,13 @@ use kraftd_common::{Failure, FailureKind};
 use kraftd_core::types::Timestamp;
 use kraftd_shell::auth::ClientLogin;
 use kraftd_shell::auth::oauth::Origin;
+use kraftd_shell::client::Outgoing;
+use kraftd_shell::client::PeerSettings;
 use kraftd_shell::config::client::{
     API_TIMEOUT, BootstrapAddresses, ClientConfig, ClientConfigError, PeerKind,
 };
 use kraftd_shell::config::{Config, Finding, HostPort, InvalidConfig, Scope, keys};
 use kraftd_shell::net::{Tls, oauth, wall_clock};
-use kraftd_shell::server::PeerSettings;
-use kraftd_shell::server::security::Outgoing;
 
 use super::peers;
 use super::security::{self, Secured};

@@ -5,7 +5,8 @@
 //!
 //! | module | has |
 //! |---|---|
-//! | [`server`] | listeners, limits and dispatch; connections to controllers and brokers |
+//! | [`server`] | listeners, limits and dispatch |
+//! | [`client`] | connections and requests to controllers and brokers |
 //! | [`wire`] | Kafka's requests and responses as bytes, and the table of APIs |
 //! | [`net`] | plain and TLS streams, trust in certificates, identity providers, Kubernetes' API |
 //! | [`auth`] | SASL mechanisms and principals |
@@ -13,6 +14,7 @@
 //! | [`storage`] | the directory: segments, snapshots, syncs, checks at a start, backups |
 //! | [`config`] | reads and checks `server.properties` and JAAS; the core declares the keys |
 //! | `buffers` | frees large buffers on the thread that has allocated them |
+//! | `open_files` | divides the limit of open files between the disk and the sockets |
 //!
 //! A module imports only modules below it in this table. Start with [`server`] for the way of a
 //! request, and with `storage/recovery/mod.rs` for what a start reads.
@@ -22,8 +24,10 @@
 
 pub mod auth;
 mod buffers;
+pub mod client;
 pub mod config;
 pub mod net;
+mod open_files;
 pub mod pki;
 pub mod server;
 pub mod storage;

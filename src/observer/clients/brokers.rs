@@ -18,10 +18,10 @@ use kraftd_diagnosis::facts::meter::add_slow_responses;
 use kraftd_diagnosis::facts::settings;
 use kraftd_diagnosis::plan::DiskSpace;
 use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
+use kraftd_shell::client::PeerSettings;
+use kraftd_shell::client::brokers::{Pool, Target};
+use kraftd_shell::client::peer::{Connection, PeerError, explain_broker};
 use kraftd_shell::config::HostPort;
-use kraftd_shell::server::PeerSettings;
-use kraftd_shell::server::brokers::{Pool, Target};
-use kraftd_shell::server::peer::{Connection, PeerError, explain_broker};
 use tokio::task::JoinSet;
 
 use super::rights;

@@ -9,9 +9,9 @@ use kraftd_core::records::Endpoint;
 use kraftd_core::types::log_end::{NoLogEnd, QueriedPartition, QueryFailure};
 use kraftd_core::types::{NodeId, PartitionId, SecurityProtocol, Uuid};
 use kraftd_diagnosis::elect::{LogQueryResult, first_query, next_queries};
+use kraftd_shell::client::PeerSettings;
+use kraftd_shell::client::brokers::log_ends::{self, Recipient};
 use kraftd_shell::config::HostPort;
-use kraftd_shell::server::PeerSettings;
-use kraftd_shell::server::brokers::log_ends::{self, Recipient};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 

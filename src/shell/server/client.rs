@@ -12,9 +12,6 @@ use super::links::Link;
 use super::login::LoginState;
 use super::refusals::refusals;
 
-/// The client id of kraftd's own tools and probes.
-pub(super) const TOOLS_ID: &str = "kraftd";
-
 /// The client of a connection.
 pub(crate) struct Peer {
     pub(crate) address: SocketAddr,

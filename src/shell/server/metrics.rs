@@ -21,10 +21,6 @@ pub struct Metrics {
     pub connections: Arc<Stats>,
     /// Failed SASL logins, TLS handshakes and HTTP logins.
     pub failed_logins: AtomicU64,
-    /// Requests to other controllers.
-    pub peer_requests: Traffic,
-    /// Responses of other controllers.
-    pub peer_responses: Traffic,
     apis: Mutex<BTreeMap<&'static str, ApiMetrics>>,
 }
 
@@ -39,13 +35,6 @@ pub struct Stats {
     pub rejected: AtomicU64,
     /// Connections whose task panicked since the start: each is a bug.
     pub panicked: AtomicU64,
-}
-
-/// The counters of the frames in one direction.
-#[derive(Debug, Default)]
-pub struct Traffic {
-    pub frames: AtomicU64,
-    pub bytes: AtomicU64,
 }
 
 /// The answered requests of one API.
@@ -80,13 +69,6 @@ impl ApiMetrics {
 fn now() -> Instant {
     static START: LazyLock<tokio::time::Instant> = LazyLock::new(tokio::time::Instant::now);
     Instant(u64::try_from(START.elapsed().as_millis()).unwrap_or(u64::MAX))
-}
-
-impl Traffic {
-    pub(crate) fn count(&self, frame_bytes: usize) {
-        self.frames.fetch_add(1, Ordering::Relaxed);
-        self.bytes.fetch_add(frame_bytes as u64, Ordering::Relaxed);
-    }
 }
 
 impl Metrics {

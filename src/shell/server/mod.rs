@@ -6,9 +6,8 @@
 //!              frame       api_table: one row for each API
 //! ```
 //!
-//! In the other direction, `peer` has the connections to other controllers.
+//! In the other direction, [`crate::client`] has the connections to other nodes.
 
-pub mod brokers;
 mod client;
 mod closing;
 mod connection;
@@ -19,7 +18,6 @@ mod links;
 mod listener;
 mod login;
 pub mod metrics;
-pub mod peer;
 pub mod refusals;
 pub mod security;
 #[cfg(test)]
@@ -44,11 +42,10 @@ pub use self::dispatch::log_levels::LogLevels;
 use self::limits::Limits;
 use self::limits::budget::Budget;
 use self::limits::dynamic_limits::DynamicLimits;
-pub use self::limits::open_files::OpenFiles;
 use self::listener::{BoundListener, Shared};
-pub use self::peer::{PeerSettings, PeerStatus, Peers};
 use self::security::Security;
 use crate::config;
+pub use crate::open_files::OpenFiles;
 
 /// The longest time from the first byte of a frame to the last.
 const FRAME_TIME_MAX: Duration = Duration::from_secs(60);

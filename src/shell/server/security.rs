@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::login::SaslListener;
 use crate::auth::oauth::{MECHANISM as OAUTHBEARER, TokenSource, Validator};
 use crate::auth::{ClientLogin, Credentials, Mechanisms};
-use crate::config::client::ClientNames;
+use crate::client::Outgoing;
 use crate::config::{Config, Endpoint, Finding};
 use crate::net::{SelfTest, Tls, oauth};
 
@@ -28,15 +28,6 @@ pub(crate) struct ListenerSecurity {
     pub(crate) opens_late: bool,
 }
 
-/// TLS and SASL of connections that this node opens.
-#[derive(Clone, Default)]
-pub struct Outgoing {
-    pub tls: Option<Tls>,
-    pub login: Option<Arc<ClientLogin>>,
-    /// Where an operator changes these configs, for messages.
-    pub names: ClientNames,
-}
-
 impl std::fmt::Debug for Security {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Security").finish_non_exhaustive()
@@ -46,12 +37,6 @@ impl std::fmt::Debug for Security {
 impl std::fmt::Debug for ListenerSecurity {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ListenerSecurity").finish_non_exhaustive()
-    }
-}
-
-impl std::fmt::Debug for Outgoing {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Outgoing").finish_non_exhaustive()
     }
 }
 

@@ -10,8 +10,8 @@ use kraftd_common::reason::Reason;
 use kraftd_core::image::Image;
 use kraftd_core::types::NodeId;
 use kraftd_diagnosis::Fact;
-use kraftd_shell::server::brokers::{Pool, Target};
-use kraftd_shell::server::peer::{Connection, PeerError};
+use kraftd_shell::client::brokers::{Pool, Target};
+use kraftd_shell::client::peer::{Connection, PeerError};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 

@@ -10,9 +10,9 @@ use kraftd_core::types::features::KRAFT_VERSION;
 use kraftd_core::types::{NodeId, ReplicaKey, Uuid};
 use kraftd_diagnosis::facts::settings::compared_keys;
 use kraftd_diagnosis::facts::voter::VoterFacts;
+use kraftd_shell::client::PeerSettings;
+use kraftd_shell::client::peer::{Connection, PeerError, Unusable, visit};
 use kraftd_shell::config::{HostPort, voters};
-use kraftd_shell::server::PeerSettings;
-use kraftd_shell::server::peer::{Connection, PeerError, Unusable, visit};
 
 const VOTERS: &str = "controller.quorum.voters";
 const SERVERS: &str = "controller.quorum.bootstrap.servers";

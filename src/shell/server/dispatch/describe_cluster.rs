@@ -11,7 +11,7 @@ use kraftd_core::types::{ApiError, ErrorCode, NodeId, Offset};
 use tokio::time::{sleep, timeout};
 
 use super::permissions;
-use crate::server::client::TOOLS_ID;
+use crate::client::TOOLS_ID;
 use crate::server::core::{Core, PublishedState};
 use crate::wire::call::RequestMeta;
 

@@ -11,7 +11,7 @@ use kraftd_core::types::report::{Attempt, Stage};
 use kraftd_core::types::{ApiError, ErrorCode, NodeId, quote};
 use tokio::time::Instant;
 
-use crate::server::client::TOOLS_ID;
+use crate::client::TOOLS_ID;
 use crate::server::core::{Answer, Request};
 use crate::server::refusals::refusals;
 use crate::wire::call::RequestMeta;

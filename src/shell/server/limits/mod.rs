@@ -7,7 +7,6 @@
 pub(super) mod budget;
 pub(super) mod dynamic_limits;
 pub(super) mod hosts;
-pub(super) mod open_files;
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -17,7 +16,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use self::open_files::OpenFiles;
+use crate::open_files::OpenFiles;
 
 /// The window of the rate limit. All connections that one window allows may be created at once.
 const RATE_WINDOW: Duration = Duration::from_secs(1);

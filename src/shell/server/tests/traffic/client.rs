@@ -5,7 +5,7 @@ use kraftd_core::raft::PeerRequest;
 use kraftd_core::types::SplitMix;
 
 use super::*;
-use crate::server::peer::tests::protocol::exchanged;
+use crate::client::peer::tests::protocol::exchanged;
 use crate::wire::raft::client_requests::{self as apis, APIS, Api};
 use crate::wire::raft::client_responses::{self, Versions};
 use crate::wire::responses;

@@ -1,0 +1,357 @@
+//! The client for the diagnosis's queries of single brokers. A broker that fails is left alone for
+//! a while. The safeguards have their own connections, so that no page delays an election.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use kraftd_common::certificate::Handshake;
+use kraftd_common::directory::Directory;
+use kraftd_common::layers::{Described, Description, Question};
+use kraftd_common::pause::Pause;
+use kraftd_common::reason::{PortSymptom, Reason, Right};
+use kraftd_core::image::{Broker, configs};
+use kraftd_core::records::Endpoint;
+use kraftd_core::types::log_end::{LogEnd, NoLogEnd, QueriedPartition};
+use kraftd_core::types::{BrokerEpoch, ErrorCode, HostPort, NodeId};
+use tokio::time::Instant;
+
+use super::log_ends::{self, Attempt, Identified, Recipient};
+use crate::client::peer::connection::Connection;
+use crate::client::peer::errors::PeerError;
+use crate::client::peer::shared::{PeerSettings, lock};
+use crate::open_files::OpenFiles;
+use crate::wire::log_ends::Edge;
+use crate::wire::raft::client_responses::Garbage;
+
+/// How long a running node waits for each response of a broker.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a running node waits for the description of a broker's disks. A hung disk blocks one of
+/// the broker's few threads for each such request, so the node does not repeat one.
+const DISKS_TIMEOUT: Duration = Duration::from_secs(1_800);
+/// The longest backoff that remains after [`Pool::forget_refusals`]. A new ACL or new credentials
+/// take effect within this time.
+const RETRY: Duration = Duration::from_secs(15);
+/// The most round trips that opening a connection takes, with TLS, SASL and the proof of the id.
+const OPENING_ROUND_TRIPS: u32 = 12;
+const IDLE_PER_BROKER: usize = 3;
+/// The largest accepted response. It is enough for the sizes of 100,000 replicas.
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
+
+/// A broker, and how to reach it.
+#[derive(Clone)]
+pub struct Target {
+    pub id: NodeId,
+    /// The epoch, and whether the broker is fenced: a starting broker does not listen yet.
+    state: (BrokerEpoch, bool),
+    address: Result<HostPort, Reason>,
+    needs_proof: bool,
+}
+
+impl Target {
+    /// Creates the target for an address that a broker has just listed. The broker need not prove
+    /// its id, which needs a further permission before Kafka 4.4.
+    pub fn listed(id: NodeId, address: HostPort) -> Self {
+        Self {
+            id,
+            state: Default::default(),
+            address: Ok(address),
+            needs_proof: false,
+        }
+    }
+
+    /// Whether the broker has an address. It has none if it lacks the listener.
+    pub const fn has_address(&self) -> bool {
+        self.address.is_ok()
+    }
+
+    fn place(&self) -> String {
+        let address = self.address.as_ref().map(ToString::to_string);
+        address.unwrap_or_default()
+    }
+}
+
+#[derive(Default)]
+struct Line {
+    state: (BrokerEpoch, bool),
+    idle: Vec<Identified>,
+    pause: Pause,
+    /// Whether the broker has denied access to its configs, and has logged that denial.
+    hides_settings: bool,
+    /// The last failure, with the time at which its backoff ends.
+    failure: Option<(Instant, Reason)>,
+}
+
+pub struct Pool {
+    settings: PeerSettings,
+    disks_timeout: Duration,
+    cluster_id: String,
+    /// The name of the brokers' listener. `None` selects the first listener with the protocol of
+    /// `settings`.
+    listener: Option<String>,
+    lines: Mutex<HashMap<NodeId, Line>>,
+    idle_max: usize,
+}
+
+impl Pool {
+    /// Creates a pool for a series of queries.
+    pub fn new(mut settings: PeerSettings, cluster_id: String, listener: Option<String>) -> Self {
+        settings.request_timeout = TIMEOUT;
+        Self {
+            disks_timeout: DISKS_TIMEOUT,
+            ..Self::once(settings, cluster_id, listener)
+        }
+    }
+
+    /// Creates a pool for queries that no caller repeats, so each has the timeout of `settings`.
+    pub fn once(settings: PeerSettings, cluster_id: String, listener: Option<String>) -> Self {
+        Self {
+            disks_timeout: settings.request_timeout,
+            settings,
+            cluster_id,
+            listener,
+            lines: Mutex::default(),
+            // A new connection for each query would cost the brokers many logins.
+            idle_max: (OpenFiles::raise().kept_max() as usize / 2).max(3 * IDLE_PER_BROKER),
+        }
+    }
+
+    pub(super) fn endpoint<'a>(&self, broker: &'a Broker) -> Option<&'a Endpoint> {
+        log_ends::endpoint(broker, &self.settings, self.listener.as_deref())
+    }
+
+    pub fn target(&self, broker: &Broker) -> Target {
+        let address = self.endpoint(broker).map(|endpoint| HostPort {
+            host: endpoint.host.clone(),
+            port: endpoint.port,
+        });
+        let listener = self.listener.as_deref();
+        let wanted = listener.unwrap_or_else(|| self.settings.protocol().name());
+        Target {
+            id: broker.id,
+            state: (broker.epoch, broker.fenced),
+            address: address.ok_or_else(|| Reason::NoListener(wanted.to_owned())),
+            needs_proof: true,
+        }
+    }
+
+    pub async fn directories(&self, to: &Target, sizes: bool) -> Result<Vec<Directory>, Reason> {
+        let mut open = self.take(to).await?;
+        open.connection = open.connection.with_timeout(self.disks_timeout);
+        let result = open.connection.list_directories(sizes).await;
+        open.connection = open.connection.with_timeout(self.settings.request_timeout);
+        self.finish(to, open, result)?
+            .ok_or(Reason::Denied(Right::DescribeCluster))
+    }
+
+    /// Sends `question` to a broker. Once the broker has denied access to its configs, a question
+    /// about them only checks that it responds.
+    pub async fn describe(&self, to: &Target, question: &Question) -> Described {
+        let (_, is_fenced) = to.state;
+        let mut open = self.take(to).await.map_err(|why| match why {
+            // A process that has not proven its id is no sign of life.
+            Reason::Denied(_) if is_fenced => Reason::Other(why.to_string()),
+            _ => why,
+        })?;
+        let hides = self.line(to, |line| line.hides_settings);
+        let result = describe(&mut open.connection, to.id, question, hides).await;
+        let found = self.finish(to, open, result)?;
+        self.line(to, |line| line.hides_settings |= found.is_none());
+        found.ok_or(Reason::Denied(Right::DescribeConfigs))
+    }
+
+    /// How long the broker takes for ApiVersions, which needs neither a permission nor a disk.
+    /// After a timeout, the result is the time that has passed.
+    pub async fn response_time(&self, to: &Target) -> Result<Duration, Reason> {
+        // An earlier failure is no measurement.
+        if let Some(why) = self.failure(to) {
+            return Err(why);
+        }
+
+        let start = Instant::now();
+        match self.time_request(to, start).await {
+            Err(why) if why.symptom() == Some(PortSymptom::Silent) => Ok(start.elapsed()),
+            result => result,
+        }
+    }
+
+    async fn time_request(&self, to: &Target, start: Instant) -> Result<Duration, Reason> {
+        let mut open = self.take(to).await?;
+        let opening = start.elapsed();
+
+        let result = open.connection.describe_features().await;
+        let request = start.elapsed() - opening;
+        self.finish(to, open, result)?;
+
+        // A broker can also stall while the connection opens. A long link must not look like that.
+        let stall = opening.saturating_sub(request * OPENING_ROUND_TRIPS);
+        Ok(request.max(stall))
+    }
+
+    /// Opens a new connection, and closes it.
+    pub async fn connect(&self, to: &Target) -> Result<Handshake, Reason> {
+        Box::pin(log_ends::try_connection(
+            &self.settings,
+            &self.recipient(to)?,
+        ))
+        .await
+    }
+
+    /// What the broker's coordinator answers for each group.
+    pub async fn groups(&self, to: &Target, names: &[&str]) -> Result<Vec<ErrorCode>, Reason> {
+        let mut open = self.take(to).await?;
+        let result = open.connection.describe_groups(names).await;
+        self.finish(to, open, result)?
+    }
+
+    /// The leader of each partition of a topic, as the broker knows it now.
+    pub async fn leaders(&self, to: &Target, topic: &str) -> Result<BTreeMap<i32, i32>, Reason> {
+        let mut open = self.take(to).await?;
+        let result = open.connection.list_leaders(topic).await;
+        self.finish(to, open, result)
+    }
+
+    pub async fn offsets(
+        &self,
+        to: &Target,
+        partitions: &[QueriedPartition],
+        edge: Edge,
+    ) -> Result<Vec<Result<LogEnd, NoLogEnd>>, Reason> {
+        let mut open = self.take(to).await?;
+        let result = log_ends::sample(&mut open.connection, partitions, edge).await;
+        self.finish(to, open, result)
+    }
+
+    /// Shortens each backoff, so that a new ACL or new credentials soon take effect.
+    pub fn forget_refusals(&self) {
+        for line in lock(&self.lines).values_mut() {
+            line.hides_settings = false;
+            if let Some((end, _)) = &mut line.failure {
+                *end = (*end).min(Instant::now() + RETRY);
+            }
+        }
+    }
+
+    pub(super) const fn settings(&self) -> &PeerSettings {
+        &self.settings
+    }
+
+    pub(super) fn recipient(&self, to: &Target) -> Result<Recipient, Reason> {
+        Ok(Recipient {
+            cluster_id: self.cluster_id.clone(),
+            broker: to.id,
+            address: to.address.clone()?,
+        })
+    }
+
+    fn line<T>(&self, to: &Target, work: impl FnOnce(&mut Line) -> T) -> T {
+        let mut lines = lock(&self.lines);
+        let line = lines.entry(to.id).or_default();
+        if line.state != to.state {
+            *line = Line {
+                state: to.state,
+                ..Line::default()
+            };
+        }
+        work(line)
+    }
+
+    /// The broker's last failure, if its backoff has not ended yet.
+    pub(super) fn failure(&self, to: &Target) -> Option<Reason> {
+        let (end, why) = self.line(to, |line| line.failure.clone())?;
+        (Instant::now() < end).then_some(why)
+    }
+
+    pub(super) fn idle(&self, to: &Target) -> Option<Identified> {
+        let open = self.line(to, |line| line.idle.pop());
+        open.filter(|open| open.connection.is_logged_in())
+    }
+
+    async fn take(&self, to: &Target) -> Result<Identified, Reason> {
+        if let Some(why) = self.failure(to) {
+            return Err(why);
+        }
+        if let Some(open) = self.idle(to) {
+            return Ok(open);
+        }
+
+        let settings = &self.settings;
+        let recipient = self.recipient(to)?;
+        let opened = if to.needs_proof {
+            Box::pin(log_ends::attempt(settings, &recipient, RESPONSE_BYTES_MAX)).await
+        } else {
+            Box::pin(Connection::open(settings, &recipient.address))
+                .await
+                .map(|open| Identified::assumed(open.allowing_slow_responses(), to.id))
+                .map_err(Attempt::from)
+        };
+        opened.map_err(|attempt| self.fail(to, attempt))
+    }
+
+    pub(super) fn fail(&self, to: &Target, attempt: Attempt) -> Reason {
+        let is_refusal = attempt.failure.is_refusal();
+        let why = attempt.into_reason(to.place());
+        let mut lines = lock(&self.lines);
+        if let Some(line) = lines.get_mut(&to.id).filter(|line| line.state == to.state) {
+            let pause = Duration::from_millis(line.pause.next_ms(is_refusal));
+            line.failure = Some((Instant::now() + pause, why.clone()));
+            line.idle.clear();
+        }
+        why
+    }
+
+    /// Keeps a connection that has worked.
+    pub(super) fn keep(&self, to: &Target, open: Identified) {
+        let mut lines = lock(&self.lines);
+        // A broker gets further connections only while each other broker can have one.
+        let idle = lines.values().map(|line| line.idle.len());
+        let has_slot = idle.sum::<usize>() < self.idle_max;
+        let share = (self.idle_max / lines.len().max(1)).clamp(1, IDLE_PER_BROKER);
+        if let Some(line) = lines.get_mut(&to.id).filter(|line| line.state == to.state) {
+            (line.pause, line.failure) = Default::default();
+            line.idle
+                .extend((has_slot && line.idle.len() < share).then_some(open));
+        }
+    }
+
+    fn finish<T>(
+        &self,
+        to: &Target,
+        open: Identified,
+        result: Result<T, PeerError>,
+    ) -> Result<T, Reason> {
+        let value = result.map_err(|error| self.fail(to, error.into()))?;
+        self.keep(to, open);
+        Ok(value)
+    }
+}
+
+/// Asks a broker what `question` wants to know. Returns `None` without the permission to describe
+/// the broker's configs.
+async fn describe(
+    connection: &mut Connection,
+    id: NodeId,
+    question: &Question,
+    hides_settings: bool,
+) -> Result<Option<Description>, PeerError> {
+    let mut found = Description {
+        offset: connection.describe_features().await?.epoch,
+        ..Description::default()
+    };
+    if !question.topics.is_empty() {
+        found.topics = connection.list_topic_settings(question).await?;
+        return Ok(Some(found));
+    }
+    if hides_settings {
+        return Ok(None);
+    }
+    let name = id.to_string();
+    let mut all = connection
+        .list_settings(configs::BROKER, std::slice::from_ref(&name), question)
+        .await?;
+    match all.remove(&name).unwrap_or(Err(ErrorCode::InvalidRequest)) {
+        Ok(broker) => Ok(Some(Description { broker, ..found })),
+        Err(ErrorCode::ClusterAuthorizationFailed) => Ok(None),
+        Err(code) => Err(Garbage(format!("DescribeConfigs failed with {code}")).into()),
+    }
+}

@@ -1,0 +1,139 @@
+//! Whether the ports of brokers accept connections. Nothing is sent, so a broker logs nothing.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use kraftd_core::controller::safeguards::PortProbe;
+use kraftd_core::image::Image;
+use kraftd_core::raft::CallFault;
+use kraftd_core::types::{NodeId, PortState};
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+
+use crate::client::peer::{dial, resolver};
+use crate::config::HostPort;
+
+/// Limits the sockets of the callers that wait for the result.
+static SLOTS: Semaphore = Semaphore::const_new(8);
+/// Limits the sockets of first connections, of which many may get no response.
+static FIRST_SLOTS: Semaphore = Semaphore::const_new(8);
+/// The time limit of a probe. A listener in the same network responds within it.
+pub(super) const LIMIT: Duration = Duration::from_millis(400);
+
+/// Opens a connection and closes it. `accepted` becomes the address that accepts, and stands in for
+/// a host that does not resolve.
+async fn connect(host: &str, port: u16, accepted: &mut Option<IpAddr>) -> Option<PortState> {
+    connect_within(host, port, accepted, LIMIT).await
+}
+
+/// [`connect`] with another time limit.
+pub(super) async fn connect_within(
+    host: &str,
+    port: u16,
+    accepted: &mut Option<IpAddr>,
+    limit: Duration,
+) -> Option<PortState> {
+    let deadline = Instant::now() + limit;
+    let limit = accepted.map_or(limit, |_| limit / 4);
+    let addresses = match resolver::system().addresses((host, port), limit).await {
+        Ok(addresses) => addresses,
+        Err(_) => vec![((*accepted)?, port).into()],
+    };
+    match dial::connect(&addresses, deadline).await {
+        Ok(stream) => {
+            *accepted = Some(stream.peer_addr().ok()?.ip());
+            Some(PortState::Accepts)
+        }
+        Err(error) => (error.fault == CallFault::Closed).then_some(PortState::Refuses),
+    }
+}
+
+/// Like [`connect`], but within [`LIMIT`], which includes the wait for a slot.
+async fn probe(host: &str, port: u16, mut accepted: Option<IpAddr>) -> PortState {
+    let attempt = async {
+        let _slot = SLOTS.acquire().await;
+        connect(host, port, &mut accepted).await
+    };
+    timeout(LIMIT, attempt)
+        .await
+        .ok()
+        .flatten()
+        .unwrap_or(PortState::Unknown)
+}
+
+pub(super) async fn for_controller(it: &mut PortProbe) -> PortState {
+    if it.address.is_some() {
+        return probe(&it.host, it.port, it.address).await;
+    }
+    let _slot = FIRST_SLOTS.acquire().await;
+    connect(&it.host, it.port, &mut it.address)
+        .await
+        .unwrap_or(PortState::Unknown)
+}
+
+/// Finds the state of a port. It waits for a slot, however long that takes.
+pub(super) async fn state(host: &str, port: u16) -> PortState {
+    let _slot = FIRST_SLOTS.acquire().await;
+    connect(host, port, &mut None)
+        .await
+        .unwrap_or(PortState::Unknown)
+}
+
+/// Finds the states of all ports concurrently. The results have no particular order.
+pub async fn port_states(ports: Vec<(NodeId, HostPort)>) -> Vec<(NodeId, HostPort, PortState)> {
+    let probes = ports.into_iter().map(|(id, address)| async move {
+        let found = state(&address.host, address.port).await;
+        (id, address, found)
+    });
+    JoinSet::from_iter(probes).join_all().await
+}
+
+/// The active brokers of which no listener accepts connections, and one refuses them although that
+/// listener of another broker accepts, which shows that the network path is open. A restarted
+/// broker fetches long before it listens.
+pub fn closed_brokers(image: &Image) -> impl Future<Output = BTreeSet<NodeId>> + use<> {
+    let brokers = image.brokers().values().filter(|it| it.is_active());
+    let endpoints =
+        brokers.flat_map(|broker| broker.endpoints.iter().map(|it| (broker.id, it.clone())));
+    let endpoints = Vec::from_iter(endpoints);
+    async move {
+        let probes = endpoints
+            .into_iter()
+            .map(|(id, it)| async move { (id, probe(&it.host, it.port, None).await, it.name) });
+        let all = JoinSet::from_iter(probes).join_all().await;
+        let with = |state| all.iter().filter(move |it| it.1 == state);
+        let (open, names): (BTreeSet<_>, BTreeSet<_>) =
+            with(PortState::Accepts).map(|it| (it.0, &it.2)).unzip();
+        let closed = with(PortState::Refuses).filter(|it| names.contains(&it.2));
+        closed
+            .map(|it| it.0)
+            .filter(|id| !open.contains(id))
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn address_that_accepted_stands_in_for_a_name_that_does_not_resolve() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let (port, mut accepted) = (listener.local_addr().unwrap().port(), None);
+        let vanished = "no\0name";
+        assert_eq!(connect(vanished, port, &mut accepted).await, None);
+        for host in ["127.0.0.1", vanished] {
+            assert_eq!(
+                connect(host, port, &mut accepted).await,
+                Some(PortState::Accepts)
+            );
+        }
+        rustix::net::shutdown(&listener, rustix::net::Shutdown::Both).unwrap();
+        assert_eq!(
+            connect(vanished, port, &mut accepted).await,
+            Some(PortState::Refuses)
+        );
+    }
+}

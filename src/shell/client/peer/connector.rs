@@ -1,0 +1,617 @@
+//! The connection to one other node, and the task that keeps it.
+//!
+//! The task runs while there are requests, or while a connection is open or to be kept open. The
+//! core and the task share [`Demand`], under a lock that is never held while waiting.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::BytesMut;
+use kraftd_core::node::{Event, PeerAnswer};
+use kraftd_core::raft::{CallFault, Peer, PeerName, PeerRequest};
+use kraftd_core::types::CallId;
+use tokio::io::AsyncReadExt;
+use tokio::runtime::Handle;
+use tokio::sync::Notify;
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, sleep_until};
+
+use super::buffers::{reserve, take_frame, write};
+use super::demand::{Address, Demand, Queued, address};
+use super::dial::{self, Ready};
+use super::errors::{PeerError, fault_of, text_of, unserved};
+use super::login::log_in;
+use super::protocol::{self, Protocol, Received};
+use super::shared::{Shared, lock};
+use super::status::PeerStatus;
+use super::steps::Steps;
+use super::{connection, detour};
+use crate::config::HostPort;
+use crate::wire::frame::LENGTH_BYTES;
+use crate::wire::raft::client_responses::Garbage;
+
+/// The most requests to one node that may wait to be sent or answered.
+pub(super) const WAITING_MAX: usize = 8;
+/// The pause before a connection to be kept open is retried: at first, and after many failures.
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// One bootstrap address can stand for all controllers, as a Kubernetes service does. A connection
+/// stays with the controller that it has reached, which may never learn of a leader, and can even
+/// be this node. So the connection is replaced if it has not served a fetch for this time. That is
+/// longer than a usual election, after which the same controller would name the leader.
+const BOOTSTRAP_FRUITLESS_MAX: Duration = Duration::from_secs(2);
+/// A probe gets this many request timeouts, so that a slow link does not count as a broken one.
+const PROBE_TIMEOUTS: u32 = 4;
+/// TCP keepalive pauses while a probe is unacknowledged, so a probe must not take longer to fail.
+const PROBE_WAIT_MAX: Duration = Duration::from_secs(8);
+
+/// The connection to one other node.
+pub(super) struct Connector {
+    name: PeerName,
+    shared: Arc<Shared>,
+    demand: Mutex<Demand>,
+    changed: Notify,
+    status: Mutex<PeerStatus>,
+    last_response: Mutex<Option<Instant>>,
+    /// When a bootstrap server first responded since it last served a fetch.
+    fruitless_since: Mutex<Option<Instant>>,
+}
+
+/// Why a connection ended, or was not made.
+enum End {
+    /// The core hung up.
+    HungUp,
+    /// No request needs it, or requests need another address.
+    Unneeded,
+    Failed(PeerError),
+}
+
+fn failed(fault: CallFault, text: impl ToString) -> End {
+    let text = text.to_string();
+    End::Failed(PeerError::new(fault, text))
+}
+
+impl Connector {
+    pub(super) fn new(name: PeerName, shared: Arc<Shared>) -> Self {
+        Self {
+            name,
+            shared,
+            demand: Mutex::default(),
+            changed: Notify::new(),
+            status: Mutex::new(PeerStatus::new(name)),
+            last_response: Mutex::default(),
+            fruitless_since: Mutex::default(),
+        }
+    }
+
+    /// Queues a request. False when too many wait.
+    pub(super) fn send(
+        self: &Arc<Self>,
+        runtime: &Handle,
+        call: CallId,
+        to: &Peer,
+        request: PeerRequest,
+    ) -> bool {
+        let mut demand = lock(&self.demand);
+        if demand.queue.len() + demand.sent >= WAITING_MAX {
+            return false;
+        }
+        demand.queue.push_back(Queued {
+            call,
+            to: address(to),
+            request,
+            deadline: Instant::now() + self.shared.settings.request_timeout,
+        });
+        self.wake(runtime, &mut demand);
+        true
+    }
+
+    /// Closes the connection and forgets all requests.
+    pub(super) fn hang_up(&self) {
+        let mut demand = lock(&self.demand);
+        demand.queue.clear();
+        demand.sent = 0;
+        demand.hangups += 1;
+        self.changed.notify_one();
+    }
+
+    /// Sets where to stay connected, if anywhere.
+    pub(super) fn keep_open(self: &Arc<Self>, runtime: &Handle, peer: Option<&Peer>) {
+        let mut demand = lock(&self.demand);
+        let address = peer.map(address);
+        if demand.keep_open != address {
+            demand.keep_open = address;
+            demand.keep_changes += 1;
+            self.wake(runtime, &mut demand);
+        }
+    }
+
+    /// Wakes the task, or starts it if necessary.
+    fn wake(self: &Arc<Self>, runtime: &Handle, demand: &mut Demand) {
+        let is_needed = demand.keep_open.is_some() || !demand.queue.is_empty();
+        // A task that panicked has not cleared `task`.
+        let has_ended = demand.task.as_ref().is_none_or(AbortHandle::is_finished);
+        if has_ended && is_needed {
+            demand.sent = 0;
+            let task = runtime.spawn(Arc::clone(self).run());
+            demand.task = Some(task.abort_handle());
+        }
+        self.changed.notify_one();
+    }
+
+    pub(super) fn stop(&self) {
+        if let Some(task) = lock(&self.demand).task.take() {
+            task.abort();
+        }
+    }
+
+    pub(super) fn is_unused(&self) -> bool {
+        let demand = lock(&self.demand);
+        demand.keep_open.is_none() && demand.task.as_ref().is_none_or(AbortHandle::is_finished)
+    }
+
+    pub(super) fn status(&self) -> PeerStatus {
+        PeerStatus {
+            seen: lock(&self.last_response).map(|at| at.elapsed()),
+            ..lock(&self.status).clone()
+        }
+    }
+
+    fn notify(&self, event: Event) {
+        (self.shared.notify)(event);
+    }
+
+    fn answer(&self, call: CallId, outcome: Result<PeerAnswer, CallFault>) {
+        self.notify(Event::Answered { call, outcome });
+    }
+
+    /// The connection is one step further, so the timeouts of the waiting requests restart.
+    fn connecting(&self) {
+        let deadline = Instant::now() + self.shared.settings.request_timeout;
+        for queued in &mut lock(&self.demand).queue {
+            queued.deadline = deadline;
+            self.notify(Event::Connecting(queued.call));
+        }
+    }
+
+    /// Opens one connection after the other while one is needed.
+    async fn run(self: Arc<Self>) {
+        let mut pause = PAUSE_MIN;
+        while let Some(mut connection) = self.next_connection() {
+            let began = Instant::now();
+            let end = connection.run().await;
+            let is_unneeded = matches!(end, End::Unneeded);
+            // Connections that close at once keep the long pause.
+            if is_unneeded || (connection.was_open() && began.elapsed() > PAUSE_MAX) {
+                pause = PAUSE_MIN;
+            }
+            self.report_end(&mut connection, end);
+            if !is_unneeded {
+                self.rest(&connection.target, pause).await;
+                pause = (pause * 2).min(PAUSE_MAX);
+            }
+        }
+    }
+
+    /// The next connection to open. `None` ends the task.
+    fn next_connection(&self) -> Option<Connection<'_>> {
+        let mut demand = lock(&self.demand);
+        let requested = demand.queue.front().map(|queued| queued.to.clone());
+        let target = requested.or_else(|| demand.keep_open.clone());
+        if target.is_none() {
+            demand.task = None;
+        }
+        target.map(|target| Connection {
+            connector: self,
+            target,
+            hangups: demand.hangups,
+            keep_changes: demand.keep_changes,
+            protocol: None,
+        })
+    }
+
+    /// Waits before the same address is tried again without a request.
+    async fn rest(&self, target: &Address, pause: Duration) {
+        let end = Instant::now() + pause;
+        let is_idle = || {
+            let demand = lock(&self.demand);
+            demand.queue.is_empty() && demand.keep_open.as_ref() == Some(target)
+        };
+        while is_idle() {
+            tokio::select! {
+                () = self.changed.notified() => {}
+                () = sleep_until(end) => return,
+            }
+        }
+    }
+
+    /// Reports the end of a connection to the core and in the log.
+    fn report_end(&self, connection: &mut Connection<'_>, end: End) {
+        let protocol = connection.protocol.as_mut();
+        let mut calls = protocol.map(Protocol::take_calls).unwrap_or_default();
+        let was_open = connection.was_open();
+        let (fault, is_failure) = match end {
+            End::HungUp => return self.set_closed("closed after a timeout"),
+            End::Unneeded => {
+                self.set_closed("closed, because it was not needed");
+                (CallFault::Closed, false)
+            }
+            End::Failed(PeerError { fault, text, .. }) => {
+                self.log_failure(&connection.target, &text, was_open);
+                (fault, true)
+            }
+        };
+        let mut demand = lock(&self.demand);
+        if demand.hangups != connection.hangups {
+            return;
+        }
+        demand.sent = 0;
+        let answered = calls.len();
+        if is_failure && !was_open {
+            // No connection: the requests to this address fail, too.
+            let queue = std::mem::take(&mut demand.queue);
+            let (failed, others): (VecDeque<_>, VecDeque<_>) =
+                queue.into_iter().partition(|it| it.to == connection.target);
+            demand.queue = others;
+            calls.extend(failed.into_iter().map(|queued| queued.call));
+        }
+        let is_lost = is_failure && fault == CallFault::Closed;
+        let is_new = was_open || calls.len() > answered || !demand.is_lost;
+        demand.is_lost |= is_lost;
+        drop(demand);
+        for call in calls {
+            self.answer(call, Err(fault));
+        }
+        match self.name {
+            PeerName::Node(peer) if is_lost && is_new => self.notify(Event::PeerLost { peer }),
+            PeerName::Node(peer) if is_failure && !is_lost => {
+                self.notify(Event::PeerUnreachable { peer });
+            }
+            _ => {}
+        }
+    }
+
+    fn set_closed(&self, reason: &str) {
+        let mut status = lock(&self.status);
+        status.connected = None;
+        status.error = Some(reason.to_owned());
+    }
+
+    /// Logs a failure: repeated ones at debug.
+    fn log_failure(&self, (host, port): &Address, reason: &str, was_open: bool) {
+        let is_repeated = lock(&self.status).error.as_deref() == Some(reason);
+        self.set_closed(reason);
+        let name = self.name;
+        if was_open {
+            tracing::info!("Connection to {name} at {host}:{port} ended: {reason}");
+        } else if is_repeated {
+            tracing::debug!("Cannot connect to {name} at {host}:{port}: {reason}");
+        } else {
+            tracing::info!("Cannot connect to {name} at {host}:{port}: {reason}");
+        }
+    }
+}
+
+/// One connection, from the first attempt to its end.
+struct Connection<'a> {
+    connector: &'a Connector,
+    target: Address,
+    /// [`Demand::hangups`] and [`Demand::keep_changes`] at its start.
+    hangups: u64,
+    keep_changes: u64,
+    protocol: Option<Protocol>,
+}
+
+impl Connection<'_> {
+    async fn run(&mut self) -> End {
+        let settings = &self.connector.shared.settings;
+        let ready = tokio::select! {
+            ready = self.connect() => ready,
+            end = self.cancelled() => return end,
+        };
+        let mut ready = match ready {
+            Ok(ready) => ready,
+            Err(fault) => return End::Failed(fault),
+        };
+        let client_id = format!("raft-client-{}", settings.node_id);
+        let mut protocol = Protocol::new(client_id, Instant::now() + settings.request_timeout);
+        let end = self.exchange(&mut ready, &mut protocol).await;
+        self.protocol = Some(protocol);
+        if let End::HungUp | End::Failed(_) = end {
+            // Discards unsent data.
+            let _ = ready.stream.tcp().set_zero_linger();
+        }
+        end
+    }
+
+    fn was_open(&self) -> bool {
+        self.protocol.as_ref().is_some_and(Protocol::is_open)
+    }
+
+    async fn connect(&self) -> Result<Ready, PeerError> {
+        let Connector { shared, status, .. } = self.connector;
+        let (host, port) = self.target.clone();
+        {
+            let mut status = lock(status);
+            (status.host, status.port) = (host.clone(), port);
+            status.addresses.clear();
+        }
+
+        let direct = self.connect_directly();
+        let ready = match self.connector.name {
+            PeerName::Node(id) => {
+                let to = HostPort { host, port };
+                let convert = connection::Connection::into_ready;
+                detour::connect(&shared.settings, (id, &to), direct, convert).await?
+            }
+            _ => direct.await?,
+        };
+        lock(status).connected = ready.stream.tcp().peer_addr().ok();
+        Ok(ready)
+    }
+
+    /// Resolves the host, connects and logs in.
+    async fn connect_directly(&self) -> Result<Ready, PeerError> {
+        let Connector { shared, status, .. } = self.connector;
+        let (host, port) = &self.target;
+        let progressed = || self.connector.connecting();
+        let steps = self.steps(&progressed);
+        let addresses = shared.resolver.addresses((host, *port), steps.limit);
+        let addresses = addresses.await?;
+        lock(status).addresses.clone_from(&addresses);
+        dial::open((host, &addresses), &shared.settings.outgoing, steps).await
+    }
+
+    fn steps<'a>(&self, progressed: &'a (dyn Fn() + Sync)) -> Steps<'a> {
+        let limit = self.connector.shared.settings.request_timeout;
+        Steps { limit, progressed }
+    }
+
+    /// Waits until the core no longer wants the connection that is being made.
+    async fn cancelled(&self) -> End {
+        loop {
+            {
+                let demand = lock(&self.connector.demand);
+                if demand.hangups != self.hangups {
+                    return End::HungUp;
+                }
+                let wanted = demand.queue.front().map(|queued| &queued.to);
+                if wanted.or(demand.keep_open.as_ref()) != Some(&self.target) {
+                    return End::Unneeded;
+                }
+            }
+            self.connector.changed.notified().await;
+        }
+    }
+
+    /// Whether a bootstrap server has served no fetch for [`BOOTSTRAP_FRUITLESS_MAX`].
+    fn is_fruitless(&self) -> bool {
+        let since = *lock(&self.connector.fruitless_since);
+        since.is_some_and(|since| since.elapsed() >= BOOTSTRAP_FRUITLESS_MAX)
+    }
+
+    /// Writes the queued requests to the protocol, once the other side's versions are known.
+    fn send_queued(&self, protocol: &mut Protocol) -> Result<(), End> {
+        let mut demand = lock(&self.connector.demand);
+        if demand.hangups != self.hangups {
+            return Err(End::HungUp);
+        }
+        let is_elsewhere = match demand.queue.front() {
+            Some(queued) => queued.to != self.target,
+            // Only when the core sets the address anew: otherwise requests to one address and
+            // keeping another open would alternate.
+            None if protocol.is_busy() || demand.keep_changes == self.keep_changes => false,
+            None => demand
+                .keep_open
+                .as_ref()
+                .is_some_and(|it| *it != self.target),
+        };
+        // The connection closes only before a request, which then opens the next one at once.
+        let is_replaced = !demand.queue.is_empty()
+            && protocol.is_open()
+            && protocol.waiting() == 0
+            && self.is_fruitless();
+        if is_elsewhere || is_replaced {
+            return Err(End::Unneeded);
+        }
+        if !protocol.is_open() {
+            return Ok(());
+        }
+        let mut rejected = Vec::new();
+        while let Some(queued) = demand.queue.pop_front_if(|it| it.to == self.target) {
+            match protocol.send(queued.call, &queued.request, queued.deadline) {
+                Ok(()) => demand.sent += 1,
+                Err(fault) => rejected.push((queued.call, fault)),
+            }
+        }
+        drop(demand);
+        for (call, fault) in rejected {
+            self.connector.answer(call, Err(fault));
+        }
+        Ok(())
+    }
+
+    /// Sends requests and receives responses until the connection ends.
+    async fn exchange(&self, ready: &mut Ready, protocol: &mut Protocol) -> End {
+        let mut buffer = BytesMut::new();
+        let mut last_used = Instant::now();
+        let mut is_unflushed = false;
+        loop {
+            let renews = ready.renew_at.is_some_and(|at| Instant::now() >= at);
+            if renews && protocol.waiting() == 0 && buffer.is_empty() && protocol.out.is_empty() {
+                if let Err(end) = self.log_in_again(ready).await {
+                    return end;
+                }
+                continue;
+            }
+            // Before a new login all earlier requests are answered.
+            if !renews && let Err(end) = self.send_queued(protocol) {
+                return end;
+            }
+            let (mut reader, mut writer) = tokio::io::split(&mut ready.stream);
+            if protocol.waiting() > 0 {
+                last_used = Instant::now();
+            }
+            let until = self.deadline(protocol, last_used);
+            let probe_at = self.next_probe(protocol);
+            reserve(&mut buffer);
+            tokio::select! {
+                () = self.connector.changed.notified() => {}
+                () = sleep_until(ready.renew_at.unwrap_or(until)),
+                    if !renews && ready.renew_at.is_some() => {}
+                () = sleep_until(probe_at.unwrap_or(until)), if probe_at.is_some() => {
+                    protocol.probe(self.probe_deadline());
+                }
+                read = reader.read_buf(&mut buffer) => {
+                    if let Err(end) = self.receive(read, &mut buffer, protocol) {
+                        return end;
+                    }
+                }
+                written = write(&mut writer, &mut protocol.out, &mut is_unflushed),
+                    if is_unflushed || !protocol.out.is_empty() =>
+                {
+                    if let Err(error) = written {
+                        return failed(fault_of(&error), text_of(&error));
+                    }
+                }
+                () = sleep_until(until) => {
+                    if !protocol.is_open() {
+                        return End::Failed(unserved());
+                    }
+                    if protocol.waiting() > 0 {
+                        return failed(CallFault::Silent, "no response in time");
+                    }
+                    if lock(&self.connector.demand).queue.is_empty() {
+                        return End::Unneeded;
+                    }
+                }
+            }
+        }
+    }
+
+    /// When to test a kept connection that carries no requests.
+    ///
+    /// Followers send each other nothing until an election. TCP keepalive ends at the nearest
+    /// proxy or kernel, so only a response shows that the other voter could be asked for its vote.
+    fn next_probe(&self, protocol: &Protocol) -> Option<Instant> {
+        let is_kept = lock(&self.connector.demand).keep_open.is_some();
+        if !is_kept || protocol.waiting() > 0 {
+            return None;
+        }
+
+        let last_response = (*lock(&self.connector.last_response))?;
+        Some(last_response + self.connector.shared.settings.request_timeout)
+    }
+
+    /// When a probe that is sent now has failed. It never gets less time than a request.
+    fn probe_deadline(&self) -> Instant {
+        let request_timeout = self.connector.shared.settings.request_timeout;
+        let patience = PROBE_WAIT_MAX.min(request_timeout * PROBE_TIMEOUTS);
+        Instant::now() + patience.max(request_timeout)
+    }
+
+    /// Logs in again before the session expires.
+    async fn log_in_again(&self, ready: &mut Ready) -> Result<(), End> {
+        let settings = &self.connector.shared.settings;
+        let Some(login) = &settings.outgoing.login else {
+            ready.renew_at = None;
+            return Ok(());
+        };
+        let progressed = || self.connector.connecting();
+        let steps = self.steps(&progressed);
+        let lifetime = log_in(&mut ready.stream, login, &self.target.0, steps).await;
+        let lifetime = lifetime.map_err(End::Failed)?;
+        ready.renew_at = lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
+        Ok(())
+    }
+
+    /// When the first response is late, or without requests when the connection is idle.
+    fn deadline(&self, protocol: &Protocol, last_used: Instant) -> Instant {
+        const FOREVER: Duration = Duration::from_secs(365 * 24 * 3600);
+        if let Some(deadline) = protocol.deadline() {
+            return deadline;
+        }
+
+        let is_kept = lock(&self.connector.demand).keep_open.is_some();
+        if is_kept {
+            return last_used + FOREVER;
+        }
+        let idle_max = self.connector.shared.settings.idle_max;
+        last_used + idle_max.unwrap_or(FOREVER)
+    }
+
+    /// Processes all complete frames.
+    fn receive(
+        &self,
+        read: io::Result<usize>,
+        buffer: &mut BytesMut,
+        protocol: &mut Protocol,
+    ) -> Result<(), End> {
+        match read {
+            Ok(0) => {
+                let reason = "the other side closed the connection";
+                return Err(failed(CallFault::Closed, reason));
+            }
+            Ok(_) => {}
+            Err(error) => return Err(failed(fault_of(&error), text_of(&error))),
+        }
+        let garbage = |garbage: Garbage| failed(CallFault::Garbage, garbage);
+        while let Some(length) = protocol::frame_length(buffer).map_err(garbage)? {
+            if buffer.len() < LENGTH_BYTES + length {
+                break;
+            }
+            let received = protocol.receive(take_frame(buffer, length));
+            self.handle(received.map_err(garbage)?);
+        }
+        lock(&self.connector.status).partial_bytes = buffer.len();
+        let timeout = self.connector.shared.settings.request_timeout;
+        for call in protocol.progress(buffer.len(), Instant::now(), timeout) {
+            *lock(&self.connector.last_response) = Some(Instant::now());
+            self.connector.notify(Event::Receiving(call));
+        }
+        Ok(())
+    }
+
+    fn handle(&self, received: Received) {
+        let connector = self.connector;
+        *lock(&connector.last_response) = Some(Instant::now());
+        match received {
+            Received::OtherVersion => connector.connecting(),
+            // The core hears only of a probe that fails.
+            Received::Probed => {}
+            Received::Open { pre_vote } => {
+                connector.connecting();
+                lock(&connector.status).error = None;
+                lock(&connector.demand).is_lost = false;
+                let (host, port) = &self.target;
+                // A node without a leader replaces such a connection every few seconds.
+                if lock(&connector.fruitless_since).take().is_some() {
+                    tracing::debug!("Reconnected to {} at {host}:{port}", connector.name);
+                } else {
+                    tracing::info!("Connected to {} at {host}:{port}", connector.name);
+                }
+                if let PeerName::Node(peer) = connector.name {
+                    connector.notify(Event::PeerFound { peer, pre_vote });
+                }
+            }
+            Received::Response(call, answer) => {
+                let mut demand = lock(&connector.demand);
+                if demand.hangups == self.hangups {
+                    demand.sent = demand.sent.saturating_sub(1);
+                }
+                drop(demand);
+
+                let mut fruitless_since = lock(&connector.fruitless_since);
+                if answer.is_served_fetch() {
+                    *fruitless_since = None;
+                } else if let PeerName::Bootstrap(_) = connector.name {
+                    fruitless_since.get_or_insert_with(Instant::now);
+                }
+                drop(fruitless_since);
+                connector.answer(call, Ok(answer));
+            }
+        }
+    }
+}

@@ -1,0 +1,284 @@
+//! Finds out what listens at an address that an operator gave, after a request to it failed.
+
+use std::time::Duration;
+
+use kraftd_common::reason::{CallStep, PortSymptom};
+use kraftd_core::types::{OneLine, quote};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::connection::Connection;
+use super::errors::PeerError;
+use super::shared::PeerSettings;
+use super::{dial, resolver};
+use crate::client::Outgoing;
+use crate::config::{HostPort, SecurityProtocol};
+use crate::net::{Stream, Tls, TlsFailure};
+
+/// How many listeners of controllers a message names.
+const LISTENERS_MAX: usize = 10;
+const BROKER: &str = "this is the listener of a broker, not of a controller";
+const PASS_CONTROLLER: &str = "pass the address of a listener in controller.listener.names";
+
+/// What listens on a port.
+#[derive(Debug)]
+pub struct Port {
+    pub has_tls: bool,
+    pub service: Service,
+}
+
+/// The protocol of a port, inside TLS if it has that.
+#[derive(Debug)]
+pub enum Service {
+    Broker,
+    /// A controller, with its SASL mechanisms; none if it needs no authentication.
+    Controller(Vec<String>),
+    Http,
+    Unknown,
+}
+
+/// Why a controller could not be queried.
+#[derive(Debug)]
+pub struct Unusable {
+    /// The error message for the operator, without the address.
+    pub text: String,
+    /// The port does not fit the settings, so another attempt is useless.
+    pub is_wrong_port: bool,
+    /// One side has rejected the other's certificate or credentials.
+    pub is_rejection: bool,
+    pub step: CallStep,
+    pub symptom: Option<PortSymptom>,
+}
+
+/// Connects to the controller at `to` and runs `work`.
+///
+/// # Errors
+/// What listens there, if it is no controller with these settings; else the step that failed.
+pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
+    settings: &PeerSettings,
+    to: &HostPort,
+    work: impl FnOnce(Connection) -> F,
+) -> Result<T, Unusable> {
+    let limit = settings.request_timeout;
+    let outgoing = &settings.outgoing;
+
+    // The step that hangs has to fail before a caller ends the whole visit at `limit`.
+    let opening = PeerSettings {
+        request_timeout: limit - limit / 10,
+        ..settings.clone()
+    };
+    let deadline = Instant::now() + opening.request_timeout;
+    let result = match Connection::open(&opening, to).await {
+        Ok(connection) if connection.is_controller() => work(connection.with_timeout(limit)).await,
+        Ok(broker) => {
+            return Err(Unusable {
+                text: name_controllers(broker, limit / 4).await,
+                is_wrong_port: true,
+                is_rejection: false,
+                step: CallStep::Identity,
+                symptom: None,
+            });
+        }
+        // Silence says nothing against the certificate or the login.
+        Err(error) if error.is_unserved => Err(error.at(CallStep::Request)),
+        Err(error) => Err(error),
+    };
+    let error = match result {
+        Ok(value) => return Ok(value),
+        Err(error) => error,
+    };
+
+    // A silent port would only double the wait.
+    let port = if Instant::now() < deadline {
+        Port::examine(to, outgoing.tls.as_ref(), limit).await
+    } else {
+        None
+    };
+    let mismatch = port.and_then(|port| port.mismatch(outgoing));
+    Err(Unusable {
+        symptom: error.symptom(),
+        is_wrong_port: mismatch.is_some(),
+        is_rejection: error.is_rejection,
+        step: mismatch.as_ref().map_or(error.step, |_| CallStep::Login),
+        text: mismatch.unwrap_or_else(|| with_remedy(error, outgoing)),
+    })
+}
+
+/// Adds the fix for rejected credentials or a rejected certificate, at the side that must act.
+fn with_remedy(error: PeerError, own: &Outgoing) -> String {
+    if error.is_of_server_certificate() {
+        return error.with_fix_at_server().text;
+    }
+    if !error.is_rejection {
+        return error.text;
+    }
+
+    let place = &own.names.place;
+    let configs = match error.tls_failure {
+        Some(TlsFailure::ServerNotTrusted) => {
+            return format!(
+                "{error}; check ssl.truststore.* in {place}, and that the server sends the right \
+                 certificate chain"
+            );
+        }
+        Some(TlsFailure::ClientCertificateRejected) => "ssl.keystore.*",
+        Some(_) => "ssl.*",
+        None if own.tls.is_none() => "sasl.jaas.config",
+        None if own.login.is_none() => "ssl.*",
+        None => "sasl.jaas.config and ssl.*",
+    };
+    format!("{error}; check {configs} in {place}")
+}
+
+/// Why a request to the broker at `to` has failed with `error`, and what to do.
+pub async fn explain_broker(settings: &PeerSettings, to: &HostPort, error: PeerError) -> String {
+    // Another connection would only double the wait.
+    if error.is_unserved {
+        return error.text;
+    }
+
+    let limit = settings.request_timeout;
+    let outgoing = &settings.outgoing;
+    let mismatch = async {
+        let port = Port::examine(to, outgoing.tls.as_ref(), limit).await?;
+        match port.service {
+            Service::Broker => {}
+            Service::Unknown => return port.mismatch(outgoing),
+            Service::Http => {
+                return Some("this port speaks HTTP: pass the address of a broker".into());
+            }
+            Service::Controller(_) => {
+                return Some("this is a controller: pass it with --bootstrap-controller".into());
+            }
+        }
+
+        let mut anonymous = settings.clone();
+        anonymous.outgoing.login = None;
+        anonymous.outgoing.tls.take_if(|_| !port.has_tls);
+        let connection = Connection::open(&anonymous, to).await.ok()?;
+        port.login_mismatch(outgoing, &connection.mechanisms().await.ok()?)
+    };
+
+    let mismatch = timeout(limit, mismatch).await.ok().flatten();
+    mismatch.unwrap_or_else(|| with_remedy(error, outgoing))
+}
+
+fn change(own: &Outgoing, what: &str, setting: &str) -> String {
+    format!("this port {what}: set {setting} in {}", own.names.place)
+}
+
+/// The message for a broker's port, which names the controllers if it can. A broker forwards
+/// DescribeQuorum to the leader, which lists the voters.
+async fn name_controllers(mut broker: Connection, limit: Duration) -> String {
+    let quorum = timeout(limit, broker.describe_quorum()).await;
+    let nodes = quorum.into_iter().flatten().flat_map(|it| it.nodes);
+    let endpoints = nodes.flat_map(|node| node.endpoints);
+    let listeners =
+        endpoints.map(|(name, host, port)| format!("{name}://{}", HostPort { host, port }));
+    match Vec::from_iter(listeners.take(LISTENERS_MAX)).join(",") {
+        list if list.is_empty() => format!("{BROKER}: {PASS_CONTROLLER}"),
+        list => format!("{BROKER}: its controllers are at {}", OneLine(&list)),
+    }
+}
+
+impl Port {
+    /// Tries `tls` if there is one, then Kafka's protocol without it, then the start of a TLS
+    /// handshake. Sends no credentials. `None` if nothing is recognized within `limit`.
+    pub async fn examine(to: &HostPort, tls: Option<&Tls>, limit: Duration) -> Option<Self> {
+        let deadline = Instant::now() + limit;
+        let examined = async {
+            let resolver = resolver::system();
+            let addresses = resolver.addresses((&to.host, to.port), limit);
+            let addresses = addresses.await.ok()?;
+            let connect = || dial::connect(&addresses, deadline);
+            if let Some(tls) = tls
+                && let Ok(stream) = tls.connect(connect().await.ok()?, &to.host).await
+            {
+                return Some((true, service(stream, limit).await));
+            }
+            match service(Stream::Plain(connect().await.ok()?), limit).await {
+                Service::Unknown => {
+                    let has_tls = speaks_tls(connect().await.ok()?).await;
+                    has_tls.then_some((true, Service::Unknown))
+                }
+                service => Some((false, service)),
+            }
+        };
+        let (has_tls, service) = timeout_at(deadline, examined).await.ok()??;
+        Some(Self { has_tls, service })
+    }
+
+    /// Why a client with these settings cannot use the port, and what to do.
+    fn mismatch(&self, own: &Outgoing) -> Option<String> {
+        match &self.service {
+            Service::Controller(offered) => self.login_mismatch(own, offered),
+            Service::Broker => Some(format!("{BROKER}: {PASS_CONTROLLER}")),
+            Service::Http => Some(format!("this port speaks HTTP: {PASS_CONTROLLER}")),
+            Service::Unknown if own.tls.is_some() => None,
+            Service::Unknown => Some(change(
+                own,
+                "speaks TLS",
+                &own.names.protocol("SSL or SASL_SSL"),
+            )),
+        }
+    }
+
+    /// Like [`Self::mismatch`], for a listener of the right kind that offers these SASL mechanisms.
+    fn login_mismatch(&self, own: &Outgoing, offered: &[String]) -> Option<String> {
+        use SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};
+        let set = |what: &str, setting: &str| Some(change(own, what, setting));
+        let protocol = match (self.has_tls, offered.is_empty()) {
+            (false, true) => Plaintext,
+            (true, true) => Ssl,
+            (false, false) => SaslPlaintext,
+            (true, false) => SaslSsl,
+        };
+        let protocol = own.names.protocol(protocol.name());
+        let names = quote(&offered.join(" or "));
+        match &own.login {
+            _ if own.tls.is_some() && !self.has_tls => set("does not speak TLS", &protocol),
+            None if offered.is_empty() => None,
+            None => set(
+                &format!("requires SASL authentication with {names}"),
+                &protocol,
+            ),
+            Some(_) if offered.is_empty() => set("does not use SASL", &protocol),
+            Some(login) if offered.iter().any(|name| name == login.mechanism()) => None,
+            Some(login) => set(
+                &format!("does not offer {}", login.mechanism()),
+                &own.names.mechanism(&names),
+            ),
+        }
+    }
+}
+
+/// Finds out what serves a port. Every Kafka listener responds to ApiVersions and SaslHandshake
+/// before authentication.
+async fn service(stream: Stream, limit: Duration) -> Service {
+    let deadline = Instant::now() + limit;
+    let mut connection = Connection::over(stream, "kraftd".to_owned(), limit, deadline);
+    match connection.agree_on_versions(deadline).await {
+        Ok(()) if connection.is_controller() => {
+            let offered = connection.mechanisms().await;
+            offered.map_or(Service::Unknown, Service::Controller)
+        }
+        Ok(()) => Service::Broker,
+        Err(_) if connection.unread().starts_with(b"HTTP/") => Service::Http,
+        Err(_) => Service::Unknown,
+    }
+}
+
+/// Whether the response to the shortest ClientHello (RFC 5246) is a ServerHello or an alert.
+async fn speaks_tls(mut tcp: TcpStream) -> bool {
+    const HEADERS: [u8; 11] = [22, 3, 1, 0, 45, 1, 0, 0, 41, 3, 3];
+    const RANDOM: [u8; 32] = [0; 32];
+    /// The end of the ClientHello: no session, one cipher suite, no compression.
+    const OFFER: [u8; 7] = [0, 0, 2, 0xc0, 0x2f, 1, 0];
+
+    let hello = [&HEADERS[..], &RANDOM, &OFFER].concat();
+    let mut start = [0; 2];
+    tcp.write_all(&hello).await.is_ok()
+        && tcp.read_exact(&mut start).await.is_ok()
+        && matches!(start, [21 | 22, 3])
+}
