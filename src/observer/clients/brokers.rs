@@ -19,7 +19,7 @@ use kraftd_diagnosis::facts::settings;
 use kraftd_diagnosis::plan::DiskSpace;
 use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 use kraftd_shell::client::PeerSettings;
-use kraftd_shell::client::brokers::{Pool, Target};
+use kraftd_shell::client::brokers::{PARALLEL_QUERIES_MAX, Pool, Target};
 use kraftd_shell::client::peer::{Connection, PeerError, explain_broker};
 use kraftd_shell::config::HostPort;
 use tokio::task::JoinSet;
@@ -29,8 +29,6 @@ use super::rights;
 /// The backoff before a second connection attempt. A broker opens its port a moment after it has
 /// become active.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The number of brokers that are queried at the same time.
-pub(super) const PARALLEL: usize = 32;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Brokers {
@@ -110,16 +108,12 @@ async fn query_at(
         Err(code) => return Ok(Err(UnusableBroker::Refused(code))),
     };
 
-    let pool = Arc::new(Pool::once(settings.clone(), cluster.id.clone(), None));
-    let answers = at_each(listed(&cluster.controllers), |to| {
-        let pool = Arc::clone(&pool);
-        async move {
-            let time = pool.response_time(&to).await;
-            let described = pool.describe(&to, &Question::BROKER).await;
-            (time, described)
-        }
-    })
-    .await;
+    let (pool, targets) = pool_for(settings, &cluster.id, &cluster.controllers);
+    let answers = pool.at_each(&targets, |pool, to| async move {
+        let time = pool.response_time(&to).await;
+        (time, pool.describe(&to, &Question::BROKER).await)
+    });
+    let answers = answers.await;
 
     let mut all = BTreeMap::new();
     let mut response_ms = BTreeMap::new();
@@ -165,27 +159,16 @@ async fn query_at(
     }))
 }
 
-fn listed(addresses: &BTreeMap<NodeId, HostPort>) -> Vec<Target> {
-    let all = addresses.iter();
-    all.map(|(id, address)| Target::listed(*id, address.clone()))
-        .collect()
-}
-
-/// Runs a query at several brokers at a time.
-pub(super) async fn at_each<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
-    targets: Vec<Target>,
-    query: impl Fn(Target) -> F,
-) -> BTreeMap<NodeId, T> {
-    let mut answers = BTreeMap::new();
-    for some in targets.chunks(PARALLEL) {
-        let queries = some.iter().map(|to| {
-            let id = to.id;
-            let work = Box::pin(query(to.clone()));
-            async move { (id, work.await) }
-        });
-        answers.extend(JoinSet::from_iter(queries).join_all().await);
-    }
-    answers
+/// Creates a pool for one round of queries, and the targets for the brokers at `addresses`.
+fn pool_for(
+    settings: &PeerSettings,
+    cluster_id: &str,
+    addresses: &BTreeMap<NodeId, HostPort>,
+) -> (Arc<Pool>, Vec<Target>) {
+    let pool = Pool::once(settings.clone(), cluster_id.to_owned(), None);
+    let addresses = addresses.iter();
+    let targets = addresses.map(|(id, address)| Target::listed(*id, address.clone()));
+    (Arc::new(pool), targets.collect())
 }
 
 /// Connects to a broker, with a second attempt after a failure. If the first query has worked, only
@@ -267,19 +250,17 @@ impl Brokers {
 
     /// The defaults for topics, of the brokers that report them.
     pub(crate) async fn topic_defaults(&self, settings: &PeerSettings) -> ReportedDefaults {
-        let pool = Arc::new(Pool::once(settings.clone(), self.cluster_id.clone(), None));
-        let answers = at_each(listed(&self.addresses), |to| {
-            let pool = Arc::clone(&pool);
+        let (pool, targets) = pool_for(settings, &self.cluster_id, &self.addresses);
+        let answers = pool.at_each(&targets, |pool, to| async move {
             let effective_configs = Question {
                 with_synonyms: false,
                 ..Question::BROKER
             };
-            async move { pool.describe(&to, &effective_configs).await }
-        })
-        .await;
+            pool.describe(&to, &effective_configs).await
+        });
 
         let mut defaults = ReportedDefaults::default();
-        for (id, answer) in answers {
+        for (id, answer) in answers.await {
             if let (Ok(effective), Some(Ok(with_synonyms))) = (answer, self.settings.get(&id)) {
                 defaults.add(id, &effective.broker, with_synonyms);
             }
@@ -297,13 +278,12 @@ impl Brokers {
     ) -> (DiskSpace, Option<String>) {
         let mut space = DiskSpace::default();
         let mut failures = BTreeMap::new();
-        let pool = Arc::new(Pool::once(settings.clone(), self.cluster_id.clone(), None));
-        for some in listed(&self.addresses).chunks(PARALLEL) {
-            let query = |to| {
-                let pool = Arc::clone(&pool);
-                async move { pool.directories(&to, true).await }
-            };
-            for (id, result) in at_each(some.to_vec(), query).await {
+        let (pool, targets) = pool_for(settings, &self.cluster_id, &self.addresses);
+        let query = |pool: Arc<Pool>, to| async move { pool.directories(&to, true).await };
+
+        // A response names every replica of its broker, so only those of one batch are in memory.
+        for batch in targets.chunks(PARALLEL_QUERIES_MAX) {
+            for (id, result) in pool.at_each(batch, query).await {
                 match result {
                     Ok(all) if all.iter().any(Directory::hides_its_size) => {
                         failures.insert(id, "the broker does not report it".to_owned());

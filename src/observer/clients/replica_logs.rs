@@ -5,17 +5,14 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use kraftd_core::image::{Broker, FoundPartition, Image};
-use kraftd_core::records::Endpoint;
 use kraftd_core::types::log_end::{NoLogEnd, QueriedPartition, QueryFailure};
 use kraftd_core::types::{NodeId, PartitionId, SecurityProtocol, Uuid};
 use kraftd_diagnosis::elect::{LogQueryResult, first_query, next_queries};
 use kraftd_shell::client::PeerSettings;
-use kraftd_shell::client::brokers::log_ends::{self, Recipient};
+use kraftd_shell::client::brokers::{BrokerClient, PARALLEL_QUERIES_MAX, Recipient, address_of};
 use kraftd_shell::config::HostPort;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
-
-use crate::observer::clients::brokers::PARALLEL;
 
 /// The maximum number of partitions in one query.
 const PARTITIONS_MAX: usize = 2_000;
@@ -42,9 +39,8 @@ impl<'a> Listener<'a> {
     pub(crate) fn with(image: &'a Image, listed: &BTreeMap<NodeId, HostPort>) -> Option<Self> {
         listed.iter().find_map(|(id, address)| {
             let mut endpoints = image.broker(*id)?.endpoints.iter();
-            Some(Self::Named(
-                &endpoints.find(|it| address_of(it) == *address)?.name,
-            ))
+            let endpoint = endpoints.find(|endpoint| address_of(endpoint) == *address)?;
+            Some(Self::Named(&endpoint.name))
         })
     }
 
@@ -65,13 +61,6 @@ impl<'a> Listener<'a> {
     }
 }
 
-fn address_of(endpoint: &Endpoint) -> HostPort {
-    HostPort {
-        host: endpoint.host.clone(),
-        port: endpoint.port,
-    }
-}
-
 /// The active brokers of a cluster, and the way to them.
 pub(crate) struct Brokers<'a> {
     pub(crate) settings: &'a PeerSettings,
@@ -85,16 +74,11 @@ impl Brokers<'_> {
     /// proofs have a limited number of them.
     pub(crate) async fn collect(&self, partitions: &[FoundPartition<'_>]) -> Answers {
         let mut answers = Answers::new();
-        let mut queries = Vec::from_iter(partitions.iter().flat_map(
-            |found @ FoundPartition {
-                 state: partition, ..
-             }| {
-                partition
-                    .replicas()
-                    .iter()
-                    .map(|id| (*id, first_query(*found)))
-            },
-        ));
+        let mut queries = Vec::from_iter(partitions.iter().flat_map(|found| {
+            let replicas = found.state.replicas().iter();
+            replicas.map(|id| (*id, first_query(*found)))
+        }));
+
         while !queries.is_empty() {
             for (key, newer) in self.query(queries).await {
                 match (answers.get_mut(&key), newer) {
@@ -102,19 +86,14 @@ impl Brokers<'_> {
                     (_, newer) => drop(answers.insert(key, newer)),
                 }
             }
-            queries = Vec::from_iter(partitions.iter().flat_map(
-                |found @ FoundPartition { topic, index, .. }| {
-                    let log = |id| {
-                        answers
-                            .get(&(topic.id(), *index, id))?
-                            .as_ref()
-                            .ok()?
-                            .as_ref()
-                            .ok()
-                    };
-                    next_queries(*found, log)
-                },
-            ));
+
+            queries = Vec::from_iter(partitions.iter().flat_map(|found| {
+                let log = |id| {
+                    let answer = answers.get(&(found.topic.id(), found.index, id))?;
+                    answer.as_ref().ok()?.as_ref().ok()
+                };
+                next_queries(*found, log)
+            }));
         }
         answers
     }
@@ -131,17 +110,17 @@ impl Brokers<'_> {
             let Some(broker) = self.image.broker(id).filter(|broker| broker.is_active()) else {
                 continue;
             };
-            if tasks.len() == PARALLEL
+            if tasks.len() == PARALLEL_QUERIES_MAX
                 && let Some(done) = tasks.join_next().await
             {
                 answers.append(&mut done.expect("a query does not panic"));
             }
             let to = self.listener.of(broker).map(|address| Recipient {
-                cluster_id: self.cluster_id.to_owned(),
                 broker: id,
                 address,
             });
-            tasks.spawn(of_broker(self.settings.clone(), id, to, partitions));
+            let client = BrokerClient::new(self.settings.clone(), self.cluster_id);
+            tasks.spawn(query_with_retries(client, id, to, partitions));
         }
 
         answers.extend(tasks.join_all().await.into_iter().flatten());
@@ -149,23 +128,22 @@ impl Brokers<'_> {
     }
 }
 
-/// Queries one broker. The result has an entry for each of `partitions`.
-async fn of_broker(
-    settings: PeerSettings,
+/// Queries one broker. The result has an entry for each partition in `rest`.
+async fn query_with_retries(
+    client: BrokerClient,
     NodeId(id): NodeId,
     mut recipient: anyhow::Result<Recipient>,
-    partitions: Vec<QueriedPartition>,
+    mut rest: Vec<QueriedPartition>,
 ) -> Answers {
     let mut answers = Answers::new();
     let started_at = Instant::now();
     let mut answered_at = started_at;
-    let mut rest = partitions;
     let mut size = PARTITIONS_MAX;
     let key = |partition: &QueriedPartition| (partition.topic_id, partition.index, id);
 
     while let (Ok(to), false) = (&recipient, rest.is_empty()) {
         let some = &rest[..size.min(rest.len())];
-        let ends = log_ends::query(&settings, to, some).await;
+        let ends = client.query(to, some).await;
         let may_retry = started_at.elapsed() < RETRY_TIME;
         let ends = match ends {
             Ok(ends) => ends,

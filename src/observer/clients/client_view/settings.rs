@@ -15,7 +15,6 @@ use kraftd_shell::client::peer::Connection;
 use tokio::time::timeout;
 
 use super::draft::Draft;
-use crate::observer::clients::brokers::at_each;
 
 /// The maximum number of topics in one request. Each has about 35 configs.
 const BATCH: usize = 100;
@@ -113,8 +112,8 @@ impl Settings {
         )?;
 
         let active = image.brokers().values().filter(|broker| !broker.fenced);
-        let answers = at_each(active.map(|broker| pool.target(broker)).collect(), |to| {
-            let pool = Arc::clone(pool);
+        let targets = Vec::from_iter(active.map(|broker| pool.target(broker)));
+        let answers = pool.at_each(&targets, |pool, to| {
             let question = question.clone();
             async move {
                 let found = timeout(limit, pool.describe(&to, &question)).await;

@@ -11,6 +11,7 @@ use kraftd_core::types::{NodeId, PortState};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+use super::client::address_of;
 use super::probe::{LIMIT, connect_within};
 use crate::config::HostPort;
 
@@ -67,10 +68,7 @@ pub async fn probe_listeners(image: &Image) -> BTreeMap<NodeId, Result<(), Reaso
         broker.endpoints.iter().map(|endpoint| Probe {
             broker: broker.id,
             listener: endpoint.name.clone(),
-            address: HostPort {
-                host: endpoint.host.clone(),
-                port: endpoint.port,
-            },
+            address: address_of(endpoint),
             state: PortState::Unknown,
         })
     });

@@ -1,12 +1,20 @@
-//! The client for brokers: probes of their ports, and queries about their logs and settings. It
-//! uses the connections and logins of `peer`.
+//! Queries to brokers about their logs, metadata and configs, and probes of their ports.
+//!
+//! [`BrokerClient`] opens the connections. Each of its users has its own instance:
+//!
+//! | user | queries for | adds |
+//! |---|---|---|
+//! | [`SafeguardClient`] | the elections and the sick broker monitor | limits on concurrent queries |
+//! | [`Pool`], [`Rounds`] | the diagnosis | idle connections, and a backoff after failures |
+//! | [`Trier`] | the check of the controller's permissions | |
 
+mod client;
 mod cluster;
 mod kept;
 mod listeners;
 pub mod listing;
 mod liveness;
-pub mod log_ends;
+mod log_ends;
 mod pool;
 mod probe;
 mod queries;
@@ -21,8 +29,9 @@ use kraftd_core::node::Event;
 use kraftd_core::types::log_end::{LogAnswer, LogQuery};
 use tokio::runtime::Handle;
 
+pub use self::client::{BrokerClient, Recipient, address_of};
 pub use self::listeners::probe_listeners;
-pub use self::pool::{Pool, Target};
+pub use self::pool::{PARALLEL_QUERIES_MAX, Pool, Target};
 pub use self::probe::{closed_brokers, port_states};
 pub use self::queries::BROKER_TIMEOUT;
 use self::queries::Queries;
@@ -33,13 +42,13 @@ use crate::net::aside;
 pub use crate::wire::log_ends::Edge;
 
 /// Runs the probes and queries of the controller.
-pub struct BrokerClient {
+pub struct SafeguardClient {
     runtime: Handle,
     queries: Arc<Queries>,
     notify: Arc<dyn Fn(Event) + Send + Sync>,
 }
 
-impl BrokerClient {
+impl SafeguardClient {
     /// Queries use PLAINTEXT without `settings`. `notify` gets the results and must not block.
     #[must_use]
     pub fn new(
@@ -50,7 +59,7 @@ impl BrokerClient {
     ) -> Self {
         Self {
             runtime,
-            queries: Arc::new(Queries::new(settings, cluster_id.to_owned())),
+            queries: Arc::new(Queries::new(settings, cluster_id)),
             notify: Arc::new(notify),
         }
     }
@@ -99,7 +108,7 @@ mod tests {
         let (sender, mut events) = tokio::sync::mpsc::unbounded_channel();
         let notify = move |event| drop(sender.send(event));
         // The client lacks this protocol, so it opens no connection.
-        BrokerClient::new(None, "", Handle::current(), notify).query(LogQuery {
+        SafeguardClient::new(None, "", Handle::current(), notify).query(LogQuery {
             broker: NodeId(1),
             epoch: BrokerEpoch(1),
             host: String::new(),

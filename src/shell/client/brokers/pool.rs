@@ -1,8 +1,8 @@
-//! The client for the diagnosis's queries of single brokers. A broker that fails is left alone for
-//! a while. The safeguards have their own connections, so that no page delays an election.
+//! The diagnosis's queries of single brokers, over connections that stay open. A broker that fails
+//! gets a backoff. The safeguards have their own connections, so that no page delays an election.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kraftd_common::certificate::Handshake;
@@ -11,12 +11,13 @@ use kraftd_common::layers::{Described, Description, Question};
 use kraftd_common::pause::Pause;
 use kraftd_common::reason::{PortSymptom, Reason, Right};
 use kraftd_core::image::{Broker, configs};
-use kraftd_core::records::Endpoint;
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd, QueriedPartition};
 use kraftd_core::types::{BrokerEpoch, ErrorCode, HostPort, NodeId};
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::log_ends::{self, Attempt, Identified, Recipient};
+use super::client::{BrokerClient, FailedQuery, Recipient, address_of};
+use super::log_ends::{self, Identified};
 use crate::client::peer::connection::Connection;
 use crate::client::peer::errors::PeerError;
 use crate::client::peer::shared::{PeerSettings, lock};
@@ -37,6 +38,8 @@ const OPENING_ROUND_TRIPS: u32 = 12;
 const IDLE_PER_BROKER: usize = 3;
 /// The largest accepted response. It is enough for the sizes of 100,000 replicas.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
+/// The number of brokers that a command queries at the same time.
+pub const PARALLEL_QUERIES_MAX: usize = 32;
 
 /// A broker, and how to reach it.
 #[derive(Clone)]
@@ -65,9 +68,11 @@ impl Target {
         self.address.is_ok()
     }
 
-    fn place(&self) -> String {
-        let address = self.address.as_ref().map(ToString::to_string);
-        address.unwrap_or_default()
+    pub(super) fn recipient(&self) -> Result<Recipient, Reason> {
+        Ok(Recipient {
+            broker: self.id,
+            address: self.address.clone()?,
+        })
     }
 }
 
@@ -83,12 +88,8 @@ struct Line {
 }
 
 pub struct Pool {
-    settings: PeerSettings,
+    pub(super) client: BrokerClient,
     disks_timeout: Duration,
-    cluster_id: String,
-    /// The name of the brokers' listener. `None` selects the first listener with the protocol of
-    /// `settings`.
-    listener: Option<String>,
     lines: Mutex<HashMap<NodeId, Line>>,
     idle_max: usize,
 }
@@ -107,26 +108,22 @@ impl Pool {
     pub fn once(settings: PeerSettings, cluster_id: String, listener: Option<String>) -> Self {
         Self {
             disks_timeout: settings.request_timeout,
-            settings,
-            cluster_id,
-            listener,
+            client: BrokerClient {
+                settings,
+                cluster_id,
+                listener,
+            },
             lines: Mutex::default(),
             // A new connection for each query would cost the brokers many logins.
             idle_max: (OpenFiles::raise().kept_max() as usize / 2).max(3 * IDLE_PER_BROKER),
         }
     }
 
-    pub(super) fn endpoint<'a>(&self, broker: &'a Broker) -> Option<&'a Endpoint> {
-        log_ends::endpoint(broker, &self.settings, self.listener.as_deref())
-    }
-
     pub fn target(&self, broker: &Broker) -> Target {
-        let address = self.endpoint(broker).map(|endpoint| HostPort {
-            host: endpoint.host.clone(),
-            port: endpoint.port,
-        });
-        let listener = self.listener.as_deref();
-        let wanted = listener.unwrap_or_else(|| self.settings.protocol().name());
+        let client = &self.client;
+        let address = client.endpoint(broker).map(address_of);
+        let listener = client.listener.as_deref();
+        let wanted = listener.unwrap_or_else(|| client.settings.protocol().name());
         Target {
             id: broker.id,
             state: (broker.epoch, broker.fenced),
@@ -135,11 +132,30 @@ impl Pool {
         }
     }
 
+    /// Runs a query at each of `targets`, at [`PARALLEL_QUERIES_MAX`] of them at a time.
+    pub async fn at_each<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+        self: &Arc<Self>,
+        targets: &[Target],
+        query: impl Fn(Arc<Self>, Target) -> F,
+    ) -> BTreeMap<NodeId, T> {
+        let mut answers = BTreeMap::new();
+        for batch in targets.chunks(PARALLEL_QUERIES_MAX) {
+            let queries = batch.iter().map(|to| {
+                let id = to.id;
+                let work = Box::pin(query(Arc::clone(self), to.clone()));
+                async move { (id, work.await) }
+            });
+            answers.extend(JoinSet::from_iter(queries).join_all().await);
+        }
+        answers
+    }
+
     pub async fn directories(&self, to: &Target, sizes: bool) -> Result<Vec<Directory>, Reason> {
         let mut open = self.take(to).await?;
         open.connection = open.connection.with_timeout(self.disks_timeout);
         let result = open.connection.list_directories(sizes).await;
-        open.connection = open.connection.with_timeout(self.settings.request_timeout);
+        let usual_timeout = self.client.settings.request_timeout;
+        open.connection = open.connection.with_timeout(usual_timeout);
         self.finish(to, open, result)?
             .ok_or(Reason::Denied(Right::DescribeCluster))
     }
@@ -190,11 +206,7 @@ impl Pool {
 
     /// Opens a new connection, and closes it.
     pub async fn connect(&self, to: &Target) -> Result<Handshake, Reason> {
-        Box::pin(log_ends::try_connection(
-            &self.settings,
-            &self.recipient(to)?,
-        ))
-        .await
+        Box::pin(self.client.try_connection(&to.recipient()?)).await
     }
 
     /// What the broker's coordinator answers for each group.
@@ -232,18 +244,6 @@ impl Pool {
         }
     }
 
-    pub(super) const fn settings(&self) -> &PeerSettings {
-        &self.settings
-    }
-
-    pub(super) fn recipient(&self, to: &Target) -> Result<Recipient, Reason> {
-        Ok(Recipient {
-            cluster_id: self.cluster_id.clone(),
-            broker: to.id,
-            address: to.address.clone()?,
-        })
-    }
-
     fn line<T>(&self, to: &Target, work: impl FnOnce(&mut Line) -> T) -> T {
         let mut lines = lock(&self.lines);
         let line = lines.entry(to.id).or_default();
@@ -275,22 +275,23 @@ impl Pool {
             return Ok(open);
         }
 
-        let settings = &self.settings;
-        let recipient = self.recipient(to)?;
+        let recipient = to.recipient()?;
         let opened = if to.needs_proof {
-            Box::pin(log_ends::attempt(settings, &recipient, RESPONSE_BYTES_MAX)).await
+            Box::pin(self.client.open(&recipient, RESPONSE_BYTES_MAX)).await
         } else {
-            Box::pin(Connection::open(settings, &recipient.address))
+            Box::pin(Connection::open(&self.client.settings, &recipient.address))
                 .await
                 .map(|open| Identified::assumed(open.allowing_slow_responses(), to.id))
-                .map_err(Attempt::from)
+                .map_err(FailedQuery::from)
         };
-        opened.map_err(|attempt| self.fail(to, attempt))
+        opened.map_err(|failed| self.fail(to, failed))
     }
 
-    pub(super) fn fail(&self, to: &Target, attempt: Attempt) -> Reason {
-        let is_refusal = attempt.failure.is_refusal();
-        let why = attempt.into_reason(to.place());
+    pub(super) fn fail(&self, to: &Target, failed: FailedQuery) -> Reason {
+        let is_refusal = failed.failure.is_refusal();
+        let address = to.address.as_ref().map(ToString::to_string);
+        let why = failed.into_reason(address.unwrap_or_default());
+
         let mut lines = lock(&self.lines);
         if let Some(line) = lines.get_mut(&to.id).filter(|line| line.state == to.state) {
             let pause = Duration::from_millis(line.pause.next_ms(is_refusal));

@@ -8,14 +8,13 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use kraftd_core::keys::BROKER_CLIENT_CONFIG;
-use kraftd_core::types::SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};
 use kraftd_core::types::log_end::{LogEnds, LogQuery, QueryFailure, Wanted};
 use kraftd_core::types::{BrokerEpoch, NodeId, SecurityProtocol};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{sleep, timeout};
 
+use super::client::{BrokerClient, Recipient};
 use super::kept::Kept;
-use super::log_ends::{self, Recipient};
 use crate::client::Outgoing;
 use crate::client::peer::shared::{PeerSettings, lock};
 use crate::config::HostPort;
@@ -43,22 +42,10 @@ impl PeerSettings {
             outgoing: Outgoing::default(),
         }
     }
-
-    /// The security protocol of outgoing connections.
-    pub const fn protocol(&self) -> SecurityProtocol {
-        let outgoing = &self.outgoing;
-        match (&outgoing.tls, &outgoing.login) {
-            (None, None) => Plaintext,
-            (Some(_), None) => Ssl,
-            (None, Some(_)) => SaslPlaintext,
-            (Some(_), Some(_)) => SaslSsl,
-        }
-    }
 }
 
 pub(super) struct Queries {
-    settings: PeerSettings,
-    cluster_id: String,
+    client: BrokerClient,
     first: Semaphore,
     slow: Semaphore,
     slow_after: Duration,
@@ -70,12 +57,12 @@ pub(super) struct Queries {
 
 impl Queries {
     /// Creates the runner of queries. It connects with PLAINTEXT if `settings` is `None`.
-    pub(super) fn new(settings: Option<PeerSettings>, cluster_id: String) -> Self {
+    pub(super) fn new(settings: Option<PeerSettings>, cluster_id: &str) -> Self {
+        let settings = settings.unwrap_or_else(PeerSettings::for_brokers);
         // Together half of the outgoing connections; a quorum needs few.
         let slots = OpenFiles::current().outgoing_max() as usize / 4;
         Self {
-            settings: settings.unwrap_or_else(PeerSettings::for_brokers),
-            cluster_id,
+            client: BrokerClient::new(settings, cluster_id),
             first: Semaphore::new(slots),
             slow: Semaphore::new(slots),
             slow_after: SLOW_AFTER,
@@ -87,7 +74,6 @@ impl Queries {
     pub(super) async fn run(&self, query: &LogQuery) -> LogEnds {
         self.check_protocol(query.security_protocol)?;
         let to = Recipient {
-            cluster_id: self.cluster_id.clone(),
             broker: query.broker,
             address: HostPort {
                 host: query.host.clone(),
@@ -96,14 +82,15 @@ impl Queries {
         };
 
         let wanted = query.wanted;
-        let partitions = &query.partitions;
         let purpose = (query.broker, query.epoch, std::mem::discriminant(&wanted));
         let mut kept = self.kept.take(purpose);
-        let work = log_ends::query_over(&mut kept, &self.settings, &to, wanted, partitions);
-        let ends = self
-            .limit((query.broker, query.epoch), Box::pin(work))
-            .await;
+        let work = Box::pin(
+            self.client
+                .query_over(&mut kept, &to, wanted, &query.partitions),
+        );
+        let ends = self.limit((query.broker, query.epoch), work).await;
 
+        // Only samples are repeated, so only their connections are kept.
         if wanted != Wanted::Extents
             && let Some(connection) = kept
         {
@@ -113,16 +100,16 @@ impl Queries {
     }
 
     fn check_protocol(&self, id: i16) -> Result<(), QueryFailure> {
-        let own = self.settings.protocol();
+        let own = self.client.settings.protocol();
         if own.id() == id {
             return Ok(());
         }
-        let mut all = [Plaintext, Ssl, SaslPlaintext, SaslSsl].into_iter();
-        let theirs = all.find(|it| it.id() == id);
+
+        let theirs = SecurityProtocol::ALL.iter().find(|known| known.id() == id);
         Err(QueryFailure::Rejected(format!(
             "the listener uses {}, not {}: set security.protocol in the client config named by \
              {BROKER_CLIENT_CONFIG}",
-            theirs.map_or("an unknown protocol", |it| it.name()),
+            theirs.map_or("an unknown protocol", |known| known.name()),
             own.name()
         )))
     }
@@ -141,7 +128,7 @@ impl Queries {
                 () = self.displaced(slot) => None,
             }
         };
-        let ends = timeout(self.settings.request_timeout * TIMEOUTS_MAX, limited).await;
+        let ends = timeout(self.client.settings.request_timeout * TIMEOUTS_MAX, limited).await;
         ends.ok().flatten().ok_or_else(late)?
     }
 
@@ -185,7 +172,7 @@ mod tests {
             first: Semaphore::new(2),
             slow: Semaphore::new(2),
             slow_after: Duration::from_millis(10),
-            ..Queries::new(None, String::new())
+            ..Queries::new(None, "")
         });
         let mut tasks = JoinSet::new();
         for &id in brokers {
@@ -208,8 +195,8 @@ mod tests {
 
     #[tokio::test]
     async fn endless_query_fails() {
-        let mut queries = Queries::new(None, String::new());
-        queries.settings.request_timeout = Duration::from_millis(1);
+        let mut queries = Queries::new(None, "");
+        queries.client.settings.request_timeout = Duration::from_millis(1);
         let ends = queries.limit((NodeId(1), BrokerEpoch(1)), pending()).await;
         assert!(matches!(ends, Err(QueryFailure::Failed(_))));
     }
@@ -231,11 +218,11 @@ mod tests {
             epoch: BrokerEpoch(1),
             host: "127.0.0.1".to_owned(),
             port: listener.local_addr().unwrap().port(),
-            security_protocol: SaslSsl.id(),
+            security_protocol: SecurityProtocol::SaslSsl.id(),
             wanted: Wanted::Extents,
             partitions: Vec::new(),
         };
-        let ends = Queries::new(None, String::new()).run(&query).await;
+        let ends = Queries::new(None, "").run(&query).await;
         assert!(matches!(ends, Err(QueryFailure::Rejected(it)) if it.contains("uses SASL_SSL")));
         assert!(listener.accept().is_err());
     }

@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
-use super::log_ends::{Attempt, Recipient, metadata_offset, query_over};
+use super::client::{FailedQuery, Recipient};
 use super::pool::{Pool, Target};
 
 /// A broker without an answer for this time is silent. The timeout of the pool is longer, and would
@@ -107,7 +107,7 @@ impl Rounds {
             let target = self.pool.target(broker);
             // Each other failure can be a sign of sickness, so it gets no pause here.
             let refusal = self.pool.failure(&target).filter(Reason::is_refusal);
-            match refusal.map_or_else(|| self.pool.recipient(&target), Err) {
+            match refusal.map_or_else(|| target.recipient(), Err) {
                 Err(why) => self.obstacle = Some(at_broker(broker.id, &why)),
                 Ok(to) if self.busy.insert(broker.id) => {
                     targets.insert(broker.id, (broker.epoch, target, to));
@@ -119,11 +119,7 @@ impl Rounds {
         let now = self.now();
         let pool = &self.pool;
         let mut queries = self.watch.start_round(image, now, |broker: &Broker| {
-            if targets.contains_key(&broker.id) {
-                pool.endpoint(broker)
-            } else {
-                None
-            }
+            targets.get(&broker.id).and(pool.client.endpoint(broker))
         });
 
         for (broker, (epoch, target, to)) in targets {
@@ -170,9 +166,9 @@ impl Visit {
     ) -> Self {
         let late = || QueryFailure::Failed("no response in time".to_owned());
         let mut kept = pool.idle(&target);
-        let settings = pool.settings();
+        let client = &pool.client;
         let address = (&*to.address.host, to.address.port);
-        match timeout(SILENCE, metadata_offset(&mut kept, settings, &to)).await {
+        match timeout(SILENCE, client.metadata_offset(&mut kept, &to)).await {
             Ok(Ok(offset)) if offset >= 0 => self.reaction = OffsetQueryResult::Applied(offset),
             Ok(result) => self.failure = result.err(),
             Err(_) => match timeout(SILENCE, TcpStream::connect(address)).await {
@@ -185,7 +181,7 @@ impl Visit {
             let wanted = query.wanted;
             let partitions = &query.partitions;
             let ends = match kept {
-                Some(_) => query_over(&mut kept, settings, &to, wanted, partitions).await,
+                Some(_) => client.query_over(&mut kept, &to, wanted, partitions).await,
                 None => Err(late()),
             };
             self.answers.push(LogAnswer { query, ends });
@@ -194,7 +190,7 @@ impl Visit {
         if let Some(open) = kept {
             pool.keep(&target, open);
         } else if let Some(refusal) = self.failure.clone().filter(QueryFailure::is_refusal) {
-            pool.fail(&target, Attempt::new(CallStep::Login, refusal));
+            pool.fail(&target, FailedQuery::new(CallStep::Login, refusal));
         }
         self
     }

@@ -10,11 +10,11 @@ use kraftd_core::types::protection::{CheckResources, Obstacle, Sample, Terms, Tr
 use kraftd_core::types::{ErrorCode, PartitionId, PortState, Uuid};
 use tokio::time::{sleep, timeout};
 
-use super::log_ends::{self, Identified, Recipient};
+use super::client::{BrokerClient, RESPONSE_BYTES_MAX, Recipient};
+use super::log_ends::{self, Identified};
 use super::probe;
 use crate::client::peer::connection::Connection;
 use crate::client::peer::errors::PeerError;
-use crate::client::peer::shared::PeerSettings;
 use crate::wire::log_ends::Edge;
 
 /// How many times a trial checks whether a broker has applied a change of the ACLs. That is
@@ -30,11 +30,7 @@ const DENIED_TOPICS_MAX: usize = 100;
 /// How a controller reaches the brokers.
 #[derive(Clone)]
 pub struct Trier {
-    pub settings: PeerSettings,
-    pub cluster_id: String,
-    /// The name of the brokers' listener. `None` selects the first listener with the protocol of
-    /// `settings`.
-    pub listener: Option<String>,
+    pub client: BrokerClient,
     pub probes_ports: bool,
     pub sends_queries: bool,
     pub reads_disks: bool,
@@ -55,8 +51,7 @@ impl Trier {
             return trial;
         }
 
-        let listener = self.listener.as_deref();
-        let Some(to) = Recipient::of(broker, &self.settings, &self.cluster_id, listener) else {
+        let Some(to) = self.client.recipient(broker) else {
             trial.obstacle = Some(Obstacle::NoListener);
             return trial;
         };
@@ -83,8 +78,9 @@ impl Trier {
         sample: &Sample,
         trial: &mut Trial,
     ) -> Result<(), PeerError> {
-        let limit = log_ends::RESPONSE_BYTES_MAX;
-        let connection = &mut Connection::open_limited(&self.settings, &to.address, limit).await?;
+        let opened =
+            Connection::open_limited(&self.client.settings, &to.address, RESPONSE_BYTES_MAX);
+        let connection = &mut opened.await?;
         if !has_caught_up(connection, sample).await? {
             return Ok(());
         }
@@ -107,7 +103,7 @@ impl Trier {
         sample: &Sample,
         trial: &mut Trial,
     ) -> Result<(), QueryFailure> {
-        let mut open = log_ends::open(&self.settings, to, log_ends::RESPONSE_BYTES_MAX).await?;
+        let mut open = self.client.kept_or_new(&mut None, to).await?;
         let is_current = has_caught_up(&mut open.connection, sample).await?;
         let read = read_logs(&mut open, sample, trial).await?;
         if is_current {
@@ -119,7 +115,7 @@ impl Trier {
             let is_denied = matches!(described.await?, Err(ErrorCode::ClusterAuthorizationFailed));
             trial.shows_settings = Some(!is_denied);
             let listed = open.connection.list_directories(false);
-            let listed = timeout(self.settings.request_timeout, listed).await;
+            let listed = timeout(self.client.settings.request_timeout, listed).await;
             trial.has_hung = listed.is_err();
             trial.shows_disks = listed.ok().and_then(Result::ok).map(|all| all.is_some());
         }

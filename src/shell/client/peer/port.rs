@@ -10,10 +10,10 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::connection::Connection;
 use super::errors::PeerError;
-use super::shared::PeerSettings;
+use super::shared::{PeerSettings, protocol_with};
 use super::{dial, resolver};
 use crate::client::Outgoing;
-use crate::config::{HostPort, SecurityProtocol};
+use crate::config::HostPort;
 use crate::net::{Stream, Tls, TlsFailure};
 
 /// How many listeners of controllers a message names.
@@ -216,40 +216,31 @@ impl Port {
             Service::Broker => Some(format!("{BROKER}: {PASS_CONTROLLER}")),
             Service::Http => Some(format!("this port speaks HTTP: {PASS_CONTROLLER}")),
             Service::Unknown if own.tls.is_some() => None,
-            Service::Unknown => Some(change(
-                own,
-                "speaks TLS",
-                &own.names.protocol("SSL or SASL_SSL"),
-            )),
+            Service::Unknown => {
+                let fix = own.names.protocol("SSL or SASL_SSL");
+                Some(change(own, "speaks TLS", &fix))
+            }
         }
     }
 
     /// Like [`Self::mismatch`], for a listener of the right kind that offers these SASL mechanisms.
     fn login_mismatch(&self, own: &Outgoing, offered: &[String]) -> Option<String> {
-        use SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};
-        let set = |what: &str, setting: &str| Some(change(own, what, setting));
-        let protocol = match (self.has_tls, offered.is_empty()) {
-            (false, true) => Plaintext,
-            (true, true) => Ssl,
-            (false, false) => SaslPlaintext,
-            (true, false) => SaslSsl,
-        };
-        let protocol = own.names.protocol(protocol.name());
+        let protocol = protocol_with(self.has_tls, !offered.is_empty());
+        let mut fix = own.names.protocol(protocol.name());
         let names = quote(&offered.join(" or "));
-        match &own.login {
-            _ if own.tls.is_some() && !self.has_tls => set("does not speak TLS", &protocol),
-            None if offered.is_empty() => None,
-            None => set(
-                &format!("requires SASL authentication with {names}"),
-                &protocol,
-            ),
-            Some(_) if offered.is_empty() => set("does not use SASL", &protocol),
-            Some(login) if offered.iter().any(|name| name == login.mechanism()) => None,
-            Some(login) => set(
-                &format!("does not offer {}", login.mechanism()),
-                &own.names.mechanism(&names),
-            ),
-        }
+
+        let problem = match &own.login {
+            _ if own.tls.is_some() && !self.has_tls => "does not speak TLS".to_owned(),
+            None if offered.is_empty() => return None,
+            None => format!("requires SASL authentication with {names}"),
+            Some(_) if offered.is_empty() => "does not use SASL".to_owned(),
+            Some(login) if offered.iter().any(|name| name == login.mechanism()) => return None,
+            Some(login) => {
+                fix = own.names.mechanism(&names);
+                format!("does not offer {}", login.mechanism())
+            }
+        };
+        Some(change(own, &problem, &fix))
     }
 }
 

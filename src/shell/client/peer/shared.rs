@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kraftd_core::node::Event;
-use kraftd_core::types::NodeId;
+use kraftd_core::types::{NodeId, SecurityProtocol};
 
 use super::resolver::Resolver;
 use crate::auth::ClientLogin;
@@ -29,6 +29,22 @@ pub struct PeerSettings {
     pub idle_max: Option<Duration>,
     /// The TLS and SASL config.
     pub outgoing: Outgoing,
+}
+
+impl PeerSettings {
+    /// The security protocol of outgoing connections.
+    pub const fn protocol(&self) -> SecurityProtocol {
+        protocol_with(self.outgoing.tls.is_some(), self.outgoing.login.is_some())
+    }
+}
+
+pub(super) const fn protocol_with(has_tls: bool, has_sasl: bool) -> SecurityProtocol {
+    match (has_tls, has_sasl) {
+        (false, false) => SecurityProtocol::Plaintext,
+        (true, false) => SecurityProtocol::Ssl,
+        (false, true) => SecurityProtocol::SaslPlaintext,
+        (true, true) => SecurityProtocol::SaslSsl,
+    }
 }
 
 /// TLS and SASL of connections that this node opens.

@@ -17,7 +17,7 @@ use crate::wire::raft::client_requests as apis;
 const FETCH_TIME: Duration = Duration::from_millis(500);
 
 /// Adds the batches to `results`, which have the other answers about `partitions`.
-pub(super) async fn read(
+pub(in crate::client) async fn read_batches(
     connection: &mut Connection,
     partitions: &[QueriedPartition],
     results: &mut [Result<LogEnd, NoLogEnd>],

@@ -4,64 +4,19 @@
 //! then be judged by the log of another one.
 
 use bytes::BytesMut;
-use kraftd_core::image::Broker;
-use kraftd_core::records::Endpoint;
 use kraftd_core::types::cleanup::{BROKER_KEYS, Cleanup};
 use kraftd_core::types::log_end::{QueryFailure, Responder};
 use kraftd_core::types::{ErrorCode, NodeId};
 
 use crate::client::peer::connection::Connection;
 use crate::client::peer::errors::PeerError;
-use crate::client::peer::shared::PeerSettings;
-use crate::config::HostPort;
 use crate::wire::raft::client_requests as apis;
 use crate::wire::raft::client_responses::{self as responses, Garbage};
 use crate::wire::shapes;
 
-/// The broker that must answer a query.
-#[derive(Clone, Debug)]
-pub struct Recipient {
-    pub cluster_id: String,
-    pub broker: NodeId,
-    pub address: HostPort,
-}
-
-/// The broker's endpoint on the named listener, or else its first one. The endpoint must have the
-/// protocol of `settings`.
-pub(in crate::client::brokers) fn endpoint<'a>(
-    broker: &'a Broker,
-    settings: &PeerSettings,
-    listener: Option<&str>,
-) -> Option<&'a Endpoint> {
-    broker.endpoints.iter().find(|endpoint| {
-        endpoint.security_protocol == settings.protocol().id()
-            && listener.is_none_or(|name| endpoint.name.eq_ignore_ascii_case(name))
-    })
-}
-
-impl Recipient {
-    /// The recipient for a broker at its [`endpoint`]; `None` if it has none.
-    pub(in crate::client) fn of(
-        broker: &Broker,
-        settings: &PeerSettings,
-        cluster_id: &str,
-        listener: Option<&str>,
-    ) -> Option<Self> {
-        let endpoint = endpoint(broker, settings, listener)?;
-        Some(Self {
-            cluster_id: cluster_id.to_owned(),
-            broker: broker.id,
-            address: HostPort {
-                host: endpoint.host.clone(),
-                port: endpoint.port,
-            },
-        })
-    }
-}
-
-/// A connection on which the recipient has proven its id.
-pub struct Identified {
-    pub(in crate::client::brokers) connection: Connection,
+/// A connection on which a broker has proven its id.
+pub(in crate::client) struct Identified {
+    pub(in crate::client) connection: Connection,
     broker: NodeId,
     /// The broker's default cleanup configs, once they were requested.
     defaults: Option<Cleanup>,
@@ -70,10 +25,7 @@ pub struct Identified {
 impl Identified {
     /// Wraps a connection without a proof of the broker's id, for queries on which no election
     /// depends.
-    pub(in crate::client::brokers) const fn assumed(
-        connection: Connection,
-        broker: NodeId,
-    ) -> Self {
+    pub(in crate::client) const fn assumed(connection: Connection, broker: NodeId) -> Self {
         Self {
             connection,
             broker,
@@ -84,14 +36,14 @@ impl Identified {
     /// Checks that the connection leads to the expected broker. A broker of Kafka 4.4 checks its id
     /// in ApiVersions. An older one describes its configs only for its own id, which needs a
     /// permission. The inner error says why there is no proof.
-    pub(super) async fn check(
+    pub(in crate::client) async fn check(
         mut connection: Connection,
-        to: &Recipient,
+        cluster_id: &str,
+        broker: NodeId,
     ) -> Result<Result<Self, QueryFailure>, PeerError> {
-        let broker = to.broker;
         let failed = |api, code| Garbage(format!("{api} failed with {code}"));
         let (responder, defaults) = if connection.supports(apis::IDENTIFY) {
-            match identify(&mut connection, to).await? {
+            match identify(&mut connection, cluster_id, broker).await? {
                 ErrorCode::None => (Responder::Broker(broker), None),
                 ErrorCode::RebootstrapRequired => (Responder::Other, None),
                 code => return Err(failed("ApiVersions", code).into()),
@@ -123,9 +75,12 @@ impl Identified {
     }
 }
 
-async fn identify(connection: &mut Connection, to: &Recipient) -> Result<ErrorCode, PeerError> {
-    let body =
-        |version, out: &mut BytesMut| apis::identify(&to.cluster_id, to.broker.0, version, out);
+async fn identify(
+    connection: &mut Connection,
+    cluster_id: &str,
+    broker: NodeId,
+) -> Result<ErrorCode, PeerError> {
+    let body = |version, out: &mut BytesMut| apis::identify(cluster_id, broker.0, version, out);
     let (version, body) = connection.send(apis::IDENTIFY, body).await?;
     let response: kafka_protocol::messages::ApiVersionsResponse =
         responses::read(&shapes::API_VERSIONS_RESPONSE, version, body)?;

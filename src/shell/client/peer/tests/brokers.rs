@@ -9,7 +9,7 @@ use kraftd_core::types::cleanup::Cleanup;
 use kraftd_core::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Questions};
 
 use super::*;
-use crate::client::brokers::log_ends::{self, Recipient};
+use crate::client::brokers::{BrokerClient, Recipient};
 use crate::config::HostPort;
 
 const BROKER: [(i16, i16, i16); 3] = [(1, 4, 17), (2, 1, 9), (18, 0, 5)];
@@ -23,11 +23,11 @@ impl Server {
     ) -> LogEnds {
         let (host, port) = (self.peer().host, self.address.port());
         let to = Recipient {
-            cluster_id: "cluster".to_owned(),
             broker: NodeId(broker),
             address: HostPort { host, port },
         };
-        log_ends::query(&settings, &to, partitions).await
+        let client = BrokerClient::new(settings, "cluster");
+        client.query(&to, partitions).await
     }
 
     async fn query(&self, settings: PeerSettings, partitions: &[QueriedPartition]) -> LogEnds {
