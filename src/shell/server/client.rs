@@ -66,6 +66,17 @@ impl Peer {
         refusals().add(attempt, Duration::ZERO, Instant::now());
     }
 
+    /// Whether the listener has SASL, and the client has never authenticated.
+    pub(crate) fn must_log_in(&self) -> bool {
+        let login = self.login.as_ref();
+        login.is_some_and(|login| !login.has_session())
+    }
+
+    /// Whether the client has yet to finish its first authentication, or a re-authentication.
+    pub(crate) fn is_logging_in(&self) -> bool {
+        self.login.as_ref().is_some_and(|login| !login.is_idle())
+    }
+
     /// The largest frame that is accepted now; `after_login` is the limit without a pending login.
     pub(crate) fn frame_bytes_max(&self, after_login: usize) -> usize {
         let login = self.login.as_ref().filter(|login| !login.has_session());

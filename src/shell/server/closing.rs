@@ -2,11 +2,13 @@
 //! connections cannot flood the log.
 
 use std::net::SocketAddr;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
+
+use crate::lock;
 
 /// How many warnings may be logged in a burst.
 const BURST: u32 = 20;
@@ -57,9 +59,7 @@ impl Warnings {
     /// Counts a warning, and logs it unless too many were logged.
     pub fn warn(&self, peer: SocketAddr, listener: &str, reason: &str) {
         self.total.fetch_add(1, Ordering::Relaxed);
-        let mut limit = self.limit.lock().unwrap_or_else(PoisonError::into_inner);
-        let suppressed = limit.take(Instant::now());
-        drop(limit);
+        let suppressed = lock(&self.limit).take(Instant::now());
         match suppressed {
             None => {}
             Some(0) => {

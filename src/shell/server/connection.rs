@@ -6,7 +6,7 @@
 
 use std::future::{pending, poll_fn};
 use std::pin::{Pin, pin};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -22,6 +22,7 @@ use super::closing::Closing;
 use super::limits::budget::{
     Budget, FREE_BYTES, HeavyWork, Reservation, Stall, Stalled, WaitError, wait_for,
 };
+use crate::lock;
 use crate::wire::frame::{self, LENGTH_BYTES};
 
 /// The most requests of one connection that may wait for their responses.
@@ -118,14 +119,6 @@ struct Pipeline {
     slots: Semaphore,
     /// When the last response was sent, plus the time for which the client is throttled.
     resume_at: Mutex<Instant>,
-}
-
-impl Pipeline {
-    fn resume_at(&self) -> MutexGuard<'_, Instant> {
-        self.resume_at
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// A request whose response is to be sent.
@@ -265,7 +258,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         }
         let limits = self.limits;
         // A throttled client waits before its next request gets memory.
-        let resume_at = *self.pipeline.resume_at();
+        let resume_at = *lock(&self.pipeline.resume_at);
         if resume_at > Instant::now() {
             let idle_max = limits.idle_max.unwrap_or(FOREVER);
             if timeout(idle_max, sleep_until(resume_at)).await.is_err() {
@@ -273,7 +266,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
             }
         }
         let mut deadline = Instant::now() + limits.frame_time_max;
-        if self.must_log_in() {
+        if self.peer.must_log_in() {
             if self.login_deadline <= Instant::now() {
                 return Err(self.idle_reason());
             }
@@ -322,15 +315,10 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         if let Some(link) = self.peer.link.take() {
             link.end(read.as_ref().err());
         }
-        Err(read.map_or_else(
-            |it| Closing::Quiet(it.to_string()),
-            |_| quiet("the peer closed it"),
-        ))
-    }
-
-    fn must_log_in(&self) -> bool {
-        let login = self.peer.login.as_ref();
-        login.is_some_and(|login| !login.has_session())
+        Err(match read {
+            Ok(_) => quiet("the peer closed it"),
+            Err(error) => Closing::Quiet(error.to_string()),
+        })
     }
 
     /// The time at which the connection is closed if no request arrives.
@@ -339,21 +327,21 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         if self.pipeline.slots.available_permits() < IN_FLIGHT_MAX as usize {
             // Not idle, so the deadline is not before this. A shorter timer would fire between any
             // two heartbeats.
-            let earliest = if self.must_log_in() {
+            let earliest = if self.peer.must_log_in() {
                 Duration::ZERO
             } else {
                 idle_max
             };
             return Instant::now() + earliest.max(Duration::from_secs(1));
         }
-        if self.must_log_in() {
+        if self.peer.must_log_in() {
             return self.login_deadline;
         }
-        *self.pipeline.resume_at() + idle_max
+        *lock(&self.pipeline.resume_at) + idle_max
     }
 
     fn idle_reason(&self) -> Closing {
-        if self.must_log_in() {
+        if self.peer.must_log_in() {
             Closing::Garbage(format!(
                 "not authenticated within {} s",
                 LOGIN_TIME_MAX.as_secs()
@@ -578,7 +566,7 @@ async fn send_responses(
             return Err(Closing::Garbage(reason));
         }
         let resume_at = Instant::now() + Duration::from_millis(response.mute_ms.into());
-        let mut known = pipeline.resume_at();
+        let mut known = lock(&pipeline.resume_at);
         *known = resume_at.max(*known);
     }
     Ok(())

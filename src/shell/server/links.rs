@@ -2,12 +2,13 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use kraftd_core::types::NodeId;
 use kraftd_core::{controller, raft};
 
 use super::core::{Core, Request};
+use crate::lock;
 
 /// One pair for a broker's heartbeat connections and one for its fetch connections: how many are
 /// open, and whether the broker closed the last one.
@@ -27,10 +28,6 @@ pub(crate) struct Link {
 }
 
 impl Links {
-    fn lock(&self) -> MutexGuard<'_, HashMap<NodeId, Counts>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Starts to count the connection of an authorized request. Returns `None` unless the request
     /// is a heartbeat or the fetch of a node.
     pub(crate) fn open(&self, core: &Arc<dyn Core>, request: &Request) -> Option<Link> {
@@ -45,7 +42,7 @@ impl Links {
             } if it.replica.id.0 >= 0 => (it.replica.id, 1),
             _ => return None,
         };
-        self.lock().entry(broker).or_default()[kind].0 += 1;
+        lock(&self.0).entry(broker).or_default()[kind].0 += 1;
         Some(Link {
             links: self.clone(),
             core: Arc::clone(core),
@@ -68,7 +65,7 @@ impl Link {
 
 impl Drop for Link {
     fn drop(&mut self) {
-        let mut links = self.links.lock();
+        let mut links = lock(&self.links.0);
         let Some(counts) = links.get_mut(&self.broker) else {
             return;
         };

@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout};
 use super::client::{ClientInfo, Peer};
 use super::closing::{Closing, Warnings};
 use super::connection::{self, ConnectionLimits, Service};
-use super::limits::{Admission, Limits, Rate, Slot, Slots};
+use super::limits::{Admission, Limits, ListenerLimits, Rate, Slot, Slots};
 use super::login::LoginState;
 use super::metrics::{METRICS, Stats};
 use super::security::ListenerSecurity;
@@ -40,10 +40,7 @@ pub(crate) struct BoundListener {
     pub(crate) address: SocketAddr,
     socket: TcpListener,
     pub(crate) security: ListenerSecurity,
-    pub(crate) slots: Arc<Slots>,
-    pub(crate) rate: Arc<Rate>,
-    /// The listener's connection limit and connection rate limit in the static config.
-    pub(crate) file_limits: (u32, u32),
+    pub(crate) limits: Arc<ListenerLimits>,
 }
 
 /// What all connections share.
@@ -75,15 +72,20 @@ pub(crate) async fn bind(
         }
         Some(host) => open(resolve(host, endpoint.port).await?, sockets)?,
     };
+
+    let limits = ListenerLimits {
+        prefix: format!("listener.name.{}.", endpoint.name.to_lowercase()),
+        slots: Slots::new(listener.connections_max),
+        rate: Rate::new(listener.connection_rate_max),
+        file_limits: (listener.connections_max, listener.connection_rate_max),
+    };
     Ok(BoundListener {
         name: Arc::from(endpoint.name.as_str()),
         protocol: endpoint.protocol,
         address: socket.local_addr()?,
         socket,
         security,
-        slots: Slots::new(listener.connections_max),
-        rate: Arc::new(Rate::new(listener.connection_rate_max)),
-        file_limits: (listener.connections_max, listener.connection_rate_max),
+        limits: Arc::new(limits),
     })
 }
 
@@ -134,7 +136,7 @@ pub(crate) async fn run<S: Service>(
             ) => match accepted {
                 Ok((stream, address, slots)) => {
                     let now = Instant::now();
-                    let delay = shared.limits.rate.take(now).max(bound.rate.take(now));
+                    let delay = shared.limits.rate.take(now).max(bound.limits.rate.take(now));
                     not_before = now + delay;
                     start(&bound, &shared, stream, address, slots, &mut tasks, &stop);
                 }
@@ -173,19 +175,10 @@ async fn accept(
     if not_before > Instant::now() {
         tokio::time::sleep_until(not_before).await;
     }
-    let key = || {
-        format!(
-            "listener.name.{}.max.connections",
-            bound.name.to_lowercase()
-        )
-    };
-    let own = take_slot(
-        bound,
-        &bound.slots,
-        || bound.slots.describe_full(&key()),
-        full,
-    )
-    .await;
+
+    let ListenerLimits { prefix, slots, .. } = &*bound.limits;
+    let describe_full = || slots.describe_full(&format!("{prefix}max.connections"));
+    let own = take_slot(bound, slots, describe_full, full).await;
     let all = take_slot(bound, &limits.slots, || limits.describe_full(), full).await;
     let (stream, address) = bound.socket.accept().await?;
     let address = SocketAddr::new(address.ip().to_canonical(), address.port());
@@ -277,7 +270,7 @@ async fn serve_connection<S: Service>(
         Ok(stream) => {
             let limits = &shared.connection_limits;
             let closing = connection::serve(stream, &shared.service, limits, &mut peer, stop).await;
-            if peer.login.as_ref().is_some_and(|it| !it.is_idle()) {
+            if peer.is_logging_in() {
                 stage = Stage::Login;
             }
             closing

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use kraftd_core::types::statistics::{Rates, Series};
 use kraftd_core::types::{ErrorCode, Instant};
+
+use crate::lock;
 
 /// The counters of this process.
 pub static METRICS: LazyLock<Metrics> = LazyLock::new(Metrics::default);
@@ -75,20 +77,16 @@ impl Metrics {
     /// The metrics of each API that had a request.
     pub fn apis(&self) -> BTreeMap<&'static str, ApiMetrics> {
         let now = now();
-        let mut apis = self.lock();
+        let mut apis = lock(&self.apis);
         apis.values_mut().for_each(|api| api.advance(now));
         apis.clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<&'static str, ApiMetrics>> {
-        self.apis.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn count_response(&self, api: &'static str, version: i16, duration: Duration) {
         let first = BUCKETS.partition_point(|bound| *bound < duration.as_secs_f64());
         let now = now();
 
-        let mut apis = self.lock();
+        let mut apis = lock(&self.apis);
         let api = apis.entry(api).or_default();
         api.advance(now);
         api.by_version.entry(version).or_default().count += 1;
@@ -98,7 +96,7 @@ impl Metrics {
     }
 
     pub(crate) fn count_rejection(&self, api: &'static str, code: ErrorCode) {
-        let mut apis = self.lock();
+        let mut apis = lock(&self.apis);
         let rejected = &mut apis.entry(api).or_default().rejected;
         *rejected.entry(code.name()).or_default() += 1;
     }

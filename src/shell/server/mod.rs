@@ -172,7 +172,13 @@ impl Listening {
         });
         let (stop, stopped) = watch::channel(false);
         let mut tasks = JoinSet::new();
-        let dynamic_limits = DynamicLimits::new(&shared, &self.bound, sockets, self.providers);
+        let listeners = self.bound.iter().map(|bound| Arc::clone(&bound.limits));
+        let dynamic_limits = DynamicLimits {
+            shared: Arc::clone(&shared),
+            listeners: listeners.collect(),
+            sockets: self.sockets,
+            providers: self.providers,
+        };
         tasks.spawn(dynamic_limits.run(stopped.clone()));
         for bound in self.bound {
             tasks.spawn(run_listener(bound, Arc::clone(&shared), stopped.clone()));

@@ -2,12 +2,14 @@
 //! and each stage has its own share: failed logins cannot displace a refused broker.
 
 use std::cmp::Reverse;
-use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{LazyLock, Mutex, MutexGuard};
 use std::time::Duration;
 
 use kraftd_core::types::report::{Attempt, Refusal, Stage};
 use kraftd_core::types::{NodeId, OneLine, Timestamp};
 use tokio::time::Instant;
+
+use crate::lock;
 
 /// The most series of refusals that are kept for each stage.
 const SERIES_MAX: usize = 64;
@@ -26,7 +28,7 @@ const KEPT: Duration = Duration::from_secs(600);
 
 pub fn refusals() -> MutexGuard<'static, Refusals> {
     static ALL: LazyLock<Mutex<Refusals>> = LazyLock::new(Mutex::default);
-    ALL.lock().unwrap_or_else(PoisonError::into_inner)
+    lock(&ALL)
 }
 
 #[derive(Default)]

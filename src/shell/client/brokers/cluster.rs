@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::slice::from_ref;
 
-use bytes::BytesMut;
 use kafka_protocol::messages as m;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
@@ -67,13 +66,11 @@ impl Connection {
         &mut self,
     ) -> Result<Option<impl Iterator<Item = ListedTopic> + use<>>, PeerError> {
         let request = m::MetadataRequest::default().with_topics(None);
-        let body = |version, out: &mut BytesMut| apis::put(&request, version, out);
-        let (version, body) = self.send(apis::METADATA, body).await?;
-        let response =
-            decode::<m::MetadataResponse>(from_ref(&shapes::METADATA_RESPONSE), version, body);
-        Ok(response
-            .ok()
-            .map(|response| response.topics.into_iter().filter_map(ListedTopic::of)))
+        let (version, body) = self.send_message(apis::METADATA, &request).await?;
+
+        let shapes = from_ref(&shapes::METADATA_RESPONSE);
+        let response: Option<m::MetadataResponse> = decode(shapes, version, body).ok();
+        Ok(response.map(|response| response.topics.into_iter().filter_map(ListedTopic::of)))
     }
 
     /// Sends Metadata for the topics in `names`. The broker logs each name on which the principal
@@ -135,13 +132,10 @@ impl Connection {
             return Ok(None);
         }
         let request = m::DescribeClusterRequest::default().with_include_fenced_brokers(true);
-        let mut response: m::DescribeClusterResponse = self
-            .call(
-                apis::LIST_FENCED,
-                &request,
-                &shapes::DESCRIBE_CLUSTER_RESPONSE,
-            )
-            .await?;
+        let shape = &shapes::DESCRIBE_CLUSTER_RESPONSE;
+        let response = self.call(apis::LIST_FENCED, &request, shape);
+        let mut response: m::DescribeClusterResponse = response.await?;
+
         response.brokers.retain(|broker| broker.is_fenced);
         Ok(Cluster::of(&response).ok())
     }
@@ -158,13 +152,11 @@ impl Connection {
             .with_host_filter(None)
             .with_operation(ANY)
             .with_permission_type(ANY);
-        let response: m::DescribeAclsResponse = self
-            .call_large(
-                apis::DESCRIBE_ACLS,
-                &request,
-                from_ref(&shapes::ACLS_RESPONSE),
-            )
-            .await?;
+
+        let shape = from_ref(&shapes::ACLS_RESPONSE);
+        let response = self.call_large(apis::DESCRIBE_ACLS, &request, shape);
+        let response: m::DescribeAclsResponse = response.await?;
+
         let all = response.resources.iter().flat_map(|resource| {
             resource.acls.iter().map(|acl| AccessControlEntryRecord {
                 resource_type: resource.resource_type,

@@ -10,7 +10,7 @@ use kraftd_core::types::{BrokerEpoch, NodeId};
 use tokio::time::{Instant, sleep};
 
 use super::log_ends::Identified;
-use crate::client::peer::shared::lock;
+use crate::lock;
 
 /// An unused connection is closed after one to two times this duration.
 const IDLE: Duration = Duration::from_secs(15);

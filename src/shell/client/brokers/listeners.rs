@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::client::address_of;
-use super::probe::{LIMIT, connect_within};
+use super::probe::{LIMIT, connect};
 use crate::config::HostPort;
 
 /// Behind a firewall, each probe takes its whole time limit, so many must run at once.
@@ -86,11 +86,8 @@ pub async fn probe_listeners(image: &Image) -> BTreeMap<NodeId, Result<(), Reaso
     }
 
     let mut results = BTreeMap::new();
-    for probe in others
-        .iter()
-        .chain(&suspects)
-        .filter(|probe| probe.answers())
-    {
+    let all = others.iter().chain(&suspects);
+    for probe in all.filter(|probe| probe.answers()) {
         results.insert(probe.broker, Ok(()));
     }
     for probe in suspects.iter().filter(|probe| !probe.answers()) {
@@ -128,11 +125,8 @@ async fn run(probes: Vec<Probe>, limit: Duration) -> Vec<Probe> {
         async move {
             let _slot = slots.acquire().await;
             let HostPort { host, port } = &probe.address;
-            let state = connect_within(host, *port, &mut None, limit).await;
-            Probe {
-                state: state.unwrap_or(PortState::Unknown),
-                ..probe
-            }
+            let state = connect(host, *port, &mut None, limit).await;
+            Probe { state, ..probe }
         }
     });
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use kafka_protocol::messages as m;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
@@ -18,7 +18,7 @@ use kraftd_core::types::ids::{DIR_LOST, DIR_UNASSIGNED};
 use kraftd_core::types::{ErrorCode, Uuid};
 
 use crate::client::peer::connection::Connection;
-use crate::client::peer::errors::PeerError;
+use crate::client::peer::errors::{PeerError, garbage};
 use crate::wire::check::Shape;
 use crate::wire::raft::client_requests::{self as apis, Api};
 use crate::wire::raft::client_responses::Garbage;
@@ -60,7 +60,7 @@ impl Connection {
         let all: Option<Vec<_>> = response.results.iter().map(directory).collect();
         match all.filter(|all| (1..=DIRECTORIES_MAX).contains(&all.len())) {
             Some(all) => Ok(Some(all)),
-            None => Err(Garbage("the sizes of its log directories are invalid".to_owned()).into()),
+            None => Err(garbage("the sizes of its log directories are invalid")),
         }
     }
 
@@ -81,27 +81,22 @@ impl Connection {
         let request = m::DescribeTopicPartitionsRequest::default()
             .with_cursor(cursor)
             .with_topics(topics.collect());
-        let response: m::DescribeTopicPartitionsResponse = self
-            .call_large(
-                apis::DESCRIBE_PARTITIONS,
-                &request,
-                &shapes::PARTITION_PAGES,
-            )
-            .await?;
+
+        let shapes = &shapes::PARTITION_PAGES;
+        let response = self.call_large(apis::DESCRIBE_PARTITIONS, &request, shapes);
+        let response: m::DescribeTopicPartitionsResponse = response.await?;
+
         let next = response.next_cursor;
-        let next = next.map(|it| (it.topic_name.to_string(), it.partition_index));
+        let next = next.map(|cursor| (cursor.topic_name.to_string(), cursor.partition_index));
         if next.is_some() && next <= from {
-            return Err(Garbage(
-                "the cursor in its DescribeTopicPartitions responses does not \
-                advance"
-                    .to_owned(),
-            )
-            .into());
+            let text = "the cursor in its DescribeTopicPartitions responses does not advance";
+            return Err(garbage(text));
         }
+
         let partitions = response.topics.iter().flat_map(|topic| {
-            let all = topic.partitions.iter();
-            all.filter_map(|it| {
-                Some((topic.name.as_ref()?.to_string(), record(topic.topic_id, it)))
+            topic.partitions.iter().filter_map(|listed| {
+                let name = topic.name.as_ref()?.to_string();
+                Some((name, record(topic.topic_id, listed)))
             })
         });
         let partitions = partitions.collect();
@@ -137,43 +132,30 @@ impl Connection {
         names: &[&str],
     ) -> Result<Result<Vec<ErrorCode>, Reason>, PeerError> {
         if !self.supports(apis::DESCRIBE_GROUPS) {
-            return Ok(Err(Reason::Other(
-                "brokers before Kafka 4.0 do not report this".to_owned(),
-            )));
+            let text = "brokers before Kafka 4.0 do not report this";
+            return Ok(Err(Reason::Other(text.to_owned())));
         }
 
         let mut codes = BTreeMap::new();
         let shape = std::slice::from_ref(&shapes::GROUPS_RESPONSE);
-        for batch in <[_; 2]>::from(names.split_at(names.len().min(1)))
-            .into_iter()
-            .filter(|batch| !batch.is_empty())
-        {
-            let groups = batch
-                .iter()
-                .map(|name| m::GroupId((*name).to_owned().into()));
-            let request = m::DescribeGroupsRequest::default().with_groups(groups.collect());
-            let response: m::DescribeGroupsResponse = self
-                .call_large(apis::DESCRIBE_GROUPS, &request, shape)
-                .await?;
+        let (first, rest) = names.split_at(names.len().min(1));
+        for batch in [first, rest].into_iter().filter(|batch| !batch.is_empty()) {
+            let ids = batch.iter().map(|&name| m::GroupId(name.to_owned().into()));
+            let request = m::DescribeGroupsRequest::default().with_groups(ids.collect());
+            let response = self.call_large(apis::DESCRIBE_GROUPS, &request, shape);
+            let response: m::DescribeGroupsResponse = response.await?;
 
-            codes.extend(
-                response
-                    .groups
-                    .iter()
-                    .map(|group| (group.group_id.to_string(), ErrorCode::of(group.error_code))),
-            );
-            if codes
-                .values()
-                .any(|code| *code == ErrorCode::GroupAuthorizationFailed)
-            {
+            for group in &response.groups {
+                codes.insert(group.group_id.to_string(), ErrorCode::of(group.error_code));
+            }
+            let is_denial = |code: &ErrorCode| *code == ErrorCode::GroupAuthorizationFailed;
+            if codes.values().any(is_denial) {
                 return Ok(Err(Reason::Denied(Right::DescribeGroups)));
             }
         }
 
-        Ok(names
-            .iter()
-            .map(|name| codes.get(*name).copied().ok_or(Reason::Unanswered))
-            .collect())
+        let code_of = |name: &&str| codes.get(*name).copied().ok_or(Reason::Unanswered);
+        Ok(names.iter().map(code_of).collect())
     }
 
     /// The settings of the topics of `question`. The broker logs no denial for a topic that the
@@ -198,13 +180,10 @@ impl Connection {
         &mut self,
         kind: i8,
         names: &[String],
-        &Question {
-            keys,
-            with_synonyms,
-            ..
-        }: &Question,
+        question: &Question,
     ) -> Result<BTreeMap<String, Result<Layers, ErrorCode>>, PeerError> {
-        let keys = keys.map(|it| Vec::from_iter(it.iter().copied().map(StrBytes::from_static_str)));
+        let encode = |key: &&'static str| StrBytes::from_static_str(key);
+        let keys: Option<Vec<_>> = question.keys.map(|keys| keys.iter().map(encode).collect());
         let resources = names.iter().map(|name| {
             DescribeConfigsResource::default()
                 .with_resource_type(kind)
@@ -212,22 +191,22 @@ impl Connection {
                 .with_configuration_keys(keys.clone())
         });
         let request = m::DescribeConfigsRequest::default()
-            .with_include_synonyms(with_synonyms)
+            .with_include_synonyms(question.with_synonyms)
             .with_resources(resources.collect());
+
         let shape = std::slice::from_ref(&shapes::DESCRIBE_CONFIGS_RESPONSE);
-        let response: m::DescribeConfigsResponse = self
-            .call_large(apis::DESCRIBE_CONFIGS, &request, shape)
-            .await?;
+        let response = self.call_large(apis::DESCRIBE_CONFIGS, &request, shape);
+        let response: m::DescribeConfigsResponse = response.await?;
+
         let all = response.results.iter().map(|resource| {
             let shown = resource.configs.iter().filter(|entry| !entry.is_sensitive);
-            let configs = shown.map(|it| {
-                let own = (&it.name, &it.value, it.config_source);
-                let synonyms = it
-                    .synonyms
-                    .iter()
-                    .map(|it| (&it.name, &it.value, it.source));
-                let all = synonyms.chain(it.synonyms.is_empty().then_some(own));
-                (it.name.to_string(), all.filter_map(layer).collect())
+            let configs = shown.map(|entry| {
+                // Without synonyms, the effective value is the only layer.
+                let effective = (&entry.name, &entry.value, entry.config_source);
+                let synonyms = entry.synonyms.iter();
+                let synonyms = synonyms.map(|other| (&other.name, &other.value, other.source));
+                let all = synonyms.chain(entry.synonyms.is_empty().then_some(effective));
+                (entry.name.to_string(), all.filter_map(layer).collect())
             });
             let result = match resource.error_code {
                 0 => Ok(configs.collect()),
@@ -246,8 +225,7 @@ impl Connection {
         request: &impl Encodable,
         shapes: &[Shape],
     ) -> Result<M, PeerError> {
-        let body = |version, out: &mut BytesMut| apis::put(request, version, out);
-        let (version, body) = self.send(api, body).await?;
+        let (version, body) = self.send_message(api, request).await?;
         Ok(decode(shapes, version, body)?)
     }
 }
@@ -257,10 +235,8 @@ pub(super) fn decode<M: Decodable>(
     version: i16,
     mut body: Bytes,
 ) -> Result<M, Garbage> {
-    if !shapes
-        .iter()
-        .any(|shape| shape.check(&body, version).is_ok())
-    {
+    let fits = |shape: &Shape| shape.check(&body, version).is_ok();
+    if !shapes.iter().any(fits) {
         return Err(Garbage("the response is invalid or too large".to_owned()));
     }
     M::decode(&mut body, version).map_err(|error| Garbage(error.to_string()))

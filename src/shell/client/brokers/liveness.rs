@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use kafka_protocol::messages::{ApiKey, RequestHeader};
-use kafka_protocol::protocol::Encodable as _;
+use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
 use kraftd_core::records::Endpoint;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::ServerName;
@@ -16,7 +15,10 @@ use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
+use crate::client::TOOLS_ID;
+use crate::client::peer::protocol::request_frame;
 use crate::client::peer::{dial, resolver};
+use crate::wire::raft::client_requests::put;
 
 /// Each listener of a dead zone takes a socket for the whole time limit, so many must be open at
 /// once, or the running brokers would get no turn.
@@ -66,14 +68,14 @@ async fn begin_handshake(mut stream: TcpStream, host: &str) -> anyhow::Result<()
 
 /// Sends ApiVersions in version 0, which has no body, and expects the header of its response.
 async fn request_api_versions(mut stream: TcpStream) -> anyhow::Result<()> {
-    let header = RequestHeader::default()
-        .with_request_api_key(ApiKey::ApiVersions as i16)
-        .with_correlation_id(CORRELATION_ID)
-        .with_client_id(Some("kraftd".into()));
-    let header_version = ApiKey::ApiVersions.request_header_version(0);
-    let size = u32::try_from(header.compute_size(header_version)?)?;
-    let mut request = size.to_be_bytes().to_vec();
-    header.encode(&mut request, header_version)?;
+    let request = request_frame(
+        (ApiKey::ApiVersions as i16, 0),
+        ApiKey::ApiVersions.request_header_version(0),
+        CORRELATION_ID,
+        Some(TOOLS_ID.into()),
+        |version, out| put(&ApiVersionsRequest::default(), version, out),
+    );
+    let request = request.ok().context("cannot encode ApiVersions")?;
 
     stream.write_all(&request).await?;
     let _response_size = stream.read_i32().await?;

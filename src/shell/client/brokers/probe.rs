@@ -24,29 +24,29 @@ pub(super) const LIMIT: Duration = Duration::from_millis(400);
 
 /// Opens a connection and closes it. `accepted` becomes the address that accepts, and stands in for
 /// a host that does not resolve.
-async fn connect(host: &str, port: u16, accepted: &mut Option<IpAddr>) -> Option<PortState> {
-    connect_within(host, port, accepted, LIMIT).await
-}
-
-/// [`connect`] with another time limit.
-pub(super) async fn connect_within(
+pub(super) async fn connect(
     host: &str,
     port: u16,
     accepted: &mut Option<IpAddr>,
     limit: Duration,
-) -> Option<PortState> {
+) -> PortState {
     let deadline = Instant::now() + limit;
     let limit = accepted.map_or(limit, |_| limit / 4);
-    let addresses = match resolver::system().addresses((host, port), limit).await {
-        Ok(addresses) => addresses,
-        Err(_) => vec![((*accepted)?, port).into()],
+    let resolved = resolver::system().addresses((host, port), limit).await;
+    let addresses = match (resolved, *accepted) {
+        (Ok(addresses), _) => addresses,
+        (Err(_), Some(ip)) => vec![(ip, port).into()],
+        (Err(_), None) => return PortState::Unknown,
     };
-    match dial::connect(&addresses, deadline).await {
-        Ok(stream) => {
-            *accepted = Some(stream.peer_addr().ok()?.ip());
-            Some(PortState::Accepts)
+
+    let connected = dial::connect(&addresses, deadline).await;
+    match connected.map(|stream| stream.peer_addr()) {
+        Ok(Ok(address)) => {
+            *accepted = Some(address.ip());
+            PortState::Accepts
         }
-        Err(error) => (error.fault == CallFault::Closed).then_some(PortState::Refuses),
+        Err(error) if error.fault == CallFault::Closed => PortState::Refuses,
+        _ => PortState::Unknown,
     }
 }
 
@@ -54,31 +54,24 @@ pub(super) async fn connect_within(
 async fn probe(host: &str, port: u16, mut accepted: Option<IpAddr>) -> PortState {
     let attempt = async {
         let _slot = SLOTS.acquire().await;
-        connect(host, port, &mut accepted).await
+        connect(host, port, &mut accepted, LIMIT).await
     };
-    timeout(LIMIT, attempt)
-        .await
-        .ok()
-        .flatten()
-        .unwrap_or(PortState::Unknown)
+    timeout(LIMIT, attempt).await.unwrap_or(PortState::Unknown)
 }
 
-pub(super) async fn for_controller(it: &mut PortProbe) -> PortState {
-    if it.address.is_some() {
-        return probe(&it.host, it.port, it.address).await;
+/// Runs a probe of the crash detection. The first one of a port also finds its IP address.
+pub(super) async fn for_controller(wanted: &mut PortProbe) -> PortState {
+    if wanted.address.is_some() {
+        return probe(&wanted.host, wanted.port, wanted.address).await;
     }
     let _slot = FIRST_SLOTS.acquire().await;
-    connect(&it.host, it.port, &mut it.address)
-        .await
-        .unwrap_or(PortState::Unknown)
+    connect(&wanted.host, wanted.port, &mut wanted.address, LIMIT).await
 }
 
 /// Finds the state of a port. It waits for a slot, however long that takes.
 pub(super) async fn state(host: &str, port: u16) -> PortState {
     let _slot = FIRST_SLOTS.acquire().await;
-    connect(host, port, &mut None)
-        .await
-        .unwrap_or(PortState::Unknown)
+    connect(host, port, &mut None, LIMIT).await
 }
 
 /// Finds the states of all ports concurrently. The results have no particular order.
@@ -123,17 +116,20 @@ mod tests {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let (port, mut accepted) = (listener.local_addr().unwrap().port(), None);
         let vanished = "no\0name";
-        assert_eq!(connect(vanished, port, &mut accepted).await, None);
+        assert_eq!(
+            connect(vanished, port, &mut accepted, LIMIT).await,
+            PortState::Unknown
+        );
         for host in ["127.0.0.1", vanished] {
             assert_eq!(
-                connect(host, port, &mut accepted).await,
-                Some(PortState::Accepts)
+                connect(host, port, &mut accepted, LIMIT).await,
+                PortState::Accepts
             );
         }
         rustix::net::shutdown(&listener, rustix::net::Shutdown::Both).unwrap();
         assert_eq!(
-            connect(vanished, port, &mut accepted).await,
-            Some(PortState::Refuses)
+            connect(vanished, port, &mut accepted, LIMIT).await,
+            PortState::Refuses
         );
     }
 }

@@ -16,8 +16,9 @@ use tokio::time::{sleep, timeout};
 use super::client::{BrokerClient, Recipient};
 use super::kept::Kept;
 use crate::client::Outgoing;
-use crate::client::peer::shared::{PeerSettings, lock};
+use crate::client::peer::shared::PeerSettings;
 use crate::config::HostPort;
+use crate::lock;
 use crate::open_files::OpenFiles;
 
 /// How long to wait for each response of a broker, unless the client config sets a timeout.

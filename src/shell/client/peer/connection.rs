@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::buffers::{reserve, take_frame};
 use super::dial::{self, Ready};
-use super::errors::{PeerError, silent, unserved};
+use super::errors::{PeerError, garbage, late, unserved};
 use super::login;
 use super::protocol::{self, Protocol};
 use super::resolver::{self, Resolver};
@@ -26,7 +26,7 @@ use crate::net::{Expiry, Stream};
 use crate::wire::check::Shape;
 use crate::wire::frame::LENGTH_BYTES;
 use crate::wire::raft::client_requests::{self as apis, Api};
-use crate::wire::raft::client_responses::{self as responses, Garbage};
+use crate::wire::raft::client_responses::{self as responses};
 
 /// An open connection to a controller. After an error other than [`CallFault::Unsupported`] it is
 /// unusable. It does not renew its login.
@@ -60,19 +60,10 @@ impl Connection {
         let client_id = crate::client::TOOLS_ID.to_owned();
         let resolver = resolver::system();
         let to = (to.host.as_str(), to.port);
-        Self::connect(client_id, settings, &resolver, to, response_bytes_max).await
+        Self::open_as(client_id, settings, &resolver, to, response_bytes_max).await
     }
 
     pub(super) async fn open_as(
-        client_id: String,
-        settings: &PeerSettings,
-        resolver: &Resolver,
-        to: (&str, u16),
-    ) -> Result<Self, PeerError> {
-        Self::connect(client_id, settings, resolver, to, protocol::FRAME_BYTES_MAX).await
-    }
-
-    async fn connect(
         client_id: String,
         settings: &PeerSettings,
         resolver: &Resolver,
@@ -196,9 +187,18 @@ impl Connection {
         request: &impl Encodable,
         shape: &Shape,
     ) -> Result<M, PeerError> {
-        let body = |version, out: &mut BytesMut| apis::put(request, version, out);
-        let (version, body) = self.send(api, body).await?;
+        let (version, body) = self.send_message(api, request).await?;
         Ok(responses::read(shape, version, body)?)
+    }
+
+    /// Like [`Self::send`], for a request that the protocol library encodes.
+    pub(in crate::client) async fn send_message(
+        &mut self,
+        api: Api,
+        request: &impl Encodable,
+    ) -> Result<(i16, Bytes), PeerError> {
+        let body = |version, out: &mut BytesMut| apis::put(request, version, out);
+        self.send(api, body).await
     }
 
     /// Returns the version and the unchecked body of the response.
@@ -270,13 +270,16 @@ impl Connection {
     async fn exchange(&mut self) -> Result<Bytes, PeerError> {
         self.write_pending().await?;
         loop {
-            let length = protocol::frame_length(&self.buffer)?;
-            if let Some(length) = length.filter(|it| *it > self.response_bytes_max) {
-                return Err(Garbage(format!("a response of {length} bytes is too large")).into());
+            if let Some(length) = protocol::frame_length(&self.buffer)? {
+                if length > self.response_bytes_max {
+                    let text = format!("a response of {length} bytes is too large");
+                    return Err(garbage(text));
+                }
+                if self.buffer.len() >= LENGTH_BYTES + length {
+                    return Ok(take_frame(&mut self.buffer, length));
+                }
             }
-            if let Some(length) = length.filter(|it| self.buffer.len() >= LENGTH_BYTES + it) {
-                return Ok(take_frame(&mut self.buffer, length));
-            }
+
             reserve(&mut self.buffer);
             if self.stream.read_buf(&mut self.buffer).await? == 0 {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
@@ -291,8 +294,4 @@ pub(super) async fn in_time<T>(
 ) -> Result<T, PeerError> {
     let result = timeout_at(deadline, work).await;
     result.unwrap_or_else(|_| Err(late()))
-}
-
-fn late() -> PeerError {
-    silent("no response in time".to_owned())
 }

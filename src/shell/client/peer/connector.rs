@@ -3,7 +3,7 @@
 //! The task runs while there are requests, or while a connection is open or to be kept open. The
 //! core and the task share [`Demand`], under a lock that is never held while waiting.
 
-use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -21,16 +21,16 @@ use tokio::time::{Instant, sleep_until};
 use super::buffers::{reserve, take_frame, write};
 use super::demand::{Address, Demand, Queued, address};
 use super::dial::{self, Ready};
-use super::errors::{PeerError, fault_of, text_of, unserved};
+use super::errors::{PeerError, late, unserved};
 use super::login::log_in;
 use super::protocol::{self, Protocol, Received};
-use super::shared::{Shared, lock};
+use super::shared::Shared;
 use super::status::PeerStatus;
 use super::steps::Steps;
 use super::{connection, detour};
 use crate::config::HostPort;
+use crate::lock;
 use crate::wire::frame::LENGTH_BYTES;
-use crate::wire::raft::client_responses::Garbage;
 
 /// The most requests to one node that may wait to be sent or answered.
 pub(super) const WAITING_MAX: usize = 8;
@@ -68,9 +68,10 @@ enum End {
     Failed(PeerError),
 }
 
-fn failed(fault: CallFault, text: impl ToString) -> End {
-    let text = text.to_string();
-    End::Failed(PeerError::new(fault, text))
+impl<E: Into<PeerError>> From<E> for End {
+    fn from(error: E) -> Self {
+        Self::Failed(error.into())
+    }
 }
 
 impl Connector {
@@ -251,11 +252,10 @@ impl Connector {
         let answered = calls.len();
         if is_failure && !was_open {
             // No connection: the requests to this address fail, too.
-            let queue = std::mem::take(&mut demand.queue);
-            let (failed, others): (VecDeque<_>, VecDeque<_>) =
-                queue.into_iter().partition(|it| it.to == connection.target);
-            demand.queue = others;
-            calls.extend(failed.into_iter().map(|queued| queued.call));
+            let is_for_target = |queued: &Queued| queued.to == connection.target;
+            let failed = demand.queue.iter().filter(|queued| is_for_target(queued));
+            calls.extend(failed.map(|queued| queued.call));
+            demand.queue.retain(|queued| !is_for_target(queued));
         }
         let is_lost = is_failure && fault == CallFault::Closed;
         let is_new = was_open || calls.len() > answered || !demand.is_lost;
@@ -307,17 +307,17 @@ struct Connection<'a> {
 impl Connection<'_> {
     async fn run(&mut self) -> End {
         let settings = &self.connector.shared.settings;
-        let ready = tokio::select! {
-            ready = self.connect() => ready,
+        let mut ready = tokio::select! {
+            connected = self.connect() => match connected {
+                Ok(ready) => ready,
+                Err(error) => return End::Failed(error),
+            },
             end = self.cancelled() => return end,
         };
-        let mut ready = match ready {
-            Ok(ready) => ready,
-            Err(fault) => return End::Failed(fault),
-        };
+
         let client_id = format!("raft-client-{}", settings.node_id);
         let mut protocol = Protocol::new(client_id, Instant::now() + settings.request_timeout);
-        let end = self.exchange(&mut ready, &mut protocol).await;
+        let Err(end) = self.exchange(&mut ready, &mut protocol).await;
         self.protocol = Some(protocol);
         if let End::HungUp | End::Failed(_) = end {
             // Discards unsent data.
@@ -434,57 +434,55 @@ impl Connection<'_> {
     }
 
     /// Sends requests and receives responses until the connection ends.
-    async fn exchange(&self, ready: &mut Ready, protocol: &mut Protocol) -> End {
+    async fn exchange(
+        &self,
+        ready: &mut Ready,
+        protocol: &mut Protocol,
+    ) -> Result<Infallible, End> {
         let mut buffer = BytesMut::new();
         let mut last_used = Instant::now();
         let mut is_unflushed = false;
         loop {
-            let renews = ready.renew_at.is_some_and(|at| Instant::now() >= at);
-            if renews && protocol.waiting() == 0 && buffer.is_empty() && protocol.out.is_empty() {
-                if let Err(end) = self.log_in_again(ready).await {
-                    return end;
-                }
+            // Re-authentication must not cut into a request or a response. So once it is due, no
+            // further request is sent until all earlier ones are answered.
+            let is_login_due = ready.renew_at.is_some_and(|at| Instant::now() >= at);
+            let is_idle = protocol.waiting() == 0 && buffer.is_empty() && protocol.out.is_empty();
+            if is_login_due && is_idle {
+                self.log_in_again(ready).await?;
                 continue;
             }
-            // Before a new login all earlier requests are answered.
-            if !renews && let Err(end) = self.send_queued(protocol) {
-                return end;
+            if !is_login_due {
+                self.send_queued(protocol)?;
             }
-            let (mut reader, mut writer) = tokio::io::split(&mut ready.stream);
+
             if protocol.waiting() > 0 {
                 last_used = Instant::now();
             }
             let until = self.deadline(protocol, last_used);
             let probe_at = self.next_probe(protocol);
+            let has_output = is_unflushed || !protocol.out.is_empty();
+
+            let (mut reader, mut writer) = tokio::io::split(&mut ready.stream);
             reserve(&mut buffer);
             tokio::select! {
                 () = self.connector.changed.notified() => {}
                 () = sleep_until(ready.renew_at.unwrap_or(until)),
-                    if !renews && ready.renew_at.is_some() => {}
+                    if !is_login_due && ready.renew_at.is_some() => {}
                 () = sleep_until(probe_at.unwrap_or(until)), if probe_at.is_some() => {
                     protocol.probe(self.probe_deadline());
                 }
-                read = reader.read_buf(&mut buffer) => {
-                    if let Err(end) = self.receive(read, &mut buffer, protocol) {
-                        return end;
-                    }
-                }
+                read = reader.read_buf(&mut buffer) => self.receive(read?, &mut buffer, protocol)?,
                 written = write(&mut writer, &mut protocol.out, &mut is_unflushed),
-                    if is_unflushed || !protocol.out.is_empty() =>
-                {
-                    if let Err(error) = written {
-                        return failed(fault_of(&error), text_of(&error));
-                    }
-                }
+                    if has_output => written?,
                 () = sleep_until(until) => {
                     if !protocol.is_open() {
-                        return End::Failed(unserved());
+                        return Err(End::Failed(unserved()));
                     }
                     if protocol.waiting() > 0 {
-                        return failed(CallFault::Silent, "no response in time");
+                        return Err(End::Failed(late()));
                     }
                     if lock(&self.connector.demand).queue.is_empty() {
-                        return End::Unneeded;
+                        return Err(End::Unneeded);
                     }
                 }
             }
@@ -521,9 +519,7 @@ impl Connection<'_> {
         };
         let progressed = || self.connector.connecting();
         let steps = self.steps(&progressed);
-        let lifetime = log_in(&mut ready.stream, login, &self.target.0, steps).await;
-        let lifetime = lifetime.map_err(End::Failed)?;
-        ready.renew_at = lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
+        ready.renew_at = log_in(&mut ready.stream, login, &self.target.0, steps).await?;
         Ok(())
     }
 
@@ -545,26 +541,21 @@ impl Connection<'_> {
     /// Processes all complete frames.
     fn receive(
         &self,
-        read: io::Result<usize>,
+        read_bytes: usize,
         buffer: &mut BytesMut,
         protocol: &mut Protocol,
     ) -> Result<(), End> {
-        match read {
-            Ok(0) => {
-                let reason = "the other side closed the connection";
-                return Err(failed(CallFault::Closed, reason));
-            }
-            Ok(_) => {}
-            Err(error) => return Err(failed(fault_of(&error), text_of(&error))),
+        if read_bytes == 0 {
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
-        let garbage = |garbage: Garbage| failed(CallFault::Garbage, garbage);
-        while let Some(length) = protocol::frame_length(buffer).map_err(garbage)? {
-            if buffer.len() < LENGTH_BYTES + length {
-                break;
-            }
-            let received = protocol.receive(take_frame(buffer, length));
-            self.handle(received.map_err(garbage)?);
+
+        while let Some(length) = protocol::frame_length(buffer)?
+            && buffer.len() >= LENGTH_BYTES + length
+        {
+            self.handle(protocol.receive(take_frame(buffer, length))?);
         }
+
+        // The bytes of an incomplete response show that the other node is alive.
         lock(&self.connector.status).partial_bytes = buffer.len();
         let timeout = self.connector.shared.settings.request_timeout;
         for call in protocol.progress(buffer.len(), Instant::now(), timeout) {

@@ -15,7 +15,7 @@ use kraftd_core::raft::{
 use kraftd_core::types::{ErrorCode, NodeId, ReplicaKey, Uuid};
 
 use super::connection::Connection;
-use super::errors::PeerError;
+use super::errors::{PeerError, other_api};
 use crate::config::HostPort;
 use crate::wire::raft::client_requests as apis;
 use crate::wire::raft::client_responses::{self as responses, Garbage};
@@ -81,7 +81,7 @@ impl Connection {
     pub async fn describe_quorum(&mut self) -> Result<DescribeQuorumResponse, PeerError> {
         match self.request(Request::DescribeLocalStatus).await? {
             PeerAnswer::Raft(Response::DescribeQuorum(response)) => Ok(response),
-            _ => Err(Garbage("the response belongs to another API".to_owned()).into()),
+            _ => Err(other_api()),
         }
     }
 
@@ -94,7 +94,7 @@ impl Connection {
 
         match self.request(query).await {
             Ok(PeerAnswer::Raft(Response::Vote(response))) => Ok(response),
-            Ok(_) => Err(Garbage("the response belongs to another API".to_owned()).into()),
+            Ok(_) => Err(other_api()),
             // The query is a pre-vote, which Kafka 3.9 lacks.
             Err(error) if error.fault == CallFault::Unsupported => {
                 let response = self.fetch_as_no_replica(cluster_id, 0).await?;
@@ -136,7 +136,7 @@ impl Connection {
         });
         match self.request(fetch).await? {
             PeerAnswer::Raft(Response::Fetch(response)) => Ok(response),
-            _ => Err(Garbage("the response belongs to another API".to_owned()).into()),
+            _ => Err(other_api()),
         }
     }
 

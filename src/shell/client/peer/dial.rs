@@ -104,8 +104,7 @@ pub(super) async fn open(
     let renew_at = match &outgoing.login {
         Some(login) => {
             let result = log_in(&mut stream, login, host, steps).await;
-            let lifetime = result.map_err(|error| error.at(CallStep::Login))?;
-            lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime))
+            result.map_err(|error| error.at(CallStep::Login))?
         }
         None => None,
     };

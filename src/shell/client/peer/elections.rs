@@ -11,9 +11,8 @@ use kafka_protocol::protocol::StrBytes;
 use kraftd_core::types::{ApiError, ErrorCode};
 
 use super::connection::Connection;
-use super::errors::PeerError;
+use super::errors::{PeerError, garbage};
 use crate::wire::raft::client_requests as apis;
-use crate::wire::raft::client_responses::Garbage;
 use crate::wire::shapes;
 
 const UNCLEAN: i8 = 1;
@@ -28,11 +27,9 @@ pub type Changes = Result<Result<Vec<Option<ApiError>>, ErrorCode>, PeerError>;
 impl Connection {
     pub async fn reassign(&mut self, targets: &[(Name<'_>, &[i32])]) -> Changes {
         let partitions = targets.iter().map(|&((topic, index), ids)| {
-            let it = ReassignablePartition::default().with_partition_index(index);
-            (
-                topic,
-                it.with_replicas(Some(ids.iter().copied().map(BrokerId).collect())),
-            )
+            let replicas = ids.iter().copied().map(BrokerId).collect();
+            let partition = ReassignablePartition::default().with_partition_index(index);
+            (topic, partition.with_replicas(Some(replicas)))
         });
         let topics = by_topic(partitions).map(|(name, all)| {
             ReassignableTopic::default()
@@ -42,22 +39,18 @@ impl Connection {
         let request = m::AlterPartitionReassignmentsRequest::default()
             .with_timeout_ms(TIMEOUT_MS)
             .with_topics(topics.collect());
-        let response: m::AlterPartitionReassignmentsResponse = self
-            .call(apis::REASSIGN, &request, &shapes::REASSIGN_RESPONSE)
-            .await?;
+
+        let response = self.call(apis::REASSIGN, &request, &shapes::REASSIGN_RESPONSE);
+        let response: m::AlterPartitionReassignmentsResponse = response.await?;
+
         let results = response.responses.iter().flat_map(|topic| {
-            topic.partitions.iter().map(|it| {
-                (
-                    (topic.name.as_str(), it.partition_index),
-                    (it.error_code, it.error_message.as_deref()),
-                )
+            topic.partitions.iter().map(|result| {
+                let name = (topic.name.as_str(), result.partition_index);
+                (name, (result.error_code, result.error_message.as_deref()))
             })
         });
-        in_order(
-            response.error_code,
-            targets.iter().map(|it| it.0),
-            &results.collect(),
-        )
+        let names = targets.iter().map(|(name, _)| *name);
+        in_order(response.error_code, names, &results.collect())
     }
 
     pub async fn elect_unclean(&mut self, partitions: &[Name<'_>]) -> Changes {
@@ -70,26 +63,19 @@ impl Connection {
             .with_election_type(UNCLEAN)
             .with_timeout_ms(TIMEOUT_MS)
             .with_topic_partitions(Some(topics.collect()));
-        let response: m::ElectLeadersResponse = self
-            .call(
-                apis::ELECT_LEADERS,
-                &request,
-                &shapes::ELECT_LEADERS_RESPONSE,
-            )
-            .await?;
+
+        let shape = &shapes::ELECT_LEADERS_RESPONSE;
+        let response = self.call(apis::ELECT_LEADERS, &request, shape);
+        let response: m::ElectLeadersResponse = response.await?;
+
         let results = response.replica_election_results.iter().flat_map(|topic| {
-            topic.partition_result.iter().map(|it| {
-                (
-                    (topic.topic.as_str(), it.partition_id),
-                    (it.error_code, it.error_message.as_deref()),
-                )
+            topic.partition_result.iter().map(|result| {
+                let name = (topic.topic.as_str(), result.partition_id);
+                (name, (result.error_code, result.error_message.as_deref()))
             })
         });
-        in_order(
-            response.error_code,
-            partitions.iter().copied(),
-            &results.collect(),
-        )
+        let names = partitions.iter().copied();
+        in_order(response.error_code, names, &results.collect())
     }
 }
 
@@ -97,11 +83,12 @@ fn by_topic<'a, T>(
     items: impl Iterator<Item = (&'a str, T)>,
 ) -> impl Iterator<Item = (TopicName, Vec<T>)> {
     let mut topics = BTreeMap::<_, Vec<T>>::new();
-    items.for_each(|(topic, it)| topics.entry(topic).or_default().push(it));
+    items.for_each(|(topic, item)| topics.entry(topic).or_default().push(item));
     let topics = topics.into_iter();
     topics.map(|(name, all)| (TopicName(StrBytes::from_string(name.to_owned())), all))
 }
 
+/// Puts the results of a response into the order of the request.
 fn in_order<'a>(
     code: i16,
     names: impl Iterator<Item = Name<'a>>,
@@ -110,6 +97,7 @@ fn in_order<'a>(
     if code != 0 {
         return Ok(Err(ErrorCode::of(code)));
     }
+
     let errors = names.map(|name| {
         let &(code, message) = results.get(&name)?;
         Some((code != 0).then(|| ApiError {
@@ -118,7 +106,6 @@ fn in_order<'a>(
         }))
     });
     let errors: Option<_> = errors.collect();
-    errors
-        .map(Ok)
-        .ok_or_else(|| Garbage("the response lacks a partition".to_owned()).into())
+    let errors = errors.ok_or_else(|| garbage("the response lacks a partition"))?;
+    Ok(Ok(errors))
 }

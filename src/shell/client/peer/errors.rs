@@ -9,7 +9,8 @@ use crate::net::{Tls, TlsFailure};
 use crate::wire::raft::client_responses::Garbage;
 
 /// Why there is no connection, or no response.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
 pub struct PeerError {
     pub fault: CallFault,
     /// The error message for the operator.
@@ -87,23 +88,11 @@ impl PeerError {
     }
 }
 
-impl std::fmt::Display for PeerError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.text)
-    }
-}
-
-impl std::error::Error for PeerError {}
-
 impl From<io::Error> for PeerError {
     fn from(error: io::Error) -> Self {
         Self {
             fault: fault_of(&error),
-            text: text_of(&error),
-            is_rejection: Tls::is_refusal(&error),
-            tls_failure: Tls::failure(&error),
-            is_unserved: false,
-            step: CallStep::Request,
+            ..of_handshake(&error, text_of(&error))
         }
     }
 }
@@ -114,8 +103,21 @@ impl From<Garbage> for PeerError {
     }
 }
 
-pub(super) const fn silent(text: String) -> PeerError {
-    PeerError::new(CallFault::Silent, text)
+pub(super) fn silent(text: impl Into<String>) -> PeerError {
+    PeerError::new(CallFault::Silent, text.into())
+}
+
+pub(super) fn late() -> PeerError {
+    silent("no response in time")
+}
+
+/// The error for an invalid response.
+pub(in crate::client) fn garbage(text: impl Into<String>) -> PeerError {
+    PeerError::new(CallFault::Garbage, text.into())
+}
+
+pub(super) fn other_api() -> PeerError {
+    garbage("the response belongs to another API")
 }
 
 /// The error for a port that accepts connections but does not respond. The kernel accepts
@@ -125,7 +127,7 @@ pub(super) fn unserved() -> PeerError {
                 max.connections, is overloaded, or hangs)";
     PeerError {
         is_unserved: true,
-        ..silent(text.to_owned())
+        ..silent(text)
     }
 }
 

@@ -29,7 +29,7 @@ mod elections;
 pub(super) mod errors;
 mod login;
 mod port;
-mod protocol;
+pub(super) mod protocol;
 mod register;
 pub(super) mod resolver;
 pub(super) mod shared;
@@ -54,9 +54,10 @@ pub use self::errors::PeerError;
 pub use self::port::{Port, Service, Unusable, explain_broker, visit};
 pub use self::protocol::{PEER_REQUESTS, PEER_RESPONSES, Traffic};
 use self::resolver::Resolver;
+use self::shared::Shared;
 pub use self::shared::{Outgoing, PeerSettings};
-use self::shared::{Shared, lock};
 pub use self::status::PeerStatus;
+use crate::lock;
 use crate::open_files::OpenFiles;
 
 /// The most nodes that have a connector. Above this number, an unused one is forgotten.
@@ -198,12 +199,6 @@ impl Drop for Peers {
         if let Some(task) = lock(&self.registration).take() {
             task.abort();
         }
-    }
-}
-
-impl std::fmt::Debug for Peers {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Peers").finish_non_exhaustive()
     }
 }
 

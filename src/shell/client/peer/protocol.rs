@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use kafka_protocol::messages::RequestHeader;
+use kafka_protocol::protocol::StrBytes;
 use kraftd_core::node::PeerAnswer;
 use kraftd_core::raft::{CallFault, PeerRequest};
 use kraftd_core::types::CallId;
@@ -80,7 +82,7 @@ pub(super) enum Received {
 /// The requests of one connection.
 #[derive(Debug)]
 pub(super) struct Protocol {
-    client_id: String,
+    client_id: StrBytes,
     /// The highest common version of each of [`APIS`], once known.
     versions: Option<[Option<i16>; APIS.len()]>,
     /// The version of the last ApiVersions request.
@@ -98,7 +100,7 @@ impl Protocol {
     /// Creates the state of a new connection, with an ApiVersions request ready to be written.
     pub(super) fn new(client_id: String, deadline: Instant) -> Self {
         let mut protocol = Self {
-            client_id,
+            client_id: client_id.into(),
             versions: None,
             handshake_version: apis::API_VERSIONS_MAX,
             waiting: VecDeque::new(),
@@ -204,9 +206,8 @@ impl Protocol {
     }
 
     fn version_of(&self, api: Api) -> Result<i16, CallFault> {
-        let version = self
-            .versions
-            .and_then(|versions| version_of(&versions, api));
+        let at = APIS.iter().position(|known| *known == api);
+        let version = at.and_then(|at| self.versions.as_ref()?[at]);
         version.ok_or(CallFault::Unsupported)
     }
 
@@ -219,20 +220,10 @@ impl Protocol {
         body: impl FnOnce(i16, &mut BytesMut) -> Result<(), CallFault>,
     ) -> Result<(), CallFault> {
         let correlation = self.correlation;
-        let mut frame = BytesMut::new();
-        frame.put_i32(0);
-        frame.put_i16(api.key);
-        frame.put_i16(version);
-        frame.put_i32(correlation);
-        frame.put_i16(i16::try_from(self.client_id.len()).unwrap_or(0));
-        frame.put_slice(self.client_id.as_bytes());
-        if version >= api.flexible_since {
-            frame.put_u8(0);
-        }
-        body(version, &mut frame)?;
-        let length = i32::try_from(frame.len() - LENGTH_BYTES);
-        let length = length.map_err(|_| CallFault::Unsupported)?;
-        frame[..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
+        let header_version = if version >= api.flexible_since { 2 } else { 1 };
+        let id = Some(self.client_id.clone());
+        let frame = request_frame((api.key, version), header_version, correlation, id, body)?;
+
         self.correlation = self.correlation.wrapping_add(1);
         PEER_REQUESTS.count(frame.len());
         self.out.extend_from_slice(&frame);
@@ -274,8 +265,7 @@ impl Protocol {
     /// Like [`Self::receive`], but returns the version and the unchecked body.
     pub(super) fn receive_body(&mut self, mut frame: Bytes) -> Result<(i16, Bytes), Garbage> {
         let waiting = self.read_header(&mut frame)?;
-        self.waiting
-            .retain(|it| it.correlation != waiting.correlation);
+        self.forget(waiting.correlation);
         Ok((waiting.version, frame))
     }
 
@@ -297,9 +287,12 @@ impl Protocol {
             }
         };
 
-        self.waiting
-            .retain(|request| request.correlation != waiting.correlation);
+        self.forget(waiting.correlation);
         Ok(received)
+    }
+
+    fn forget(&mut self, correlation: i32) {
+        self.waiting.retain(|sent| sent.correlation != correlation);
     }
 
     fn receive_versions(&mut self, waiting: Waiting, body: &[u8]) -> Result<Received, Garbage> {
@@ -316,20 +309,38 @@ impl Protocol {
                     let version = max.min(api.max);
                     (version >= min.max(api.min)).then_some(version)
                 };
-                let versions = APIS.map(common);
-                let vote = version_of(&versions, apis::VOTE);
-                self.versions = Some(versions);
+                self.versions = Some(APIS.map(common));
+                let vote = self.version_of(apis::VOTE);
                 Ok(Received::Open {
-                    pre_vote: vote.is_some_and(|version| version >= PRE_VOTE_SINCE),
+                    pre_vote: vote.is_ok_and(|version| version >= PRE_VOTE_SINCE),
                 })
             }
         }
     }
 }
 
-fn version_of(versions: &[Option<i16>; APIS.len()], api: Api) -> Option<i16> {
-    let at = APIS.iter().position(|it| *it == api)?;
-    versions[at]
+/// Encodes a request: its length, its header, and what `body` appends.
+pub(in crate::client) fn request_frame(
+    (key, version): (i16, i16),
+    header_version: i16,
+    correlation: i32,
+    client_id: Option<StrBytes>,
+    body: impl FnOnce(i16, &mut BytesMut) -> Result<(), CallFault>,
+) -> Result<BytesMut, CallFault> {
+    let header = RequestHeader::default()
+        .with_request_api_key(key)
+        .with_request_api_version(version)
+        .with_correlation_id(correlation)
+        .with_client_id(client_id);
+
+    let mut frame = BytesMut::new();
+    frame.put_i32(0);
+    apis::put(&header, header_version, &mut frame)?;
+    body(version, &mut frame)?;
+
+    let length = i32::try_from(frame.len() - LENGTH_BYTES).map_err(|_| CallFault::Unsupported)?;
+    frame[..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
+    Ok(frame)
 }
 
 /// The length of the response at the start of `bytes`; `None` while it is incomplete.

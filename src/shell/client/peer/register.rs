@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use bytes::BytesMut;
 use kraftd_core::controller::brokers::register_controller::Registration;
 use kraftd_core::node::PeerAnswer;
 use kraftd_core::raft::Peer;
@@ -10,10 +9,11 @@ use kraftd_core::types::ErrorCode;
 use tokio::time::Instant;
 
 use super::connection::{Connection, in_time};
-use super::errors::PeerError;
+use super::errors::{PeerError, other_api};
+use super::protocol::FRAME_BYTES_MAX;
 use super::shared::{PeerSettings, Shared};
-use crate::wire::raft::client_requests::{REGISTER_CONTROLLER, put};
-use crate::wire::raft::client_responses::{Garbage, decode};
+use crate::wire::raft::client_requests::REGISTER_CONTROLLER;
+use crate::wire::raft::client_responses::decode;
 
 /// The time limit for connecting and for the response, which waits for the commit.
 const TIME_MAX: Duration = Duration::from_secs(8);
@@ -30,14 +30,22 @@ pub(super) async fn register(
     };
     let registered = async {
         let client_id = format!("controller-{}", settings.node_id);
-        let opened =
-            Connection::open_as(client_id, &settings, &shared.resolver, (&to.host, to.port));
-        let body = |version, out: &mut BytesMut| put(registration, version, out);
-        opened.await?.send(REGISTER_CONTROLLER, body).await
+        let address = (to.host.as_str(), to.port);
+        let opened = Connection::open_as(
+            client_id,
+            &settings,
+            &shared.resolver,
+            address,
+            FRAME_BYTES_MAX,
+        );
+        let mut connection = opened.await?;
+        connection
+            .send_message(REGISTER_CONTROLLER, registration)
+            .await
     };
     let (version, body) = in_time(Instant::now() + TIME_MAX, registered).await?;
     let PeerAnswer::Registered(code, text) = decode(REGISTER_CONTROLLER, version, body)? else {
-        return Err(Garbage("the response belongs to another API".to_owned()).into());
+        return Err(other_api());
     };
     tracing::debug!(%code, text, "Received the response to the registration");
     Ok(code)

@@ -6,13 +6,14 @@ use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::errors::{PeerError, silent};
+use crate::lock;
 
 /// The most addresses of one host that are tried.
 const ADDRESSES_MAX: usize = 16;
@@ -76,18 +77,14 @@ impl Resolver {
         let limit = known.as_ref().map_or(limit, |_| limit.min(FRESH_WITHIN));
         match timeout(limit, lookup.wait_for(Option::is_some)).await {
             Ok(ended) => (ended.ok().and_then(|it| it.clone()))
-                .unwrap_or_else(|| Err(silent("the lookup of the host failed".to_owned()))),
-            Err(_) => known.ok_or_else(|| silent("host not resolved in time".to_owned())),
+                .unwrap_or_else(|| Err(silent("the lookup of the host failed"))),
+            Err(_) => known.ok_or_else(|| silent("host not resolved in time")),
         }
-    }
-
-    fn hosts(&self) -> MutexGuard<'_, HashMap<(String, u16), Host>> {
-        self.hosts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the running lookup or a new one, and the last known addresses.
     fn look_up(&self, host: &str, port: u16) -> (Lookup, Option<Vec<SocketAddr>>) {
-        let mut hosts = self.hosts();
+        let mut hosts = lock(&self.hosts);
         let key = (host.to_owned(), port);
         let known = match hosts.get(&key) {
             Some(entry) if entry.is_running() => {
@@ -107,9 +104,7 @@ impl Resolver {
         let resolving = (self.resolve)(host.to_owned(), port);
         tokio::spawn(async move {
             sender.send_replace(Some(match resolving.await {
-                Ok(addresses) if addresses.is_empty() => {
-                    Err(silent("the host has no address".to_owned()))
-                }
+                Ok(addresses) if addresses.is_empty() => Err(silent("the host has no address")),
                 Ok(addresses) => Ok(addresses),
                 Err(error) => Err(silent(format!("cannot resolve the host: {error}"))),
             }));

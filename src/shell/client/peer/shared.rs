@@ -1,6 +1,6 @@
 //! What all connections to other controllers share.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kraftd_core::node::Event;
@@ -66,10 +66,4 @@ pub(super) struct Shared {
     pub(super) settings: PeerSettings,
     pub(super) notify: Box<dyn Fn(Event) + Send + Sync>,
     pub(super) resolver: Arc<Resolver>,
-}
-
-/// Locks a mutex even if it is poisoned. Each change under these locks is one step, so a panic
-/// leaves nothing inconsistent.
-pub(in crate::client) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

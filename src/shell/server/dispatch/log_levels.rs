@@ -2,7 +2,7 @@
 //! restart uses those of the command line and the environment again.
 
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use indexmap::IndexMap;
 use kafka_protocol::messages::IncrementalAlterConfigsRequest;
@@ -11,6 +11,7 @@ use kraftd_core::controller::configs::loggers::{self, AlteredLoggers};
 use kraftd_core::keys::loggers::{Change, Loggers};
 use kraftd_core::types::ApiError;
 
+use crate::lock;
 use crate::wire::call::RequestMeta;
 
 /// Applies new levels to everything that is logged from then on.
@@ -40,11 +41,7 @@ impl LogLevels {
     /// The levels in effect.
     #[must_use]
     pub fn current(&self) -> Loggers {
-        self.lock().clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Loggers> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.current).clone()
     }
 
     /// Removes the loggers from a request and changes their levels.
@@ -69,7 +66,7 @@ impl LogLevels {
             return Ok(altered);
         }
 
-        let mut levels = self.lock();
+        let mut levels = lock(&self.current);
         let before = levels.levels();
         for change in changes.values() {
             // Logged while the old levels are in effect.

@@ -108,7 +108,7 @@ impl Service for Dispatch {
         let mut cost = Cost {
             bytes: body.len(),
             // Until a client has logged in, each response decides whether the next one is accepted.
-            blocks_next: peer.login.as_ref().is_some_and(|login| !login.is_idle()),
+            blocks_next: peer.is_logging_in(),
             work: None,
             is_bulk: false,
         };
@@ -134,11 +134,7 @@ impl Service for Dispatch {
         }
 
         // Requests of a login have no long lists.
-        let must_log_in = peer
-            .login
-            .as_ref()
-            .is_some_and(|login| !login.has_session());
-        if must_log_in && 2 * decoded > FREE_BYTES {
+        if peer.must_log_in() && 2 * decoded > FREE_BYTES {
             return Err(garbage(format!(
                 "{} has too many items for a request before authentication",
                 api.name
@@ -379,13 +375,9 @@ impl Dispatch {
         } = &mut *request
         {
             let is_allowed = || {
-                let cluster_action = (Operation::ClusterAction, Resource::Cluster);
-                permissions::allows(
-                    cluster_action,
-                    meta,
-                    &self.core.published(),
-                    Audit::AllowedAndDenied,
-                )
+                let published = self.core.published();
+                let action = (Operation::ClusterAction, Resource::Cluster);
+                permissions::allows(action, meta, &published, Audit::AllowedAndDenied)
             };
             match self.levels.take(meta, alter, is_allowed) {
                 Err(error) => return Response::Ready(responder.reject(&error)),
@@ -439,25 +431,20 @@ impl Dispatch {
                 let levels = self.levels.current();
                 let requester = meta.requester();
                 let response = describe::describe(image, settings, &levels, requester, &request);
-                responder.respond_or_reject(
-                    response
-                        .inspect(|described| refused::check_described(&meta.context, described)),
-                )
+                if let Ok(described) = &response {
+                    refused::check_described(&meta.context, described);
+                }
+                responder.respond_or_reject(response)
             }
             Local::DescribeDelegationToken(request) => {
                 let version = meta.version;
                 let context = &meta.context;
                 let allows = |operation, resource: Resource<'_>| {
-                    permissions::allows(
-                        (operation, resource),
-                        meta,
-                        &published,
-                        Audit::AllowedAndDenied,
-                    )
+                    let action = (operation, resource);
+                    permissions::allows(action, meta, &published, Audit::AllowedAndDenied)
                 };
-                responder.respond_or_reject(tokens::describe(
-                    image, settings, version, context, &request, allows,
-                ))
+                let tokens = tokens::describe(image, settings, version, context, &request, allows);
+                responder.respond_or_reject(tokens)
             }
             Local::DescribeUserScramCredentials(request) => {
                 responder.respond_or_reject(scram::describe(image, &request))

@@ -88,12 +88,8 @@ pub(crate) fn check_cluster(
     meta: &RequestMeta<'_>,
     published: &PublishedState,
 ) -> Result<(), ApiError> {
-    if allows(
-        (operation, Resource::Cluster),
-        meta,
-        published,
-        Audit::AllowedAndDenied,
-    ) {
+    let action = (operation, Resource::Cluster);
+    if allows(action, meta, published, Audit::AllowedAndDenied) {
         return Ok(());
     }
 

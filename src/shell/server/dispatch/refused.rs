@@ -34,13 +34,11 @@ const USUAL: [ErrorCode; 9] = [
 ];
 
 fn attempt(context: &Context, stage: Stage, node: Option<NodeId>, reason: String) -> Attempt {
+    let address = context.client_address.map(|ip| ip.to_string());
     Attempt {
         stage,
         listener: context.listener.clone(),
-        address: context
-            .client_address
-            .map(|it| it.to_string())
-            .unwrap_or_default(),
+        address: address.unwrap_or_default(),
         principal: context.principal.to_string(),
         node: node.filter(|id| (NodeId(0)..NodeId::FIRST_OBSERVER).contains(id)),
         reason,
@@ -55,21 +53,15 @@ pub(super) fn denied(context: &Context, operation: Operation, resource: &str) {
     }
 
     // The client id of a node is its id, for fetches with a prefix.
-    let id = context
-        .client_id
-        .trim_start_matches("raft-client-")
-        .parse()
-        .ok();
     let node = if operation == Operation::ClusterAction {
-        id.map(NodeId)
+        let id = context.client_id.trim_start_matches("raft-client-");
+        id.parse().ok().map(NodeId)
     } else {
         None
     };
 
-    let reason = format!(
-        "the principal lacks {} on {resource}",
-        operation_name(operation.code())
-    );
+    let operation = operation_name(operation.code());
+    let reason = format!("the principal lacks {operation} on {resource}");
     let attempt = attempt(context, Stage::Authorization, node, reason);
     refusals().add(attempt, Duration::ZERO, Instant::now());
 }
@@ -90,7 +82,10 @@ fn check_items<'a>(
             is(ErrorCode::ClusterAuthorizationFailed).then(|| "the cluster".to_owned())
         }
     });
-    resource.inspect(|it| denied(context, operation, it));
+
+    if let Some(resource) = resource {
+        denied(context, operation, &resource);
+    }
 }
 
 /// Records the first item of a response that a rule has refused. Only messages about topics and
@@ -138,27 +133,22 @@ fn check_failures(context: &Context, reply: &Reply) {
         }
         _ => None,
     };
-    if let Some((code, name, message)) = failure {
-        let object = (!name.is_empty()).then(|| format!(" for '{}'", quote(name)));
-        let why = message.unwrap_or_else(|| ErrorCode::of(code).name());
-        let reason = format!(
-            "{}{} failed: {why}",
-            context.api_name,
-            object.unwrap_or_default()
-        );
-        refusals().add(
-            attempt(context, Stage::Request, None, reason),
-            REQUEST_GRACE,
-            Instant::now(),
-        );
-    }
+    let Some((code, name, message)) = failure else {
+        return;
+    };
+
+    let object = (!name.is_empty()).then(|| format!(" for '{}'", quote(name)));
+    let object = object.unwrap_or_default();
+    let why = message.unwrap_or_else(|| ErrorCode::of(code).name());
+    let reason = format!("{}{object} failed: {why}", context.api_name);
+    let attempt = attempt(context, Stage::Request, None, reason);
+    refusals().add(attempt, REQUEST_GRACE, Instant::now());
 }
 
+/// Records the first denied resource of a DescribeConfigs response.
 pub(super) fn check_described(context: &Context, response: &DescribeConfigsResponse) {
-    let items = response
-        .results
-        .iter()
-        .map(|it| (it.error_code, &*it.resource_name));
+    let results = response.results.iter();
+    let items = results.map(|result| (result.error_code, &*result.resource_name));
     check_items(context, Operation::DescribeConfigs, items);
 }
 
@@ -166,30 +156,25 @@ pub(super) fn check_described(context: &Context, response: &DescribeConfigsRespo
 /// code.
 fn check_cluster_id(meta: &RequestMeta<'_>, request: &raft::Request) {
     let (cluster_id, node) = match request {
-        raft::Request::Fetch(it) => (&it.cluster_id, it.replica.id),
-        raft::Request::Vote(it) | raft::Request::StatusQuery(it) => {
-            (&it.cluster_id, it.candidate.id)
+        raft::Request::Fetch(fetch) => (&fetch.cluster_id, fetch.replica.id),
+        raft::Request::Vote(vote) | raft::Request::StatusQuery(vote) => {
+            (&vote.cluster_id, vote.candidate.id)
         }
-        raft::Request::BeginQuorumEpoch(it) => (&it.cluster_id, it.leader_id),
+        raft::Request::BeginQuorumEpoch(begin) => (&begin.cluster_id, begin.leader_id),
         _ => return,
     };
     let own = &meta.settings.cluster_id;
-    let Some(other) = cluster_id.as_ref().filter(|it| *it != own) else {
+    let Some(other) = cluster_id.as_ref().filter(|id| *id != own) else {
         return;
     };
-    let reason = format!(
-        "its cluster id is '{}', but this cluster has '{own}'",
-        quote(other)
-    );
+
+    let other = quote(other);
+    let reason = format!("its cluster id is '{other}', but this cluster has '{own}'");
     let attempt = attempt(&meta.context, Stage::Fetch, Some(node), reason);
     if refusals().add(attempt.clone(), Duration::ZERO, Instant::now()) {
-        let Attempt {
-            address, reason, ..
-        } = attempt;
-        tracing::warn!(
-            "Refused {} of node {node} at {address}: {reason}",
-            meta.context.api_name
-        );
+        let api = meta.context.api_name;
+        let (address, reason) = (attempt.address, attempt.reason);
+        tracing::warn!("Refused {api} of node {node} at {address}: {reason}");
     }
 }
 
@@ -206,8 +191,8 @@ impl Sender {
     pub(super) fn of(meta: &RequestMeta<'_>, request: &Request) -> Option<Box<Self>> {
         let broker = match request {
             Request::Controller { request, .. } => match request {
-                controller::Request::BrokerRegistration(it) => Some(NodeId(it.broker_id.0)),
-                controller::Request::BrokerHeartbeat(it) => Some(NodeId(it.broker_id)),
+                controller::Request::BrokerRegistration(body) => Some(NodeId(body.broker_id.0)),
+                controller::Request::BrokerHeartbeat(body) => Some(NodeId(body.broker_id)),
                 controller::Request::AlterPartition(_) => return None,
                 _ => None,
             },
@@ -239,10 +224,8 @@ impl Sender {
     fn check_broker(&self, error: &ApiError) {
         // After a crash, the new process must wait for the end of the old session.
         let restart = self.session + Duration::from_secs(1);
-        let message = error
-            .message
-            .as_deref()
-            .unwrap_or_else(|| error.code.name());
+        let message = error.message.as_deref();
+        let message = message.unwrap_or_else(|| error.code.name());
         let (grace, reason) = match error.code {
             ErrorCode::DuplicateBrokerRegistration => {
                 (restart, "another running broker has the same node.id")
@@ -257,34 +240,34 @@ impl Sender {
             | ErrorCode::UnsupportedVersion => (Duration::ZERO, message),
             _ => return,
         };
-        let attempt = attempt(
-            &self.context,
-            Stage::Registration,
-            self.broker,
-            reason.to_owned(),
-        );
+
+        let reason = reason.to_owned();
+        let attempt = attempt(&self.context, Stage::Registration, self.broker, reason);
         refusals().add(attempt, grace, Instant::now());
     }
 
     fn check_reply(&self, reply: &Reply) {
         check_failures(&self.context, reply);
+
         macro_rules! check {
             ($operation:ident, $items:expr, $name:ident) => {{
-                let items = $items.iter().map(|it| (it.error_code, it.$name.as_str()));
+                let items = $items
+                    .iter()
+                    .map(|one| (one.error_code, one.$name.as_str()));
                 check_items(&self.context, Operation::$operation, items);
             }};
         }
         match reply {
-            Reply::CreateTopics(it) => check!(Create, it.topics, name),
-            Reply::CreatePartitions(it) => check!(Alter, it.results, name),
-            Reply::AlterConfigs(it) => check!(AlterConfigs, it.responses, resource_name),
-            Reply::IncrementalAlterConfigs(it) => check!(AlterConfigs, it.responses, resource_name),
-            Reply::DeleteTopics(it) => {
-                let items = it.responses.iter().map(|it| {
-                    (
-                        it.error_code,
-                        it.name.as_ref().map_or("(given by id)", |it| it.as_str()),
-                    )
+            Reply::CreateTopics(all) => check!(Create, all.topics, name),
+            Reply::CreatePartitions(all) => check!(Alter, all.results, name),
+            Reply::AlterConfigs(all) => check!(AlterConfigs, all.responses, resource_name),
+            Reply::IncrementalAlterConfigs(all) => {
+                check!(AlterConfigs, all.responses, resource_name)
+            }
+            Reply::DeleteTopics(all) => {
+                let items = all.responses.iter().map(|topic| {
+                    let name = topic.name.as_ref().map(|name| name.as_str());
+                    (topic.error_code, name.unwrap_or("(given by id)"))
                 });
                 check_items(&self.context, Operation::Delete, items);
             }

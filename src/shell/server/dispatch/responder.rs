@@ -112,11 +112,8 @@ impl Responder {
     fn downgrade(&self, out: &mut BytesMut, header_bytes: usize) -> anyhow::Result<()> {
         if self.api.serves(self.version) && self.version < self.api.min {
             let body = out.split_off(header_bytes).freeze();
-            out.put(old_versions::downgrade_response(
-                self.api,
-                self.version,
-                body,
-            )?);
+            let body = old_versions::downgrade_response(self.api, self.version, body)?;
+            out.put(body);
         }
         Ok(())
     }

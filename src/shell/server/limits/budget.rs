@@ -11,11 +11,13 @@
 //! and fetches.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep_until, timeout};
+
+use crate::lock;
 
 /// How much memory each request may use without counting against the budget.
 pub(crate) const FREE_BYTES: usize = 8 * 1024;
@@ -135,10 +137,6 @@ pub(crate) async fn wait_for<T>(
     }
 }
 
-fn lock(stalls: &Mutex<Stalls>) -> MutexGuard<'_, Stalls> {
-    stalls.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Budget {
     /// A budget of `bytes`, or the default, and always enough for one frame of the largest size.
     pub(crate) fn new(bytes: Option<u64>, frame_bytes_max: usize) -> Self {
@@ -190,19 +188,22 @@ impl Budget {
         if stalls.evicted.is_some_and(|at| !is_old(at)) {
             return;
         }
-        let old = stalls.entries.iter().filter(|(key, _)| is_old(key.0));
-        let mut evicted: Vec<_> = old.map(|(key, (stalled, _))| (*stalled, *key)).collect();
-        if evicted
+
+        let old = stalls
+            .entries
             .iter()
-            .any(|(stalled, _)| *stalled == Stalled::Response)
-        {
-            evicted.retain(|(stalled, _)| *stalled == Stalled::Response);
+            .filter(|((since, _), _)| is_old(*since));
+        let mut evicted: Vec<_> = old.map(|(key, (stalled, _))| (*stalled, *key)).collect();
+        let is_response = |(stalled, _): &(Stalled, _)| *stalled == Stalled::Response;
+        if evicted.iter().any(is_response) {
+            evicted.retain(is_response);
         } else {
             evicted.truncate(1);
         }
+
         for (_, key) in &evicted {
-            if let Some((_, evicted)) = stalls.entries.remove(key) {
-                evicted.notify_one();
+            if let Some((_, signal)) = stalls.entries.remove(key) {
+                signal.notify_one();
             }
         }
         if !evicted.is_empty() {

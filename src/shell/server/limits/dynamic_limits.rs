@@ -18,10 +18,10 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::{Rate, Slots, hosts};
+use super::{ListenerLimits, hosts};
 use crate::config::{self, Provided};
 use crate::server::dispatch::Dispatch;
-use crate::server::listener::{BoundListener, Shared};
+use crate::server::listener::Shared;
 
 /// How often the metadata is compared with the limits in use.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -34,22 +34,14 @@ const OVERRIDES: &str = "max.connections.per.ip.overrides";
 
 /// Keeps the limits of all listeners current.
 pub(in crate::server) struct DynamicLimits {
-    shared: Arc<Shared<Dispatch>>,
-    listeners: Vec<ListenerLimits>,
-    sockets: config::Sockets,
-    providers: Provided,
+    pub(in crate::server) shared: Arc<Shared<Dispatch>>,
+    pub(in crate::server) listeners: Vec<Arc<ListenerLimits>>,
+    pub(in crate::server) sockets: config::Sockets,
+    pub(in crate::server) providers: Provided,
 }
 
 /// The dynamic limits that have variables, by their text, with what they resolve to.
 type Resolved = BTreeMap<String, Option<String>>;
-
-struct ListenerLimits {
-    /// The prefix of this listener's configs.
-    prefix: String,
-    slots: Arc<Slots>,
-    rate: Arc<Rate>,
-    file_limits: (u32, u32),
-}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Values {
@@ -93,13 +85,11 @@ fn values(
     let overrides = dynamic(image, node, OVERRIDES).find_map(|text| match resolved.get(text) {
         None => config::per_ip_overrides(text).ok(),
         // The lookup of a host name would send the provider's value to a name server.
-        Some(value) => config::per_ip_overrides(value.as_deref()?)
-            .ok()
-            .filter(|entries| {
-                entries
-                    .iter()
-                    .all(|(host, _)| host.parse::<IpAddr>().is_ok())
-            }),
+        Some(value) => {
+            let entries = config::per_ip_overrides(value.as_deref()?).ok()?;
+            let is_address = |(host, _): &(String, u32)| host.parse::<IpAddr>().is_ok();
+            entries.iter().all(is_address).then_some(entries)
+        }
     });
     let mut values = Values {
         connections: limit(MAX, sockets.connections_max),
@@ -195,7 +185,7 @@ fn warnings(
     warnings.chain(unresolved).collect()
 }
 
-fn log_change(values: &Values, listeners: &[ListenerLimits], resolved: &Resolved) {
+fn log_change(values: &Values, listeners: &[Arc<ListenerLimits>], resolved: &Resolved) {
     if !resolved.is_empty() {
         return tracing::info!("Connection limits changed; some come from config providers");
     }
@@ -215,26 +205,6 @@ fn log_change(values: &Values, listeners: &[ListenerLimits], resolved: &Resolved
 }
 
 impl DynamicLimits {
-    pub(in crate::server) fn new(
-        shared: &Arc<Shared<Dispatch>>,
-        bound: &[BoundListener],
-        sockets: &config::Sockets,
-        providers: Provided,
-    ) -> Self {
-        let listener = |bound: &BoundListener| ListenerLimits {
-            prefix: format!("listener.name.{}.", bound.name.to_lowercase()),
-            slots: Arc::clone(&bound.slots),
-            rate: Arc::clone(&bound.rate),
-            file_limits: bound.file_limits,
-        };
-        Self {
-            shared: Arc::clone(shared),
-            listeners: bound.iter().map(listener).collect(),
-            sockets: sockets.clone(),
-            providers,
-        }
-    }
-
     /// Applies changes until `stop` becomes true.
     pub(in crate::server) async fn run(self, mut stop: watch::Receiver<bool>) {
         let dispatch = &self.shared.service;
@@ -307,10 +277,9 @@ impl DynamicLimits {
             listener.slots.set_max(*max);
             listener.rate.set(*rate);
         }
-        limits.set_by_ip(
-            values.per_ip,
-            hosts::resolve_limits(&values.overrides).await,
-        );
+
+        let overrides = hosts::resolve_limits(&values.overrides).await;
+        limits.set_by_ip(values.per_ip, overrides);
     }
 }
 

@@ -42,22 +42,16 @@ pub(crate) fn has_names(request: &mut Request) -> bool {
 
 /// Looks up the names in quotas and adds the unknown ones to the request. False on a timeout.
 pub(crate) async fn resolve_quotas(request: &mut Request) -> bool {
-    let Some(AlterClientQuotas {
-        body,
-        unknown_hosts,
-    }) = quotas(request)
-    else {
+    let Some(quotas) = quotas(request) else {
         return true;
     };
+
     let lookups = async {
-        for name in names(body, Form::Name) {
-            if lookup(name.clone())
-                .await
-                .is_ok_and(|found| !found.is_empty())
-            {
-                continue;
+        for name in names(&quotas.body, Form::Name) {
+            let addresses = lookup(name.clone()).await.unwrap_or_default();
+            if addresses.is_empty() {
+                quotas.unknown_hosts.insert(name);
             }
-            unknown_hosts.insert(name);
         }
     };
     timeout(REQUEST_TIME_MAX, lookups).await.is_ok()

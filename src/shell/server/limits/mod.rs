@@ -10,20 +10,17 @@ pub(super) mod hosts;
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::lock;
 use crate::open_files::OpenFiles;
 
 /// The window of the rate limit. All connections that one window allows may be created at once.
 const RATE_WINDOW: Duration = Duration::from_secs(1);
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// The limits that all listeners share.
 #[derive(Debug)]
@@ -33,6 +30,17 @@ pub(crate) struct Limits {
     pub(crate) files: OpenFiles,
     pub(crate) rate: Rate,
     by_ip: Mutex<ByIp>,
+}
+
+/// The limits of one listener.
+#[derive(Debug)]
+pub(crate) struct ListenerLimits {
+    /// The prefix of this listener's configs.
+    pub(crate) prefix: String,
+    pub(crate) slots: Arc<Slots>,
+    pub(crate) rate: Rate,
+    /// The listener's connection limit and connection rate limit in the static config.
+    pub(crate) file_limits: (u32, u32),
 }
 
 #[derive(Debug)]
