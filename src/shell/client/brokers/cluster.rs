@@ -117,6 +117,7 @@ impl Connection {
         names: &[String],
     ) -> Result<Vec<String>, PeerError> {
         let response = self.list_named(names).await?;
+
         let closed = response.topics.iter().filter(|topic| {
             topic.topic_authorized_operations & (1 << operation as i32) == 0
                 && topic.error_code != ErrorCode::UnknownTopicOrPartition.code()

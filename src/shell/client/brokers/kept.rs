@@ -15,6 +15,7 @@ use crate::lock;
 /// An unused connection is closed after one to two times this duration.
 const IDLE: Duration = Duration::from_secs(15);
 
+/// A registration of a broker, and the kind of sample. Each has its own connection.
 type Purpose = (NodeId, BrokerEpoch, Discriminant<Wanted>);
 
 pub(super) struct Kept {
@@ -33,7 +34,8 @@ impl Kept {
     }
 
     pub(super) fn take(&self, purpose: Purpose) -> Option<Identified> {
-        lock(&self.connections).remove(&purpose).map(|it| it.1)
+        let (_, connection) = lock(&self.connections).remove(&purpose)?;
+        Some(connection)
     }
 
     /// Keeps a connection for the next query, or closes it if too many are kept.
@@ -42,17 +44,17 @@ impl Kept {
         if all.len() < self.count_max {
             all.insert(purpose, (Instant::now(), connection));
         }
+
         self.sweeper.call_once(|| {
-            let kept = Arc::downgrade(self);
+            let weak = Arc::downgrade(self);
             tokio::spawn(async move {
-                while kept.upgrade().map(|it| it.close_unused()).is_some() {
+                while let Some(kept) = weak.upgrade() {
+                    lock(&kept.connections).retain(|_, (since, _)| since.elapsed() < IDLE);
+                    // The sleeping task must not keep the connections open.
+                    drop(kept);
                     sleep(IDLE).await;
                 }
             });
         });
-    }
-
-    fn close_unused(&self) {
-        lock(&self.connections).retain(|_, it| it.0.elapsed() < IDLE);
     }
 }

@@ -1,4 +1,4 @@
-//! Requests for what a broker tells any client: partitions, reassignments, settings and disks.
+//! Requests for what a broker tells any client: partitions, reassignments, configs and disks.
 
 use std::collections::BTreeMap;
 
@@ -51,12 +51,12 @@ impl Connection {
         let request =
             m::DescribeLogDirsRequest::default().with_topics((!with_sizes).then(Vec::new));
         let shape = std::slice::from_ref(&shapes::DIRECTORIES_RESPONSE);
-        let response: m::DescribeLogDirsResponse = self
-            .call_large(apis::DESCRIBE_DIRECTORIES, &request, shape)
-            .await?;
+        let response = self.call_large(apis::DESCRIBE_DIRECTORIES, &request, shape);
+        let response: m::DescribeLogDirsResponse = response.await?;
         if response.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
             return Ok(None);
         }
+
         let all: Option<Vec<_>> = response.results.iter().map(directory).collect();
         match all.filter(|all| (1..=DIRECTORIES_MAX).contains(&all.len())) {
             Some(all) => Ok(Some(all)),
@@ -110,16 +110,16 @@ impl Connection {
     ) -> Result<Result<Reassignments, ErrorCode>, PeerError> {
         let request = m::ListPartitionReassignmentsRequest::default().with_topics(None);
         let shape = std::slice::from_ref(&shapes::REASSIGNMENTS_RESPONSE);
-        let response: m::ListPartitionReassignmentsResponse = self
-            .call_large(apis::LIST_REASSIGNMENTS, &request, shape)
-            .await?;
+        let response = self.call_large(apis::LIST_REASSIGNMENTS, &request, shape);
+        let response: m::ListPartitionReassignmentsResponse = response.await?;
         if response.error_code != 0 {
             return Ok(Err(ErrorCode::of(response.error_code)));
         }
+
         let all = response.topics.iter().flat_map(|topic| {
-            topic.partitions.iter().map(|it| {
-                let lists = [ids(&it.adding_replicas), ids(&it.removing_replicas)];
-                ((topic.name.to_string(), it.partition_index), lists)
+            topic.partitions.iter().map(|listed| {
+                let lists = [ids(&listed.adding_replicas), ids(&listed.removing_replicas)];
+                ((topic.name.to_string(), listed.partition_index), lists)
             })
         });
         Ok(Ok(all.collect()))
@@ -158,7 +158,7 @@ impl Connection {
         Ok(names.iter().map(code_of).collect())
     }
 
-    /// The settings of the topics of `question`. The broker logs no denial for a topic that the
+    /// The configs of the topics of `question`. The broker logs no denial for a topic that the
     /// user may describe.
     pub async fn list_topic_settings(
         &mut self,
@@ -169,13 +169,14 @@ impl Connection {
             .await?;
         let open = question.topics.iter().filter(|name| !closed.contains(name));
         let open = Vec::from_iter(open.cloned());
+
         let mut found = self.list_settings(configs::TOPIC, &open, question).await?;
         let denial = |name| (name, Err(ErrorCode::TopicAuthorizationFailed));
         found.extend(closed.into_iter().map(denial));
         Ok(found)
     }
 
-    /// The settings of resources, by name.
+    /// The configs of resources, by name.
     pub(super) async fn list_settings(
         &mut self,
         kind: i8,
@@ -301,7 +302,7 @@ fn layer((key, value, source): (&StrBytes, &Option<StrBytes>, i8)) -> Option<Lay
 }
 
 pub(super) fn ids(brokers: &[m::BrokerId]) -> Vec<i32> {
-    brokers.iter().map(|it| it.0).collect()
+    brokers.iter().map(|id| id.0).collect()
 }
 
 /// The directory id of each replica: the lost directory if it is offline, else unassigned.
@@ -317,18 +318,18 @@ pub(super) fn directories(replicas: &[m::BrokerId], offline: &[m::BrokerId]) -> 
 
 fn record(
     topic_id: Uuid,
-    it: &described::DescribeTopicPartitionsResponsePartition,
+    listed: &described::DescribeTopicPartitionsResponsePartition,
 ) -> PartitionRecord {
     PartitionRecord {
         topic_id,
-        partition_id: it.partition_index,
-        replicas: ids(&it.replica_nodes),
-        isr: ids(&it.isr_nodes),
-        leader: it.leader_id.0,
-        leader_epoch: it.leader_epoch,
-        directories: directories(&it.replica_nodes, &it.offline_replicas),
-        eligible_leader_replicas: it.eligible_leader_replicas.as_deref().map(ids),
-        last_known_elr: it.last_known_elr.as_deref().map(ids),
+        partition_id: listed.partition_index,
+        replicas: ids(&listed.replica_nodes),
+        isr: ids(&listed.isr_nodes),
+        leader: listed.leader_id.0,
+        leader_epoch: listed.leader_epoch,
+        directories: directories(&listed.replica_nodes, &listed.offline_replicas),
+        eligible_leader_replicas: listed.eligible_leader_replicas.as_deref().map(ids),
+        last_known_elr: listed.last_known_elr.as_deref().map(ids),
         ..PartitionRecord::default()
     }
 }

@@ -47,7 +47,7 @@ pub const PARALLEL_QUERIES_MAX: usize = 32;
 pub struct Target {
     pub id: NodeId,
     /// The epoch, and whether the broker is fenced: a starting broker does not listen yet.
-    state: (BrokerEpoch, bool),
+    registration: (BrokerEpoch, bool),
     address: Result<HostPort, Reason>,
     needs_proof: bool,
 }
@@ -58,7 +58,7 @@ impl Target {
     pub fn listed(id: NodeId, address: HostPort) -> Self {
         Self {
             id,
-            state: Default::default(),
+            registration: Default::default(),
             address: Ok(address),
             needs_proof: false,
         }
@@ -77,9 +77,10 @@ impl Target {
     }
 }
 
+/// The connections and the backoff of one broker. They last until its `Target::registration` changes.
 #[derive(Default)]
-struct Line {
-    state: (BrokerEpoch, bool),
+struct BrokerState {
+    registration: (BrokerEpoch, bool),
     idle: Vec<Identified>,
     pause: Pause,
     /// Whether the broker has denied access to its configs, and has logged that denial.
@@ -91,7 +92,7 @@ struct Line {
 pub struct Pool {
     pub(super) client: BrokerClient,
     disks_timeout: Duration,
-    lines: Mutex<HashMap<NodeId, Line>>,
+    brokers: Mutex<HashMap<NodeId, BrokerState>>,
     idle_max: usize,
 }
 
@@ -114,7 +115,7 @@ impl Pool {
                 cluster_id,
                 listener,
             },
-            lines: Mutex::default(),
+            brokers: Mutex::default(),
             // A new connection for each query would cost the brokers many logins.
             idle_max: (OpenFiles::raise().kept_max() as usize / 2).max(3 * IDLE_PER_BROKER),
         }
@@ -127,7 +128,7 @@ impl Pool {
         let wanted = listener.unwrap_or_else(|| client.settings.protocol().name());
         Target {
             id: broker.id,
-            state: (broker.epoch, broker.fenced),
+            registration: (broker.epoch, broker.fenced),
             address: address.ok_or_else(|| Reason::NoListener(wanted.to_owned())),
             needs_proof: true,
         }
@@ -164,16 +165,17 @@ impl Pool {
     /// Sends `question` to a broker. Once the broker has denied access to its configs, a question
     /// about them only checks that it responds.
     pub async fn describe(&self, to: &Target, question: &Question) -> Described {
-        let (_, is_fenced) = to.state;
+        let (_, is_fenced) = to.registration;
         let mut open = self.take(to).await.map_err(|why| match why {
             // A process that has not proven its id is no sign of life.
             Reason::Denied(_) if is_fenced => Reason::Other(why.to_string()),
             _ => why,
         })?;
-        let hides = self.line(to, |line| line.hides_settings);
+
+        let hides = self.with_state(to, |known| known.hides_settings);
         let result = describe(&mut open.connection, to.id, question, hides).await;
         let found = self.finish(to, open, result)?;
-        self.line(to, |line| line.hides_settings |= found.is_none());
+        self.with_state(to, |known| known.hides_settings |= found.is_none());
         found.ok_or(Reason::Denied(Right::DescribeConfigs))
     }
 
@@ -237,37 +239,38 @@ impl Pool {
 
     /// Shortens each backoff, so that a new ACL or new credentials soon take effect.
     pub fn forget_refusals(&self) {
-        for line in lock(&self.lines).values_mut() {
-            line.hides_settings = false;
-            if let Some((end, _)) = &mut line.failure {
+        for known in lock(&self.brokers).values_mut() {
+            known.hides_settings = false;
+            if let Some((end, _)) = &mut known.failure {
                 *end = (*end).min(Instant::now() + RETRY);
             }
         }
     }
 
-    fn line<T>(&self, to: &Target, work: impl FnOnce(&mut Line) -> T) -> T {
-        let mut lines = lock(&self.lines);
-        let line = lines.entry(to.id).or_default();
-        if line.state != to.state {
-            *line = Line {
-                state: to.state,
-                ..Line::default()
+    fn with_state<T>(&self, to: &Target, work: impl FnOnce(&mut BrokerState) -> T) -> T {
+        let mut brokers = lock(&self.brokers);
+        let known = brokers.entry(to.id).or_default();
+        if known.registration != to.registration {
+            *known = BrokerState {
+                registration: to.registration,
+                ..BrokerState::default()
             };
         }
-        work(line)
+        work(known)
     }
 
     /// The broker's last failure, if its backoff has not ended yet.
     pub(super) fn failure(&self, to: &Target) -> Option<Reason> {
-        let (end, why) = self.line(to, |line| line.failure.clone())?;
+        let (end, why) = self.with_state(to, |known| known.failure.clone())?;
         (Instant::now() < end).then_some(why)
     }
 
     pub(super) fn idle(&self, to: &Target) -> Option<Identified> {
-        let open = self.line(to, |line| line.idle.pop());
+        let open = self.with_state(to, |known| known.idle.pop());
         open.filter(|open| open.connection.is_logged_in())
     }
 
+    /// Takes an idle connection or opens a new one, unless the broker is in its backoff.
     async fn take(&self, to: &Target) -> Result<Identified, Reason> {
         if let Some(why) = self.failure(to) {
             return Err(why);
@@ -288,34 +291,43 @@ impl Pool {
         opened.map_err(|failed| self.fail(to, failed))
     }
 
+    /// Starts the broker's backoff, and closes its idle connections.
     pub(super) fn fail(&self, to: &Target, failed: FailedQuery) -> Reason {
         let is_refusal = failed.failure.is_refusal();
         let address = to.address.as_ref().map(ToString::to_string);
         let why = failed.into_reason(address.unwrap_or_default());
 
-        let mut lines = lock(&self.lines);
-        if let Some(line) = lines.get_mut(&to.id).filter(|line| line.state == to.state) {
-            let pause = Duration::from_millis(line.pause.next_ms(is_refusal));
-            line.failure = Some((Instant::now() + pause, why.clone()));
-            line.idle.clear();
+        let mut brokers = lock(&self.brokers);
+        if let Some(known) = brokers
+            .get_mut(&to.id)
+            .filter(|known| known.registration == to.registration)
+        {
+            let pause = Duration::from_millis(known.pause.next_ms(is_refusal));
+            known.failure = Some((Instant::now() + pause, why.clone()));
+            known.idle.clear();
         }
         why
     }
 
     /// Keeps a connection that has worked.
     pub(super) fn keep(&self, to: &Target, open: Identified) {
-        let mut lines = lock(&self.lines);
+        let mut brokers = lock(&self.brokers);
         // A broker gets further connections only while each other broker can have one.
-        let idle = lines.values().map(|line| line.idle.len());
+        let idle = brokers.values().map(|known| known.idle.len());
         let has_slot = idle.sum::<usize>() < self.idle_max;
-        let share = (self.idle_max / lines.len().max(1)).clamp(1, IDLE_PER_BROKER);
-        if let Some(line) = lines.get_mut(&to.id).filter(|line| line.state == to.state) {
-            (line.pause, line.failure) = Default::default();
-            line.idle
-                .extend((has_slot && line.idle.len() < share).then_some(open));
+        let share = (self.idle_max / brokers.len().max(1)).clamp(1, IDLE_PER_BROKER);
+        if let Some(known) = brokers
+            .get_mut(&to.id)
+            .filter(|known| known.registration == to.registration)
+        {
+            (known.pause, known.failure) = Default::default();
+            if has_slot && known.idle.len() < share {
+                known.idle.push(open);
+            }
         }
     }
 
+    /// Ends a query: keeps the connection after a success, or else starts the backoff.
     fn finish<T>(
         &self,
         to: &Target,
@@ -340,6 +352,7 @@ async fn describe(
         offset: connection.describe_features().await?.epoch,
         ..Description::default()
     };
+
     if !question.topics.is_empty() {
         found.topics = connection.list_topic_settings(question).await?;
         return Ok(Some(found));
@@ -347,6 +360,7 @@ async fn describe(
     if hides_settings {
         return Ok(None);
     }
+
     let name = id.to_string();
     let mut all = connection
         .list_settings(configs::BROKER, std::slice::from_ref(&name), question)

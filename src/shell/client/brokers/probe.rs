@@ -87,23 +87,24 @@ pub async fn port_states(ports: Vec<(NodeId, HostPort)>) -> Vec<(NodeId, HostPor
 /// listener of another broker accepts, which shows that the network path is open. A restarted
 /// broker fetches long before it listens.
 pub fn closed_brokers(image: &Image) -> impl Future<Output = BTreeSet<NodeId>> + use<> {
-    let brokers = image.brokers().values().filter(|it| it.is_active());
-    let endpoints =
-        brokers.flat_map(|broker| broker.endpoints.iter().map(|it| (broker.id, it.clone())));
-    let endpoints = Vec::from_iter(endpoints);
+    let mut endpoints = Vec::new();
+    for broker in image.brokers().values().filter(|broker| broker.is_active()) {
+        endpoints.extend(broker.endpoints.iter().map(|own| (broker.id, own.clone())));
+    }
+
     async move {
-        let probes = endpoints
-            .into_iter()
-            .map(|(id, it)| async move { (id, probe(&it.host, it.port, None).await, it.name) });
-        let all = JoinSet::from_iter(probes).join_all().await;
-        let with = |state| all.iter().filter(move |it| it.1 == state);
-        let (open, names): (BTreeSet<_>, BTreeSet<_>) =
-            with(PortState::Accepts).map(|it| (it.0, &it.2)).unzip();
-        let closed = with(PortState::Refuses).filter(|it| names.contains(&it.2));
-        closed
-            .map(|it| it.0)
-            .filter(|id| !open.contains(id))
-            .collect()
+        let probes = endpoints.into_iter().map(|(id, endpoint)| async move {
+            let state = probe(&endpoint.host, endpoint.port, None).await;
+            (state, id, endpoint.name)
+        });
+        let results = JoinSet::from_iter(probes).join_all().await;
+        let with = |wanted| results.iter().filter(move |(state, ..)| *state == wanted);
+
+        let accepting = with(PortState::Accepts).map(|(_, id, listener)| (*id, listener));
+        let (open, reachable): (BTreeSet<_>, BTreeSet<_>) = accepting.unzip();
+        let closed = with(PortState::Refuses)
+            .filter(|(_, id, listener)| reachable.contains(listener) && !open.contains(id));
+        closed.map(|(_, id, _)| *id).collect()
     }
 }
 

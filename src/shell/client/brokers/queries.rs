@@ -115,6 +115,7 @@ impl Queries {
         )))
     }
 
+    /// Runs a query within the limits of slots, of queries to one broker, and of time.
     async fn limit(
         &self,
         broker: (NodeId, BrokerEpoch),
@@ -122,6 +123,7 @@ impl Queries {
     ) -> LogEnds {
         let late = || QueryFailure::Failed("no response in time".to_owned());
         let _running = self.admit(broker).ok_or_else(late)?;
+
         let limited = async {
             let slot = self.first.acquire().await.ok()?;
             tokio::select! {
@@ -133,9 +135,10 @@ impl Queries {
         ends.ok().flatten().ok_or_else(late)?
     }
 
+    /// Counts a query until the result is dropped. Returns `None` if the broker has too many.
     fn admit(&self, broker: (NodeId, BrokerEpoch)) -> Option<Arc<()>> {
         let mut brokers = lock(&self.brokers);
-        brokers.retain(|_, it| it.strong_count() > 0);
+        brokers.retain(|_, running| running.strong_count() > 0);
         let running = brokers
             .get(&broker)
             .and_then(Weak::upgrade)

@@ -32,12 +32,14 @@ struct Visit {
     answers: Vec<LogAnswer>,
 }
 
+/// Samples all active brokers in rounds, to find sick brokers from outside the controller.
 pub struct Rounds {
     watch: ExternalBrokerMonitor,
     pool: Arc<Pool>,
     start: Instant,
     next: Option<Instant>,
     visits: JoinSet<Visit>,
+    /// The brokers whose visit has not ended. They get no further one until then.
     busy: BTreeSet<NodeId>,
     obstacle: Option<Reason>,
 }
@@ -94,6 +96,7 @@ impl Rounds {
         let period = Duration::from_millis(self.watch.round_interval_ms());
         let end = Instant::now() + self.next.map_or(FIRST_PAUSE, |_| period);
         self.next = Some(end);
+
         self.send(&image());
         while let Ok(Some(Ok(visit))) = timeout_at(end, self.visits.join_next()).await {
             self.receive(&image(), visit);
@@ -142,6 +145,7 @@ impl Rounds {
         if image.broker(id).is_none_or(|own| own.epoch != visit.epoch) {
             return;
         }
+
         self.watch.on_offset_result(id, visit.reaction);
         for answer in &visit.answers {
             self.watch.on_answer(image, answer, self.now());

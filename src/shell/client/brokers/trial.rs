@@ -1,4 +1,4 @@
-//! Tries at one broker what the protections need: a port, the login and its rights.
+//! Tries at one broker what the protections need: an open port, credentials and permissions.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ const TOPICS_PER_REQUEST: usize = 50;
 /// The next trial finds the others.
 const DENIED_TOPICS_MAX: usize = 100;
 
-/// How a controller reaches the brokers.
+/// How a controller reaches the brokers, and what its protections need of them.
 #[derive(Clone)]
 pub struct Trier {
     pub client: BrokerClient,
@@ -110,6 +110,7 @@ impl Trier {
             trial.is_complete = read.len() == sample.terms.len();
             trial.passed.extend(read.into_iter().chain([sample.login]));
         }
+
         if self.reads_disks {
             let described = open.connection.describe_settings(to.broker, &["node.id"]);
             let is_denied = matches!(described.await?, Err(ErrorCode::ClusterAuthorizationFailed));
@@ -119,6 +120,7 @@ impl Trier {
             trial.has_hung = listed.is_err();
             trial.shows_disks = listed.ok().and_then(Result::ok).map(|all| all.is_some());
         }
+
         // After a query of the disks without an answer, the connection is of no use.
         if !self.reads_disks || trial.shows_disks.is_some() {
             trial.denies_unlisted = denies_unlisted(&mut open.connection, sample, trial).await?;

@@ -29,7 +29,7 @@ use crate::wire::raft::client_requests::{self as apis, Api};
 use crate::wire::raft::client_responses::{self as responses};
 
 /// An open connection to a controller. After an error other than [`CallFault::Unsupported`] it is
-/// unusable. It does not renew its login.
+/// unusable. It does not re-authenticate.
 pub struct Connection {
     stream: Stream,
     /// When a connector that takes the stream has to log in again.
@@ -73,9 +73,11 @@ impl Connection {
         let timeout = settings.request_timeout;
         let addresses = resolver.addresses(to, timeout).await;
         let addresses = addresses.map_err(|error| error.at(CallStep::Name))?;
+
         let outgoing = &settings.outgoing;
         let opened = dial::open((to.0, &addresses), outgoing, Steps::of(timeout));
         let Ready { stream, renew_at } = opened.await?;
+
         let deadline = Instant::now() + timeout;
         let mut connection = Self::over(stream, client_id, timeout, deadline);
         connection.renew_at = renew_at;
@@ -146,9 +148,9 @@ impl Connection {
             .unwrap_or(Handshake::WITHOUT_TLS)
     }
 
-    /// Whether the login still lasts.
+    /// Whether the SASL session still lasts.
     pub fn is_logged_in(&self) -> bool {
-        self.renew_at.is_none_or(|it| Instant::now() < it)
+        self.renew_at.is_none_or(|end| Instant::now() < end)
     }
 
     /// The bytes that were received and are no response.

@@ -99,6 +99,7 @@ impl Connector {
         if demand.queue.len() + demand.sent >= WAITING_MAX {
             return false;
         }
+
         demand.queue.push_back(Queued {
             call,
             to: address(to),
@@ -188,6 +189,7 @@ impl Connector {
             if is_unneeded || (connection.was_open() && began.elapsed() > PAUSE_MAX) {
                 pause = PAUSE_MIN;
             }
+
             self.report_end(&mut connection, end);
             if !is_unneeded {
                 self.rest(&connection.target, pause).await;
@@ -244,23 +246,28 @@ impl Connector {
                 (fault, true)
             }
         };
+
+        // After a hangup, the core expects no answer to its earlier requests.
         let mut demand = lock(&self.demand);
         if demand.hangups != connection.hangups {
             return;
         }
         demand.sent = 0;
-        let answered = calls.len();
+        let sent_count = calls.len();
         if is_failure && !was_open {
-            // No connection: the requests to this address fail, too.
+            // The connection never opened, so the queued requests to its address fail too.
             let is_for_target = |queued: &Queued| queued.to == connection.target;
             let failed = demand.queue.iter().filter(|queued| is_for_target(queued));
             calls.extend(failed.map(|queued| queued.call));
             demand.queue.retain(|queued| !is_for_target(queued));
         }
+
+        // A node that stays down is reported again only if a request has failed.
         let is_lost = is_failure && fault == CallFault::Closed;
-        let is_new = was_open || calls.len() > answered || !demand.is_lost;
+        let is_new = was_open || calls.len() > sent_count || !demand.is_lost;
         demand.is_lost |= is_lost;
         drop(demand);
+
         for call in calls {
             self.answer(call, Err(fault));
         }
@@ -279,7 +286,7 @@ impl Connector {
         status.error = Some(reason.to_owned());
     }
 
-    /// Logs a failure: repeated ones at debug.
+    /// Logs a failure. A repeated one has the level debug.
     fn log_failure(&self, (host, port): &Address, reason: &str, was_open: bool) {
         let is_repeated = lock(&self.status).error.as_deref() == Some(reason);
         self.set_closed(reason);
@@ -319,8 +326,9 @@ impl Connection<'_> {
         let mut protocol = Protocol::new(client_id, Instant::now() + settings.request_timeout);
         let Err(end) = self.exchange(&mut ready, &mut protocol).await;
         self.protocol = Some(protocol);
+
         if let End::HungUp | End::Failed(_) = end {
-            // Discards unsent data.
+            // A reset discards the unsent requests, whose answers the core no longer expects.
             let _ = ready.stream.tcp().set_zero_linger();
         }
         end
@@ -398,15 +406,14 @@ impl Connection<'_> {
         if demand.hangups != self.hangups {
             return Err(End::HungUp);
         }
+
+        let is_other = |address: &Address| *address != self.target;
         let is_elsewhere = match demand.queue.front() {
-            Some(queued) => queued.to != self.target,
+            Some(queued) => is_other(&queued.to),
             // Only when the core sets the address anew: otherwise requests to one address and
             // keeping another open would alternate.
             None if protocol.is_busy() || demand.keep_changes == self.keep_changes => false,
-            None => demand
-                .keep_open
-                .as_ref()
-                .is_some_and(|it| *it != self.target),
+            None => demand.keep_open.as_ref().is_some_and(is_other),
         };
         // The connection closes only before a request, which then opens the next one at once.
         let is_replaced = !demand.queue.is_empty()
@@ -419,14 +426,16 @@ impl Connection<'_> {
         if !protocol.is_open() {
             return Ok(());
         }
+
         let mut rejected = Vec::new();
-        while let Some(queued) = demand.queue.pop_front_if(|it| it.to == self.target) {
+        while let Some(queued) = demand.queue.pop_front_if(|next| next.to == self.target) {
             match protocol.send(queued.call, &queued.request, queued.deadline) {
                 Ok(()) => demand.sent += 1,
                 Err(fault) => rejected.push((queued.call, fault)),
             }
         }
         drop(demand);
+
         for (call, fault) in rejected {
             self.connector.answer(call, Err(fault));
         }

@@ -43,6 +43,7 @@ impl Cluster {
         if response.error_code != 0 {
             return Err(ErrorCode::of(response.error_code));
         }
+
         let controllers = response.brokers.iter().filter_map(|node| {
             let (host, port) = responses::endpoint(&node.host, node.port)?;
             Some((NodeId(node.broker_id.0), HostPort { host, port }))
@@ -50,6 +51,7 @@ impl Cluster {
         let nodes = response.brokers.iter();
         let racks = nodes
             .filter_map(|node| Some((NodeId(node.broker_id.0), node.rack.as_ref()?.to_string())));
+
         Ok(Self {
             racks: racks.collect(),
             id: response.cluster_id.to_string(),
@@ -134,6 +136,7 @@ impl Connection {
             max_bytes: 1,
             declines_leadership: false,
         });
+
         match self.request(fetch).await? {
             PeerAnswer::Raft(Response::Fetch(response)) => Ok(response),
             _ => Err(other_api()),
@@ -143,10 +146,8 @@ impl Connection {
     /// Whether the other side is `node`, and leads.
     pub(super) async fn leads_as(&mut self, node: NodeId) -> Result<bool, PeerError> {
         let hint = self.fetch_in(0).await?.hint;
-        Ok(
-            hint.leader == Some(node)
-                && self.fetch_in(hint.epoch.0).await?.error == RaftError::None,
-        )
+        let is_named = hint.leader == Some(node);
+        Ok(is_named && self.fetch_in(hint.epoch.0).await?.error == RaftError::None)
     }
 
     /// Sends DescribeCluster. A controller requires ALTER on the cluster, and lists the
@@ -174,7 +175,7 @@ impl Connection {
         Ok(Features {
             epoch: response.finalized_features_epoch,
             levels: levels
-                .map(|it| (it.name.to_string(), it.max_version_level))
+                .map(|feature| (feature.name.to_string(), feature.max_version_level))
                 .collect(),
         })
     }
@@ -197,13 +198,16 @@ impl Connection {
             let shape = &shapes::DESCRIBE_CONFIGS_RESPONSE;
             let response: m::DescribeConfigsResponse =
                 self.call(apis::DESCRIBE_CONFIGS, &request, shape).await?;
+
             let [result] = &response.results[..] else {
                 break;
             };
             if result.error_code == 0 {
                 let configs = result.configs.iter();
                 let values = configs
-                    .filter_map(|it| Some((it.name.to_string(), it.value.as_ref()?.to_string())))
+                    .filter_map(|config| {
+                        Some((config.name.to_string(), config.value.as_ref()?.to_string()))
+                    })
                     .collect();
                 return Ok(Ok(Settings { node, values }));
             }

@@ -58,6 +58,7 @@ async fn find_leader(settings: &PeerSettings, node: NodeId) -> Option<Connection
             leads.then_some((connection, entrance))
         });
     }
+
     while let Some(attempt) = attempts.join_next().await {
         if let Ok(Some((connection, entrance))) = attempt {
             tracing::info!("Reached the leader, node {node}, through {entrance}");
@@ -77,6 +78,7 @@ impl Connection {
         node: NodeId,
         to: &HostPort,
     ) -> Result<Self, PeerError> {
-        connect(settings, (node, to), Self::open(settings, to), |it| it).await
+        let direct = Self::open(settings, to);
+        connect(settings, (node, to), direct, std::convert::identity).await
     }
 }

@@ -28,13 +28,14 @@ pub(in crate::client) async fn connect(
     // `Closed` only if all addresses refuse the connection.
     let mut fault = CallFault::Closed;
     let mut reasons = Vec::new();
+
     for (tried, address) in addresses.iter().enumerate() {
         let left = u32::try_from(addresses.len() - tried).unwrap_or(u32::MAX);
         let now = Instant::now();
         let share = now + deadline.saturating_duration_since(now) / left;
         match timeout_at(share, TcpStream::connect(address)).await {
             Ok(Ok(stream)) if is_itself(&stream) => {
-                // Else the port would stay in use for a minute.
+                // Without a reset, the port would stay in use for a minute.
                 let _ = stream.set_zero_linger();
                 reasons.push("connection refused".to_owned());
             }
@@ -54,9 +55,10 @@ pub(in crate::client) async fn connect(
             }
         }
     }
+
     // Callers name the host, so its addresses matter only if they differ.
     let text = match &reasons[..] {
-        [first, rest @ ..] if rest.iter().all(|it| it == first) => first.clone(),
+        [first, rest @ ..] if rest.iter().all(|other| other == first) => first.clone(),
         _ => {
             let each = addresses.iter().zip(&reasons);
             Vec::from_iter(each.map(|(address, reason)| format!("{address}: {reason}"))).join("; ")
@@ -92,6 +94,7 @@ pub(super) async fn open(
     (steps.progressed)();
     let stream = connect(addresses, Instant::now() + steps.limit).await?;
     (steps.progressed)();
+
     let mut stream = match &outgoing.tls {
         Some(tls) => {
             let failed = |error| of_handshake(&error, error.to_string());
@@ -101,6 +104,7 @@ pub(super) async fn open(
         }
         None => Stream::Plain(stream),
     };
+
     let renew_at = match &outgoing.login {
         Some(login) => {
             let result = log_in(&mut stream, login, host, steps).await;

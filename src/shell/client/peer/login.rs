@@ -1,4 +1,4 @@
-//! The login at another controller, as a SASL client (KIP-152).
+//! Authenticates at a controller or a broker, as a SASL client (KIP-152).
 
 use std::time::Duration;
 

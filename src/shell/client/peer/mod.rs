@@ -121,7 +121,7 @@ impl Peers {
     /// comes first.
     pub fn send(&self, call: CallId, to: &Peer, request: PeerRequest) {
         let connector = self.connector(to);
-        if !connector.is_some_and(|it| it.send(&self.runtime, call, to, request)) {
+        if !connector.is_some_and(|found| found.send(&self.runtime, call, to, request)) {
             let outcome = Err(CallFault::Silent);
             (self.shared.notify)(Event::Answered { call, outcome });
         }
@@ -144,6 +144,7 @@ impl Peers {
         for connector in others {
             connector.keep_open(&self.runtime, None);
         }
+
         for peer in peers {
             if let Some(connector) = self.connector(peer) {
                 connector.keep_open(&self.runtime, Some(peer));
@@ -155,7 +156,7 @@ impl Peers {
     #[must_use]
     pub fn status(&self) -> Vec<PeerStatus> {
         let connectors = lock(&self.connectors);
-        let mut all: Vec<_> = connectors.values().map(|it| it.status()).collect();
+        let mut all: Vec<_> = connectors.values().map(|known| known.status()).collect();
         all.sort_by_key(|status| status.name);
         all
     }
@@ -176,15 +177,17 @@ impl Peers {
         if self.is_this_node(peer) {
             return None;
         }
+
         let mut connectors = lock(&self.connectors);
         if let Some(connector) = connectors.get(&peer.name) {
             return Some(Arc::clone(connector));
         }
         if connectors.len() >= CONNECTORS_MAX.min(OpenFiles::current().outgoing_max() as usize) {
-            let unused = connectors.iter().find(|(_, it)| it.is_unused());
+            let unused = connectors.iter().find(|(_, known)| known.is_unused());
             let unused = unused.map(|(name, _)| *name)?;
             connectors.remove(&unused);
         }
+
         let connector = Arc::new(Connector::new(peer.name, Arc::clone(&self.shared)));
         connectors.insert(peer.name, Arc::clone(&connector));
         Some(connector)

@@ -95,6 +95,7 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
     } else {
         None
     };
+
     let mismatch = port.and_then(|port| port.mismatch(outgoing));
     Err(Unusable {
         symptom: error.symptom(),
@@ -172,7 +173,7 @@ fn change(own: &Outgoing, what: &str, setting: &str) -> String {
 /// DescribeQuorum to the leader, which lists the voters.
 async fn name_controllers(mut broker: Connection, limit: Duration) -> String {
     let quorum = timeout(limit, broker.describe_quorum()).await;
-    let nodes = quorum.into_iter().flatten().flat_map(|it| it.nodes);
+    let nodes = quorum.into_iter().flatten().flat_map(|report| report.nodes);
     let endpoints = nodes.flat_map(|node| node.endpoints);
     let listeners =
         endpoints.map(|(name, host, port)| format!("{name}://{}", HostPort { host, port }));
@@ -197,6 +198,7 @@ impl Port {
             {
                 return Some((true, service(stream, limit).await));
             }
+
             match service(Stream::Plain(connect().await.ok()?), limit).await {
                 Service::Unknown => {
                     let has_tls = speaks_tls(connect().await.ok()?).await;
@@ -205,6 +207,7 @@ impl Port {
                 service => Some((false, service)),
             }
         };
+
         let (has_tls, service) = timeout_at(deadline, examined).await.ok()??;
         Some(Self { has_tls, service })
     }

@@ -165,6 +165,7 @@ impl Protocol {
         if received < before + PROGRESS_BYTES_MIN || is_early {
             return Vec::new();
         }
+
         self.reported = Some((received, now));
         let calls = self.waiting.iter_mut().filter_map(|waiting| {
             waiting.deadline = now + timeout;
@@ -243,13 +244,18 @@ impl Protocol {
         if frame.len() < 4 {
             return Err(Garbage("response without a header".to_owned()));
         }
+
         let correlation = frame.get_i32();
         let mut waiting = self.waiting.iter();
-        let Some(waiting) = waiting.find(|it| it.correlation == correlation).copied() else {
+        let Some(waiting) = waiting
+            .find(|sent| sent.correlation == correlation)
+            .copied()
+        else {
             return Err(Garbage(format!(
                 "response without a request (correlation id {correlation})"
             )));
         };
+
         // The response to ApiVersions always has the oldest header.
         let is_oldest = waiting.api.key == apis::API_VERSIONS.key;
         if waiting.version >= waiting.api.flexible_since && !is_oldest {

@@ -43,6 +43,7 @@ pub(super) async fn register(
             .send_message(REGISTER_CONTROLLER, registration)
             .await
     };
+
     let (version, body) = in_time(Instant::now() + TIME_MAX, registered).await?;
     let PeerAnswer::Registered(code, text) = decode(REGISTER_CONTROLLER, version, body)? else {
         return Err(other_api());

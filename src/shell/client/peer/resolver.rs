@@ -76,7 +76,7 @@ impl Resolver {
         let (mut lookup, known) = self.look_up(host, port);
         let limit = known.as_ref().map_or(limit, |_| limit.min(FRESH_WITHIN));
         match timeout(limit, lookup.wait_for(Option::is_some)).await {
-            Ok(ended) => (ended.ok().and_then(|it| it.clone()))
+            Ok(ended) => (ended.ok().and_then(|result| result.clone()))
                 .unwrap_or_else(|| Err(silent("the lookup of the host failed"))),
             Err(_) => known.ok_or_else(|| silent("host not resolved in time")),
         }

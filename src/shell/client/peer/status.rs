@@ -48,14 +48,16 @@ impl std::fmt::Display for PeerStatus {
             f.write_str(" (not resolved)")?;
         } else {
             let addresses = self.addresses.iter();
-            let addresses: Vec<_> = addresses.map(|it| it.ip().to_string()).collect();
+            let addresses: Vec<_> = addresses.map(|address| address.ip().to_string()).collect();
             write!(f, " ({})", addresses.join(", "))?;
         }
+
         match (&self.connected, &self.error) {
             (Some(_), _) => f.write_str(": connected")?,
             (None, Some(error)) => write!(f, ": {error}")?,
             (None, None) => f.write_str(": not connected")?,
         }
+
         match self.seen {
             Some(ago) => write!(f, ", last response {} ms ago", ago.as_millis()),
             None => f.write_str(", no response yet"),

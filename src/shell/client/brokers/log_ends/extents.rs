@@ -139,6 +139,7 @@ impl<'a> Reading<'a> {
         {
             self.details.watermark = fetched.watermark.min(self.end);
         }
+
         match (self.progress, answer) {
             (_, Err(why)) => self.progress = Progress::Done(Err(why)),
             (Progress::Open(search), Ok(answer)) => self.progress = search.step(answer),
@@ -183,11 +184,13 @@ async fn read_epochs(
         if open.is_empty() {
             return Ok(());
         }
+
         let epochs = open.iter();
         let epochs = Vec::from_iter(epochs.map(|(epoch, reading)| (reading.partition, *epoch)));
         let request = wire::fetch(&epochs);
         let response = connection.call(apis::FETCH, &request, &shapes::FETCH_RESPONSE);
         let answers = wire::epoch_ends(&epochs, &response.await?);
+
         let is_throttled = |answer: &Result<_, _>| matches!(answer, Err(NoLogEnd::Throttled));
         if answers.iter().any(is_throttled) {
             return Ok(());
@@ -221,13 +224,9 @@ async fn read_sizes(
     let partitions = Vec::from_iter(comparable.iter().map(|reading| reading.partition));
     let request = wire::describe_sizes(&partitions);
     let shape = &shapes::DIRECTORIES_RESPONSE;
-    let response = connection
-        .call(apis::DESCRIBE_DIRECTORIES, &request, shape)
-        .await?;
-    for (reading, size) in comparable
-        .into_iter()
-        .zip(wire::sizes(&partitions, &response))
-    {
+    let response = connection.call(apis::DESCRIBE_DIRECTORIES, &request, shape);
+    let sizes = wire::sizes(&partitions, &response.await?);
+    for (reading, size) in comparable.into_iter().zip(sizes) {
         reading.details.size = Some(size);
     }
     Ok(())
@@ -260,10 +259,8 @@ async fn read_retention(
     let request = wire::list_by_time(&times);
     let response = connection.call(apis::LIST_OFFSETS, &request, &shapes::LIST_OFFSETS_RESPONSE);
     let partitions = times.iter().map(|(partition, _)| *partition);
-    for (reading, listed) in expiring
-        .into_iter()
-        .zip(wire::listed(partitions, &response.await?))
-    {
+    let answers = wire::listed(partitions, &response.await?);
+    for (reading, listed) in expiring.into_iter().zip(answers) {
         let found = listed.ok().flatten().map(|first| first.offset);
         reading.details.first_retained = Some(first_retained(reading.start, found));
     }
