@@ -166,11 +166,13 @@ pub(crate) async fn serve<S: Service>(
         login_deadline: Instant::now() + LOGIN_TIME_MAX,
         idle_timer: Box::pin(sleep_until(Instant::now())),
     };
+
     let write = send_responses(&mut writer, responses, limits, &pipeline);
     // `next_started` depends on this order.
     let closing = match tokio::try_join!(biased; requests.run(stop), write) {
         Ok((closing, ())) | Err(closing) => closing,
     };
+
     // The client may have disconnected.
     let _ = timeout(limits.frame_time_max, writer.shutdown()).await;
     closing
@@ -238,26 +240,31 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
 
     /// Reads the next request, once the requests before it allow that.
     async fn next(&mut self) -> Result<(S::Request, Cost, Reservation), Closing> {
+        // After a request that blocks the next one, all earlier responses must have been sent.
         let slots = if self.blocks_next { IN_FLIGHT_MAX } else { 1 };
         let mut turn = pin!(self.pipeline.slots.acquire_many(slots));
+
         // A fetch waits for 500 ms, but the end of its broker must be noticed at once.
-        let watches = self.peer.link.is_some() && self.buffer.is_empty();
-        self.buffer
-            .reserve(if watches { READ_BYTES_MIN } else { 0 });
+        let watches_for_close = self.peer.link.is_some() && self.buffer.is_empty();
+        if watches_for_close {
+            self.buffer.reserve(READ_BYTES_MIN);
+        }
         tokio::select! {
             biased;
             permits = &mut turn => drop(permits),
-            read = self.reader.read_buf(&mut self.buffer), if watches => {
+            read = self.reader.read_buf(&mut self.buffer), if watches_for_close => {
                 self.check_read(read)?;
                 drop(turn.await);
             }
         }
         self.blocks_next = false;
+
         if self.buffer.is_empty() {
             self.first_bytes().await?;
         }
-        let limits = self.limits;
+
         // A throttled client waits before its next request gets memory.
+        let limits = self.limits;
         let resume_at = *lock(&self.pipeline.resume_at);
         if resume_at > Instant::now() {
             let idle_max = limits.idle_max.unwrap_or(FOREVER);
@@ -265,6 +272,8 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
                 return Err(quiet("throttled for longer than connections.max.idle.ms"));
             }
         }
+
+        // A slow request must not extend the time that a client has for its authentication.
         let mut deadline = Instant::now() + limits.frame_time_max;
         if self.peer.must_log_in() {
             if self.login_deadline <= Instant::now() {
@@ -272,6 +281,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
             }
             deadline = deadline.min(self.login_deadline);
         }
+
         let mut incoming = Incoming {
             budget: &limits.budget,
             memory: Reservation::default(),
@@ -280,6 +290,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         };
         let frame = self.frame(&mut incoming).await?;
         let (cost, request) = self.service.check(self.peer, frame)?;
+
         incoming.grow(cost.bytes).await.map_err(|_| {
             Closing::Garbage(format!(
                 "no memory for a request of {} bytes (queued.max.request.bytes)",
@@ -325,8 +336,8 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
     fn idle_deadline(&self) -> Instant {
         let idle_max = self.limits.idle_max.unwrap_or(FOREVER);
         if self.pipeline.slots.available_permits() < IN_FLIGHT_MAX as usize {
-            // Not idle, so the deadline is not before this. A shorter timer would fire between any
-            // two heartbeats.
+            // A request waits for its response, so the connection is not idle, and cannot expire
+            // before this time. A shorter timer would fire between any two heartbeats.
             let earliest = if self.peer.must_log_in() {
                 Duration::ZERO
             } else {
@@ -342,10 +353,8 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
 
     fn idle_reason(&self) -> Closing {
         if self.peer.must_log_in() {
-            Closing::Garbage(format!(
-                "not authenticated within {} s",
-                LOGIN_TIME_MAX.as_secs()
-            ))
+            let seconds = LOGIN_TIME_MAX.as_secs();
+            Closing::Garbage(format!("not authenticated within {seconds} s"))
         } else {
             quiet("idle for too long")
         }
@@ -357,6 +366,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
             if let Some(frame) = self.take_frame()? {
                 return Ok(frame);
             }
+
             let received = self.buffer.len();
             let late = |late: WaitError| {
                 Closing::Garbage(match late {
@@ -367,17 +377,17 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
                     WaitError::TimedOut => format!("incomplete request, {received} bytes received"),
                 })
             };
+
             if received >= incoming.memory.bytes() {
                 incoming.grow(received + GROW_BYTES).await.map_err(late)?;
             }
             let free = incoming.memory.bytes() - received;
             self.buffer.reserve(free.min(received.max(READ_BYTES_MIN)));
+
             let read = self.reader.read_buf(&mut self.buffer);
             let stall = incoming.stall.as_ref();
-            let read = wait_for(read, incoming.deadline, stall)
-                .await
-                .map_err(late)?;
-            match read {
+            let read = wait_for(read, incoming.deadline, stall).await;
+            match read.map_err(late)? {
                 Ok(0) => {
                     return Err(Closing::Garbage(format!(
                         "the peer closed it in the middle of a request, after {received} bytes"
@@ -398,6 +408,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         } else {
             frame::request_length(&self.buffer, bytes_max)
         };
+
         let key = if bytes_max == self.limits.frame_bytes_max {
             "socket.request.max.bytes"
         } else {
@@ -482,7 +493,8 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         let response = match self.service.start(self.peer, request).await? {
             Response::Pending(response) => response,
             Response::Ready(bytes) => {
-                // Before the next heavy work starts, so that one response at most is not counted.
+                // The response gets its memory before the next heavy work starts, so that at most
+                // one response is outside the budget.
                 budget.grow(&mut memory, bytes.len()).await;
                 Box::pin(std::future::ready(Ok(bytes.into())))
             }
@@ -543,6 +555,7 @@ async fn send_responses(
             let deadline = Instant::now() + limits.frame_time_max;
             wait_for(pending(), deadline, Some(&stall)).await
         };
+
         // Most writes complete at once, and never take the lock of the stalls.
         let written = tokio::select! {
             biased;
@@ -561,10 +574,12 @@ async fn send_responses(
                 )));
             }
         }
+
         drop(response.memory);
         if let Some(reason) = response.then_close {
             return Err(Closing::Garbage(reason));
         }
+
         let resume_at = Instant::now() + Duration::from_millis(response.mute_ms.into());
         let mut known = lock(&pipeline.resume_at);
         *known = resume_at.max(*known);

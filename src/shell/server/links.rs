@@ -13,6 +13,8 @@ use crate::lock;
 /// One pair for a broker's heartbeat connections and one for its fetch connections: how many are
 /// open, and whether the broker closed the last one.
 type Counts = [(usize, bool); 2];
+const HEARTBEATS: usize = 0;
+const FETCHES: usize = 1;
 
 /// The connection counts of each broker that has an open connection.
 #[derive(Clone, Default)]
@@ -33,15 +35,16 @@ impl Links {
     pub(crate) fn open(&self, core: &Arc<dyn Core>, request: &Request) -> Option<Link> {
         let (broker, kind) = match request {
             Request::Controller {
-                request: controller::Request::BrokerHeartbeat(it),
+                request: controller::Request::BrokerHeartbeat(heartbeat),
                 ..
-            } => (NodeId(it.broker_id), 0),
+            } => (NodeId(heartbeat.broker_id), HEARTBEATS),
             Request::Raft {
-                request: raft::Request::Fetch(it),
+                request: raft::Request::Fetch(fetch),
                 ..
-            } if it.replica.id.0 >= 0 => (it.replica.id, 1),
+            } if fetch.replica.id.0 >= 0 => (fetch.replica.id, FETCHES),
             _ => return None,
         };
+
         lock(&self.0).entry(broker).or_default()[kind].0 += 1;
         Some(Link {
             links: self.clone(),
@@ -59,7 +62,7 @@ impl Link {
     pub(crate) fn end(mut self, error: Option<&io::Error>) {
         use io::ErrorKind::{ConnectionReset, UnexpectedEof};
         self.is_closed_by_broker =
-            error.is_none_or(|it| matches!(it.kind(), ConnectionReset | UnexpectedEof));
+            error.is_none_or(|error| matches!(error.kind(), ConnectionReset | UnexpectedEof));
     }
 }
 
@@ -69,8 +72,15 @@ impl Drop for Link {
         let Some(counts) = links.get_mut(&self.broker) else {
             return;
         };
-        counts[self.kind] = (counts[self.kind].0 - 1, self.is_closed_by_broker);
-        if counts.iter().all(|it| it.0 == 0) && links.remove(&self.broker) == Some([(0, true); 2]) {
+        let (open, is_closed_by_broker) = &mut counts[self.kind];
+        *open -= 1;
+        *is_closed_by_broker = self.is_closed_by_broker;
+        if counts.iter().any(|(open, _)| *open > 0) {
+            return;
+        }
+
+        // Only the close of both kinds by the broker looks like the end of its process.
+        if links.remove(&self.broker) == Some([(0, true); 2]) {
             self.core.disconnected(self.broker);
         }
     }

@@ -103,6 +103,7 @@ fn open(address: SocketAddr, sockets: &config::Sockets) -> io::Result<TcpListene
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
         SocketAddr::V6(_) => TcpSocket::new_v6()?,
     };
+
     socket.set_reuseaddr(true)?;
     // Connections inherit these three options.
     socket.set_keepalive(true)?;
@@ -112,6 +113,7 @@ fn open(address: SocketAddr, sockets: &config::Sockets) -> io::Result<TcpListene
     if let Some(bytes) = sockets.receive_buffer_bytes {
         socket.set_recv_buffer_size(bytes)?;
     }
+
     socket.bind(address)?;
     socket.listen(sockets.backlog)
 }
@@ -180,6 +182,7 @@ async fn accept(
     let describe_full = || slots.describe_full(&format!("{prefix}max.connections"));
     let own = take_slot(bound, slots, describe_full, full).await;
     let all = take_slot(bound, &limits.slots, || limits.describe_full(), full).await;
+
     let (stream, address) = bound.socket.accept().await?;
     let address = SocketAddr::new(address.ip().to_canonical(), address.port());
     Ok((stream, address, [all, own]))
@@ -197,11 +200,8 @@ async fn take_slot(
         return slot;
     }
     if full.allows(Instant::now()) {
-        let reason = describe_full();
-        tracing::warn!(
-            "Listener {} accepts no more connections: {reason}",
-            bound.name
-        );
+        let (name, reason) = (&bound.name, describe_full());
+        tracing::warn!("Listener {name} accepts no more connections: {reason}");
     }
     slots.take().await
 }
@@ -241,6 +241,7 @@ fn start<S: Service>(
         shared.warnings.warn(address, &bound.name, reason);
         return;
     };
+
     let sasl = bound.security.sasl.as_ref();
     peer.login = sasl.map(|sasl| Box::new(LoginState::new(Arc::clone(sasl))));
     let open = OpenCount::new(Arc::clone(&shared.stats));
@@ -265,6 +266,7 @@ async fn serve_connection<S: Service>(
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!("{}: TCP_NODELAY: {error}", peer.address);
     }
+
     let mut stage = Stage::Connection;
     let closing = match handshake(stream, tls, &mut peer, stop.clone()).await {
         Ok(stream) => {
@@ -277,6 +279,7 @@ async fn serve_connection<S: Service>(
         }
         Err(closing) => closing,
     };
+
     match closing {
         Closing::Garbage(reason) => {
             peer.refuse(stage, &reason);
@@ -306,6 +309,7 @@ async fn handshake(
     let Some(tls) = tls else {
         return Ok(Stream::Plain(stream));
     };
+
     let accept = async {
         // Monitoring only checks that the port is open, and ends with a close or a reset.
         let mut first = [0];
@@ -314,12 +318,13 @@ async fn handshake(
             return Err(Closing::Quiet(why.to_owned()));
         }
         let accepted = tls.accept(stream).await;
-        // Other checks send a line of text.
+        // Some health checks send a line of text, which is no failed authentication.
         if accepted.is_err() && CLIENT_FIRST_BYTES.contains(&first[0]) {
             METRICS.count_failed_login();
         }
         accepted.map_err(|error| Closing::Garbage(error.to_string()))
     };
+
     let accepted = tokio::select! {
         accepted = timeout(HANDSHAKE_TIME_MAX, accept) => accepted,
         _ = stop.wait_for(|stop| *stop) => {
@@ -330,6 +335,7 @@ async fn handshake(
         let seconds = HANDSHAKE_TIME_MAX.as_secs();
         Closing::Garbage(format!("no TLS handshake within {seconds} s"))
     })??;
+
     if peer.login.is_none() {
         peer.principal = principal;
     }

@@ -1,4 +1,4 @@
-//! The login of a connection to a SASL listener (KIP-43, KIP-152, KIP-368): which requests are
+//! The authentication of a connection to a SASL listener (KIP-43, KIP-152, KIP-368): which requests are
 //! allowed in which phase.
 //!
 //! ```text
@@ -167,6 +167,7 @@ impl LoginState {
             }
             self.repeated = Some(Instant::now());
         }
+
         let Some(exchange) = self.sasl.mechanisms.start(mechanism) else {
             return Handshake::UnknownMechanism;
         };
@@ -189,11 +190,13 @@ impl LoginState {
             let what = "the client changed the SASL mechanism during re-authentication";
             return Err(Closing::Garbage(what.to_owned()));
         }
+
         let now = wall_clock();
         let mechanism = exchange.mechanism.clone();
         let check = async move { (exchange.exchange.step(&token, now), exchange) };
         let (step, exchange) = aside::run(check).await;
         self.phase = Phase::Exchange(exchange);
+
         match step {
             Ok(ServerStep::Challenge(token)) => Ok(Outcome::Challenge(token)),
             Ok(ServerStep::Done(token, login)) => match before {
@@ -239,10 +242,8 @@ impl LoginState {
         let configured = self.sasl.mechanisms.session_ms_max(&mechanism);
         let configured = configured.map(|ms| i64::try_from(ms).unwrap_or(i64::MAX));
         let credential = login.expires_at.map(|end| (end.0 - now.0).max(0));
-        let lifetime = match (configured, credential) {
-            (Some(one), Some(other)) => Some(one.min(other)),
-            (one, other) => one.or(other),
-        };
+        let lifetime = configured.into_iter().chain(credential).min();
+
         let length = lifetime.map(|ms| Duration::from_millis(ms.unsigned_abs()));
         self.session = Some(Session {
             principal: login.principal,

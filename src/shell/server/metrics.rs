@@ -90,7 +90,9 @@ impl Metrics {
         let api = apis.entry(api).or_default();
         api.advance(now);
         api.by_version.entry(version).or_default().count += 1;
-        api.buckets[first..].iter_mut().for_each(|it| *it += 1);
+        api.buckets[first..]
+            .iter_mut()
+            .for_each(|count| *count += 1);
         api.total_us
             .add(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX));
     }

@@ -123,6 +123,7 @@ pub async fn bind<'a>(
             }
         })?);
     }
+
     let overrides = sockets.connections_per_ip_overrides.clone();
     let overrides: Vec<_> = overrides.into_iter().collect();
     Ok(Listening {
@@ -156,6 +157,7 @@ impl Listening {
             sockets.connection_rate_max,
             self.files,
         );
+
         let connection_limits = connection_limits(sockets);
         let shared = Arc::new(Shared {
             service: Dispatch {
@@ -170,6 +172,7 @@ impl Listening {
             warnings: Warnings::new(tokio::time::Instant::now()),
             stats: Arc::clone(&metrics::METRICS.connections),
         });
+
         let (stop, stopped) = watch::channel(false);
         let mut tasks = JoinSet::new();
         let listeners = self.bound.iter().map(|bound| Arc::clone(&bound.limits));
@@ -207,11 +210,9 @@ async fn run_listener(
             }
         }
     }
-    tracing::info!(
-        "Listener {} accepts connections on {}",
-        bound.name,
-        bound.address
-    );
+
+    let (name, address) = (&bound.name, bound.address);
+    tracing::info!("Listener {name} accepts connections on {address}");
     listener::run(bound, shared, stop).await;
 }
 

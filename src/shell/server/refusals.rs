@@ -84,8 +84,8 @@ impl Series {
 
 impl Share {
     fn expire(&mut self, now: Instant) {
-        self.series.retain(|it| it.is_kept(now));
-        self.rest.take_if(|it| !it.is_kept(now));
+        self.series.retain(|series| series.is_kept(now));
+        self.rest.take_if(|rest| !rest.is_kept(now));
     }
 }
 
@@ -104,13 +104,15 @@ impl Refusals {
     pub(super) fn add(&mut self, mut attempt: Attempt, grace: Duration, now: Instant) -> bool {
         attempt.principal = shorten(&attempt.principal, NAME_BYTES_MAX);
         attempt.reason = shorten(&attempt.reason, REASON_BYTES_MAX);
+
         let share = &mut self.0[attempt.stage as usize];
         share.expire(now);
         let all = &mut share.series;
-        if let Some(known) = all.iter_mut().find(|it| it.attempt == attempt) {
+        if let Some(known) = all.iter_mut().find(|known| known.attempt == attempt) {
             (known.count, known.last) = (known.count + 1, now);
             return false;
         }
+
         let is_full = all.len() == SERIES_MAX;
         if is_full && let Some(at) = (0..SERIES_MAX).min_by_key(|at| all[*at].weight(now)) {
             all.swap_remove(at).add_to(&mut share.rest);
@@ -128,7 +130,9 @@ impl Refusals {
     /// Forgets the refusals of a node that has registered, because their cause is fixed.
     pub(super) fn forget(&mut self, node: NodeId) {
         for share in &mut self.0 {
-            share.series.retain(|it| it.attempt.node != Some(node));
+            share
+                .series
+                .retain(|series| series.attempt.node != Some(node));
         }
     }
 

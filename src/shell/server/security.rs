@@ -55,11 +55,12 @@ pub fn load(
         let loaded = ListenerSecurity::load(config, endpoint, credentials, &mut findings);
         security.listeners.insert(endpoint.name.clone(), loaded);
     }
+
     // Controllers connect to the first controller listener of each other, with its settings.
     let first = config.controller_listener_names.first();
     let first = first.and_then(|name| {
         let mut listeners = config.listeners.iter();
-        listeners.find(|it| it.endpoint.name == *name)
+        listeners.find(|listener| listener.endpoint.name == *name)
     });
     if let Some(first) = first {
         let name = &first.endpoint.name;
@@ -75,6 +76,7 @@ pub fn load(
             security.outgoing.login = login;
         }
     }
+
     // One entry serves both directions, so its findings come twice.
     let mut distinct: Vec<Finding> = Vec::new();
     for finding in findings {
@@ -109,8 +111,8 @@ fn take<T>(
 /// only it is a client too. The others may have a truststore just for their clients.
 fn self_test(config: &Config, endpoint: &Endpoint) -> Option<SelfTest> {
     let advertised = config.advertised_listeners.first();
-    let advertised = advertised.filter(|it| it.name == endpoint.name)?;
-    let in_voters = config.own_voter_address().map(|it| it.host.clone());
+    let advertised = advertised.filter(|first| first.name == endpoint.name)?;
+    let in_voters = config.own_voter_address().map(|voter| voter.host.clone());
     Some(SelfTest {
         host: in_voters.or_else(|| advertised.host.clone()),
         has_peers: config.has_peers(),
@@ -133,6 +135,7 @@ impl ListenerSecurity {
             let tls = Tls::load_tested(&scope, endpoint.protocol, self_test(config, endpoint));
             security.tls = take(tls, findings);
         }
+
         if endpoint.protocol.has_sasl() {
             let mechanisms = take(Mechanisms::new(&scope, Arc::clone(credentials)), findings);
             if let Some(validator) = mechanisms.as_ref().and_then(Mechanisms::oauth) {
@@ -157,7 +160,7 @@ impl Security {
     /// The listeners with TLS. Outgoing connections share that of the first controller listener.
     pub fn tls(&self) -> impl Iterator<Item = (&str, &Tls)> {
         let listeners = self.listeners.iter();
-        listeners.filter_map(|(name, it)| Some((name.as_str(), it.tls.as_ref()?)))
+        listeners.filter_map(|(name, listener)| Some((name.as_str(), listener.tls.as_ref()?)))
     }
 
     /// Whether a listener asks its clients for SASL credentials or for a certificate.
@@ -170,13 +173,19 @@ impl Security {
 
     /// The validators of OAUTHBEARER tokens, one for each listener that accepts them.
     pub fn validators(&self) -> impl Iterator<Item = Arc<Validator>> {
-        let sasl = self.listeners.values().filter_map(|it| it.sasl.as_ref());
+        let sasl = self
+            .listeners
+            .values()
+            .filter_map(|listener| listener.sasl.as_ref());
         sasl.filter_map(|sasl| sasl.mechanisms.oauth().map(Arc::clone))
     }
 
     /// Whether a listener has a PLAIN user with this password.
     pub fn accepts_plain(&self, user: &str, password: &str) -> bool {
-        let mut sasl = self.listeners.values().filter_map(|it| it.sasl.as_ref());
+        let mut sasl = self
+            .listeners
+            .values()
+            .filter_map(|listener| listener.sasl.as_ref());
         sasl.any(|sasl| sasl.mechanisms.accepts_plain(user, password))
     }
 

@@ -59,12 +59,14 @@ pub(crate) fn respond(
     if version < 3 {
         return response;
     }
+
     let response = response.with_supported_features(supported(version, settings));
     // Until a node has caught up, its image is that of its last snapshot, whose levels may be
     // outdated. Like the Java controller, it then reports no finalized feature, and the epoch -1.
     if !published.is_current || published.image.features().metadata_version().is_none() {
         return response;
     }
+
     let kraft = Some((KRAFT_VERSION, published.kraft_version));
     let finalized = published.image.features().iter().chain(kraft);
     let finalized = finalized

@@ -47,15 +47,14 @@ pub(super) async fn await_election(
         let listed = controllers(&published, &meta.listener);
         // Without metadata or registrations, the response is an error.
         let level = published.image.features().metadata_version();
-        level.is_some_and(|it| it.level() >= REGISTRATIONS_SINCE)
-            && !listed
-                .iter()
-                .any(|it| Some(NodeId(it.broker_id.0)) == published.leader)
+        let has_registrations = level.is_some_and(|level| level.level() >= REGISTRATIONS_SINCE);
+        let is_leader =
+            |node: &DescribeClusterBroker| Some(NodeId(node.broker_id.0)) == published.leader;
+        has_registrations && !listed.iter().any(is_leader)
     };
-    if request.endpoint_type == CONTROLLERS
-        && &*meta.context.client_id != TOOLS_ID
-        && lacks_leader()
-    {
+
+    let is_own_tool = &*meta.context.client_id == TOOLS_ID;
+    if request.endpoint_type == CONTROLLERS && !is_own_tool && lacks_leader() {
         let elected = async {
             while lacks_leader() && core.since_leader_change() < ELECTION_MAX {
                 sleep(ELECTION_POLL).await;
@@ -97,7 +96,9 @@ pub(crate) fn respond(
         }
         Some(_) => {}
     }
+
     permissions::check_cluster(Operation::Alter, meta, published)?;
+
     let rejected = |code: ErrorCode, text: String| {
         // Version 0 has neither code.
         let code = match meta.version {
@@ -120,9 +121,10 @@ pub(crate) fn respond(
             return rejected(ErrorCode::UnsupportedEndpointType, text);
         }
     }
+
     let controllers = controllers(published, &meta.listener);
     let leader = published.leader.unwrap_or(NodeId::NONE).0;
-    let is_listed = controllers.iter().any(|it| it.broker_id.0 == leader);
+    let is_listed = controllers.iter().any(|node| node.broker_id.0 == leader);
     let leader = if is_listed { leader } else { NodeId::NONE.0 };
     let mut response = DescribeClusterResponse::default()
         .with_endpoint_type(CONTROLLERS)

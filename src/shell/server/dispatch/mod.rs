@@ -368,6 +368,7 @@ impl Dispatch {
                 return Response::Ready(responder.reject(&ErrorCode::InvalidRequest.into()));
             }
         };
+
         // Every controller, leader or not, changes its own log levels.
         if let Request::Controller {
             request: controller::Request::IncrementalAlterConfigs(alter),
@@ -389,6 +390,7 @@ impl Dispatch {
                 return Response::Ready(responder.respond(&response));
             }
         }
+
         responder.sender = refused::Sender::of(meta, &request);
         let request = with_origin(request, &meta.context);
         submit::submit(&self.core, &self.budget, responder, request).await

@@ -95,7 +95,8 @@ pub(crate) fn check_cluster(
 
     super::refused::denied(&meta.context, operation, "the cluster");
     let code = ErrorCode::ClusterAuthorizationFailed;
-    // These respond with Kafka's general message for the code.
+    // AlterClientQuotas, DescribeQuorum, ControllerRegistration, AddRaftVoter and RemoveRaftVoter
+    // respond with Kafka's general message for the code.
     if matches!(meta.key, 49 | 55 | 70 | 80 | 81) {
         return Err(authorize::authorization_error(code));
     }

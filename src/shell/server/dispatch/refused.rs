@@ -98,6 +98,7 @@ fn check_failures(context: &Context, reply: &Reply) {
                 .map(|$item| ($item.error_code, $name, $message))
         };
     }
+
     let failure: Option<(i16, &str, Option<&str>)> = match reply {
         Reply::CreateTopics(all) => {
             first!(all.topics.iter(), one => &**one.name, one.error_message.as_deref())
@@ -202,6 +203,7 @@ impl Sender {
             }
             Request::VoterChange { .. } => return None,
         };
+
         let session = Duration::from_millis(meta.settings.session_timeout_ms);
         Some(Box::new(Self {
             context: meta.context.clone(),
@@ -226,6 +228,7 @@ impl Sender {
         let restart = self.session + Duration::from_secs(1);
         let message = error.message.as_deref();
         let message = message.unwrap_or_else(|| error.code.name());
+
         let (grace, reason) = match error.code {
             ErrorCode::DuplicateBrokerRegistration => {
                 (restart, "another running broker has the same node.id")

@@ -95,6 +95,7 @@ impl Responder {
             self.count();
             return reject_envelope(envelope, error.code);
         }
+
         let mut out = self.begin();
         let header_bytes = out.len();
         let body = self.api.reject(self.body.clone(), self.version, error);
@@ -139,6 +140,7 @@ impl Responder {
         let Some(envelope) = self.envelope else {
             return frame;
         };
+
         let inner = frame.slice(frame::LENGTH_BYTES..);
         let response = EnvelopeResponse::default().with_response_data(Some(inner));
         envelope_frame(envelope, &response)
@@ -146,7 +148,10 @@ impl Responder {
 
     /// Encodes the core's answer as a response frame.
     pub(super) fn answer(&self, mut answer: Answer) -> ResponseFrame {
-        self.sender.iter().for_each(|it| it.check(&answer));
+        if let Some(sender) = &self.sender {
+            sender.check(&answer);
+        }
+
         let mut mute_ms = 0;
         match &mut answer {
             Answer::Controller(Err(error)) => return self.reject(error).into(),
@@ -165,6 +170,7 @@ impl Responder {
             }
             Answer::Raft(_) => {}
         }
+
         let version = self.api.codec_version(self.version);
         let frame = self.respond_with(|out| responses::encode(answer, version, out));
         ResponseFrame {

@@ -59,12 +59,11 @@ pub(super) fn handshake(
         responder.respond(&response)
     };
     let Some(login) = &mut peer.login else {
-        peer.refuse(
-            Stage::Login,
-            "the client uses SASL, but this listener does not",
-        );
+        let reason = "the client uses SASL, but this listener does not";
+        peer.refuse(Stage::Login, reason);
         return Response::Ready(answer(ErrorCode::IllegalSaslState, &[]));
     };
+
     let outcome = login.handshake(&request.mechanism, responder.version);
     let names = login.sasl().mechanisms.names();
     match outcome {
@@ -97,6 +96,7 @@ pub(super) async fn authenticate(
             .with_session_lifetime_ms(if responder.version > 0 { lifetime } else { 0 });
         responder.respond(&response)
     };
+
     let Some(login) = peer.login.as_mut().filter(|login| login.in_exchange()) else {
         let text = "SaslAuthenticate request received after successful authentication";
         let answer = respond(ErrorCode::IllegalSaslState, text, Vec::new(), 0);
@@ -108,6 +108,7 @@ pub(super) async fn authenticate(
         Err(Closing::Garbage(reason)) => return Ok(close(delay, reason)),
         Err(quiet) => return Err(quiet),
     };
+
     Ok(match outcome {
         Outcome::Challenge(token) => Response::Ready(respond(ErrorCode::None, "", token, 0)),
         Outcome::Done(token, lifetime) => {
@@ -129,6 +130,7 @@ pub(super) async fn raw_token(peer: &mut Peer, token: Bytes) -> Result<Response,
     };
     let delay = login.sasl().failure_delay;
     let outcome = login.token(token).await?;
+
     let token = match outcome {
         Outcome::Challenge(token) => token,
         Outcome::Done(token, _) => {
@@ -137,6 +139,7 @@ pub(super) async fn raw_token(peer: &mut Peer, token: Bytes) -> Result<Response,
         }
         Outcome::Failed { reason, .. } => return Ok(close(delay, reason)),
     };
+
     let mut frame = BytesMut::with_capacity(4 + token.len());
     frame.put_u32(u32::try_from(token.len()).unwrap_or(0));
     frame.put_slice(&token);

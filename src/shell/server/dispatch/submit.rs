@@ -52,6 +52,7 @@ pub(super) async fn submit(
             }
         }));
     }
+
     match enqueue(&**core, request, BUSY_MAX).await {
         Some(answer) => Response::Pending(Box::pin(async move {
             respond(&responder, answer, &budget).await
@@ -87,12 +88,14 @@ async fn respond(
     let Ok(answer) = answer.await else {
         return Err(Closing::Quiet("the controller has stopped".to_owned()));
     };
+
     let is_list = matches!(
         answer,
         Answer::Controller(Ok(Reply::ListPartitionReassignments(_)))
     );
     let (answer, mut memory) = reserve_fetched(answer, budget).await;
     let response = responder.answer(answer);
+
     if is_list {
         match budget.try_reserve(response.bytes.len()) {
             Some(reserved) => memory = reserved,
@@ -112,6 +115,7 @@ async fn reserve_fetched(mut answer: Answer, budget: &Budget) -> (Answer, Reserv
     if let Some(memory) = budget.try_reserve(bytes) {
         return (answer, memory);
     }
+
     response.drop_payload(FREE_BYTES);
     // Also evicts clients without progress, so that the next fetch succeeds.
     let _ = timeout(FETCH_WAIT, budget.grow(&mut Reservation::default(), bytes)).await;

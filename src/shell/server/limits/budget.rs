@@ -68,7 +68,9 @@ pub(crate) struct Reservation {
 
 impl Reservation {
     fn units(&self) -> usize {
-        self.permit.as_ref().map_or(0, |it| it.num_permits())
+        self.permit
+            .as_ref()
+            .map_or(0, |permit| permit.num_permits())
     }
 
     /// How many bytes the reservation covers, including [`FREE_BYTES`].
@@ -238,6 +240,7 @@ impl Budget {
         if more == 0 {
             return;
         }
+
         let mut permit = std::pin::pin!(Arc::clone(&self.memory).acquire_many_owned(more));
         let permit = loop {
             match timeout(self.wait_max, permit.as_mut()).await {
@@ -245,6 +248,7 @@ impl Budget {
                 Err(_) => self.evict(),
             }
         };
+
         match &mut reservation.permit {
             Some(reserved) => reserved.merge(permit),
             None => reservation.permit = Some(permit),

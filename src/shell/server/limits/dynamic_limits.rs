@@ -78,6 +78,7 @@ fn values(
         };
         dynamic(image, node, key).find_map(valid).unwrap_or(file)
     };
+
     let file_overrides = || {
         let overrides = sockets.connections_per_ip_overrides.iter();
         overrides.map(|(host, max)| (host.clone(), *max)).collect()
@@ -91,6 +92,7 @@ fn values(
             entries.iter().all(is_address).then_some(entries)
         }
     });
+
     let mut values = Values {
         connections: limit(MAX, sockets.connections_max),
         rate: limit(RATE, sockets.connection_rate_max),
@@ -105,6 +107,7 @@ fn values(
             .collect(),
         blocks_all: false,
     };
+
     if config::blocks_all(values.per_ip, &values.overrides) {
         values.per_ip = sockets.connections_per_ip_max;
         values.overrides = file_overrides();
@@ -263,7 +266,7 @@ impl DynamicLimits {
     fn values(&self, image: &Image, resolved: &Resolved) -> Values {
         let listeners = self.listeners.iter();
         let listeners: Vec<_> = listeners
-            .map(|it| (it.prefix.as_str(), it.file_limits))
+            .map(|limits| (limits.prefix.as_str(), limits.file_limits))
             .collect();
         let node = self.shared.service.settings.node_id;
         values(image, node, &self.sockets, &listeners, resolved)

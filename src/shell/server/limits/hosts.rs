@@ -91,6 +91,7 @@ where
         (host, *max, lookup)
     });
     let lookups: Vec<_> = lookups.collect();
+
     let mut limits = HashMap::new();
     for (host, max, lookup) in lookups {
         let found = match lookup {

@@ -180,6 +180,7 @@ impl Limits {
         if open >= max {
             return None;
         }
+
         by_ip.open.insert(ip, open + 1);
         Some(Admission {
             limits: Arc::clone(self),
