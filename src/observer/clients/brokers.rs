@@ -99,6 +99,7 @@ async fn query_at(
     if connection.is_controller() {
         return Ok(Err(UnusableBroker::Controller));
     }
+
     let cluster = connection.describe_cluster().await;
     if cluster.is_err() && connection.has_zookeeper() {
         return Ok(Err(UnusableBroker::ZooKeeper));
@@ -124,13 +125,10 @@ async fn query_at(
         }
     }
 
-    let silent = all
-        .iter()
-        .find_map(|(id, result)| Some((*id, result.as_ref().err()?.clone())));
-    let values = all
-        .values()
-        .flatten()
-        .map(|it| value(it, MIN_ISR)?.parse().ok());
+    let mut results = all.iter();
+    let silent = results.find_map(|(id, result)| Some((*id, result.as_ref().err()?.clone())));
+    let min_isr = |configs| value(configs, MIN_ISR)?.parse().ok();
+    let values = all.values().flatten().map(min_isr);
     let values: BTreeSet<usize> = Option::from_iter(values).unwrap_or_default();
     let note = match (&silent, values.first().zip(values.last())) {
         (Some((id, why)), _) => Some(format!(
@@ -209,10 +207,8 @@ impl Brokers {
 
     pub(crate) fn facts(&self) -> broker::Brokers {
         let all = self.settings.iter().map(|(id, result)| {
-            let settings = result
-                .as_ref()
-                .map(settings::broker_settings_from)
-                .map_err(Reason::clone);
+            let settings = result.as_ref().map_err(Reason::clone);
+            let settings = settings.map(settings::broker_settings_from);
             (id.0, BrokerFacts::with_settings(settings.into()))
         });
         let mut brokers = all.collect();
@@ -241,11 +237,8 @@ impl Brokers {
             })
         });
 
-        JoinSet::from_iter(attempts)
-            .join_all()
-            .await
-            .into_iter()
-            .collect()
+        let results = JoinSet::from_iter(attempts).join_all().await;
+        results.into_iter().collect()
     }
 
     /// The defaults for topics, of the brokers that report them.
@@ -315,6 +308,7 @@ impl Brokers {
         if image.acls().by_id().is_empty() {
             return BTreeSet::new();
         }
+
         let unlisted = async {
             let mut connection = Connection::open(settings, &self.entrance).await.ok()?;
             let listed = connection.list_topics().await.ok()??;
@@ -322,6 +316,7 @@ impl Brokers {
             let names = image.topics_unordered().map(|topic| topic.name());
             let unlisted = names.filter(|name| !listed.contains(*name));
             let unlisted = Vec::from_iter(unlisted.map(str::to_owned));
+
             // The list also lacks a topic that was just created or deleted.
             let allowed = rights::allowed(&mut connection, &unlisted).await;
             let mut hidden = BTreeSet::from_iter(unlisted);
@@ -330,6 +325,7 @@ impl Brokers {
             }
             Some(hidden)
         };
+
         let hidden = unlisted.await.unwrap_or_default();
         image
             .topics_unordered()
@@ -345,13 +341,11 @@ async fn controllers(
     broker: &mut Connection,
     all: &BTreeMap<NodeId, Result<Layers, Reason>>,
 ) -> Option<String> {
-    if let Some(line) = all
-        .values()
-        .flatten()
-        .find_map(settings::controller_address_config)
-    {
-        return Some(line.value.clone());
+    let mut configs = all.values().flatten();
+    if let Some(config) = configs.find_map(settings::controller_address_config) {
+        return Some(config.value.clone());
     }
+
     let nodes = broker.describe_quorum().await.ok()?.nodes.into_iter();
     let endpoints = nodes.filter_map(|node| node.endpoints.into_iter().next());
     let addresses = endpoints.map(|(_, host, port)| HostPort { host, port }.to_string());

@@ -52,8 +52,11 @@ impl<'a> Listener<'a> {
     fn of(&self, broker: &Broker) -> anyhow::Result<HostPort> {
         let mut all = broker.endpoints.iter();
         let (found, name) = match *self {
-            Self::Named(name) => (all.find(|it| it.name == name), name),
-            Self::First(own) => (all.find(|it| it.security_protocol == own.id()), own.name()),
+            Self::Named(name) => (all.find(|known| known.name == name), name),
+            Self::First(own) => (
+                all.find(|known| known.security_protocol == own.id()),
+                own.name(),
+            ),
         };
         found
             .map(address_of)

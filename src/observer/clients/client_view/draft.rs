@@ -52,6 +52,7 @@ impl Draft {
         levels.retain(|name, level| {
             name != KRAFT_VERSION && self.image().features().level(name) != *level
         });
+
         let faults = levels.into_iter().filter_map(|(name, feature_level)| {
             self.add(FeatureLevelRecord {
                 name,
@@ -96,13 +97,8 @@ impl Draft {
     }
 
     pub(super) fn retain_brokers(&mut self, ids: &BTreeSet<NodeId>) -> anyhow::Result<()> {
-        let gone = Vec::from_iter(
-            self.image()
-                .brokers()
-                .keys()
-                .copied()
-                .filter(|id| !ids.contains(id)),
-        );
+        let known = self.image().brokers().keys().copied();
+        let gone = Vec::from_iter(known.filter(|id| !ids.contains(id)));
         gone.into_iter().try_for_each(|id| {
             self.add(UnregisterBrokerRecord {
                 broker_id: id.0,
@@ -149,17 +145,17 @@ impl Draft {
                 ..Default::default()
             })?;
         }
+
         let Some(old) = self.partition(&new) else {
             return self.add(new);
         };
         for change in changes(old, &new) {
             self.add(change)?;
         }
+
         // Queries of a partition name its leader epoch, which a change can only raise by one.
-        match self
-            .partition(&new)
-            .filter(|changed| changed.leader_epoch() != new.leader_epoch)
-        {
+        let changed = self.partition(&new);
+        match changed.filter(|changed| changed.leader_epoch() != new.leader_epoch) {
             Some(changed) => {
                 new.partition_epoch = changed.partition_epoch();
                 self.add(new)
@@ -182,6 +178,7 @@ impl Draft {
                 None => drop(values.insert(key.to_owned(), None)),
             }
         }
+
         let has_changed = !values.is_empty();
         for (name, value) in values {
             self.add(ConfigRecord {
@@ -208,14 +205,13 @@ impl Draft {
                 acl.operation,
                 acl.permission_type,
             ];
-            (
-                kinds,
-                [&acl.resource_name, &acl.principal, &acl.host].map(String::clone),
-            )
+            let names = [&acl.resource_name, &acl.principal, &acl.host];
+            (kinds, names.map(String::clone))
         };
         let known = self.image().acls().by_id().iter();
         let mut gone = BTreeMap::from_iter(known.map(|(id, acl)| (key(&acl.record(*id)), *id)));
         let newest = gone.values().map(Uuid::as_u128).max().unwrap_or_default();
+
         let mut last = newest;
         for (key, acl) in BTreeMap::from_iter(listed.into_iter().map(|acl| (key(&acl), acl))) {
             if gone.remove(&key).is_none() {
@@ -226,6 +222,7 @@ impl Draft {
                 })?;
             }
         }
+
         let has_changed = last > newest || !gone.is_empty();
         for id in gone.into_values() {
             self.add(RemoveAccessControlEntryRecord {
@@ -246,6 +243,7 @@ fn changes(old: Partition<'_>, new: &PartitionRecord) -> Vec<PartitionChangeReco
         partition_id: new.partition_id,
         ..Default::default()
     };
+
     let has_moved = old.replicas() != new.replicas || old.directories()[..] != new.directories[..];
     let is_elected = old.leader() != new.leader || old.leader_epoch() != new.leader_epoch;
     let leader = if is_elected {
@@ -253,22 +251,20 @@ fn changes(old: Partition<'_>, new: &PartitionRecord) -> Vec<PartitionChangeReco
     } else {
         nothing.leader
     };
+
+    let elr = new.eligible_leader_replicas.as_deref().unwrap_or_default();
+    let last_known_elr = new.last_known_elr.as_deref().unwrap_or_default();
     let lists = PartitionChangeRecord {
         isr: differing(old.isr(), &new.isr),
         replicas: differing(old.replicas(), &new.replicas),
         directories: has_moved.then(|| new.directories.clone()),
         adding_replicas: differing(old.adding(), &new.adding_replicas),
         removing_replicas: differing(old.removing(), &new.removing_replicas),
-        eligible_leader_replicas: differing(
-            old.elr(),
-            new.eligible_leader_replicas.as_deref().unwrap_or_default(),
-        ),
-        last_known_elr: differing(
-            old.last_known_elr(),
-            new.last_known_elr.as_deref().unwrap_or_default(),
-        ),
+        eligible_leader_replicas: differing(old.elr(), elr),
+        last_known_elr: differing(old.last_known_elr(), last_known_elr),
         ..nothing.clone()
     };
+
     if !is_elected && lists == nothing {
         Vec::new()
     } else if leader >= 0 && !old.isr().contains(&leader) {

@@ -72,10 +72,8 @@ impl HiddenTopics {
                 entry.cannot_list = true;
                 (entry.gap, entry.due) = (Some(Reason::Other("it is fenced".to_owned())), None);
             } else if entry.unanswered.is_none() && (is_urgent || entry.due <= Some(now)) {
-                awaited.push((
-                    *id,
-                    tokio::spawn(query(Arc::clone(pool), pool.target(broker), image.clone())),
-                ));
+                let query = query(Arc::clone(pool), pool.target(broker), image.clone());
+                awaited.push((*id, tokio::spawn(query)));
             }
         }
 
@@ -103,11 +101,9 @@ impl HiddenTopics {
         for name in &allowed {
             names.remove(name);
         }
-        for list in self
-            .brokers
-            .values_mut()
-            .flat_map(|entry| &mut entry.hidden)
-        {
+
+        let entries = self.brokers.values_mut();
+        for list in entries.flat_map(|entry| &mut entry.hidden) {
             list.retain(|name| names.contains(name));
         }
         self.denied = names;
@@ -138,25 +134,17 @@ impl HiddenTopics {
 
     /// The brokers that had a hidden topic in their last answer.
     pub(super) fn owners(&self) -> BTreeSet<NodeId> {
-        let owners = self
-            .brokers
-            .iter()
-            .filter(|(_, entry)| entry.hidden.iter().any(|names| !names.is_empty()));
+        let has_hidden = |entry: &Entry| entry.hidden.iter().any(|names| !names.is_empty());
+        let owners = self.brokers.iter().filter(|(_, entry)| has_hidden(entry));
         owners.map(|(id, _)| *id).collect()
     }
 
     pub(super) fn count(&self, broker: NodeId) -> Fact<usize> {
-        match self.brokers.get(&broker) {
-            Some(Entry {
-                hidden: Some(names),
-                gap,
-                ..
-            }) => Fact::new(names.len(), gap.clone()),
-            entry => Fact::Missing(
-                entry
-                    .and_then(|entry| entry.gap.clone())
-                    .unwrap_or(Reason::Unanswered),
-            ),
+        let entry = self.brokers.get(&broker);
+        let gap = entry.and_then(|entry| entry.gap.clone());
+        match entry.and_then(|entry| entry.hidden.as_ref()) {
+            Some(names) => Fact::new(names.len(), gap),
+            None => Fact::Missing(gap.unwrap_or(Reason::Unanswered)),
         }
     }
 }
@@ -165,14 +153,13 @@ impl Entry {
     /// Stores the result of a query. Returns whether the list has a name that the last list lacked.
     fn learn(&mut self, result: Result<List, Reason>) -> bool {
         let is_known = |name| self.hidden.iter().any(|names| names.contains(name));
-        let has_news = result
-            .as_ref()
-            .is_ok_and(|list| !list.hidden.iter().all(is_known));
+        let has_news = matches!(&result, Ok(list) if !list.hidden.iter().all(is_known));
+
         let period = if has_news { SHORT_PERIOD } else { PERIOD };
-        let pause_ms = self
-            .pause
-            .after_ms(result.as_ref().err(), period.as_secs() * 1_000);
+        let period_ms = period.as_secs() * 1_000;
+        let pause_ms = self.pause.after_ms(result.as_ref().err(), period_ms);
         self.due = Some(Instant::now() + Duration::from_millis(pause_ms));
+
         self.cannot_list = result.as_ref().is_ok_and(|list| list.has_offline_directory);
         self.gap = match result {
             Ok(list) => {
@@ -188,15 +175,10 @@ impl Entry {
 
 async fn query(pool: Arc<Pool>, broker: Target, image: Image) -> Result<List, Reason> {
     let directories = pool.directories(&broker, true).await?;
-    let names = directories
-        .iter()
-        .flat_map(|directory| &directory.topics)
-        .map(|(name, _)| name);
+    let topics = directories.iter().flat_map(|directory| &directory.topics);
+    let hidden = topics.filter(|(name, _)| image.topic_by_name(name).is_none());
     Ok(List {
-        hidden: names
-            .filter(|name| image.topic_by_name(name).is_none())
-            .cloned()
-            .collect(),
+        hidden: hidden.map(|(name, _)| name.clone()).collect(),
         has_offline_directory: directories.iter().any(|directory| directory.is_offline),
     })
 }

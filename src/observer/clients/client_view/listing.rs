@@ -45,6 +45,7 @@ impl Listing<'_> {
         let lists = || [self.active].into_iter().chain(&fenced);
         self.brokers
             .extend(lists().flat_map(|list| list.controllers.keys()));
+
         let known = self.draft.image().brokers().keys();
         for id in BTreeSet::from_iter(known.chain(&self.brokers).copied()) {
             let endpoint = lists()
@@ -58,12 +59,8 @@ impl Listing<'_> {
                     ..Endpoint::default()
                 });
             let rack = lists().find_map(|list| list.racks.get(&id)).cloned();
-            self.draft.set_broker(
-                id,
-                !self.active.controllers.contains_key(&id),
-                endpoint,
-                rack,
-            )?;
+            let is_fenced = !self.active.controllers.contains_key(&id);
+            self.draft.set_broker(id, is_fenced, endpoint, rack)?;
         }
         Ok(())
     }
@@ -78,14 +75,11 @@ impl Listing<'_> {
         let Some(topics) = self.connection.list_topics().await? else {
             return self.read_pages(&[]).await;
         };
+
         let mut troubled = Vec::new();
         for topic in topics {
-            if has_pages
-                && topic
-                    .partitions
-                    .iter()
-                    .any(|listed| listed.isr.len() < listed.replicas.len())
-            {
+            let mut partitions = topic.partitions.iter();
+            if has_pages && partitions.any(|listed| listed.isr.len() < listed.replicas.len()) {
                 troubled.push(topic.name);
                 continue;
             }
@@ -93,6 +87,7 @@ impl Listing<'_> {
                 self.add(&topic.name, partition)?;
             }
         }
+
         troubled.sort_unstable();
         for names in troubled.chunks(BATCH) {
             self.read_pages(names).await?;
@@ -116,11 +111,8 @@ impl Listing<'_> {
     }
 
     fn add(&mut self, topic: &str, mut listed: PartitionRecord) -> anyhow::Result<()> {
-        let all = listed
-            .replicas
-            .iter()
-            .map(|id| NodeId(*id))
-            .zip(&mut listed.directories);
+        let replicas = listed.replicas.iter().copied().map(NodeId);
+        let all = replicas.zip(&mut listed.directories);
         for (id, directory) in all.filter(|(id, _)| !self.active.controllers.contains_key(id)) {
             // A fenced broker stays in an ISR only as its last member.
             if listed.isr.len() > 1 && listed.isr.contains(&id.0) {
@@ -134,6 +126,7 @@ impl Listing<'_> {
                 self.draft.set_broker(id, true, None, None)?;
             }
         }
+
         if !self.moves.is_empty() {
             // A reassignment may have ended between the two responses.
             let lists = self.moves.remove(&(topic.to_owned(), listed.partition_id));
@@ -141,6 +134,7 @@ impl Listing<'_> {
                 lists.filter(|all| all.iter().flatten().all(|id| listed.replicas.contains(id)));
             [listed.adding_replicas, listed.removing_replicas] = lists.unwrap_or_default();
         }
+
         self.topics.insert(listed.topic_id);
         self.draft.set_partition(topic, listed)
     }

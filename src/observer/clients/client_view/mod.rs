@@ -208,45 +208,38 @@ impl ClientView {
                 .map_err(PeerError::with_fix_at_server)?
                 .allowing_slow_responses(),
         };
+
         let was_current = self.limits.is_current;
         let offset = self.read_evidence(&mut connection, address).await?;
         let active = self.read_active(&mut connection).await?;
         if depth == Depth::All {
             (self.listing_due, self.settings_due) = (Instant::now(), Instant::now());
         }
-        let running = self
-            .image
-            .brokers()
-            .values()
-            .filter(|broker| !broker.fenced);
-        let has_changed = !running
-            .map(|broker| &broker.id)
-            .eq(active.controllers.keys());
+
+        let brokers = self.image.brokers().values();
+        let running = brokers.filter_map(|broker| (!broker.fenced).then_some(&broker.id));
+        let has_changed = !running.eq(active.controllers.keys());
         let is_due = has_changed
             || self.listing_due <= Instant::now()
             || (self.limits.is_current && !was_current);
         // The view never returns to an older state of another broker.
         let is_newest = self.limits.is_current || offset >= self.offset;
+
         let timeout = self.settings.request_timeout;
         connection = connection.with_timeout(timeout.max(LISTING_TIMEOUT));
         if is_due && is_newest {
             self.list(&mut connection).await?;
             self.offset = offset;
         }
+
         self.read_hidden(&mut connection, depth, is_newest).await?;
         self.connection = Some(connection.with_timeout(timeout));
         Ok(())
     }
 
     fn pool(&mut self) -> Arc<Pool> {
-        let new = || {
-            Arc::new(Pool::new(
-                self.settings.clone(),
-                self.cluster_id.clone(),
-                None,
-            ))
-        };
-        Arc::clone(self.pool.get_or_insert_with(new))
+        let new = || Pool::new(self.settings.clone(), self.cluster_id.clone(), None);
+        Arc::clone(self.pool.get_or_insert_with(|| Arc::new(new())))
     }
 
     fn is_denied(&self) -> bool {
@@ -270,9 +263,8 @@ impl ClientView {
 
         let pool = self.pool();
         let timeout = self.settings.request_timeout;
-        let lists = self
-            .hidden
-            .renew(&pool, &self.image, depth == Depth::All, timeout);
+        let is_urgent = depth == Depth::All;
+        let lists = self.hidden.renew(&pool, &self.image, is_urgent, timeout);
         // An unknown name can be that of a topic that is newer than the listing.
         if lists.await && may_list {
             self.list(connection).await?;
@@ -303,11 +295,9 @@ impl ClientView {
     ) -> anyhow::Result<i64> {
         self.reported_at = Instant::now();
         let report = self.reports.next(&self.settings, &address).await?;
-        let committed = report
-            .as_ref()
-            .ok()
-            .map(|report| report.high_watermark)
-            .filter(|end| *end > 0);
+        let high_watermark = report.as_ref().ok().map(|report| report.high_watermark);
+        let committed = high_watermark.filter(|end| *end > 0);
+
         let deadline = Instant::now() + CATCH_UP_TIME;
         let offset = loop {
             let offset = connection.describe_features().await?.epoch;
@@ -316,10 +306,12 @@ impl ClientView {
             }
             sleep(CATCH_UP_POLL).await;
         };
+
         let quorum_has_it = match committed {
             Some(end) if offset >= end => self.has_committed(&address, offset).await,
             _ => Some(true),
         };
+
         let limits = &mut self.limits;
         (limits.address, limits.refresh_error, limits.is_unanswered) = (address, None, false);
         limits.has_zookeeper = connection.has_zookeeper();
@@ -352,14 +344,11 @@ impl ClientView {
         } else if self.cluster_id != active.id {
             bail!("it does not belong to cluster {}", self.cluster_id);
         }
-        let own = [self.addresses[0].clone()];
-        let mut all = BTreeSet::from_iter(
-            active
-                .controllers
-                .values()
-                .chain(&self.bootstrap)
-                .chain(&own),
-        );
+
+        // The known addresses keep their order, so the broker in use stays the first.
+        let in_use = self.addresses[0].clone();
+        let mut all = BTreeSet::from_iter(active.controllers.values().chain(&self.bootstrap));
+        all.insert(&in_use);
         self.addresses.retain(|address| all.remove(address));
         self.addresses.extend(all.into_iter().cloned());
         Ok(active)
@@ -377,6 +366,7 @@ impl ClientView {
                 None => connection.list_reassignments().await?,
                 Some(_) => Ok(Default::default()),
             };
+
             let active = self.read_active(connection).await?;
             let listing = Listing {
                 connection,
@@ -388,6 +378,7 @@ impl ClientView {
                 brokers: self.hidden.owners(),
                 topics: BTreeSet::new(),
             };
+
             let result = listing.read(self.settings.protocol()).await;
             match self.read_active(connection).await {
                 Ok(after) if after.controllers != active.controllers => {}
@@ -427,10 +418,9 @@ impl ClientView {
         let mut draft = self.list_partitions(connection).await?;
 
         let are_settings_due = self.settings_due <= Instant::now();
-        let topics = draft
-            .image()
-            .topics_unordered()
-            .filter(|topic| are_settings_due || self.image.topic_by_id(topic.id()).is_none());
+        let topics = draft.image().topics_unordered();
+        let topics =
+            topics.filter(|topic| are_settings_due || self.image.topic_by_id(topic.id()).is_none());
         let topics = Vec::from_iter(topics.map(|topic| topic.name().to_owned()));
         let mut settings = self.known_settings.clone();
         settings
@@ -453,9 +443,10 @@ impl ClientView {
             let has_changed = self.read_acls(connection, &mut draft).await;
             settings.has_revealed |= has_changed == Some(true) && !self.limits.knows_acls;
             self.limits.knows_acls = has_changed.is_some();
-            self.limits
-                .may_describe_all_topics
-                .take_if(|_| has_changed != Some(false));
+            if has_changed != Some(false) {
+                self.limits.may_describe_all_topics = None;
+            }
+
             let pause = PAUSE_PER_TOPIC.mul_f64(draft.image().topic_count() as f64)
                 + PAUSE_PER_BROKER.mul_f64(draft.image().brokers().len() as f64);
             self.settings_due = Instant::now() + pause.max(SETTINGS_PAUSE);
@@ -465,6 +456,7 @@ impl ClientView {
         self.listing_due = Instant::now() + pause.max(LISTING_PAUSE);
         self.has_other_sight |= std::mem::take(&mut settings.has_revealed)
             || (self.records.is_some() && self.has_other_topics(connection, draft.image()).await);
+
         let has_lost_topic = self
             .image
             .topics_unordered()

@@ -43,6 +43,7 @@ impl Reports {
         if self.unanswered.contains_key(broker) {
             return Ok(Err(ErrorCode::RequestTimedOut));
         }
+
         let mut connection = match self.idle.take() {
             Some((address, open)) if address == *broker && open.is_logged_in() => open,
             _ => Connection::open(settings, broker)
@@ -53,6 +54,8 @@ impl Reports {
             self.idle = Some((broker.clone(), connection));
             return Ok(Err(ErrorCode::UnsupportedVersion));
         }
+
+        // The request outlives the timeout in a task, which shows when the broker has answered.
         let mut query: Query = tokio::spawn(async move {
             let response = connection.describe_quorum().await?;
             Ok((connection, response))
@@ -63,15 +66,15 @@ impl Reports {
         };
         let (connection, response) = result?;
         self.idle = Some((broker.clone(), connection));
+
         let code = response.error.code();
         if code == ErrorCode::ClusterAuthorizationFailed {
             let pause = Duration::from_millis(self.pause.next_ms(true));
             self.denied_until = Some(Instant::now() + pause);
         }
-        Ok(if code == ErrorCode::None {
-            Ok(response)
-        } else {
-            Err(code)
-        })
+        match code {
+            ErrorCode::None => Ok(Ok(response)),
+            _ => Ok(Err(code)),
+        }
     }
 }

@@ -32,6 +32,7 @@ pub(super) struct Settings {
     pub(super) has_revealed: bool,
 }
 
+/// The values among `described` that are set at `place`.
 fn set_at(place: Place, described: &Layers) -> BTreeMap<String, Option<String>> {
     let layers = described.values().flatten();
     let own = layers.filter(|layer| layer.place == place);
@@ -59,8 +60,7 @@ impl Settings {
                 keys: None,
                 with_synonyms: false,
             };
-            let found = connection.list_topic_settings(&question).await;
-            let mut found = found?;
+            let mut found = connection.list_topic_settings(&question).await?;
             for topic in some {
                 match found.remove(topic) {
                     // The topic was deleted after the listing.
@@ -105,11 +105,8 @@ impl Settings {
         let Some(described) = found?.into_values().flatten().next() else {
             return Ok(());
         };
-        self.set(
-            draft,
-            ConfigResource::all_brokers(),
-            set_at(Place::Cluster, &described),
-        )?;
+        let cluster_wide = set_at(Place::Cluster, &described);
+        self.set(draft, ConfigResource::all_brokers(), cluster_wide)?;
 
         let active = image.brokers().values().filter(|broker| !broker.fenced);
         let targets = Vec::from_iter(active.map(|broker| pool.target(broker)));
@@ -118,11 +115,8 @@ impl Settings {
             async move {
                 let found = timeout(limit, pool.describe(&to, &question)).await;
                 let topics = found.unwrap_or(Err(Reason::Unanswered))?.topics;
-                topics
-                    .into_values()
-                    .flatten()
-                    .next()
-                    .ok_or(Reason::Unanswered)
+                let first = topics.into_values().flatten().next();
+                first.ok_or(Reason::Unanswered)
             }
         });
 
@@ -132,11 +126,8 @@ impl Settings {
             match answer {
                 Ok(own) => {
                     highest = highest.max(min_isr_in_file(&own));
-                    self.set(
-                        draft,
-                        ConfigResource::broker(id),
-                        set_at(Place::Broker, &own),
-                    )?;
+                    let dynamic = set_at(Place::Broker, &own);
+                    self.set(draft, ConfigResource::broker(id), dynamic)?;
                 }
                 Err(why) => gap = Some(why),
             }

@@ -20,18 +20,22 @@ pub(crate) async fn survey(
     bootstrap: &[HostPort],
     known: &[ControllerTarget],
 ) -> Vec<Answer> {
-    let id_at = |address: &HostPort| known.iter().find(|it| it.0 == *address)?.1;
-    let first = bootstrap.iter().map(|it| (it.clone(), id_at(it)));
+    let first = bootstrap.iter().map(|address| {
+        let target = known.iter().find(|(other, _)| other == address);
+        (address.clone(), target.and_then(|(_, id)| *id))
+    });
     let mut targets: Vec<ControllerTarget> = first.chain(known.iter().cloned()).collect();
     let mut answers: Vec<Answer> = Vec::new();
     let mut clusters = BTreeSet::new();
     let mut tasks = JoinSet::new();
+
     loop {
         for (address, id) in targets.drain(..) {
             let at = answers.len();
-            if at == ADDRESSES_MAX || answers.iter().any(|it| it.address == address) {
+            if at == ADDRESSES_MAX || answers.iter().any(|other| other.address == address) {
                 continue;
             }
+
             answers.push(Answer {
                 address: address.clone(),
                 route: if bootstrap.contains(&address) {
@@ -45,6 +49,7 @@ pub(crate) async fn survey(
             let settings = settings.clone();
             tasks.spawn(async move { (at, view::read(&settings, &address, id).await) });
         }
+
         let (at, view) = match tasks.join_next().await {
             Some(Ok(read)) => read,
             Some(Err(_)) => continue,

@@ -31,18 +31,17 @@ pub(crate) async fn read(
         };
         match connection.describe_cluster().await? {
             Ok(cluster) => {
-                let found = cluster
-                    .controllers
-                    .iter()
-                    .find(|(_, known)| *known == address);
+                let mut registered = cluster.controllers.iter();
+                let found = registered.find(|(_, known)| *known == address);
                 view.id = view.id.or_else(|| found.map(|(id, _)| *id));
-                (view.cluster_id, view.registered_controllers) =
-                    (Some(cluster.id), cluster.controllers);
+                view.cluster_id = Some(cluster.id);
+                view.registered_controllers = cluster.controllers;
             }
             Err(code) => view.note_denial(code, "ALTER"),
         }
         read_state(view, connection, address).await
     });
+
     let unusable = match tokio::time::timeout(settings.request_timeout, read).await {
         Ok(Ok(view)) => return Ok(view),
         Ok(Err(unusable)) => unusable,
@@ -72,21 +71,18 @@ pub(crate) async fn refresh(
     id: NodeId,
     last: Option<VoterFacts>,
 ) -> Result<VoterFacts, Reason> {
-    let last = last
-        .filter(|view| view.implementation().is_some())
-        .unwrap_or_default();
+    let last = last.filter(|view| view.implementation().is_some());
+    let mut last = last.unwrap_or_default();
+    // A Java follower shows only the voters in its static config.
+    last.voters.retain(|voter| voter.key.directory.is_nil());
     let view = VoterFacts {
         id: last.id.or(Some(id)),
-        // A Java follower shows only the voters in its file.
-        voters: Vec::from_iter(
-            last.voters
-                .into_iter()
-                .filter(|voter| voter.key.directory.is_nil()),
-        ),
+        voters: last.voters,
         settings: last.settings,
         denied_operations: last.denied_operations,
         ..VoterFacts::default()
     };
+
     let read =
         async { read_state(view, Connection::open(settings, address).await?, address).await };
     read.await
@@ -102,16 +98,17 @@ async fn read_state(
     if view.feature_level(KRAFT_VERSION) > 0 {
         view.voters.clear();
     }
+
     let mut response = connection.describe_quorum().await?;
     view.note_denial(response.error.code(), "DESCRIBE");
     match response.local_status.take() {
         Some(own) => view.add_local_status(*own),
         None => read_leader(&mut view, &mut connection).await?,
     }
+
     let lacks_voters = view.local_status.is_some() && view.voters.is_empty();
-    if (view.settings.is_none() || lacks_voters)
-        && !view.denied_operations.contains(&"DESCRIBE_CONFIGS")
-    {
+    let may_read_configs = !view.denied_operations.contains(&"DESCRIBE_CONFIGS");
+    if may_read_configs && (view.settings.is_none() || lacks_voters) {
         read_settings(&mut view, &mut connection).await?;
     }
     view.add_response(response, address);
@@ -140,17 +137,21 @@ async fn read_settings(
             return Ok(());
         }
     };
+
     view.id = Some(settings.node);
     view.settings = Some(settings.values.clone());
     let list = |key: &str| -> Vec<String> {
-        let entries = settings.values.get(key).map_or("", |it| it).split(',');
-        entries.map(|it| it.trim().to_owned()).collect()
+        let entries = settings.values.get(key).map_or("", |text| text).split(',');
+        entries.map(|entry| entry.trim().to_owned()).collect()
     };
-    // The settings have addresses of the first listener, and this may be another one.
+
+    // These configs have the addresses of the first controller listener. If there are several, this
+    // connection may use another one.
     let are_usable = list(LISTENERS).len() == 1;
     if are_usable {
         view.bootstrap_servers = voters::parse_servers(&list(SERVERS)).unwrap_or_default();
     }
+
     if view.feature_level(KRAFT_VERSION) == 0 && view.voters.is_empty() {
         let configured = voters::parse(&list(VOTERS)).unwrap_or_default();
         let configured = configured.into_iter().map(|(id, address)| VoterView {
