@@ -25,7 +25,9 @@ pki:
 auth: config pki
 net: auth config pki
 wire:
-server: auth buffers config net wire
+open_files:
+client: auth config net open_files wire
+server: auth buffers client config net open_files wire
 
 common:
 diagnosis:
@@ -95,10 +97,10 @@ core/raft/extensions/recovery/ core/image/gap.rs cli/recover/ | the epochs after
 core/raft/extensions/conflict.rs | the time that names a conflict
 runtime/observer/mirror.rs | the age of a copied snapshot
 runtime/variables.rs | the time of a restore
-shell/server/brokers/log_ends/extents.rs | the age of messages
+shell/client/brokers/log_ends/extents.rs | the age of messages
 core/raft/extensions/status.rs shell/wire/raft/local_status.rs | the clock in a node's status
 shell/net/oauth/ shell/net/tls/ runtime/security.rs runtime/client.rs | validity periods
-shell/server/login.rs shell/server/peer/login.rs | validity periods of logins
+shell/server/login.rs shell/client/peer/login.rs | validity periods of logins
 core/controller/security/tokens/ | validity periods of delegation tokens
 observer/source/past.rs cli/history.rs cli/collect/mod.rs | ages of records
 cli/logging.rs cli/quorum/mod.rs cli/storage_tool/ | timestamps in the output
@@ -121,7 +123,7 @@ pub(crate) fn wall_clock(source: &Source) -> Vec<Finding> {
     found.collect()
 }
 
-/// Modules import only what [`IMPORTS`] allows; only three of them use the wire library.
+/// Modules import only what [`IMPORTS`] allows; only four of them use the wire library.
 pub(crate) fn imports(source: &Source) -> Vec<Finding> {
     let Some(module) = source.module() else {
         return Vec::new();
@@ -147,10 +149,10 @@ pub(crate) fn imports(source: &Source) -> Vec<Finding> {
             found.push(finding(source, line, text));
         }
     }
-    if !["controller", "server", "wire"].contains(&module) {
+    if !["client", "controller", "server", "wire"].contains(&module) {
         for (line, text) in source.product_lines() {
             if text.contains("kafka_protocol") {
-                let text = "only `controller`, `server` and `wire` import kafka_protocol";
+                let text = "only `controller`, `client`, `server` and `wire` import kafka_protocol";
                 found.push(finding(source, line, text.to_owned()));
             }
         }

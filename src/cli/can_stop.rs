@@ -12,7 +12,7 @@ use kraftd_diagnosis::checks::source::finding_for_read_failure;
 use kraftd_diagnosis::facts::broker::BrokerFacts;
 use kraftd_diagnosis::facts::source::SourceKind;
 use kraftd_diagnosis::stop::{Answer, Nodes, Question, Reply, restart_waves};
-use kraftd_shell::server::brokers::closed_brokers;
+use kraftd_shell::client::brokers::closed_brokers;
 use serde_json::json;
 
 use super::addresses::SourceArgs;

@@ -9,10 +9,10 @@ use clap::Args;
 use kraftd_common::FailureKind;
 use kraftd_core::keys::HTTP_LISTENER;
 use kraftd_core::types::OneLine;
+use kraftd_shell::client::peer::{Port, Service};
 use kraftd_shell::config::{self, HostPort, Scope};
 use kraftd_shell::net::http::HttpError;
 use kraftd_shell::net::{Tls, TlsFailure};
-use kraftd_shell::server::peer::{Port, Service};
 
 use super::{container, observe, path, report};
 use crate::observer::http::Probe;

@@ -180,6 +180,11 @@ const fn to_filter(level: Level) -> LevelFilter {
 
 /// The name of a module in `RUST_LOG`, in loggers and in log lines.
 fn public_target(module_path: &str) -> Cow<'_, str> {
+    // The loggers of outgoing connections are below `kraftd.server`.
+    if let Some(below) = module_path.strip_prefix("kraftd_shell::client::") {
+        return format!("kraftd::server::{below}").into();
+    }
+
     match PARTS.iter().find_map(|part| module_path.strip_prefix(part)) {
         Some(below) => format!("kraftd::{below}").into(),
         None => module_path.into(),
@@ -403,7 +408,7 @@ mod tests {
         tracing::subscriber::with_default(subscriber, || {
             tracing::debug!(target: "kraftd_core::raft::log", "shown");
             tracing::debug!(target: "kraftd_core::raft::leader", "hidden");
-            tracing::info!(target: "kraftd_shell::server::peer", "shown");
+            tracing::info!(target: "kraftd_shell::client::peer", "shown");
             tracing::info!(target: "kraftd_shell::storage", "hidden");
             tracing::info!(target: "kraftd::observer::http", "shown");
             tracing::warn!(target: "kraftd::runtime::observer", "shown");

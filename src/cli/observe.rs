@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use kraftd_common::{Failure, FailureKind};
-use kraftd_shell::server::brokers::BROKER_TIMEOUT;
+use kraftd_shell::client::brokers::BROKER_TIMEOUT;
 
 use super::addresses::FetchArgs;
 use super::ignore::IgnoreArgs;

@@ -14,9 +14,9 @@ use kraftd_core::controller::safeguards::CrashSignal;
 use kraftd_core::node::{Answer, Effect, Event, Node, PublishedState};
 use kraftd_core::raft::Response;
 use kraftd_core::types::{Instant, Offset, Ticket};
+use kraftd_shell::client::Peers;
+use kraftd_shell::client::brokers::SafeguardClient;
 use kraftd_shell::net::kubernetes;
-use kraftd_shell::server::Peers;
-use kraftd_shell::server::brokers::BrokerClient;
 use kraftd_shell::storage::threads::Disk;
 use tokio::sync::oneshot;
 
@@ -117,7 +117,7 @@ pub(super) struct Core {
     disk: Disk,
     loader: Loader,
     peers: Arc<Peers>,
-    brokers: BrokerClient,
+    brokers: SafeguardClient,
     leader_watch: LeaderWatch,
     /// The [`Instant`] of the start, or of the last change of the published leader.
     pub(super) leader_changed: Arc<AtomicU64>,
@@ -136,7 +136,7 @@ impl Core {
         live: Arc<Live>,
         clock: Clock,
         (disk, idle): (Disk, Arc<Idle>),
-        (peers, brokers): (Arc<Peers>, BrokerClient),
+        (peers, brokers): (Arc<Peers>, SafeguardClient),
     ) -> Self {
         live.publish(Arc::new(node.published().clone()));
         let mut core = Self {

@@ -3,10 +3,10 @@
 
 use std::path::Path;
 
+use kraftd_shell::client::brokers::BROKER_TIMEOUT;
 use kraftd_shell::config::client::{ClientConfig, ClientConfigError};
 use kraftd_shell::config::keys::BROKER_CLIENT_CONFIG;
 use kraftd_shell::config::{Config, Finding, FindingKind, InvalidConfig, Severity};
-use kraftd_shell::server::brokers::BROKER_TIMEOUT;
 
 use super::client::{Client, ClientWarning};
 use super::monitor::Readers;
@@ -136,7 +136,7 @@ mod tests {
         let (logins, warnings) = load(LISTENER, Some(LOGIN)).unwrap();
         assert_eq!(warnings, []);
         assert!(!format!("{logins:?}").contains("hunter2"));
-        assert!(logins.own.security.outgoing.login.is_none());
+        assert!(logins.own.outgoing.login.is_none());
         assert!(
             logins
                 .brokers

@@ -7,8 +7,8 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
 use kraftd_core::controller::Settings;
+use kraftd_shell::client::PeerSettings;
 use kraftd_shell::config::Config;
-use kraftd_shell::server::PeerSettings;
 use tokio::sync::watch;
 
 use super::core::Core;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
+use kraftd_shell::client::brokers::SafeguardClient;
+use kraftd_shell::client::{PeerSettings, Peers};
 use kraftd_shell::config::Config;
-use kraftd_shell::server::brokers::BrokerClient;
 use kraftd_shell::server::security::Security;
-use kraftd_shell::server::{PeerSettings, Peers};
 use tokio::runtime::Handle;
 
 use super::message::Message;
@@ -29,7 +29,7 @@ pub(super) fn settings(
         entrances: Vec::new(),
         request_timeout: Duration::from_millis(u64::from(config.quorum.request_timeout_ms)),
         idle_max: config.sockets.idle_ms_max.map(Duration::from_millis),
-        security,
+        outgoing: security.outgoing,
     }
 }
 
@@ -40,12 +40,12 @@ pub(super) fn connect(
     brokers: Option<PeerSettings>,
     cluster_id: &str,
     core: Sender<Message>,
-) -> (Arc<Peers>, BrokerClient) {
+) -> (Arc<Peers>, SafeguardClient) {
     let notify = move |event| {
         // The core may have ended.
         let _ = core.send(Message::Event(event));
     };
-    let brokers = BrokerClient::new(brokers, cluster_id, Handle::current(), notify.clone());
+    let brokers = SafeguardClient::new(brokers, cluster_id, Handle::current(), notify.clone());
     (
         Arc::new(Peers::new(settings, Handle::current(), notify)),
         brokers,

@@ -12,9 +12,9 @@ use kraftd_core::node::{Reachability, Status};
 use kraftd_core::raft::{DescribeQuorumResponse, LocalStatus, RaftError};
 use kraftd_core::types::silence::VOTER_UNREACHABLE_MS;
 use kraftd_core::types::{ErrorCode, NodeId};
+use kraftd_shell::client::PeerSettings;
+use kraftd_shell::client::peer::Connection;
 use kraftd_shell::config::{Config, HostPort};
-use kraftd_shell::server::PeerSettings;
-use kraftd_shell::server::peer::Connection;
 use tokio::time::{Instant, sleep};
 
 use super::status::Probed;

@@ -15,10 +15,10 @@ use kraftd_diagnosis::protections::doubts::AccessDoubts;
 use kraftd_diagnosis::protections::exemption::CrashDetectionExemption;
 use kraftd_diagnosis::protections::judge::{ProtectionEvidence, brokers_without_directory_ids};
 use kraftd_diagnosis::protections::rights::{PATTERNS_PER_TRIAL_MAX, full_trial_sample};
+use kraftd_shell::client::PeerSettings;
+use kraftd_shell::client::brokers::{BrokerClient, Trier};
 use kraftd_shell::config::Config;
 use kraftd_shell::config::keys::BROKER_CLIENT_LISTENER;
-use kraftd_shell::server::PeerSettings;
-use kraftd_shell::server::brokers::Trier;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -37,9 +37,11 @@ const RIGHTS_PAUSE: Duration = Duration::from_secs(3);
 
 fn trier(policy: SafeguardPolicy<'_>, login: &PeerSettings, cluster_id: &str) -> Trier {
     Trier {
-        settings: login.clone(),
-        cluster_id: cluster_id.to_owned(),
-        listener: policy.value(BROKER_CLIENT_LISTENER).map(str::to_owned),
+        client: BrokerClient {
+            settings: login.clone(),
+            cluster_id: cluster_id.to_owned(),
+            listener: policy.value(BROKER_CLIENT_LISTENER).map(str::to_owned),
+        },
         probes_ports: policy.detects_crashes(),
         sends_queries: policy.sends_queries(),
         reads_disks: policy.sick_action() != SickBrokerAction::Off,
@@ -47,7 +49,7 @@ fn trier(policy: SafeguardPolicy<'_>, login: &PeerSettings, cluster_id: &str) ->
 }
 
 fn user(login: &PeerSettings) -> Option<&str> {
-    login.security.outgoing.login.as_ref()?.user()
+    login.outgoing.login.as_ref()?.user()
 }
 
 /// Returns the future that tries the access to one broker. It keeps no image, because it can take
@@ -82,7 +84,7 @@ fn whole_sample(
 ) -> Sample {
     let none = BTreeSet::new();
     let passed = earlier.map_or(&none, |last| &last.passed);
-    full_trial_sample(image, offset, broker, user(&trier.settings), passed)
+    full_trial_sample(image, offset, broker, user(&trier.client.settings), passed)
 }
 
 /// Stores `trial` as the broker's result. The terms that an earlier trial has passed still count,
@@ -223,7 +225,7 @@ impl Trials {
                     image,
                     offset,
                     broker,
-                    user(&trier.settings),
+                    user(&trier.client.settings),
                     &mut taken,
                 ),
                 _ => continue,

@@ -9,9 +9,9 @@ use kraftd_core::raft::{DescribeQuorumResponse, PeerName, RoleName};
 use kraftd_core::types::protection::Standing;
 use kraftd_core::types::report::NodeReport;
 use kraftd_core::types::{Epoch, Instant, NodeId, Now, Timestamp};
+use kraftd_shell::client::{PeerStatus, Peers};
 use kraftd_shell::net::Tls;
 use kraftd_shell::server::refusals::refusals;
-use kraftd_shell::server::{PeerStatus, Peers};
 
 use crate::observer::source::live::Live;
 use crate::observer::tree::Provenance;

@@ -14,7 +14,7 @@ use kraftd_diagnosis::facts::node::{VoterQueryResult, leadership};
 use kraftd_diagnosis::facts::quorum::Contact;
 use kraftd_diagnosis::facts::voter::VoterFacts;
 use kraftd_diagnosis::health;
-use kraftd_shell::server::PeerSettings;
+use kraftd_shell::client::PeerSettings;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 

@@ -7,10 +7,10 @@ use kafka_protocol::messages::MetadataRequest;
 use kraftd::runtime::{Client, ClientConfig, ClientOptions};
 use kraftd_core::types::log_end::{LogEnds, QueriedPartition};
 use kraftd_core::types::{NodeId, PartitionId};
+use kraftd_shell::client::brokers::{BrokerClient, Recipient};
+use kraftd_shell::client::peer::PeerSettings;
 use kraftd_shell::config::HostPort;
 use kraftd_shell::config::client::{BootstrapAddresses, PeerKind};
-use kraftd_shell::server::brokers::log_ends::{self, Recipient};
-use kraftd_shell::server::peer::PeerSettings;
 
 use crate::harness::{CLUSTER_ID, call, connect, until};
 
@@ -52,11 +52,11 @@ pub(super) fn query(
 ) -> LogEnds {
     with_client(file, port, async |settings, address| {
         let to = Recipient {
-            cluster_id: CLUSTER_ID.to_owned(),
             broker: NodeId(broker),
             address: address.clone(),
         };
-        log_ends::query(settings, &to, partitions).await
+        let client = BrokerClient::new(settings.clone(), CLUSTER_ID);
+        client.query(&to, partitions).await
     })
 }
 

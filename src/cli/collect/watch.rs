@@ -13,7 +13,7 @@ use kraftd_diagnosis::facts::broker::{BrokerFacts, Brokers, MEASURING_MS_MIN};
 use kraftd_diagnosis::facts::meter::job::{MeterOptions, Pace};
 use kraftd_diagnosis::facts::meter::{MeasuringWait, Meter};
 use kraftd_diagnosis::{ClusterFacts, Fact, SuspectedBrokers};
-use kraftd_shell::server::brokers::{Pool, Rounds, probe_listeners};
+use kraftd_shell::client::brokers::{Pool, Rounds, probe_listeners};
 use tokio::time::Instant;
 
 use crate::cli::remote::Remote;

@@ -15,8 +15,8 @@ use kraftd_diagnosis::elect::{
     self, Admin, Options, PartitionElection, Refusals, Reorder, Report, RestoreResult,
 };
 use kraftd_diagnosis::{ClusterFacts, Counts, MinIsrDefaults, PartitionName, Scope, Subject};
+use kraftd_shell::client::peer::{Changes, Connection};
 use kraftd_shell::config::HostPort;
-use kraftd_shell::server::peer::{Changes, Connection};
 
 use self::saved::Saved;
 use super::addresses::FetchArgs;

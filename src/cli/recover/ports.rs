@@ -6,10 +6,10 @@ use kraftd_core::image::{Endpoint, Image};
 use kraftd_core::keys::split_list;
 use kraftd_core::raft::VoterNode;
 use kraftd_core::types::{NodeId, PortState};
+use kraftd_shell::client::brokers::port_states;
 use kraftd_shell::config::moved::{NodeFile, SERVERS};
 use kraftd_shell::config::voters::parse_servers;
 use kraftd_shell::config::{HostPort, SecurityProtocol};
-use kraftd_shell::server::brokers::port_states;
 
 use crate::cli::network;
 

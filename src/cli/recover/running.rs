@@ -11,13 +11,13 @@ use anyhow::{anyhow, bail};
 use kraftd_core::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER};
 use kraftd_core::raft::{RaftError, VoteResponse};
 use kraftd_core::types::{ErrorCode, NodeId, OffsetAndEpoch, PortState};
+use kraftd_shell::client::Outgoing;
+use kraftd_shell::client::PeerSettings;
+use kraftd_shell::client::brokers::port_states;
+use kraftd_shell::client::peer::Connection;
 use kraftd_shell::config::client::{BootstrapAddresses, ClientConfig, ClientOptions, PeerKind};
 use kraftd_shell::config::moved::NodeFile;
 use kraftd_shell::config::{HostPort, SecurityProtocol};
-use kraftd_shell::server::PeerSettings;
-use kraftd_shell::server::brokers::port_states;
-use kraftd_shell::server::peer::Connection;
-use kraftd_shell::server::security::Security;
 use tokio::task::JoinSet;
 
 use super::ports::{BrokerPort, NodeAddress};
@@ -293,7 +293,7 @@ fn plaintext_settings() -> PeerSettings {
         entrances: Vec::new(),
         request_timeout: TIMEOUT,
         idle_max: None,
-        security: Security::default(),
+        outgoing: Outgoing::default(),
     }
 }
 

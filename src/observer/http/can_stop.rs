@@ -8,7 +8,7 @@ use kraftd_diagnosis::QuorumView;
 use kraftd_diagnosis::facts::node::quorum_view;
 use kraftd_diagnosis::facts::voter::AnswerRoute;
 use kraftd_diagnosis::stop::{Answer, LivenessProof, Nodes, Question, Reply};
-use kraftd_shell::server::brokers::closed_brokers;
+use kraftd_shell::client::brokers::closed_brokers;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::document;

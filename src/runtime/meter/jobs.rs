@@ -12,7 +12,7 @@ use kraftd_diagnosis::facts::meter::job::{
     FOLLOWER_LATE_AFTER_MS, GroupProbe, Job, Outcome, PartitionProbe, QueriedOffsets, Task,
     TransactionOffsets,
 };
-use kraftd_shell::server::brokers::{Edge, Pool, Target};
+use kraftd_shell::client::brokers::{Edge, Pool, Target};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 

@@ -20,9 +20,9 @@ use kraftd_diagnosis::facts::meter::job::{Job, MeterOptions, Outcome, TICK_MS};
 use kraftd_diagnosis::facts::meter::{Meter, MeterInput};
 use kraftd_diagnosis::facts::node::quorum_view;
 use kraftd_diagnosis::facts::{report, settings};
+use kraftd_shell::client::PeerSettings;
+use kraftd_shell::client::brokers::Pool;
 use kraftd_shell::config::keys::BROKER_CLIENT_LISTENER;
-use kraftd_shell::server::PeerSettings;
-use kraftd_shell::server::brokers::Pool;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 

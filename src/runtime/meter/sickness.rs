@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kraftd_core::controller::safeguards::BrokerMonitor;
 use kraftd_diagnosis::Fact;
-use kraftd_shell::server::brokers::{Pool, Rounds};
+use kraftd_shell::client::brokers::{Pool, Rounds};
 use tokio::time::{Instant, sleep};
 
 use crate::observer::source::live::{Live, Sampled};

@@ -6,9 +6,9 @@ use anyhow::bail;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::raft::CallFault;
 use kraftd_core::types::ErrorCode;
+use kraftd_shell::client::PeerSettings;
+use kraftd_shell::client::peer::{Cluster, Connection, PeerError, visit};
 use kraftd_shell::config::HostPort;
-use kraftd_shell::server::PeerSettings;
-use kraftd_shell::server::peer::{Cluster, Connection, PeerError, visit};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 

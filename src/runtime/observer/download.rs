@@ -15,9 +15,9 @@ use kraftd_core::raft::{
 };
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
+use kraftd_shell::client::PeerSettings;
+use kraftd_shell::client::peer::Connection;
 use kraftd_shell::config::HostPort;
-use kraftd_shell::server::PeerSettings;
-use kraftd_shell::server::peer::Connection;
 use kraftd_shell::storage::copy::{CopiedSegment, CopiedSnapshot};
 use kraftd_shell::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
 use kraftd_shell::storage::snapshot::{self, SnapshotFile, SnapshotWriter};

@@ -15,7 +15,7 @@ use kraftd_core::types::format::{age_ms, duration};
 use kraftd_core::types::{HostPort, Offset, Timestamp};
 use kraftd_diagnosis::facts::source::{Source, SourceKind};
 use kraftd_diagnosis::health::missing_bootstrap_servers;
-use kraftd_shell::server::PeerSettings;
+use kraftd_shell::client::PeerSettings;
 use kraftd_shell::storage::backup::archive::temporary_dir;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};

@@ -9,9 +9,9 @@ use kraftd_common::Failure;
 use kraftd_core::controller::safeguards::SickBrokerAction;
 use kraftd_core::records::Endpoint;
 use kraftd_core::types::NodeId;
+use kraftd_shell::client::PeerSettings;
 use kraftd_shell::config::HostPort;
 use kraftd_shell::config::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, SICK_ACTION};
-use kraftd_shell::server::PeerSettings;
 use tokio::time::sleep;
 
 use crate::observer::source::live::Live;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use kraftd_core::node::Status;
 use kraftd_core::raft::{DownloadProgress, PeerName, RoleName};
 use kraftd_core::types::Offset;
-use kraftd_shell::server::PeerStatus;
+use kraftd_shell::client::PeerStatus;
 
 /// How long an observer may get nothing, unless `default.api.timeout.ms` is set.
 const LIMIT: Duration = Duration::from_secs(10);

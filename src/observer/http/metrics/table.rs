@@ -11,6 +11,7 @@ use kraftd_core::types::format::age_ms;
 use kraftd_core::types::ids::base64url;
 use kraftd_core::types::statistics::{Rates, Series};
 use kraftd_core::types::{ReplicaKey, Timestamp, Uuid};
+use kraftd_shell::client::peer::{PEER_REQUESTS, PEER_RESPONSES};
 use kraftd_shell::server::metrics::{ApiMetrics, METRICS};
 
 use super::mbean::{Metric, ObjectName, Reading, Value};
@@ -184,8 +185,8 @@ impl<'a> Table<'a> {
 
     #[rustfmt::skip]
     fn add_raft_channel(&mut self) {
-        let sent = &METRICS.peer_requests;
-        let received = &METRICS.peer_responses;
+        let sent = &PEER_REQUESTS;
+        let received = &PEER_RESPONSES;
         let rows = [
             ("request-total", "Requests to other controllers", &sent.frames),
             ("outgoing-byte-total", "Bytes sent to other controllers", &sent.bytes),

@@ -3,8 +3,8 @@
 use tokio::io::AsyncReadExt as _;
 
 use super::*;
+use crate::client::peer::{Connection, PeerSettings, explain_broker, visit};
 use crate::config::HostPort;
-use crate::server::peer::{Connection, PeerSettings, explain_broker, visit};
 
 /// A server that has `keys`, a client that trusts `trust`.
 async fn server(
@@ -214,7 +214,7 @@ async fn only_an_expired_certificate_marks_the_error_as_expired() {
         let (accepted, connected) = sockets().await;
         let handshake = client.connect(connected, "localhost");
         let (_, result) = tokio::join!(server.accept(accepted), handshake);
-        let error = crate::server::peer::PeerError::from(result.map(drop).unwrap_err());
+        let error = crate::client::peer::PeerError::from(result.map(drop).unwrap_err());
         assert_eq!(error.is_expired(), is_expired, "{keys}: {error}");
     }
 }
@@ -239,7 +239,7 @@ async fn messages_of_commands(server: Tls, client: Tls) -> [String; 2] {
     });
 
     let mut settings = PeerSettings::for_brokers();
-    settings.security.outgoing.tls = Some(client);
+    settings.outgoing.tls = Some(client);
     let error = Connection::open(&settings, &address).await.err().unwrap();
     let of_broker = explain_broker(&settings, &address, error).await;
     let visited = visit(&settings, &address, |_| async { Ok(()) }).await;
