@@ -69,34 +69,26 @@ pub fn read<'a>(
     let mut start = None;
     let end = past::load_with(path.into(), since, target, |replay| {
         start = Start::of(replay);
-        follow(replay, span, sink, progress)
+        Ok((follow(replay, span, sink, progress)?, None))
     })?;
     Ok(History { start, end })
 }
 
-fn feed_after_checkpoint(
-    replay: &mut Replay<'_>,
-    topic: Option<&str>,
-    progress: &mut dyn FnMut(u64, u64),
-) -> Result<Feed, Failure> {
-    let first = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
-    let describe = |bad: BadRecord| {
-        format!(
-            "the checkpoint that ends at offset {first}: {}.",
-            bad.message_without_offset()
-        )
-    };
-    let image = load_checkpoint(replay, topic, describe, progress)?;
-    Ok(Feed::new(image, first, first, false))
-}
-
+/// Passes the events after the checkpoint to `sink`, and returns the last image.
 fn follow(
     replay: &mut Replay<'_>,
     span: Span<'_>,
     sink: Sink<'_>,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Image, Failure> {
-    let mut feed = feed_after_checkpoint(replay, span.topic, progress)?;
+    let first = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
+    let describe = |bad: BadRecord| {
+        let why = bad.message_without_offset();
+        format!("the checkpoint that ends at offset {first}: {why}.")
+    };
+    let image = load_checkpoint(replay, span.topic, describe, progress)?;
+
+    let mut feed = Feed::new(image, first, first, false);
     while let Some(batch) = replay.batch()? {
         let (total, done) = replay.progress();
         progress(total, done);

@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::anyhow;
+use anyhow::{Context as _, anyhow};
 use kraftd_core::node::PublishedState;
 use kraftd_core::records::batch::Batch;
-use kraftd_core::types::Offset;
-use kraftd_shell::storage::StorageFault;
+use kraftd_core::types::{Offset, OffsetAndEpoch};
 use kraftd_shell::storage::reader::Cursor;
+use kraftd_shell::storage::{StorageFault, listing};
 use tokio::sync::watch;
 
 /// The first and the longest pause while committed records are not on this node's disk.
@@ -68,10 +68,10 @@ impl LogFollower {
             (self.cursor, self.replaced_end) = (Cursor::new(&self.dir), log.replaced_log_end);
         }
         if self.next < log.replaced_log_end {
-            return Ok(Read::Missing {
-                until: log.replaced_log_end,
-            });
+            let until = log.replaced_log_end;
+            return Ok(Read::Missing { until });
         }
+
         Ok(match (self.read_below(log.end)?, self.passed_by(log)) {
             (Read::Nothing, Some(until)) => Read::Missing { until },
             (read, _) => read,
@@ -90,6 +90,14 @@ impl LogFollower {
         self.next = last.end_offset();
         Ok(Read::Batches(batches))
     }
+}
+
+/// The oldest snapshot in `dir` from which a reader can continue, if the log before `log_start` is
+/// missing.
+pub fn snapshot_for(dir: &Path, log_start: Offset) -> anyhow::Result<OffsetAndEpoch> {
+    let mut oldest_first = listing::list(dir)?.checkpoints.into_iter();
+    let id = oldest_first.find(|id| id.offset >= log_start);
+    id.context("the snapshot before the log is missing")
 }
 
 /// Decides when a reader of the log reads again.

@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use anyhow::Context as _;
 use kraftd_core::image::Image;
 use kraftd_core::image::replayer::{Admission, Visitor};
 use kraftd_core::node::PublishedState;
@@ -16,7 +15,7 @@ use kraftd_shell::storage::listing;
 use kraftd_shell::storage::reader::Source;
 use tokio::time::Instant;
 
-use super::follower::{LogFollower, Read};
+use super::follower::{LogFollower, Read, snapshot_for};
 use super::live::Live;
 use super::past::{self, At, Start, Target};
 use super::recent::{EVENTS_MAX, Recent};
@@ -238,10 +237,7 @@ impl HistoryFollower {
         recent: &Recent,
         min_isr: Option<usize>,
     ) -> anyhow::Result<()> {
-        let checkpoints = listing::list(live.dir())?.checkpoints.into_iter();
-        let ends = checkpoints.map(|id| id.offset);
-        let end = ends.filter(|end| *end >= log_start).min();
-        let end = end.context("the snapshot before the log is missing")?;
+        let end = snapshot_for(live.dir(), log_start)?.offset;
         let (image, at) = load(live, end)?;
 
         if self.feed.end() == Offset::ZERO {

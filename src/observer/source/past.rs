@@ -17,7 +17,7 @@ use kraftd_shell::storage::listing::{Location, checkpoint_name};
 use kraftd_shell::storage::named::NamedPath;
 pub use kraftd_shell::storage::reader::Target;
 use kraftd_shell::storage::reader::{
-    DamageKind, LogReach, Replay, ReplayedRecord, Role, Source, SourceKind, read_ahead,
+    DamageKind, LogReach, MetadataFile, Replay, ReplayedRecord, Source, SourceKind, read_ahead,
 };
 use kraftd_shell::storage::recovery::recorded_loss::RecordedLoss;
 
@@ -237,6 +237,20 @@ impl Past {
         self.lacks_records || self.image.has_omitted_fields()
     }
 
+    /// Rejects an image with an unknown feature level, for a command that copies or changes the
+    /// metadata, or shows all of it.
+    ///
+    /// # Errors
+    /// A newer Kafka release has written the metadata.
+    pub fn known(self) -> Result<Self, Failure> {
+        match &self.unknown_level {
+            Some(level) => Err(FailureKind::TooNew.with(format!(
+                "The metadata is newer than this release of kraftd: {level}. Upgrade kraftd"
+            ))),
+            None => Ok(self),
+        }
+    }
+
     fn add_recorded_loss(&mut self, source: &Source, target: Target) {
         if target != Target::Newest || !is_directory(source) {
             return;
@@ -262,26 +276,10 @@ impl Past {
 /// One sentence: there are no files, they do not reach that far, or they cannot be read.
 pub fn load<'a>(
     path: impl Into<NamedPath<'a>>,
-    At(target): At,
+    at: At,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Past, Failure> {
-    load_past_levels(path.into(), At(target), progress)?.known()
-}
-
-impl Past {
-    /// Rejects an image with an unknown feature level, for a command that copies or changes the
-    /// metadata, or shows all of it.
-    ///
-    /// # Errors
-    /// A newer Kafka release has written the metadata.
-    pub fn known(self) -> Result<Self, Failure> {
-        match &self.unknown_level {
-            Some(level) => Err(FailureKind::TooNew.with(format!(
-                "The metadata is newer than this release of kraftd: {level}. Upgrade kraftd"
-            ))),
-            None => Ok(self),
-        }
-    }
+    load_past_levels(path.into(), at, progress)?.known()
 }
 
 /// [`load`] for a diagnosis, which continues past an unknown feature level.
@@ -290,7 +288,7 @@ pub(super) fn load_past_levels(
     At(target): At,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Past, Failure> {
-    load_diagnosed(path, Target::Newest.into(), target, |replay| {
+    load_with(path, Target::Newest, target, |replay| {
         replay_all(path.name, replay, progress, |_, _| ())
     })
 }
@@ -310,13 +308,13 @@ pub(super) fn load_with_changes(
         extra_records: EXTRA_RECORDS_MAX,
     };
     let mut changes = ChangeLog::default();
-    let mut load = |reach| {
-        load_diagnosed(path, reach, target, |replay| {
+    let mut load = |reach: LogReach| {
+        load_with(path, reach, target, |replay| {
             let mut scanner = ChangeScanner::of(replay);
             let scan = |image: &Image, step: &ReplayedRecord| scanner.scan(image, step);
-            let replayer = replay_all(path.name, replay, progress, scan)?;
-            changes = scanner.finish(replayer.image());
-            Ok(replayer)
+            let (image, unknown_level) = replay_all(path.name, replay, progress, scan)?;
+            changes = scanner.finish(&image);
+            Ok((image, unknown_level))
         })
     };
 
@@ -325,33 +323,15 @@ pub(super) fn load_with_changes(
     Ok(Past { changes, ..past })
 }
 
-/// [`load_with`] that also sets [`Past::unknown_level`].
-fn load_diagnosed(
-    path: NamedPath<'_>,
-    reach: LogReach,
-    target: Target,
-    read: impl FnOnce(&mut Replay<'_>) -> Result<Replayer, Failure>,
-) -> Result<Past, Failure> {
-    let mut unknown_level = None;
-    let past = load_with(path, reach, target, |replay| {
-        let replayer = read(replay)?;
-        unknown_level = replayer
-            .skipped_records()
-            .and_then(|skipped| skipped.reasons.last().cloned());
-        Ok(replayer.into_image())
-    })?;
-    Ok(Past {
-        unknown_level,
-        ..past
-    })
-}
+/// The result of a replay: its image, and [`Past::unknown_level`].
+pub(super) type Replayed = (Image, Option<String>);
 
 /// [`load`] with the image that `read` builds; see [`Source::replay_since`].
 pub(super) fn load_with(
     path: NamedPath<'_>,
     reach: impl Into<LogReach>,
     target: Target,
-    read: impl FnOnce(&mut Replay<'_>) -> Result<Image, Failure>,
+    read: impl FnOnce(&mut Replay<'_>) -> Result<Replayed, Failure>,
 ) -> Result<Past, Failure> {
     let location = Location::of(path.path);
     // Read before the log is opened, because a running process can commit more meanwhile.
@@ -360,7 +340,7 @@ pub(super) fn load_with(
 
     let source = Source::open(path)?;
     let mut replay = source.replay_since(reach, target)?;
-    let image = read(&mut replay)?;
+    let (image, unknown_level) = read(&mut replay)?;
     let mut provenance = Provenance {
         offset: replay.last_offset(),
         committed: committed(&source, mark),
@@ -426,7 +406,7 @@ pub(super) fn load_with(
         lacks_records,
         timeline: Timeline::default(),
         changes: ChangeLog::default(),
-        unknown_level: None,
+        unknown_level,
     };
     past.add_recorded_loss(&source, target);
     Ok(past)
@@ -466,7 +446,7 @@ fn replay_all(
     replay: &mut Replay<'_>,
     progress: &mut dyn FnMut(u64, u64),
     mut inspect: impl FnMut(&Image, &ReplayedRecord),
-) -> Result<Replayer, Failure> {
+) -> Result<Replayed, Failure> {
     /// The records of one handover between the threads: few enough for the processor's cache, and
     /// enough to make handovers rare.
     const STEPS_MAX: usize = 1_024;
@@ -501,7 +481,10 @@ fn replay_all(
         progress(total_bytes, decoded.done_bytes);
         Ok(())
     })?;
-    Ok(replayer)
+
+    let skipped = replayer.skipped_records();
+    let unknown_level = skipped.and_then(|skipped| skipped.reasons.last().cloned());
+    Ok((replayer.into_image(), unknown_level))
 }
 
 const fn is_directory(source: &Source) -> bool {
@@ -580,11 +563,7 @@ fn uncommitted(source: &Source, target: Target, provenance: Provenance) -> Optio
 /// The last offset that is known to be committed, from checkpoints, which have only committed
 /// records, and from `kraftd-commit`.
 fn committed(source: &Source, mark: Option<Offset>) -> Option<Offset> {
-    let checkpoints = source.checkpoints.iter();
-    let ends = checkpoints.filter_map(|file| match file.role {
-        Role::Checkpoint { id } => Some(id.offset),
-        Role::Segment { .. } => None,
-    });
+    let ends = source.checkpoints.iter().map(MetadataFile::offset);
     let end = ends.chain(mark).max()?;
     (end > Offset::ZERO).then(|| end.prev())
 }

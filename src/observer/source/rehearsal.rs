@@ -50,7 +50,7 @@ pub fn read<'a>(
             let applied = silently(|| rehearsal.apply(&batch));
             applied.map_err(|why| FailureKind::Unreadable.with(format!("{why}.")))?;
         }
-        Ok(Image::empty())
+        Ok((Image::empty(), None))
     })?;
 
     if oldest_start(path.path).is_some_and(|it| it < first) {

@@ -6,7 +6,7 @@ use kraftd_core::types::Offset;
 use kraftd_diagnosis::Timeline;
 use kraftd_diagnosis::facts::baseline::Baseline;
 use kraftd_shell::storage::named::NamedPath;
-use kraftd_shell::storage::reader::{Item, MetadataFile, Role, Source};
+use kraftd_shell::storage::reader::{Item, MetadataFile, Source};
 
 /// A small cluster has few batches with so many records, so its timeline stays exact.
 const LARGE_BATCH_RECORDS: u32 = 100;
@@ -61,12 +61,10 @@ pub(super) fn baseline(source: Option<&Source>, history_start: Offset) -> Baseli
 
 /// Reads the oldest snapshot that the history continues; `None` if it is missing or corrupt.
 fn read_baseline(source: &Source, history_start: Offset) -> Option<Baseline> {
-    let (snapshot, end) = source.checkpoints.iter().find_map(|file| match file.role {
-        Role::Checkpoint { id } if id.offset >= history_start => Some((file, id.offset)),
-        _ => None,
-    })?;
+    let mut oldest_first = source.checkpoints.iter();
+    let snapshot = oldest_first.find(|file| file.offset() >= history_start)?;
 
-    let mut baseline = Baseline::new(end);
+    let mut baseline = Baseline::new(snapshot.offset());
     for item in source.walk(snapshot) {
         let Item::Batch { batch, .. } = item.ok()? else {
             return None;
