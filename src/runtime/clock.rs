@@ -1,8 +1,9 @@
-//! The only module that reads the clocks.
+//! Reads the clocks for the core, which takes the time as an argument.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
-use kraftd_core::types::{Instant, Now, Timestamp};
+use kraftd_core::types::{Instant, Now};
+use kraftd_shell::net::wall_clock;
 
 /// The monotonic and the wall clock, as numbers for the core.
 #[derive(Clone, Copy, Debug)]
@@ -22,17 +23,10 @@ impl Clock {
         }
     }
 
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the core gets its time from here"
-    )]
     pub(crate) fn now(&self) -> Now {
-        let wall = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or(Duration::ZERO);
         Now {
             instant: Instant(milliseconds(self.start.elapsed())),
-            wall: Timestamp(i64::try_from(wall.as_millis()).unwrap_or(i64::MAX)),
+            wall: wall_clock(),
         }
     }
 
@@ -42,6 +36,6 @@ impl Clock {
     }
 }
 
-fn milliseconds(duration: Duration) -> u64 {
+pub(super) fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

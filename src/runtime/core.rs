@@ -5,7 +5,7 @@
 //! request, and the disk's thread for the completion of a small append.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -24,36 +24,57 @@ use super::clock::Clock;
 use super::inbox::{Inbox, Lane};
 use super::leaderless::LeaderWatch;
 use super::message::Message;
-use super::redirect;
-use super::snapshot::Loader;
 use super::status::{self, Reporter};
+use super::{redirect, snapshot};
 use crate::observer::source::live::Live;
 
-/// The core while its thread sleeps.
-#[derive(Default)]
-pub(super) struct Idle {
-    core: Mutex<Option<Box<Core>>>,
-    /// The number of messages in the inbox that have come through [`Self::deliver`]. No routine
-    /// message may overtake them.
-    queued: AtomicUsize,
+/// The handle with which other threads pass messages to the core.
+#[derive(Clone)]
+pub(super) struct CoreSender {
+    channel: Sender<Message>,
+    idle: Arc<Idle>,
 }
 
-impl Idle {
+impl CoreSender {
+    /// Creates a sender, and the receiver for [`Core::run`].
+    pub(super) fn new() -> (Self, Receiver<Message>) {
+        let (channel, messages) = channel();
+        let idle = Arc::default();
+        (Self { channel, idle }, messages)
+    }
+
+    /// Sends an event to the core thread. Returns false if that thread has ended. Completions of
+    /// the disk must use [`Self::deliver`].
+    pub(super) fn send(&self, event: Event) -> bool {
+        self.channel.send(Message::Event(event)).is_ok()
+    }
+
     /// Handles a routine message on this thread if the core is free, and else sends it to the core
     /// thread. If that has ended, the message is dropped, and the receiver of its reply fails.
-    pub(super) fn deliver(&self, message: Message, core_thread: &Sender<Message>) {
-        if let Ok(mut slot) = self.core.try_lock()
+    pub(super) fn deliver(&self, message: Message) {
+        if let Ok(mut slot) = self.idle.core.try_lock()
             && let Some(core) = slot.as_mut()
-            && self.queued.load(Ordering::SeqCst) == 0
+            && self.idle.queued.load(Ordering::SeqCst) == 0
             && core.is_routine(&message)
         {
             return core.handle_while_idle(message);
         }
 
-        self.queued.fetch_add(1, Ordering::SeqCst);
-        let _ = core_thread.send(message);
+        self.idle.queued.fetch_add(1, Ordering::SeqCst);
+        let _ = self.channel.send(message);
     }
+}
 
+/// The core while its thread sleeps.
+#[derive(Default)]
+struct Idle {
+    core: Mutex<Option<Box<Core>>>,
+    /// The number of messages in the inbox that have come through [`CoreSender::deliver`]. No
+    /// routine message may overtake them.
+    queued: AtomicUsize,
+}
+
+impl Idle {
     /// Notes that the core thread has taken a message from the inbox.
     fn note_taken(&self, message: &Message) {
         let was_delivered = match message {
@@ -70,11 +91,8 @@ impl Idle {
     }
 
     fn take_back(&self) -> Box<Core> {
-        let core = self
-            .core
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
+        let slot = self.core.lock();
+        let core = slot.unwrap_or_else(PoisonError::into_inner).take();
         assert!(
             !self.core.is_poisoned(),
             "the core has panicked on another thread"
@@ -107,7 +125,7 @@ const URGENT_GROUPS_MAX: usize = 16;
 /// Runs the node until it stops.
 pub(super) struct Core {
     node: Node,
-    pub(super) idle: Arc<Idle>,
+    pub(super) sender: CoreSender,
     /// When the core thread wakes up without a message.
     sleeps_until: Instant,
     effects: Vec<Effect>,
@@ -115,8 +133,7 @@ pub(super) struct Core {
     pub(super) live: Arc<Live>,
     pub(super) clock: Clock,
     disk: Disk,
-    loader: Loader,
-    peers: Arc<Peers>,
+    pub(super) peers: Arc<Peers>,
     brokers: SafeguardClient,
     leader_watch: LeaderWatch,
     /// The [`Instant`] of the start, or of the last change of the published leader.
@@ -132,26 +149,21 @@ impl Core {
     /// Publishes the state at the start: readers may come before the core thread runs.
     pub(super) fn new(
         node: Node,
-        core: Sender<Message>,
+        sender: CoreSender,
         live: Arc<Live>,
         clock: Clock,
-        (disk, idle): (Disk, Arc<Idle>),
+        disk: Disk,
         (peers, brokers): (Arc<Peers>, SafeguardClient),
     ) -> Self {
         live.publish(Arc::new(node.published().clone()));
         let mut core = Self {
-            loader: Loader {
-                dir: live.dir().to_path_buf(),
-                core,
-                skips: node.is_observer(),
-            },
-            leader_watch: LeaderWatch::new(node.raft().key().id),
+            leader_watch: LeaderWatch::default(),
             leader_changed: Arc::new(AtomicU64::new(clock.now().instant.0)),
             led_until: None,
             reporter: Reporter::new(clock.now()),
             pending: HashMap::default(),
             node,
-            idle,
+            sender,
             sleeps_until: Instant(0),
             effects: Vec::new(),
             end: None,
@@ -166,17 +178,15 @@ impl Core {
     }
 
     fn report(&mut self) {
-        if let Some(status) = self
-            .reporter
-            .take(self.clock.now(), &mut self.node, &self.peers)
-        {
+        let now = self.clock.now();
+        if let Some(status) = self.reporter.take(now, &mut self.node, &self.peers) {
             self.live.set_status(status);
         }
     }
 
     /// Runs until the node stops or halts. After a stop the disk is closed.
     pub(super) fn run(self, messages: &Receiver<Message>) -> End {
-        let idle = Arc::clone(&self.idle);
+        let idle = Arc::clone(&self.sender.idle);
         let clock = self.clock;
         let mut core = Box::new(self);
         let mut inbox = Inbox::new(messages);
@@ -193,7 +203,7 @@ impl Core {
 
             core.report();
             core.node.add_busy_time(clock.microseconds() - woke);
-            let others = core.leader_watch.next().min(core.reporter.next);
+            let others = core.leader_watch.next.min(core.reporter.next);
             core.sleeps_until = core.node.next_wakeup().min(others);
             let pause = Duration::from_millis(core.sleeps_until.since(clock.now().instant));
 
@@ -268,7 +278,7 @@ impl Core {
         let deadline = self.clock.microseconds() + GROUP_MICROSECONDS;
         let others = std::iter::from_fn(|| inbox.take(lane));
         for message in std::iter::once(first).chain(others).take(MESSAGES_MAX) {
-            self.idle.note_taken(&message);
+            self.sender.idle.note_taken(&message);
             let event = event_of(message, &mut self.pending);
             self.node
                 .process_event(self.clock.now(), event, &mut self.effects);
@@ -299,7 +309,7 @@ impl Core {
         if self.end.is_some() || self.node.next_wakeup() < self.sleeps_until {
             self.sleeps_until = Instant(0);
             // The core thread waits at the other end.
-            let _ = self.loader.core.send(Message::Event(Event::WakeUp));
+            self.sender.send(Event::WakeUp);
         }
     }
 
@@ -338,7 +348,10 @@ impl Core {
                 Effect::Query(query) => self.brokers.query(*query),
                 Effect::Hangup(name) => self.peers.hangup(name),
                 Effect::KeepOpen(peers) => self.peers.keep_open(&peers),
-                Effect::LoadSnapshot(id) => self.loader.start(id),
+                Effect::LoadSnapshot(id) => {
+                    let dir = self.live.dir().to_path_buf();
+                    snapshot::spawn_load(dir, id, self.node.is_observer(), self.sender.clone());
+                }
                 Effect::Publish(published) => self.publish(Arc::from(published)),
                 Effect::Halt { reason, record } => return Some(End::Halted { reason, record }),
                 Effect::Stopped => return Some(End::Stopped),

@@ -8,7 +8,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -18,13 +17,12 @@ use kraftd_shell::server::{self, core::Busy};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::clock::Clock;
-use super::core::{Core, Idle};
+use super::core::{Core, CoreSender};
 use super::inbox::Lane;
 use super::message::Message;
 
 pub(super) struct CoreClient {
-    sender: Sender<Message>,
-    idle: Arc<Idle>,
+    sender: CoreSender,
     /// The permits for queued requests, indexed by [`Lane`].
     permits: [Arc<Semaphore>; 2],
     tickets: AtomicU64,
@@ -35,14 +33,12 @@ pub(super) struct CoreClient {
 
 impl CoreClient {
     pub(super) fn new(
-        sender: Sender<Message>,
         requests_max: usize,
         published: Arc<ArcSwap<PublishedState>>,
         core: &Core,
     ) -> Self {
         Self {
-            sender,
-            idle: Arc::clone(&core.idle),
+            sender: core.sender.clone(),
             permits: std::array::from_fn(|_| Arc::new(Semaphore::new(requests_max))),
             tickets: AtomicU64::new(1),
             published,
@@ -66,7 +62,7 @@ impl server::core::Core for CoreClient {
             reply,
             permit,
         };
-        self.idle.deliver(message, &self.sender);
+        self.sender.deliver(message);
         Ok(receiver)
     }
 
@@ -80,7 +76,6 @@ impl server::core::Core for CoreClient {
     }
 
     fn disconnected(&self, broker: NodeId) {
-        let message = Message::Disconnected(broker);
-        self.idle.deliver(message, &self.sender);
+        self.sender.deliver(Message::Disconnected(broker));
     }
 }

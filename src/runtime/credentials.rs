@@ -17,11 +17,11 @@ use kraftd_core::node::PublishedState;
 use kraftd_core::records::batch::RawRecord;
 use kraftd_core::records::{Record, VersionedRecord};
 use kraftd_core::types::scram::ScramMechanism;
-use kraftd_core::types::{Offset, Principal, SecurityProtocol};
+use kraftd_core::types::{Offset, Principal};
 use kraftd_shell::auth::{Credentials, TokenCredential};
 use kraftd_shell::config::Config;
 use kraftd_shell::storage::fault::Result;
-use kraftd_shell::storage::reader::{Item, Role, Source};
+use kraftd_shell::storage::reader::{Item, Source};
 
 /// The credentials of the cluster whose metadata `published` holds. Without
 /// `delegation.token.secret.key` there are no tokens.
@@ -65,21 +65,18 @@ impl Credentials for ClusterCredentials {
 /// Whether controllers need metadata of the own log to form a quorum: credentials for SCRAM, access
 /// control entries for an authorizer, dynamic settings for TLS.
 pub(super) fn needs_own_log(config: &Config) -> bool {
-    let has_scram = config.controller_listeners().any(|listener| {
-        let endpoint = &listener.endpoint;
-        let is_sasl = matches!(
-            endpoint.protocol,
-            SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl
-        );
+    let endpoints = || {
+        config
+            .controller_listeners()
+            .map(|listener| &listener.endpoint)
+    };
+    let is_scram = |name: &String| ScramMechanism::named(name).is_some();
+    let has_scram = endpoints().any(|endpoint| {
         let enabled = config.scope(&endpoint.name).list("sasl.enabled.mechanisms");
-        is_sasl && enabled.iter().any(|it| ScramMechanism::named(it).is_some())
+        endpoint.protocol.has_sasl() && enabled.iter().any(is_scram)
     });
-    let has_tls = config.controller_listeners().any(|listener| {
-        matches!(
-            listener.endpoint.protocol,
-            SecurityProtocol::Ssl | SecurityProtocol::SaslSsl
-        )
-    });
+    let has_tls = endpoints().any(|endpoint| endpoint.protocol.has_tls());
+
     // HTTP logins use SCRAM credentials, too.
     let has_http = config.originals.contains_key(HTTP_LISTENER) || config.exporter.is_some();
     has_scram || has_tls || has_http || config.authorizer.is_some()
@@ -99,12 +96,8 @@ pub(super) fn of_own_log(
     // A bad record stops the node as soon as it is committed, and is ignored until then.
     let mut replayer = Replayer::new(image.clone(), end, OnFault::Skip);
     let source = Source::open(dir)?;
-    let begins = |base: Offset| base <= end;
-    let segments = &source.segments;
-    let first = segments
-        .partition_point(|it| matches!(it.role, Role::Segment { base } if begins(base)))
-        .saturating_sub(1);
-    for segment in &segments[first..] {
+    let begun_count = source.segments.partition_point(|file| file.offset() <= end);
+    for segment in &source.segments[begun_count.saturating_sub(1)..] {
         for item in source.walk(segment) {
             if let Item::Batch { batch, .. } = item?
                 && batch.last_offset() >= end
@@ -114,11 +107,8 @@ pub(super) fn of_own_log(
         }
     }
     // An open transaction will be aborted by the next leader.
-    let mut replayer = Replayer::new(
-        replayer.image().without_open_transaction().clone(),
-        end,
-        OnFault::Skip,
-    );
+    let image = replayer.image().without_open_transaction().clone();
+    let mut replayer = Replayer::new(image, end, OnFault::Skip);
     if replayer.image().features().metadata_version().is_none() {
         for record in bootstrap {
             // The leader reports an invalid record when it writes it.

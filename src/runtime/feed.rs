@@ -7,30 +7,22 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use kraftd_core::image::Image;
 use kraftd_core::node::PublishedState;
-use kraftd_core::types::{Offset, OffsetAndEpoch};
-use kraftd_shell::storage::listing;
+use kraftd_core::types::Offset;
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 
-use super::snapshot;
+use super::{snapshot, thread};
 use crate::observer::history::feed::{Event, Feed};
-use crate::observer::source::follower::{LogFollower, Pace, Read};
+use crate::observer::source::follower::{LogFollower, Pace, Read, snapshot_for};
 use crate::observer::source::live::Live;
 use crate::observer::tree::Provenance;
-
-/// Where the events begin.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Begin {
-    /// The events begin at this offset.
-    At(Offset),
-    /// The events begin when the node has caught up.
-    Now,
-}
 
 /// A change feed, and the reader of the log files that supply it.
 pub(super) struct Reader {
     feed: Feed,
-    begin: Begin,
+    /// Whether the first offset of the events is known. If not, they begin when the node has caught
+    /// up.
+    has_begun: bool,
     log: LogFollower,
     /// The events that [`Self::read_ahead`] has read, and that the sink has not received yet.
     pending: Vec<Event>,
@@ -40,13 +32,11 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    /// Creates the reader. Must be called before the node runs, which may replace its log.
-    pub(super) fn new(live: &Arc<Live>, begin: Begin, show_secrets: bool) -> Self {
+    /// Creates a reader whose events start at `begin`, or else when the node has caught up. Must be
+    /// called before the node runs, which may replace its log.
+    pub(super) fn new(live: &Arc<Live>, begin: Option<Offset>, show_secrets: bool) -> Self {
         let first = live.published();
-        let from = match begin {
-            Begin::At(from) => from,
-            Begin::Now => first.end,
-        };
+        let from = begin.unwrap_or(first.end);
         let (image, end) = if first.end <= from {
             (first.image.clone(), first.end)
         } else {
@@ -55,7 +45,7 @@ impl Reader {
 
         Self {
             feed: Feed::new(image, end, from, show_secrets),
-            begin,
+            has_begun: begin.is_some(),
             log: LogFollower::new(live.dir(), end, &first),
             pending: Vec::new(),
             backlog_end: Offset::ZERO,
@@ -66,7 +56,7 @@ impl Reader {
     /// Reads up to the first events in the log, which is committed below `committed`. If the
     /// leader's snapshot then replaces the log, the feed still has its image and its open segment.
     pub(super) fn read_ahead(&mut self, committed: Offset) -> anyhow::Result<()> {
-        if !matches!(self.begin, Begin::At(_)) {
+        if !self.has_begun {
             return Ok(());
         }
 
@@ -105,16 +95,13 @@ impl Reader {
                 let mut events = std::mem::take(&mut self.pending);
                 let read = self.read(&published, &mut events);
 
-                let has_begun = !matches!(self.begin, Begin::Now);
-                if has_begun
-                    && self.feed.end() >= self.feed.from
-                    && sink(events, self.feed.position()).is_break()
-                {
+                let has_reached_start = self.has_begun && self.feed.end() >= self.feed.from;
+                if has_reached_start && sink(events, self.feed.position()).is_break() {
                     break;
                 }
 
                 let after = self.feed.end();
-                let goal = if has_begun {
+                let goal = if self.has_begun {
                     published.end.max(self.backlog_end)
                 } else {
                     after
@@ -128,19 +115,19 @@ impl Reader {
             let _ = ended.send(());
         };
 
-        let thread = std::thread::Builder::new().name("kraftd-feed".to_owned());
-        thread
-            .spawn(move || runtime.block_on(run))
+        thread::spawn("kraftd-feed", move || runtime.block_on(run))
             .context("Cannot start a thread for the change feed")?;
         Ok(end)
     }
 
     fn read(&mut self, published: &PublishedState, events: &mut Vec<Event>) -> anyhow::Result<()> {
-        match self.begin {
-            Begin::Now if !published.is_current => return Ok(()),
-            Begin::Now => (self.feed.from, self.begin) = (published.end, Begin::At(published.end)),
-            Begin::At(_) => {}
+        if !self.has_begun {
+            if !published.is_current {
+                return Ok(());
+            }
+            (self.feed.from, self.has_begun) = (published.end, true);
         }
+
         if self.feed.end() < self.backlog_end && self.read_backlog(self.backlog_end, events)? {
             return Ok(());
         }
@@ -190,9 +177,7 @@ impl Reader {
     /// Continues with the oldest snapshot that the log follows.
     fn jump(&mut self, log_start: Offset, events: &mut Vec<Event>) -> anyhow::Result<()> {
         let dir = self.live.dir();
-        let ids = listing::list(dir)?.checkpoints;
-        let id = ids.into_iter().filter(|id| id.offset >= log_start).min();
-        let id: OffsetAndEpoch = id.context("the snapshot before the log is missing")?;
+        let id = snapshot_for(dir, log_start)?;
         let loaded = snapshot::load_whole(dir, id, true)?;
         let at = Provenance {
             offset: id.offset.prev(),

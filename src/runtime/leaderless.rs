@@ -15,10 +15,10 @@ const FIRST_WARN_MS: u64 = 3_000;
 const WARN_MS: u64 = 10_000;
 
 /// Checks regularly whether there is a leader.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct LeaderWatch {
-    own: NodeId,
-    next: Instant,
+    /// The time of the next check.
+    pub(super) next: Instant,
     /// The start of the time without a leader.
     since: Option<Instant>,
     warned: Option<Instant>,
@@ -27,21 +27,6 @@ pub(super) struct LeaderWatch {
 }
 
 impl LeaderWatch {
-    pub(super) const fn new(own: NodeId) -> Self {
-        Self {
-            own,
-            next: Instant(0),
-            since: None,
-            warned: None,
-            disk_warned: None,
-        }
-    }
-
-    /// The time of the next check.
-    pub(super) const fn next(&self) -> Instant {
-        self.next
-    }
-
     /// Returns a warning if one is due.
     pub(super) fn check(
         &mut self,
@@ -87,7 +72,7 @@ impl LeaderWatch {
             return None;
         }
         self.warned = Some(now);
-        Some(warning(self.own, now.since(since), raft, &status))
+        Some(warning(raft.key().id, now.since(since), raft, &status))
     }
 }
 
@@ -196,7 +181,7 @@ mod tests {
 
     /// The times of the warnings within a minute.
     fn warned(raft: &Raft, seen: impl Fn(u64) -> Option<u64>) -> Vec<u64> {
-        let mut watch = LeaderWatch::new(NodeId(1));
+        let mut watch = LeaderWatch::default();
         let mut warned = Vec::new();
         let mut now = Instant(0);
         while now <= Instant(60_000) {
@@ -204,7 +189,7 @@ mod tests {
                 assert!(why.contains("in epoch 5"), "{why}");
                 warned.push(now.0);
             }
-            now = watch.next();
+            now = watch.next;
         }
         warned
     }

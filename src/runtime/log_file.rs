@@ -22,6 +22,7 @@ const ROLLED_FILES_MAX: u32 = 9;
 const SHARED_TIME: Duration = Duration::from_secs(2 * 3_600);
 
 /// Appends whole lines to the file. Each write opens it anew, so that it may be moved or deleted.
+#[derive(Default)]
 pub(super) struct LogFile {
     path: PathBuf,
     is_failing: bool,
@@ -35,10 +36,7 @@ impl LogFile {
     pub(super) fn new(path: &Path) -> Self {
         Self {
             path: path.to_owned(),
-            is_failing: false,
-            known_length: None,
-            other_writer_seen_at: None,
-            has_reported_sharing: false,
+            ..Self::default()
         }
     }
 

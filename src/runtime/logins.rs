@@ -9,7 +9,6 @@ use kraftd_shell::config::keys::BROKER_CLIENT_CONFIG;
 use kraftd_shell::config::{Config, Finding, FindingKind, InvalidConfig, Severity};
 
 use super::client::{Client, ClientWarning};
-use super::monitor::Readers;
 use super::security::{self, Secured};
 
 /// The certificates and credentials in the files that a controller's config names.
@@ -20,17 +19,13 @@ pub struct Logins {
 }
 
 impl Logins {
-    /// Who can learn through Kafka's protocol what this controller's page shows.
-    pub(super) fn readers<'a>(&self, config: &'a Config) -> Readers<'a> {
+    /// The directory for the token of HTTP; see [`super::monitor::Monitor::start`]. `None` if every
+    /// client can learn through Kafka's protocol what this controller's page shows.
+    pub(super) fn token_dir<'a>(&self, config: &'a Config) -> Option<&'a Path> {
         let is_restricted = config.authorizer.is_some()
             || self.own.security.asks_for_credentials()
             || self.brokers.as_ref().is_some_and(Client::has_credentials);
-        if is_restricted {
-            let token_dir = &config.metadata_log_dir;
-            Readers::Restricted { token_dir }
-        } else {
-            Readers::Everyone
-        }
+        is_restricted.then_some(config.metadata_log_dir.as_path())
     }
 }
 

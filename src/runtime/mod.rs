@@ -42,7 +42,7 @@ mod voters;
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
@@ -65,7 +65,7 @@ pub use kraftd_shell::config::client::{ClientConfig, ClientOptions};
 
 pub use self::client::{Client, ClientWarning};
 use self::clock::Clock;
-use self::core::{Core, End, Idle};
+use self::core::{Core, CoreSender, End};
 use self::core_client::CoreClient;
 pub use self::logins::{Logins, secure};
 use self::message::Message;
@@ -105,26 +105,14 @@ pub fn run(
         accept_lost_log: recovery.accept_lost_log,
         keep_history: recovery.keep_history,
     };
-    shell::run(
-        |Shell {
-             clock,
-             signals,
-             thread,
-         }| {
-            let start = Start {
-                config,
-                logins,
-                files,
-                directories: shell::directories(config, Some(file), repair),
-                recovery,
-                channel: channel(),
-                idle: Arc::default(),
-                thread,
-                clock,
-            };
-            serve(start, signals, levels)
-        },
-    )?
+    let start = Start {
+        config,
+        logins,
+        files,
+        directories: shell::directories(config, Some(file), repair),
+        recovery,
+    };
+    shell::run(|shell| serve(start, shell, levels))?
 }
 
 /// Everything that a start needs.
@@ -134,10 +122,6 @@ struct Start<'a> {
     files: OpenFiles,
     directories: DirectoryOptions,
     recovery: RecoveryOptions,
-    channel: (Sender<Message>, Receiver<Message>),
-    idle: Arc<Idle>,
-    thread: CoreThread,
-    clock: Clock,
 }
 
 /// A loaded node with its bound listeners.
@@ -149,23 +133,24 @@ struct Loaded {
     client: CoreClient,
     settings: Arc<Settings>,
     listening: Listening,
-    sender: Sender<Message>,
-    thread: CoreThread,
 }
 
 impl Start<'_> {
     /// Opens the directories, and adds the environment's options for what they contain.
-    async fn open(&mut self) -> anyhow::Result<OpenedDirectories> {
+    async fn open(
+        &mut self,
+        core: &CoreSender,
+        thread: &CoreThread,
+        clock: Clock,
+    ) -> anyhow::Result<OpenedDirectories> {
         tracing::info!("opening {}", self.config.metadata_log_dir.display());
         if !parts::settings(self.config, "").accepts_unknown_fields {
             let dir = self.config.metadata_log_dir.clone();
-            let checked = self
-                .thread
-                .run(move || unknown_fields::check_first_start(&dir));
+            let checked = thread.run(move || unknown_fields::check_first_start(&dir));
             checked.await.map_err(|_| anyhow!(snapshot::PANIC))??;
         }
 
-        let open = |options| shell::open(options, (&self.channel.0, &self.idle), &self.thread);
+        let open = |options| shell::open(options, core, thread);
         let opened = match open(self.directories.clone()).await? {
             Ok(opened) => opened,
             Err(fault) => {
@@ -176,23 +161,23 @@ impl Start<'_> {
                 open(self.directories.clone()).await??
             }
         };
-        variables::apply(
-            &mut self.recovery,
-            opened.recovered.written,
-            self.clock.now(),
-        )?;
+
+        let written = opened.recovered.written;
+        variables::apply(&mut self.recovery, written, clock.now())?;
         Ok(opened)
     }
 
     /// Opens the directories and the listeners, and loads the image.
-    async fn load(mut self, monitor: &Monitor) -> anyhow::Result<Loaded> {
-        let opened = self.open().await?;
+    async fn load(
+        mut self,
+        monitor: &Monitor,
+        thread: &CoreThread,
+        clock: Clock,
+    ) -> anyhow::Result<Loaded> {
+        let (sender, messages) = CoreSender::new();
+        let opened = self.open(&sender, thread, clock).await?;
         let config = self.config;
-        let thread = self.thread;
-        let clock = self.clock;
         let secured = self.logins.own;
-        let brokers = self.logins.brokers;
-        let (sender, messages) = self.channel;
 
         let listeners = config.controller_listeners();
         let security = secured.security.clone();
@@ -203,12 +188,10 @@ impl Start<'_> {
             .map(|(name, address)| (name.to_owned(), address.port()))
             .collect();
 
-        let image = load_image(config, &opened, &thread).await?;
+        let image = load_image(config, &opened, thread).await?;
         if opened.recovered.is_unused {
-            let class = config
-                .originals
-                .get(AUTHORIZER)
-                .map(|value| value.0.as_str());
+            let class = config.originals.get(AUTHORIZER);
+            let class = class.map(|value| value.0.as_str());
             if let Some(warning) = check_authorizer(&image.image, class)? {
                 tracing::warn!("{warning}");
             }
@@ -218,59 +201,45 @@ impl Start<'_> {
         parts::log_start(config, &opened, &parts);
         let settings = Arc::new(parts.settings.clone());
         let requests_max = config.sockets.queued_requests_max as usize;
-        let published = Arc::clone(&secured.published);
         let node = Node::new(parts);
         let dir = &config.metadata_log_dir;
         node.check_initial_image()
             .with_context(|| format!("Cannot start with {}", dir.display()))?;
 
-        let live = Arc::new(Live::new(
-            Arc::clone(&secured.published),
-            dir.join(PARTITION_DIR),
-        ));
+        let published = Arc::clone(&secured.published);
+        let live = Arc::new(Live::new(Arc::clone(&published), dir.join(PARTITION_DIR)));
         let peer_settings = peers::settings(config, &ports, secured.security.clone());
-        let brokers = brokers.map(|client| {
+        let brokers = self.logins.brokers.map(|client| {
             client.secured.keep_current(&client.config);
             client.settings
         });
         meter::Duty::of_controller(&settings, brokers.clone(), secured.http.is_some()).spawn(&live);
-        let peers = peers::connect(
-            peer_settings.clone(),
-            brokers,
-            &opened.cluster_id,
-            sender.clone(),
-        );
 
-        let disk = (opened.disk, self.idle);
-        let mut core = Core::new(node, sender.clone(), live, clock, disk, peers);
+        let peers = peers::connect(peer_settings.clone(), brokers, &opened.cluster_id, &sender);
+        let mut core = Core::new(node, sender, live, clock, opened.disk, peers);
         core.reporter.tls = secured.tls();
-        let client = CoreClient::new(sender.clone(), requests_max, published, &core);
+        let client = CoreClient::new(requests_max, published, &core);
 
         // The core has published the dynamic settings.
         secured.keep_current(config);
+
+        let report = progress::log;
+        let monitored = monitor.attach(config, &core, settings.clone(), peer_settings, report)?;
         Ok(Loaded {
-            _monitored: monitor.attach(
-                config,
-                &core,
-                Arc::clone(&settings),
-                peer_settings,
-                progress::log,
-            )?,
+            _monitored: monitored,
             core,
             messages,
             client,
             settings,
             listening,
-            sender,
-            thread,
         })
     }
 }
 
-async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> anyhow::Result<()> {
-    let Signals { mut stop, snapshot } = signals;
+async fn serve(start: Start<'_>, shell: Shell, levels: LogLevels) -> anyhow::Result<()> {
+    let Signals { mut stop, snapshot } = shell.signals;
     let config = start.config;
-    let monitor = Monitor::start(&start.logins.own, start.logins.readers(config))?;
+    let monitor = Monitor::start(&start.logins.own, start.logins.token_dir(config))?;
     let loaded = tokio::select! {
         biased;
         _ = stop.received() => {
@@ -279,13 +248,13 @@ async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> anyhow:
             tracing::info!("Stopping during startup");
             stderr::exit(0)
         }
-        loaded = start.load(&monitor) => loaded?,
+        loaded = start.load(&monitor, &shell.thread, shell.clock) => loaded?,
     };
 
     let core = loaded.core;
-    let sender = loaded.sender;
+    let sender = core.sender.clone();
     tokio::spawn(forward_snapshot_signals(snapshot, sender.clone()));
-    let mut ended = loaded.thread.run(move || core.run(&loaded.messages));
+    let mut ended = shell.thread.run(move || core.run(&loaded.messages));
     let client = Arc::new(loaded.client);
     let mut server = loaded.listening.serve(client, loaded.settings, levels);
     tracing::info!("kraftd started");
@@ -362,15 +331,14 @@ async fn load_image(
             own_log,
         })
     });
-    let loaded = loaded.await;
-    loaded.map_err(|_| anyhow!(snapshot::PANIC))?
+    loaded.await.map_err(|_| anyhow!(snapshot::PANIC))?
 }
 
 /// Requests a snapshot for each signal, until the core has ended.
-async fn forward_snapshot_signals(mut signals: Signal, core: Sender<Message>) {
+async fn forward_snapshot_signals(mut signals: Signal, core: CoreSender) {
     while signals.recv().await.is_some() {
         tracing::info!("Snapshot requested by SIGUSR1");
-        if core.send(Message::Event(Event::SnapshotRequested)).is_err() {
+        if !core.send(Event::SnapshotRequested) {
             return;
         }
     }

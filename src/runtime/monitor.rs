@@ -30,27 +30,20 @@ struct OwnToken {
     is_handed_over: AtomicBool,
 }
 
-/// Who can read the metadata of this process through Kafka's protocol or the file system.
-#[derive(Clone, Copy)]
-pub(super) enum Readers<'a> {
-    /// Every client that can connect, so HTTP on loopback reveals nothing more.
-    Everyone,
-    /// Only those with credentials or permissions, so HTTP on loopback requires a token.
-    Restricted { token_dir: &'a Path },
-}
-
 impl Monitor {
     /// Opens the listener, so that probes get a response during a long start.
-    pub(super) fn start(secured: &Secured, readers: Readers<'_>) -> anyhow::Result<Self> {
+    ///
+    /// With a `token_dir`, HTTP on loopback requires a token. Callers pass none if every client
+    /// that can connect may read the metadata anyway.
+    pub(super) fn start(secured: &Secured, token_dir: Option<&Path>) -> anyhow::Result<Self> {
         let settings = secured.http.clone();
-        let token = match readers {
-            Readers::Restricted { token_dir } if settings.iter().any(|it| it.allows_token()) => {
-                Some(OwnToken {
-                    token: Token::stored_or_new(token_dir)?,
-                    dir: token_dir.to_path_buf(),
-                    is_handed_over: AtomicBool::new(false),
-                })
-            }
+        let allows_token = settings.as_ref().is_some_and(http::Settings::allows_token);
+        let token = match token_dir {
+            Some(dir) if allows_token => Some(OwnToken {
+                token: Token::stored_or_new(dir)?,
+                dir: dir.to_path_buf(),
+                is_handed_over: AtomicBool::new(false),
+            }),
             _ => None,
         };
 

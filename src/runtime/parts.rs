@@ -95,7 +95,6 @@ fn check_voters(
     voters: &[VoterNode],
 ) -> anyhow::Result<()> {
     let id = config.node_id;
-    let directory = opened.directory_id;
     let own = own_key(config, opened);
     let dir = config.metadata_log_dir.display();
 
@@ -110,7 +109,7 @@ fn check_voters(
             "The only voter in {dir} is node {id} with directory id {}, but this is node {id} with \
              directory id {}: start the node with the voter's log directory.",
             base64url(only.key.directory),
-            base64url(directory)
+            base64url(own.directory)
         )),
         _ => Ok(()),
     }
@@ -146,19 +145,15 @@ pub fn check_authorizer(image: &Image, class: Option<&str>) -> anyhow::Result<Op
 
 /// The advertised endpoints of the controller listeners.
 pub(super) fn endpoints(config: &Config, ports: &HashMap<String, u16>) -> Vec<config::Endpoint> {
-    let advertised = config.advertised_listeners.iter();
-    advertised
-        .map(|endpoint| {
-            let mut endpoint = endpoint.clone();
-            endpoint
-                .host
-                .get_or_insert_with(|| own_host::canonical().to_owned());
-            if endpoint.port == 0 {
-                endpoint.port = ports.get(&endpoint.name).copied().unwrap_or(0);
-            }
-            endpoint
-        })
-        .collect()
+    let mut endpoints = config.advertised_listeners.clone();
+    for endpoint in &mut endpoints {
+        let own_host = || own_host::canonical().to_owned();
+        endpoint.host.get_or_insert_with(own_host);
+        if endpoint.port == 0 {
+            endpoint.port = ports.get(&endpoint.name).copied().unwrap_or(0);
+        }
+    }
+    endpoints
 }
 
 /// Gives an endpoint the host from the voters record if the config names none, and the recorded one
@@ -193,17 +188,6 @@ fn keep_recorded_hosts(
     }
 }
 
-fn named(endpoints: &[config::Endpoint]) -> Vec<(String, String, u16)> {
-    let named = |it: &config::Endpoint| {
-        (
-            it.name.clone(),
-            it.host.clone().unwrap_or_default(),
-            it.port,
-        )
-    };
-    endpoints.iter().map(named).collect()
-}
-
 fn raft_config(
     config: &Config,
     opened: &OpenedDirectories,
@@ -211,11 +195,8 @@ fn raft_config(
     seed: u64,
 ) -> RaftConfig {
     let quorum = &config.quorum;
-    let listener = config
-        .controller_listener_names
-        .first()
-        .cloned()
-        .unwrap_or_default();
+    let listener = config.controller_listener_names.first();
+    let listener = listener.cloned().unwrap_or_default();
     let voter = |(&id, address): (&NodeId, &config::HostPort)| VoterNode {
         key: ReplicaKey {
             id,
@@ -224,19 +205,19 @@ fn raft_config(
         endpoints: vec![(listener.clone(), address.host.clone(), address.port)],
         kraft_versions: (0, 0),
     };
+    let endpoints = endpoints.iter().cloned();
+    let endpoints = endpoints.map(|own| (own.name, own.host.unwrap_or_default(), own.port));
+    let servers = quorum.bootstrap_servers.iter().cloned();
+
     RaftConfig {
         node: own_key(config, opened),
         cluster_id: opened.cluster_id.clone(),
         static_voters: quorum.voters.iter().map(voter).collect(),
-        endpoints: named(endpoints),
+        endpoints: endpoints.collect(),
         election_timeout_ms: u64::from(quorum.election_timeout_ms),
         fetch_timeout_ms: u64::from(quorum.fetch_timeout_ms),
         election_backoff_ms_max: u64::from(quorum.election_backoff_ms_max),
-        bootstrap: quorum
-            .bootstrap_servers
-            .iter()
-            .map(|server| (server.host.clone(), server.port))
-            .collect(),
+        bootstrap: servers.map(|server| (server.host, server.port)).collect(),
         request_timeout_ms: u64::from(quorum.request_timeout_ms),
         retry_backoff_ms: u64::from(quorum.retry_backoff_ms),
         fetch_bytes_max: quorum.fetch_bytes_max,

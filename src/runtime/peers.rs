@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use kraftd_shell::client::brokers::SafeguardClient;
@@ -11,7 +10,7 @@ use kraftd_shell::config::Config;
 use kraftd_shell::server::security::Security;
 use tokio::runtime::Handle;
 
-use super::message::Message;
+use super::core::CoreSender;
 use super::parts;
 
 /// The settings for connections to other controllers. `ports` are those of the bound listeners.
@@ -20,12 +19,11 @@ pub(super) fn settings(
     ports: &HashMap<String, u16>,
     security: Security,
 ) -> PeerSettings {
-    let own = parts::endpoints(config, ports).into_iter();
+    let endpoints = parts::endpoints(config, ports).into_iter();
+    let addresses = endpoints.map(|endpoint| (endpoint.host.unwrap_or_default(), endpoint.port));
     PeerSettings {
         node_id: config.node_id,
-        own: own
-            .map(|it| (it.host.unwrap_or_default(), it.port))
-            .collect(),
+        own: addresses.collect(),
         entrances: Vec::new(),
         request_timeout: Duration::from_millis(u64::from(config.quorum.request_timeout_ms)),
         idle_max: config.sockets.idle_ms_max.map(Duration::from_millis),
@@ -39,15 +37,14 @@ pub(super) fn connect(
     settings: PeerSettings,
     brokers: Option<PeerSettings>,
     cluster_id: &str,
-    core: Sender<Message>,
+    core: &CoreSender,
 ) -> (Arc<Peers>, SafeguardClient) {
+    let core = core.clone();
     let notify = move |event| {
-        // The core may have ended.
-        let _ = core.send(Message::Event(event));
+        core.send(event);
     };
+
     let brokers = SafeguardClient::new(brokers, cluster_id, Handle::current(), notify.clone());
-    (
-        Arc::new(Peers::new(settings, Handle::current(), notify)),
-        brokers,
-    )
+    let peers = Peers::new(settings, Handle::current(), notify);
+    (Arc::new(peers), brokers)
 }

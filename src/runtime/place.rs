@@ -3,15 +3,14 @@
 use std::path::Path;
 
 use kraftd_core::types::Offset;
-use kraftd_shell::storage::reader::{Item, Role, Source};
+use kraftd_shell::storage::reader::{Item, Source};
 
 /// File and position of the batch with `offset` in the log of `directory`, if it is found.
 pub(super) fn find(directory: &Path, offset: Offset) -> Option<String> {
     let source = Source::open(directory).ok()?;
-    let segment = source
-        .segments
-        .iter()
-        .rfind(|segment| matches!(segment.role, Role::Segment { base } if base <= offset))?;
+    let mut segments = source.segments.iter();
+    let segment = segments.rfind(|segment| segment.offset() <= offset)?;
+
     let found = source.walk(segment).find_map(|item| match item {
         Ok(Item::Batch { position, batch }) if batch.last_offset() >= offset => {
             Some((position, batch.base_offset()))

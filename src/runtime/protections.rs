@@ -343,44 +343,23 @@ impl Trials {
     }
 }
 
-/// The last search for replicas without a directory id, which reads all partitions.
+/// The last result of a search that reads all partitions, and so must not run in each round.
 #[derive(Default)]
-struct DirectoryScan {
-    without_ids: Vec<i32>,
-    at: Option<Instant>,
-}
-
-impl DirectoryScan {
-    fn renewed(&mut self, current_image: impl Fn() -> Image) -> &[i32] {
-        if self.at.is_none_or(|at| at.elapsed() > 4 * RETRY) {
-            self.without_ids = brokers_without_directory_ids(current_image);
-            self.at = Some(Instant::now());
-        }
-        &self.without_ids
-    }
-}
-
-/// The last search for exempt brokers.
-#[derive(Default)]
-struct ExemptionScan {
-    found: Option<CrashDetectionExemption>,
+struct CachedSearch<T> {
+    found: T,
     next: Option<Instant>,
 }
 
-impl ExemptionScan {
-    /// The exempt brokers. The search for them repeats so rarely that it takes about a thousandth
-    /// of a core.
-    fn renewed(
-        &mut self,
-        current_image: impl Fn() -> Image,
-        settings: &Settings,
-    ) -> Option<&CrashDetectionExemption> {
+impl<T> CachedSearch<T> {
+    /// Returns the result, after a new search if one is due. `interval` gets the duration of that
+    /// search, and returns the time from its start to the next one.
+    fn renew(&mut self, search: impl FnOnce() -> T, interval: fn(Duration) -> Duration) -> &T {
         let start = Instant::now();
         if self.next.is_none_or(|next| next <= start) {
-            self.found = CrashDetectionExemption::find(current_image, settings);
-            self.next = Some(start + (1_000 * start.elapsed()).min(4 * RETRY));
+            self.found = search();
+            self.next = Some(start + interval(start.elapsed()));
         }
-        self.found.as_ref()
+        &self.found
     }
 }
 
@@ -390,9 +369,9 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
     let mut trials = Trials::default();
     let mut rights = None;
     let mut switches = None;
-    let mut directories = DirectoryScan::default();
+    let mut directories = CachedSearch::default();
     let mut is_outdated = false;
-    let mut exempt = ExemptionScan::default();
+    let mut exempt = CachedSearch::default();
 
     loop {
         trials.wait().await;
@@ -403,8 +382,11 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
 
         // These searches come first, because the rest of the round keeps one image.
         let current_image = || live.published().image.clone();
-        let without_ids = directories.renewed(current_image);
-        let exemption = exempt.renewed(current_image, settings);
+        let find_without_ids = || brokers_without_directory_ids(current_image);
+        let without_ids = directories.renew(find_without_ids, |took| took + 4 * RETRY);
+        // The search for exempt brokers takes about a thousandth of a core.
+        let find_exempt = || CrashDetectionExemption::find(current_image, settings);
+        let exemption = exempt.renew(find_exempt, |took| (1_000 * took).min(4 * RETRY));
 
         let published = live.published();
         let image = &published.image;
@@ -436,7 +418,7 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
             trials: &trials.results,
             doubts: &trials.doubts,
             brokers_without_directory_ids: without_ids,
-            exemption,
+            exemption: exemption.as_ref(),
         };
         live.set_protections(means.standings(), image);
 

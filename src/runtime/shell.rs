@@ -1,8 +1,6 @@
 //! What a controller and an observer share: threads and signals, opening the disk, and the stop.
 
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
@@ -15,7 +13,7 @@ use tokio::sync::oneshot::{self, error::RecvError};
 use tokio::time::timeout;
 
 use super::clock::Clock;
-use super::core::{End, Idle};
+use super::core::{CoreSender, End};
 use super::message::Message;
 use super::signals::{Signals, StopSignals};
 use super::stderr;
@@ -45,13 +43,12 @@ pub(super) fn run<F: Future<Output: Send>>(
         Signals::listen()?
     };
     let (thread, work) = thread::core_thread();
-    let serve = || {
-        runtime.block_on(serve(Shell {
-            clock,
-            signals,
-            thread,
-        }))
+    let shell = Shell {
+        clock,
+        signals,
+        thread,
     };
+    let serve = || runtime.block_on(serve(shell));
     let ended = std::thread::scope(|scope| {
         let serving = std::thread::Builder::new()
             .name("kraftd-serve".to_owned())
@@ -85,22 +82,22 @@ pub(super) fn directories(
 /// Opens the directories on the core thread.
 pub(super) async fn open(
     options: DirectoryOptions,
-    (sender, idle): (&Sender<Message>, &Arc<Idle>),
+    core: &CoreSender,
     thread: &CoreThread,
 ) -> anyhow::Result<Result<OpenedDirectories, StorageFault>> {
-    let (sender, idle) = (sender.clone(), Arc::clone(idle));
-    let notify = move |completion| idle.deliver(Message::Event(Event::Disk(completion)), &sender);
+    let core = core.clone();
+    let notify = move |completion| core.deliver(Message::Event(Event::Disk(completion)));
     let opened = thread.run(move || directory::open(&options, notify)).await;
     opened.map_err(|_| anyhow!("Opening the log directories panicked, which is a bug"))
 }
 
 /// Stops the node and waits for its end.
 pub(super) async fn stop(
-    core: &Sender<Message>,
+    core: &CoreSender,
     ended: oneshot::Receiver<End>,
 ) -> Result<End, RecvError> {
     // The core may have ended; then `ended` has the reason.
-    let _ = core.send(Message::Event(Event::Shutdown));
+    core.send(Event::Shutdown);
     timeout(STOP_TIMEOUT, ended)
         .await
         .unwrap_or_else(|_| abandon())
@@ -108,11 +105,11 @@ pub(super) async fn stop(
 
 /// Like [`stop`], but lets the node first serve brokers that stop too, until a further signal.
 pub(super) async fn terminate(
-    core: &Sender<Message>,
+    core: &CoreSender,
     mut ended: oneshot::Receiver<End>,
     signals: &mut StopSignals,
 ) -> Result<End, RecvError> {
-    let _ = core.send(Message::Event(Event::Terminate));
+    core.send(Event::Terminate);
     tokio::select! {
         end = timeout(STOP_TIMEOUT, &mut ended) => end.unwrap_or_else(|_| abandon()),
         _ = signals.received() => stop(core, ended).await,

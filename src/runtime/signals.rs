@@ -77,20 +77,15 @@ impl StopSignals {
 /// Lets a signal to stop end the process with exit code 1, after `clean_up`. Once a node has run,
 /// these signals no longer have their default effect.
 pub fn exit_on_stop(clean_up: impl FnOnce() + Send + 'static) -> anyhow::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context(NO_SIGNALS)?;
+    let runtime = super::thread::new_runtime().context(NO_SIGNALS)?;
     let mut signals = runtime.block_on(async { Signals::listen() })?;
     let wait = move || {
         runtime.block_on(signals.stop.received());
         clean_up();
         super::stderr::exit(1);
     };
-    std::thread::Builder::new()
-        .spawn(wait)
-        .map(drop)
-        .context(NO_SIGNALS)
+    let spawned = std::thread::Builder::new().spawn(wait);
+    spawned.map(drop).context(NO_SIGNALS)
 }
 
 /// Whether the process was started with a signal ignored. In `status`, see proc(5), `SigIgn` is a

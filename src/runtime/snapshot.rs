@@ -2,7 +2,6 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
-use std::sync::mpsc::Sender;
 
 use anyhow::{Context as _, anyhow};
 use kraftd_core::disk::StoredSnapshot;
@@ -15,48 +14,30 @@ use kraftd_shell::storage::named::NamedPath;
 use kraftd_shell::storage::reader::read_ahead;
 use kraftd_shell::storage::snapshot::{self, SnapshotFile};
 
-use super::message::Message;
+use super::core::CoreSender;
 use super::progress::Loading;
+use super::thread;
 
 pub(super) const PANIC: &str = "Loading a snapshot panicked, which is a bug";
 
-/// Loads snapshots on another thread and notifies the core.
-#[derive(Clone)]
-pub(super) struct Loader {
-    /// The partition's directory.
-    pub(super) dir: PathBuf,
-    pub(super) core: Sender<Message>,
-    /// Whether records that cannot be applied are skipped.
-    pub(super) skips: bool,
-}
-
-impl Loader {
-    pub(super) fn start(&self, id: OffsetAndEpoch) {
-        let loader = self.clone();
-        let thread = std::thread::Builder::new().name("kraftd-load".to_owned());
-        let spawned = thread.spawn(move || {
-            let loaded = catch_unwind(AssertUnwindSafe(|| {
-                load_whole(&loader.dir, id, loader.skips)
-            }));
-            loader.notify(id, loaded.unwrap_or_else(|_| Err(anyhow!(PANIC))));
-        });
-        if let Err(error) = spawned {
-            self.notify(
-                id,
-                Err(error).context("Cannot start a thread to load a snapshot"),
-            );
-        }
-    }
-
-    fn notify(&self, id: OffsetAndEpoch, loaded: anyhow::Result<ReplayedSnapshot>) {
+/// Runs [`load_whole`] on a new thread, and sends the result to the core.
+pub(super) fn spawn_load(dir: PathBuf, id: OffsetAndEpoch, skips: bool, core: CoreSender) {
+    let notify = move |loaded: anyhow::Result<ReplayedSnapshot>| {
         // The core only logs the error.
         let loaded = loaded.map_err(|error| FailedSnapshotLoad {
             id,
             reason: format!("{error:#}"),
         });
-        let event = Event::SnapshotLoaded(loaded.map(Box::new));
-        // The core may have ended.
-        let _ = self.core.send(Message::Event(event));
+        core.send(Event::SnapshotLoaded(loaded.map(Box::new)));
+    };
+
+    let notify_from_thread = notify.clone();
+    let spawned = thread::spawn("kraftd-load", move || {
+        let loaded = catch_unwind(AssertUnwindSafe(|| load_whole(&dir, id, skips)));
+        notify_from_thread(loaded.unwrap_or_else(|_| Err(anyhow!(PANIC))));
+    });
+    if let Err(error) = spawned {
+        notify(Err(error).context("Cannot start a thread to load a snapshot"));
     }
 }
 

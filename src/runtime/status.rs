@@ -13,6 +13,7 @@ use kraftd_shell::client::{PeerStatus, Peers};
 use kraftd_shell::net::Tls;
 use kraftd_shell::server::refusals::refusals;
 
+use super::clock::milliseconds;
 use crate::observer::source::live::Live;
 use crate::observer::tree::Provenance;
 
@@ -168,7 +169,7 @@ fn add_described(
         voter.address = endpoint.map(|(_, host, port)| Replica::address(host, *port));
     }
 
-    let age_ms = u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX);
+    let age_ms = milliseconds(at.elapsed());
     let is_recent = age_ms < DESCRIBED_MS_MAX;
     if status.leader.is_some() && is_recent && described.hint.epoch == status.epoch {
         status.add_progress(&described.voters, &described.observers);

@@ -71,8 +71,8 @@ fn spawn_writer(
             thread::sleep(BURST.saturating_sub(start.elapsed()));
         }
     };
-    let thread = thread::Builder::new().name(format!("kraftd-{name}"));
-    thread.spawn(write)?;
+
+    super::thread::spawn(&format!("kraftd-{name}"), write)?;
     lines.lock().has_writer = true;
     Ok(())
 }

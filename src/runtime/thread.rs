@@ -1,13 +1,16 @@
-//! The core thread, which is the first thread of the process. It also loads the image.
+//! The core thread, which is the first thread of the process and also loads the image, and the
+//! start of further threads.
 //!
 //! The C library gives each thread its own memory arena, and a thread does not reuse memory that it
 //! frees in another arena. The core changes the image as long as the process runs: if another
 //! thread loaded it, a million partitions would need their memory twice. Also, only the first
 //! thread's arena grows in large steps.
 
+use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
+use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
 type Work = Box<dyn FnOnce() + Send>;
@@ -45,6 +48,17 @@ impl WorkQueue {
             let _ = catch_unwind(AssertUnwindSafe(work));
         }
     }
+}
+
+/// Runs `work` on a new thread, for whose end nothing waits.
+pub(super) fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    let thread = std::thread::Builder::new().name(name.to_owned());
+    thread.spawn(work).map(drop)
+}
+
+/// Creates a tokio runtime for one thread, so that long work there does not delay the sockets.
+pub(super) fn new_runtime() -> io::Result<Runtime> {
+    Builder::new_current_thread().enable_all().build()
 }
 
 #[cfg(test)]

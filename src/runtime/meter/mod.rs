@@ -28,6 +28,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use self::jobs::Runner;
 use super::protections::{keep_trying, rights_of};
+use super::{clock, thread};
 use crate::observer::source::live::Live;
 
 const TICK: Duration = Duration::from_millis(TICK_MS);
@@ -68,13 +69,7 @@ impl Measurement {
     }
 
     fn now(&self) -> types::Instant {
-        types::Instant(
-            self.start
-                .elapsed()
-                .as_millis()
-                .try_into()
-                .unwrap_or(u64::MAX),
-        )
+        types::Instant(clock::milliseconds(self.start.elapsed()))
     }
 
     /// Forgets which queries were denied, because the ACLs or the users have changed.
@@ -152,14 +147,11 @@ impl Duty {
                 report.settings = settings::controller_settings_from(|key| own.value(key))
             });
         }
+
         let live = Arc::downgrade(live);
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build();
-        let thread = std::thread::Builder::new().name("meter".to_owned());
-        if let Err(error) =
-            runtime.and_then(|runtime| thread.spawn(move || runtime.block_on(self.run(live))))
-        {
+        let spawned = thread::new_runtime()
+            .and_then(|runtime| thread::spawn("meter", move || runtime.block_on(self.run(live))));
+        if let Err(error) = spawned {
             tracing::warn!("Cannot detect full disks and slow brokers: {error}");
         }
     }

@@ -21,11 +21,11 @@ use crate::runtime::monitor::Monitor;
 const WAITING: &str = "Waiting for a broker to respond";
 /// The longest backoffs between two attempts: the controllers log each failed authentication.
 const PAUSE_MAX: Duration = Duration::from_secs(8);
-const STANDBY_PAUSE_MAX: Duration = Duration::from_secs(60);
+const LASTING_PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// What stopped a request to a bootstrap server, ordered by how far the request came.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Obstacle {
+enum Obstacle {
     /// The port is no controller's, or needs other settings.
     WrongPort,
     NoResponse,
@@ -40,7 +40,7 @@ pub(super) enum Obstacle {
 /// Returns the first valid response of any server; else the obstacle of the attempt that came
 /// furthest, and the reasons of all. With `must_fetch`, a server that would deny the log does not
 /// count.
-pub(super) async fn discover(
+async fn discover(
     settings: &PeerSettings,
     servers: &[HostPort],
     must_fetch: bool,
@@ -117,6 +117,16 @@ async fn describe(
     }))
 }
 
+/// Doubles the backoff. It grows further if the failure is likely to last.
+fn next_pause(pause: Duration, is_lasting: bool) -> Duration {
+    let longest = if is_lasting {
+        LASTING_PAUSE_MAX
+    } else {
+        PAUSE_MAX
+    };
+    longest.min(pause * 2)
+}
+
 impl Observer {
     /// Waits until a broker responds, if only a broker can name the controllers. A service may
     /// start before its cluster, or during an outage.
@@ -144,13 +154,8 @@ impl Observer {
             }
 
             sleep(pause).await;
-            let is_refused = failure.kind == FailureKind::Denied;
-            let longest = if is_refused {
-                STANDBY_PAUSE_MAX
-            } else {
-                PAUSE_MAX
-            };
-            (pause, last) = (longest.min(pause * 2), why);
+            pause = next_pause(pause, failure.kind == FailureKind::Denied);
+            last = why;
         };
 
         match found.controllers() {
@@ -269,12 +274,7 @@ impl Observer {
             monitor.set_obstacle(Some(&why));
             attempts += 1;
             sleep(pause).await;
-            let longest = if uses_standby {
-                STANDBY_PAUSE_MAX
-            } else {
-                PAUSE_MAX
-            };
-            pause = longest.min(pause * 2);
+            pause = next_pause(pause, uses_standby);
         }
     }
 }

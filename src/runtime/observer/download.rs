@@ -41,6 +41,8 @@ const READER: ReplicaKey = ReplicaKey {
     directory: Uuid::nil(),
 };
 
+const OTHER_API: &str = "the response is for another API";
+
 /// What a copy is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
@@ -239,7 +241,7 @@ impl Leader {
         match self.call(request).await? {
             Response::Fetch(it) if it.error == RaftError::None => Ok(it),
             Response::Fetch(it) => Err(failed(format!("Fetch failed with {}", it.error.code()))),
-            _ => Err(failed("the response is for another API")),
+            _ => Err(failed(OTHER_API)),
         }
     }
 
@@ -263,7 +265,7 @@ impl Leader {
                 max_bytes: RESPONSE_BYTES,
             });
             let Response::FetchSnapshot(response) = self.call(request).await? else {
-                return Err(failed("the response is for another API"));
+                return Err(failed(OTHER_API));
             };
 
             let slice = match (response.error.code(), response.slice) {
@@ -294,14 +296,10 @@ impl Leader {
     }
 
     async fn call(&mut self, request: Request) -> Result<Response, Failure> {
-        match self
-            .connection
-            .request(request)
-            .await
-            .map_err(|it| failed(it.text))?
-        {
+        let answer = self.connection.request(request).await;
+        match answer.map_err(|error| failed(error.text))? {
             PeerAnswer::Raft(response) => Ok(response),
-            _ => Err(failed("the response is for another API")),
+            _ => Err(failed(OTHER_API)),
         }
     }
 }

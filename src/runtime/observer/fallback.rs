@@ -25,11 +25,10 @@ use super::{Observer, sickness};
 use crate::observer::clients::client_view::{ClientView, Depth};
 use crate::observer::http::{Shown, Sources, Substitute};
 use crate::observer::source::live::Live;
-use crate::runtime::clock::Clock;
+use crate::runtime::clock::{Clock, milliseconds};
 use crate::runtime::meter::Duty;
 use crate::runtime::monitor::Monitor;
-use crate::runtime::parts;
-use crate::runtime::systemd;
+use crate::runtime::{parts, systemd, thread};
 
 const PERIOD: Duration = Duration::from_secs(1);
 /// The request timeout, after which the next broker gets the queries.
@@ -109,8 +108,11 @@ impl Observer {
         };
 
         let obstacle = Arc::clone(&fallback.obstacle);
-        fallback
-            .spawn()
+        // A long listing must not delay the sockets.
+        thread::new_runtime()
+            .and_then(|runtime| {
+                thread::spawn("brokers-view", move || runtime.block_on(fallback.run()))
+            })
             .context("Cannot start a thread to query the brokers")?;
         Ok(Some(Standby {
             obstacle,
@@ -138,15 +140,6 @@ struct Fallback {
 }
 
 impl Fallback {
-    /// Starts the fallback on its own thread, because a long listing must not delay the sockets.
-    fn spawn(self) -> std::io::Result<()> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()?;
-        let thread = std::thread::Builder::new().name("brokers-view".to_owned());
-        thread.spawn(move || runtime.block_on(self.run())).map(drop)
-    }
-
     async fn run(self) {
         // The page of one view stays until the next view replaces it.
         let mut shown = None;
@@ -193,29 +186,26 @@ impl Fallback {
             return self.obstacle.load_full().map(Arc::unwrap_or_clone);
         }
         if status.lacks_content() {
-            return Some(
-                FailureKind::TooNew
-                    .with("The metadata log has records that this release cannot read"),
-            );
+            let why = "The metadata log has records that this release cannot read";
+            return Some(FailureKind::TooNew.with(why));
         }
+
         let is_cut_off =
             status.leader.is_none() && age_ms(status.leader_since, status.at) > LEADERLESS_MS;
         is_cut_off.then(|| {
             let why = missing_bootstrap_servers(&status).next();
-            FailureKind::Unreachable.with(
-                why.unwrap_or_else(|| "No quorum leader is sending the metadata log".to_owned()),
-            )
+            let fallback = "No quorum leader is sending the metadata log";
+            FailureKind::Unreachable.with(why.as_deref().unwrap_or(fallback))
         })
     }
 
     /// Waits for a view that is better than the log's. While the quorum is down, the log's last
     /// state is as good, and the node knows which voters are missing.
     async fn first_view(&self) -> ClientView {
-        let ids = [&self.log.status().cluster_id, &self.identity.cluster_id].map(String::clone);
-        let cluster_id = ids
-            .into_iter()
-            .find(|id| !id.is_empty())
-            .unwrap_or_default();
+        let mut cluster_id = self.log.status().cluster_id.clone();
+        if cluster_id.is_empty() {
+            cluster_id.clone_from(&self.identity.cluster_id);
+        }
         let mut view = ClientView::new(self.login.clone(), self.servers.clone(), cluster_id);
         view.records = Some(Vec::new());
         let mut pause = PERIOD;
@@ -343,12 +333,11 @@ impl Fallback {
             role: RoleName::Observer,
             ..journal.published()
         };
-        let age_ms = u64::try_from(view.reported_at.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let age_ms = milliseconds(view.reported_at.elapsed());
+        let reported_at = self.clock.now().wall.0.saturating_sub_unsigned(age_ms);
         let status = Status {
             cluster_id: view.cluster_id.clone(),
-            reported_at: Some(Timestamp(
-                self.clock.now().wall.0.saturating_sub_unsigned(age_ms),
-            )),
+            reported_at: Some(Timestamp(reported_at)),
             log_start: published.log_start,
             log_end: published.end,
             ..Status::clone(&live.status())
@@ -380,6 +369,7 @@ impl Fallback {
                 }
             })
         });
+        let observers = report.into_iter().flat_map(|report| &report.observers);
 
         Status {
             at: now.wall,
@@ -393,11 +383,7 @@ impl Fallback {
             high_watermark: report.map(|report| Offset(report.high_watermark)),
             kraft_version: limits.kraft_version.cast_unsigned(),
             voters: voters.collect(),
-            observers: report
-                .iter()
-                .flat_map(|report| &report.observers)
-                .map(Replica::of)
-                .collect(),
+            observers: observers.map(Replica::of).collect(),
             broker_access_state: Some(BrokerAccessState {
                 staleness_reason: limits.why_outdated().map(|doubt| doubt.text),
             }),

@@ -15,7 +15,7 @@ use crate::observer::history::feed::Event;
 use crate::observer::source::events::{self, Span};
 use crate::observer::source::live::Live;
 use crate::observer::source::past::{self, At, Target};
-use crate::runtime::feed::{Begin, Reader};
+use crate::runtime::feed::Reader;
 
 /// The file with the first offset whose events are not printed yet.
 const POSITION_FILE: &str = "kraftd-follow";
@@ -114,11 +114,7 @@ impl Follow {
 
         // The source can replace records before the reader has saved a position.
         self.lock().position = position;
-        let mut reader = Reader::new(
-            live,
-            position.map_or(Begin::Now, Begin::At),
-            self.show_secrets,
-        );
+        let mut reader = Reader::new(live, position, self.show_secrets);
         reader.read_ahead(committed)?;
 
         let follow = self.clone();

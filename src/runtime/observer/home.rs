@@ -22,15 +22,13 @@ use crate::observer::http::TOKEN_FILE;
 const MARKER_FILE: &str = "kraftd-observer";
 /// Where a log is downloaded, until it is complete.
 const DOWNLOAD_DIR: &str = "kraftd-download";
-/// The lowest id of an observer.
-pub(super) const FIRST_ID: NodeId = NodeId::FIRST_OBSERVER;
 /// Entries that do not count as content.
 const IGNORED: [&str; 3] = [".lock", "lost+found", TOKEN_FILE];
 
 /// A random id far above those that operators and their tools give to nodes.
 pub(super) fn new_node_id() -> NodeId {
     let random = Uuid::new_v4().as_fields().0 % 100_000_000;
-    NodeId(FIRST_ID.0 + random.cast_signed())
+    NodeId(NodeId::FIRST_OBSERVER.0 + random.cast_signed())
 }
 
 /// A directory that is new, empty, or was made by an observer.
@@ -182,7 +180,7 @@ impl<'a> Home<'a> {
 fn is_formatted_for_node(dir: &Path) -> bool {
     let file = dir.join(META_PROPERTIES_FILE);
     let id = || MetaProperties::read(&file).ok()??.node_id;
-    file.exists() && (!dir.join(MARKER_FILE).exists() || id() < Some(FIRST_ID))
+    file.exists() && (!dir.join(MARKER_FILE).exists() || id() < Some(NodeId::FIRST_OBSERVER))
 }
 
 /// The absolute path without links, also if its end does not exist yet.

@@ -27,7 +27,7 @@ const SURVEY_MS: u64 = 2_000;
 #[derive(Clone, Debug)]
 pub struct Original {
     location: Location,
-    cluster_id: String,
+    pub(super) cluster_id: String,
 }
 
 impl Original {
@@ -42,10 +42,6 @@ impl Original {
             location,
             cluster_id,
         })
-    }
-
-    pub(super) fn cluster_id(&self) -> &str {
-        &self.cluster_id
     }
 
     /// The log directory, or else the partition's directory.
@@ -93,15 +89,6 @@ pub enum Progress {
     CopyDeleted,
 }
 
-/// What the last survey found.
-#[derive(Debug, Default)]
-pub(super) struct Survey {
-    /// The quorum state of the node whose files are copied.
-    pub(super) quorum: Option<QuorumState>,
-    /// The size of the copy.
-    pub(super) bytes: u64,
-}
-
 /// Keeps a copy and its image equal to the log in the files of another node.
 #[derive(Debug)]
 pub struct Mirror {
@@ -111,7 +98,10 @@ pub struct Mirror {
     copy: LogCopy,
     image: CopyImage,
     retention: RetentionRules,
-    survey: Survey,
+    /// The quorum state of the node whose files are copied, at the last survey.
+    pub(super) quorum_state: Option<QuorumState>,
+    /// The size of the copy at the last survey.
+    pub(super) copy_bytes: u64,
     next_survey: Instant,
     failed_snapshot: Option<OffsetAndEpoch>,
     /// Since when the next bytes of the source have not formed a valid batch.
@@ -139,7 +129,8 @@ impl Mirror {
             copy,
             image,
             retention,
-            survey: Survey::default(),
+            quorum_state: None,
+            copy_bytes: 0,
             next_survey: Instant(0),
             failed_snapshot: None,
             blocked_at: None,
@@ -154,10 +145,6 @@ impl Mirror {
 
     pub(super) const fn incomplete(&self) -> Option<&SkippedRecords> {
         self.image.0.skipped_records()
-    }
-
-    pub(super) const fn last_survey(&self) -> &Survey {
-        &self.survey
     }
 
     /// The image and the log, as readers see them.
@@ -225,7 +212,7 @@ impl Mirror {
         cluster_of(&self.source.location, Some(&self.source.cluster_id))?;
         let (snapshots, segments) = copy::list(dir)?;
         if let Ok(Some(state)) = quorum_state::read(&dir.join(QUORUM_STATE_FILE)) {
-            self.survey.quorum = Some(state);
+            self.quorum_state = Some(state);
         }
         // An overlap shows whether both logs agree. Without one, only a snapshot does.
         let overlap = segments.range(..self.end()).next_back();
@@ -251,7 +238,7 @@ impl Mirror {
             tracing::warn!("{why}; without snapshots, the local copy of the log keeps growing");
             self.failed_snapshot = newest;
         }
-        self.survey.bytes = self.copy.bytes();
+        self.copy_bytes = self.copy.bytes();
         Ok(())
     }
 
@@ -260,16 +247,13 @@ impl Mirror {
         if !self.copy.add_snapshot(self.source.dir(), id)? {
             return Ok(());
         }
-        let RetentionRules {
-            bytes_max,
-            age_ms_max: ms_max,
-            ..
-        } = self.retention;
+
+        let rules = self.retention;
         while let Some(next) = self.copy.extent().next_start_snapshot() {
             let age = self.copy.copied_at(next).map_or(0, |at| age_ms(at, now));
-            if bytes_max.is_none_or(|max| self.copy.bytes() <= max)
-                && ms_max.is_none_or(|max| age <= max)
-            {
+            let is_too_large = rules.bytes_max.is_some_and(|max| self.copy.bytes() > max);
+            let is_too_old = rules.age_ms_max.is_some_and(|max| age > max);
+            if !is_too_large && !is_too_old {
                 break;
             }
             self.copy.delete_before(next)?;

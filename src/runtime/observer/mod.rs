@@ -18,7 +18,6 @@ mod tests;
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
@@ -40,9 +39,8 @@ use self::home::Home;
 pub use self::sickness::Entrance;
 use self::stall::Stall;
 use super::client::Client;
-use super::core::{Core, End, Idle};
-use super::message::Message;
-use super::monitor::{Monitor, Readers};
+use super::core::{Core, CoreSender, End};
+use super::monitor::Monitor;
 use super::parts::{self, FirstImage};
 use super::shell::{self, Shell};
 use super::{credentials, peers, progress, snapshot, stderr};
@@ -79,7 +77,7 @@ pub struct Observer {
 
 /// A node that runs on the core thread.
 struct Running {
-    sender: Sender<Message>,
+    sender: CoreSender,
     ended: oneshot::Receiver<End>,
     peers: Arc<Peers>,
     /// Dropping this sender ends the readers of the log.
@@ -96,7 +94,7 @@ enum Cause {
 
 impl Observer {
     /// The lowest node id of an observer.
-    pub const FIRST_ID: i32 = home::FIRST_ID.0;
+    pub const FIRST_ID: i32 = NodeId::FIRST_OBSERVER.0;
 
     /// Runs until a signal stops it. With `copies_once`, returns the last committed offset.
     ///
@@ -121,8 +119,8 @@ impl Observer {
             let known = home.identity()?.and_then(|it| it.node_id);
             config.node_id = known.unwrap_or_else(home::new_node_id);
         }
-        let monitor = Monitor::start(&self.client.secured, self.readers())?;
-        monitor.hand_over_token();
+
+        let monitor = self.start_monitor()?;
         let published = Arc::clone(&self.client.secured.published);
         let live = Arc::new(Live::new(published, dir.join(PARTITION_DIR)));
         let standby = self.start_fallback(&live, &monitor, shell.clock).await?;
@@ -144,9 +142,9 @@ impl Observer {
             .await
     }
 
-    /// Who else can read what this observer reads. Without credentials it is `User:ANONYMOUS`, as
-    /// every other process of the machine can be.
-    fn readers(&self) -> Readers<'_> {
+    /// Starts HTTP. It requires a token unless every process of the machine can read what this
+    /// observer reads, which is the case if the observer is `User:ANONYMOUS`.
+    fn start_monitor(&self) -> anyhow::Result<Monitor> {
         let brokers = self.brokers.as_ref().map(|entrance| &entrance.client);
         let config = &self.client.config;
         let is_restricted = self.source.is_some()
@@ -154,12 +152,11 @@ impl Observer {
             || brokers.is_some_and(Client::has_credentials)
             || config.originals.contains_key(BROKER_CLIENT_CONFIG)
             || config.authorizer.is_some();
-        if is_restricted {
-            let token_dir = &self.dir;
-            Readers::Restricted { token_dir }
-        } else {
-            Readers::Everyone
-        }
+        let token_dir = is_restricted.then_some(self.dir.as_path());
+
+        let monitor = Monitor::start(&self.client.secured, token_dir)?;
+        monitor.hand_over_token();
+        Ok(monitor)
     }
 
     /// Runs the node, and another one after the deletion of its directory.
@@ -249,7 +246,7 @@ impl Observer {
         &self,
         home: &Home<'_>,
         shell: &Shell,
-        core: (&Sender<Message>, &Arc<Idle>),
+        core: &CoreSender,
     ) -> anyhow::Result<OpenedDirectories> {
         tracing::info!("opening {}", self.dir.display());
 
@@ -284,9 +281,8 @@ impl Observer {
         monitor: &Monitor,
     ) -> anyhow::Result<Running> {
         let config = &self.client.config;
-        let (sender, messages) = channel();
-        let idle = Arc::default();
-        let opened = self.open(home, shell, (&sender, &idle)).await?;
+        let (sender, messages) = CoreSender::new();
+        let opened = self.open(home, shell, &sender).await?;
 
         let newest = opened.recovered.snapshots.last().copied();
         let dir = live.dir().to_path_buf();
@@ -316,22 +312,10 @@ impl Observer {
             node_id: config.node_id,
             ..self.client.settings.clone()
         };
-        let (peers, brokers) = peers::connect(
-            peer_settings.clone(),
-            None,
-            &opened.cluster_id,
-            sender.clone(),
-        );
 
-        let committed = opened.recovered.commit.map_or(Offset::ZERO, |it| it.offset);
-        let core = Core::new(
-            node,
-            sender.clone(),
-            Arc::clone(live),
-            shell.clock,
-            (opened.disk, idle),
-            (Arc::clone(&peers), brokers),
-        );
+        let peers = peers::connect(peer_settings.clone(), None, &opened.cluster_id, &sender);
+        let committed = opened.recovered.commit.unwrap_or_default().offset;
+        let core = Core::new(node, sender, live.clone(), shell.clock, opened.disk, peers);
 
         let report: fn(&str) = if self.copies_once {
             // Commands that copy the log do not enable logging.
@@ -342,9 +326,9 @@ impl Observer {
         let readers = monitor.attach(config, &core, settings, peer_settings, report)?;
         let printed = self.start_readers(live, committed, &readers)?;
         Ok(Running {
-            sender,
+            sender: core.sender.clone(),
+            peers: Arc::clone(&core.peers),
             ended: shell.thread.run(move || core.run(&messages)),
-            peers,
             readers,
             printed,
         })
@@ -414,7 +398,7 @@ impl Observer {
             tokio::select! {
                 _ = shell.signals.stop.received() => break Ok(Cause::Stopped),
                 _ = shell.signals.snapshot.recv() => {
-                    let _ = node.sender.send(Message::Event(Event::SnapshotRequested));
+                    node.sender.send(Event::SnapshotRequested);
                 }
                 _ = commits.changed(), if !is_current => {}
                 end = &mut node.ended => break cause_of(end.ok(), home),

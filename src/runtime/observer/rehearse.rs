@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use crate::observer::source::follower::{LogFollower, Read};
 use crate::observer::source::live::Live;
 use crate::observer::source::rehearsal::{self, silently};
+use crate::runtime::thread;
 
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -66,9 +67,8 @@ pub(super) fn spawn(
             let _ = runtime.block_on(async { timeout(PAUSE, stop.changed()).await });
         }
     };
-    let thread = std::thread::Builder::new().name("kraftd-rehearse".to_owned());
-    let spawned = thread.spawn(run).map(drop);
-    spawned.context("Cannot start a thread for the rehearsal")
+
+    thread::spawn("kraftd-rehearse", run).context("Cannot start a thread for the rehearsal")
 }
 
 struct Running {

@@ -36,24 +36,23 @@ pub struct Entrance {
     pub why_hidden: Option<Failure>,
 }
 
+fn config_value<'a>(own: &'a Client, key: &str) -> Option<&'a str> {
+    Some(own.config.originals.get(key)?.0.trim())
+}
+
 /// Whether this observer measures the brokers. Only HTTP shows the measurements.
 pub(super) fn measures(own: &Client) -> bool {
-    let action = own
-        .config
-        .originals
-        .get(SICK_ACTION)
-        .map(|value| value.0.trim());
+    let action = config_value(own, SICK_ACTION);
     own.secured.http.is_some() && SickBrokerAction::of(action) != SickBrokerAction::Off
 }
 
 /// Starts the meter, if the observer measures. Its task ends with the process.
 pub(super) fn spawn(own: &Client, given: Option<Entrance>, live: &Arc<Live>) {
-    let value = |key| own.config.originals.get(key).map(|it| it.0.trim());
     if !measures(own) {
         return;
     }
 
-    let file = value(BROKER_CLIENT_CONFIG);
+    let file = config_value(own, BROKER_CLIENT_CONFIG);
     let (client, mut findings) = file.map(broker_client).unwrap_or_default();
     own.config.provided.hide(&mut findings);
     own.config.redaction.apply(&mut findings);
@@ -62,7 +61,7 @@ pub(super) fn spawn(own: &Client, given: Option<Entrance>, live: &Arc<Live>) {
         return tracing::warn!("Sick brokers may go unnoticed: {BROKER_CLIENT_CONFIG} is invalid");
     }
 
-    let listener = value(BROKER_CLIENT_LISTENER).map(str::to_owned);
+    let listener = config_value(own, BROKER_CLIENT_LISTENER).map(str::to_owned);
     let live = Arc::clone(live);
     if let Some(entrance) = given
         && listener.is_none()
@@ -80,6 +79,7 @@ impl Entrance {
     /// Waits until the metadata has a listener with the security protocol of the client. One with a
     /// known address comes first: the brokers may have been down at the start, and listed none.
     async fn listener(&self, live: &Live) -> String {
+        let protocol = self.client.settings.protocol().id();
         let is_known = |endpoint: &Endpoint| {
             let mut known = self.addresses.values().chain(&self.client.servers);
             known.any(|address| (&address.host, address.port) == (&endpoint.host, endpoint.port))
@@ -87,26 +87,20 @@ impl Entrance {
 
         loop {
             let published = live.published();
-            let best = if published.is_current {
-                published
-                    .image
-                    .brokers()
-                    .values()
-                    .flat_map(|broker| &broker.endpoints)
-                    .filter(|endpoint| {
-                        endpoint.security_protocol == self.client.settings.protocol().id()
-                    })
-                    .min_by_key(|endpoint| !is_known(endpoint))
-                    .map(|endpoint| endpoint.name.clone())
-            } else {
-                None
-            };
-            drop(published);
-
-            match best {
-                Some(name) => return name,
-                None => sleep(PAUSE).await,
+            let brokers = published.image.brokers().values();
+            let best = brokers
+                .flat_map(|broker| &broker.endpoints)
+                .filter(|endpoint| endpoint.security_protocol == protocol)
+                .min_by_key(|endpoint| !is_known(endpoint));
+            if published.is_current
+                && let Some(endpoint) = best
+            {
+                return endpoint.name.clone();
             }
+
+            // An image must not be kept during a wait.
+            drop(published);
+            sleep(PAUSE).await;
         }
     }
 }
@@ -123,12 +117,10 @@ async fn run(
         tracing::warn!("Sick brokers may go unnoticed: {why:#}");
         sleep(LOGIN_PAUSE).await;
     }
-    let settings = client
-        .as_ref()
-        .map_or_else(PeerSettings::for_brokers, |it| it.settings.clone());
+
     let duty = Duty {
-        settings: settings.clone(),
-        listener: listener.clone(),
+        settings: client.map_or_else(PeerSettings::for_brokers, |client| client.settings),
+        listener,
         has_http: true,
         is_at_entrance,
         controller: None,

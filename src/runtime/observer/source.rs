@@ -125,9 +125,8 @@ impl Publisher {
         (status.log_start, status.log_end) = (new.log_start, new.end);
         status.log_end_epoch = new.last_epoch;
         status.skipped_records = self.mirror.incomplete().cloned();
-        let survey = self.mirror.last_survey();
-        status.log_bytes = survey.bytes;
-        if let Some(quorum) = &survey.quorum {
+        status.log_bytes = self.mirror.copy_bytes;
+        if let Some(quorum) = &self.mirror.quorum_state {
             (status.leader, status.epoch) = (quorum.leader, quorum.epoch);
             status.kraft_version = quorum.kraft_version;
         }
@@ -169,15 +168,14 @@ impl Observer {
         // The token must not end up in a directory of the node.
         let foreign = [&self.client.foreign_dirs[..], &[path.to_path_buf()]].concat();
         Home::check(&self.dir, &foreign)?;
-        let monitor = Monitor::start(&self.client.secured, self.readers())?;
-        monitor.hand_over_token();
+        let monitor = self.start_monitor()?;
         let source = tokio::select! {
             _ = shell.signals.stop.received() => return Ok(()),
             found = self.await_source(path, &monitor) => found?,
         };
 
         let own = source.root().to_path_buf();
-        let cluster_id = source.cluster_id().to_owned();
+        let cluster_id = source.cluster_id.clone();
         let foreign = [&self.client.foreign_dirs[..], &[own]].concat();
         let home = Home::check(&self.dir, &foreign)?;
         let known = home.identity()?;

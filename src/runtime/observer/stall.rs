@@ -7,6 +7,8 @@ use kraftd_core::raft::{DownloadProgress, PeerName, RoleName};
 use kraftd_core::types::Offset;
 use kraftd_shell::client::PeerStatus;
 
+use crate::runtime::clock::milliseconds;
+
 /// How long an observer may get nothing, unless `default.api.timeout.ms` is set.
 const LIMIT: Duration = Duration::from_secs(10);
 /// The replay of a fetched log shows no progress, so it may take this multiple of the limit.
@@ -25,7 +27,7 @@ pub(super) struct Stall {
 impl Stall {
     pub(super) fn new(limit: Option<Duration>) -> Self {
         Self {
-            limit_ms: u64::try_from(limit.unwrap_or(LIMIT).as_millis()).unwrap_or(u64::MAX),
+            limit_ms: milliseconds(limit.unwrap_or(LIMIT)),
             progress: None,
             partial_bytes: 0,
         }
