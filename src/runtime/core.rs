@@ -156,6 +156,7 @@ impl Core {
         (peers, brokers): (Arc<Peers>, SafeguardClient),
     ) -> Self {
         live.publish(Arc::new(node.published().clone()));
+
         let mut core = Self {
             leader_watch: LeaderWatch::default(),
             leader_changed: Arc::new(AtomicU64::new(clock.now().instant.0)),
@@ -259,6 +260,7 @@ impl Core {
         if self.node.next_wakeup() <= now {
             self.step(Event::WakeUp);
         }
+
         let status = || self.peers.status();
         if let Some(warning) = self.leader_watch.check(now, self.node.raft(), status) {
             tracing::warn!("{warning}");
@@ -306,9 +308,10 @@ impl Core {
         let event = event_of(message, &mut self.pending);
         self.step(event);
         self.node.add_busy_time(self.clock.microseconds() - began);
+
+        // The core thread must wake up if the node has ended, or has an earlier timer now.
         if self.end.is_some() || self.node.next_wakeup() < self.sleeps_until {
             self.sleeps_until = Instant(0);
-            // The core thread waits at the other end.
             self.sender.send(Event::WakeUp);
         }
     }
@@ -328,6 +331,7 @@ impl Core {
         for effect in effects.drain(..) {
             match effect {
                 Effect::Reply { ticket, mut answer } => {
+                    // The node's report and the broker measurements are kept outside the core.
                     if let Answer::Raft(Response::DescribeQuorum(described)) = &mut answer
                         && let Some(own) = &mut described.local_status
                     {
@@ -373,7 +377,8 @@ impl Core {
     }
 }
 
-/// Converts a message to an event. For a request, it keeps the response channel in `pending`.
+/// Converts a message to an event. For a request, it keeps the response channel in `pending`, and
+/// frees the request's place in the queue.
 fn event_of(message: Message, pending: &mut HashMap<Ticket, oneshot::Sender<Answer>>) -> Event {
     match message {
         Message::Request {

@@ -1,4 +1,4 @@
-//! The core as the listeners use it.
+//! Passes the requests of the listeners to the core.
 //!
 //! Requests in the channel are limited by permits (`queued.max.requests`); without a permit the
 //! listener has to wait. Each lane has its own, so that other requests cannot keep a heartbeat out.
@@ -54,6 +54,7 @@ impl server::core::Core for CoreClient {
         let Ok(permit) = Arc::clone(permits).try_acquire_owned() else {
             return Err(Busy(request));
         };
+
         let (reply, receiver) = oneshot::channel();
         let message = Message::Request {
             ticket: Ticket(self.tickets.fetch_add(1, Ordering::Relaxed)),

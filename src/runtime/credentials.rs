@@ -1,9 +1,9 @@
 //! SCRAM credentials and delegation tokens for the listeners, from the cluster's metadata.
 //!
-//! Controllers log in at each other to elect a leader, and without one no node knows what is
-//! committed. So until the published image is current, the credentials of the node's own log count,
-//! committed or not. Java has none before there is a leader: a quorum whose controllers log in by
-//! SCRAM alone never elects one again after all of them were stopped.
+//! Controllers authenticate to each other to elect a leader, and without one no node knows what is
+//! committed. So until the published image is current, the credentials of the local log count,
+//! committed or not. The Java controller has none before there is a leader: if its quorum
+//! authenticates by SCRAM alone, it never elects one again after all controllers were stopped.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -62,22 +62,19 @@ impl Credentials for ClusterCredentials {
     }
 }
 
-/// Whether controllers need metadata of the own log to form a quorum: credentials for SCRAM, access
-/// control entries for an authorizer, dynamic settings for TLS.
+/// Whether controllers need metadata of the local log to form a quorum: credentials for SCRAM, ACLs
+/// for an authorizer, or dynamic configs for TLS.
 pub(super) fn needs_own_log(config: &Config) -> bool {
-    let endpoints = || {
-        config
-            .controller_listeners()
-            .map(|listener| &listener.endpoint)
-    };
     let is_scram = |name: &String| ScramMechanism::named(name).is_some();
-    let has_scram = endpoints().any(|endpoint| {
+    let has_scram = config.controller_listeners().any(|listener| {
+        let endpoint = &listener.endpoint;
         let enabled = config.scope(&endpoint.name).list("sasl.enabled.mechanisms");
         endpoint.protocol.has_sasl() && enabled.iter().any(is_scram)
     });
-    let has_tls = endpoints().any(|endpoint| endpoint.protocol.has_tls());
+    let mut listeners = config.controller_listeners();
+    let has_tls = listeners.any(|listener| listener.endpoint.protocol.has_tls());
 
-    // HTTP logins use SCRAM credentials, too.
+    // HTTP checks passwords against the SCRAM credentials, too.
     let has_http = config.originals.contains_key(HTTP_LISTENER) || config.exporter.is_some();
     has_scram || has_tls || has_http || config.authorizer.is_some()
 }
@@ -95,6 +92,7 @@ pub(super) fn of_own_log(
 ) -> Result<Image> {
     // A bad record stops the node as soon as it is committed, and is ignored until then.
     let mut replayer = Replayer::new(image.clone(), end, OnFault::Skip);
+
     let source = Source::open(dir)?;
     let begun_count = source.segments.partition_point(|file| file.offset() <= end);
     for segment in &source.segments[begun_count.saturating_sub(1)..] {
@@ -106,6 +104,7 @@ pub(super) fn of_own_log(
             }
         }
     }
+
     // An open transaction will be aborted by the next leader.
     let image = replayer.image().without_open_transaction().clone();
     let mut replayer = Replayer::new(image, end, OnFault::Skip);
@@ -141,7 +140,9 @@ impl Visitor for AccessRecords {
             | Record::AccessControlEntry(_)
             | Record::RemoveAccessControlEntry(_)
             | Record::FeatureLevel(_) => Admission::Replay,
-            Record::Config(it) if it.name.starts_with("listener.name.") => Admission::Replay,
+            Record::Config(config) if config.name.starts_with("listener.name.") => {
+                Admission::Replay
+            }
             _ if record.is_transaction_mark() => Admission::Replay,
             _ => Admission::Ignore,
         }

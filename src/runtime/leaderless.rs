@@ -47,11 +47,9 @@ impl LeaderWatch {
             }
             return is_due.then(|| health::slow_disk_sentence("this node", ms));
         }
-        if self
-            .disk_warned
-            .take_if(|at| now.since(*at) >= WARN_MS)
-            .is_some()
-        {
+
+        let old_warning = self.disk_warned.take_if(|at| now.since(*at) >= WARN_MS);
+        if old_warning.is_some() {
             tracing::info!("The disk of this node is completing writes again");
         }
 
@@ -66,6 +64,7 @@ impl LeaderWatch {
         }
 
         let since = *self.since.get_or_insert(now);
+        // A warning about an earlier time without a leader does not count.
         let warned = self.warned.filter(|at| *at >= since);
         let due = warned.map_or_else(|| since.plus_ms(FIRST_WARN_MS), |at| at.plus_ms(WARN_MS));
         if now < due {
@@ -81,39 +80,34 @@ fn is_led(raft: &Raft, status: &[PeerStatus]) -> bool {
     let Some(leader) = raft.leader_peer() else {
         return false;
     };
-    let seen = status
-        .iter()
-        .filter(|it| it.name == leader.name)
-        .find_map(|it| it.seen);
+    let mut connections = status.iter().filter(|peer| peer.name == leader.name);
+    let seen = connections.find_map(|peer| peer.seen);
     seen.is_some_and(|ago| ago.as_millis() < u128::from(LEADER_LOST_MS))
 }
 
 fn warning(own: NodeId, ms: u64, raft: &Raft, status: &[PeerStatus]) -> String {
     let voters = raft.reported_voters();
-    let voter = voters.iter().any(|voter| voter.key.id == own);
+    let is_voter = voters.iter().any(|voter| voter.key.id == own);
+
     let mut parts = Vec::new();
-    for id in voters.iter().map(|voter| voter.key.id) {
-        if id == own {
-            continue;
+    let ids = voters.iter().map(|voter| voter.key.id);
+    for id in ids.filter(|id| *id != own) {
+        match status.iter().find(|peer| peer.name == PeerName::Node(id)) {
+            Some(peer) => parts.push(peer.to_string()),
+            None => parts.push(format!("node {id}: no request sent yet")),
         }
-        let known = status.iter().find(|it| it.name == PeerName::Node(id));
-        parts.push(known.map_or_else(
-            || format!("node {id}: no request sent yet"),
-            |status| format!("{status}"),
-        ));
     }
-    let servers = status
-        .iter()
-        .filter(|it| matches!(it.name, PeerName::Bootstrap(_)));
-    parts.extend(servers.map(|status| format!("{status}")));
+    let is_server = |peer: &&PeerStatus| matches!(peer.name, PeerName::Bootstrap(_));
+    parts.extend(status.iter().filter(is_server).map(PeerStatus::to_string));
     if parts.is_empty() {
         parts.push("no other node is known".to_owned());
     }
+
     format!(
         "No leader for {} s; node {own} is {}{} in epoch {}; {}",
         ms / 1_000,
         raft.role_name(),
-        if voter { "" } else { ", not a voter," },
+        if is_voter { "" } else { ", not a voter," },
         raft.epoch(),
         parts.join("; ")
     )

@@ -29,16 +29,16 @@ impl Logins {
     }
 }
 
-/// Reads the key stores, JAAS entries and files that `config` names. Also returns warnings.
+/// Reads the keystores, JAAS entries and files that `config` names. Also returns warnings.
 ///
 /// # Errors
 /// All findings, if at least one prevents the start.
 pub fn secure(config: &Config) -> Result<(Logins, Vec<Finding>), Vec<Finding>> {
     let file = config.originals.get(BROKER_CLIENT_CONFIG);
-    let (brokers, mut findings) = file
-        .map(|it| broker_client(it.0.trim()))
-        .unwrap_or_default();
+    let loaded = file.map(|path| broker_client(path.0.trim()));
+    let (brokers, mut findings) = loaded.unwrap_or_default();
     config.provided.hide(&mut findings);
+
     match security::secure(config) {
         Ok((own, first)) if !findings.iter().any(Finding::refuses) => {
             Ok((Logins { own, brokers }, [first, findings].concat()))

@@ -84,7 +84,7 @@ use crate::observer::source::live::Live;
 
 /// How long pending responses may take when the process stops.
 const RESPONSES_TIMEOUT: Duration = Duration::from_secs(5);
-/// After a signal they end by this time, so that the whole stop takes at most 9 s.
+/// After a signal, pending responses end by this time, so that the whole stop takes at most 9 s.
 const RESPONSES_END_AFTER_SIGNAL: Duration = Duration::from_millis(8_800);
 
 /// Runs the controller until a signal stops it. `logins` must have been loaded from `config`.
@@ -105,6 +105,7 @@ pub fn run(
         accept_lost_log: recovery.accept_lost_log,
         keep_history: recovery.keep_history,
     };
+
     let start = Start {
         config,
         logins,
@@ -136,7 +137,8 @@ struct Loaded {
 }
 
 impl Start<'_> {
-    /// Opens the directories, and adds the environment's options for what they contain.
+    /// Opens the directories, and adds the recovery options from environment variables that apply
+    /// to their content.
     async fn open(
         &mut self,
         core: &CoreSender,
@@ -220,7 +222,7 @@ impl Start<'_> {
         core.reporter.tls = secured.tls();
         let client = CoreClient::new(requests_max, published, &core);
 
-        // The core has published the dynamic settings.
+        // The reload of certificates reads the dynamic configs, which the core has now published.
         secured.keep_current(config);
 
         let report = progress::log;
@@ -240,6 +242,7 @@ async fn serve(start: Start<'_>, shell: Shell, levels: LogLevels) -> anyhow::Res
     let Signals { mut stop, snapshot } = shell.signals;
     let config = start.config;
     let monitor = Monitor::start(&start.logins.own, start.logins.token_dir(config))?;
+
     let loaded = tokio::select! {
         biased;
         _ = stop.received() => {
@@ -317,6 +320,7 @@ async fn load_image(
     let dir = config.metadata_log_dir.join(PARTITION_DIR);
     let bootstrap = opened.bootstrap.records.clone();
     let needs_own_log = credentials::needs_own_log(config);
+
     let loaded = thread.run(move || {
         let (image, end) = match newest {
             Some(id) => (snapshot::load(&dir, id, false)?.0, id.offset),

@@ -67,15 +67,13 @@ impl Monitor {
 
         if io::stderr().is_terminal() {
             if is_first_time {
-                stderr::say(&format!(
-                    "Open the status page: {}",
-                    own.token.link(server.url())
-                ));
+                let link = own.token.link(server.url());
+                stderr::say(&format!("Open the status page: {link}"));
             }
             return;
         }
 
-        // An observer goes on after someone has deleted its directory.
+        // An observer goes on after someone has deleted its directory, so it stores the token anew.
         if !is_first_time && own.dir.join(TOKEN_FILE).exists() {
             return;
         }
@@ -122,13 +120,14 @@ impl Monitor {
         }
 
         let mut stop = running.subscribe();
-        let found = voters::keep_asking(Arc::clone(&live), peers.clone(), Arc::clone(&probed));
+        let voter_queries =
+            voters::keep_asking(Arc::clone(&live), peers.clone(), Arc::clone(&probed));
         let prober = Prober::new(config, live, peers, probed);
         tokio::spawn(async move {
             tokio::select! {
                 _ = stop.changed() => {}
                 () = prober.run() => {}
-                () = found => {}
+                () = voter_queries => {}
             }
         });
         Ok(running)
@@ -145,11 +144,9 @@ impl Monitor {
 
         let (running, stop) = watch::channel(());
         tokio::spawn(systemd::notify(Arc::clone(live), stop.clone()));
-        tokio::spawn(progress::report_catch_up(
-            Arc::clone(live),
-            stop,
-            report_progress,
-        ));
+        let catch_up = progress::report_catch_up(Arc::clone(live), stop, report_progress);
+        tokio::spawn(catch_up);
+
         if let Some(server) = &self.server {
             let live = Arc::clone(live);
             server.attach(http::Sources { live, settings });

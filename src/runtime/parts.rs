@@ -51,6 +51,7 @@ pub(super) fn build(
 ) -> anyhow::Result<NodeParts> {
     let mut endpoints = endpoints(config, ports);
     keep_recorded_hosts(config, opened, &mut endpoints);
+
     let settings = settings(config, &opened.cluster_id);
     let seed = Uuid::new_v4().as_u64_pair().0;
     let raft = Raft::new(
@@ -59,6 +60,7 @@ pub(super) fn build(
         clock.now().instant,
     );
     check_voters(config, opened, raft.voters())?;
+
     Ok(NodeParts {
         raft,
         image: first.image,
@@ -172,6 +174,7 @@ fn keep_recorded_hosts(
     let Some(own) = voters.find(|voter| voter.key.names(own_key(config, opened))) else {
         return;
     };
+
     for (endpoint, configured) in endpoints.iter_mut().zip(&config.advertised_listeners) {
         let mut recorded = own.endpoints.iter();
         if configured.host.is_none()
@@ -222,7 +225,7 @@ fn raft_config(
         retry_backoff_ms: u64::from(quorum.retry_backoff_ms),
         fetch_bytes_max: quorum.fetch_bytes_max,
         snapshot_bytes_max: quorum.fetch_snapshot_bytes_max,
-        auto_join: config.quorum.auto_join,
+        auto_join: quorum.auto_join,
         kraft_versions: KRAFT_VERSIONS,
         seed,
     }
@@ -236,8 +239,8 @@ pub(super) fn retention(config: &Config) -> RetentionRules {
     }
 }
 
-/// The settings in a controller's file, or the defaults. Of a file that kraftd cannot start with,
-/// such as that of a combined node, the valid keys count.
+/// The settings in a controller's `server.properties`, or the defaults. If kraftd cannot start with
+/// that file, as with that of a combined node, its valid properties count.
 ///
 /// # Errors
 /// The file cannot be read.
@@ -262,13 +265,14 @@ pub(super) fn settings(config: &Config, cluster_id: &str) -> Settings {
     let originals = originals.filter(|(key, _)| !config.redaction.hides_name(key));
     let texts =
         originals.map(|(key, value)| (key.clone(), config::hide_url_credentials(key, &value.0)));
+
     Settings {
         node_id: config.node_id,
         cluster_id: cluster_id.to_owned(),
         static_voters: config.quorum.voters.keys().copied().collect(),
-        authorizer: config.authorizer.as_ref().map(|it| AuthorizerRules {
-            super_users: it.super_users.clone(),
-            allow_everyone_if_no_acl_found: it.allow_everyone_if_no_acl_found,
+        authorizer: config.authorizer.as_ref().map(|rules| AuthorizerRules {
+            super_users: rules.super_users.clone(),
+            allow_everyone_if_no_acl_found: rules.allow_everyone_if_no_acl_found,
         }),
         policies: Policies::new(
             config.create_topic_rules.clone(),
@@ -281,11 +285,11 @@ pub(super) fn settings(config: &Config, cluster_id: &str) -> Settings {
 
 /// The registration of this process (KIP-919), with a new incarnation at every start.
 fn registration(endpoints: &[config::Endpoint], settings: &Settings) -> Registration {
-    let listener = |it: &config::Endpoint| ControllerEndpoint {
-        name: it.name.clone(),
-        host: it.host.clone().unwrap_or_default(),
-        port: it.port,
-        security_protocol: it.protocol.id(),
+    let listener = |endpoint: &config::Endpoint| ControllerEndpoint {
+        name: endpoint.name.clone(),
+        host: endpoint.host.clone().unwrap_or_default(),
+        port: endpoint.port,
+        security_protocol: endpoint.protocol.id(),
         ..ControllerEndpoint::default()
     };
     let listeners = endpoints.iter().map(listener).collect();
@@ -307,6 +311,7 @@ pub(super) fn log_start(config: &Config, opened: &OpenedDirectories, parts: &Nod
     let raft = &parts.raft;
     let recovered = &opened.recovered;
     let voters: Vec<i32> = raft.voters().iter().map(|voter| voter.key.id.0).collect();
+
     // Without a snapshot the level is known only after the log was replayed.
     let snapshot = match recovered.snapshots.last() {
         Some(id) => format!(
@@ -330,6 +335,7 @@ pub(super) fn log_start(config: &Config, opened: &OpenedDirectories, parts: &Nod
         raft.epoch(),
         raft.kraft_version(),
     );
+
     if raft.kraft_version() > 0 && !config.quorum.voters.is_empty() {
         tracing::warn!(
             "controller.quorum.voters is ignored: with {KRAFT_VERSION}={} the voters come from the \
@@ -337,6 +343,7 @@ pub(super) fn log_start(config: &Config, opened: &OpenedDirectories, parts: &Nod
             raft.kraft_version(),
         );
     }
+
     let own = own_key(config, opened);
     if lacks_static_voters(config, opened, raft) {
         tracing::warn!(
@@ -352,6 +359,7 @@ pub(super) fn log_start(config: &Config, opened: &OpenedDirectories, parts: &Nod
             config.node_id
         );
     }
+
     if recovered.torn_bytes > 0 {
         tracing::warn!(
             "Removed a torn tail of {} bytes (an incomplete write) from the log",

@@ -1,4 +1,4 @@
-//! The position of a record on disk, for the error that stops the process.
+//! Finds a record on disk, for the error about a record that the node cannot replay.
 
 use std::path::Path;
 
@@ -17,6 +17,7 @@ pub(super) fn find(directory: &Path, offset: Offset) -> Option<String> {
         }
         Ok(_) | Err(_) => None,
     });
+
     let (position, base) = found.filter(|(_, base)| *base <= offset)?;
     Some(format!(
         "{}, in the batch of offset {base} at byte {position}",

@@ -1,9 +1,9 @@
 //! Finds out what a follower cannot see itself: the progress of the other replicas, and whether
-//! other voters can connect and log in to it.
+//! other voters can connect and authenticate to it.
 //!
 //! A kraftd leader stays connected to every voter and reports the result with DescribeQuorum. A
 //! Java leader does neither. Then the evidence is a request that another voter has sent, or a
-//! connection of this node to its own address, with the login that it uses towards the others.
+//! connection of this node to its own address, with the credentials that it uses for the others.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,26 +22,26 @@ use crate::observer::source::live::Live;
 
 /// The time between two checks for work.
 const PERIOD: Duration = Duration::from_millis(100);
-/// The pause between two DescribeQuorum requests, and the first one after a failure.
-const PAUSE: Duration = Duration::from_secs(1);
+/// The interval between two DescribeQuorum requests, and the first backoff after a failure.
+const INTERVAL: Duration = Duration::from_secs(1);
 /// The interval between two DescribeQuorum requests while readiness waits for the response.
-const SHORT_PAUSE: Duration = Duration::from_millis(200);
-/// The longest pause after failures: the other side may log each one.
-const FAILED_PAUSE_MAX: Duration = Duration::from_secs(30);
+const SHORT_INTERVAL: Duration = Duration::from_millis(200);
+/// The longest backoff after failures, because the other side may log each one.
+const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// The backoff after DescribeQuorum was denied for lack of permission.
-const DENIED_PAUSE: Duration = Duration::from_secs(300);
+const DENIED_BACKOFF: Duration = Duration::from_secs(300);
 
 /// When to send the next request.
 struct Schedule {
     next: Instant,
-    failed_pause: Duration,
+    backoff: Duration,
 }
 
 impl Schedule {
     fn after(pause: Duration) -> Self {
         Self {
             next: Instant::now() + pause,
-            failed_pause: PAUSE,
+            backoff: INTERVAL,
         }
     }
 
@@ -49,9 +49,9 @@ impl Schedule {
         self.next <= Instant::now()
     }
 
-    fn failed(&mut self) {
-        self.next = Instant::now() + self.failed_pause;
-        self.failed_pause = FAILED_PAUSE_MAX.min(self.failed_pause * 2);
+    fn back_off(&mut self) {
+        self.next = Instant::now() + self.backoff;
+        self.backoff = BACKOFF_MAX.min(self.backoff * 2);
     }
 }
 
@@ -126,14 +126,15 @@ impl Prober {
             Some(response) if response.error == RaftError::None => {
                 self.is_reported = response.local_status.is_some();
                 let view = response.local_status.as_deref();
-                if let Some(found) = view.and_then(|it| reported(it, status)) {
+                if let Some(found) = view.and_then(|view| reported(view, status)) {
                     self.set(found);
                 }
                 self.probed.described.store(Some(Arc::new((at, response))));
+
                 self.describe = if self.is_reported && self.awaits_evidence(status) {
-                    Schedule::after(SHORT_PAUSE)
+                    Schedule::after(SHORT_INTERVAL)
                 } else {
-                    Schedule::after(PAUSE)
+                    Schedule::after(INTERVAL)
                 };
             }
             Some(response) if response.error.code() == ErrorCode::ClusterAuthorizationFailed => {
@@ -141,9 +142,9 @@ impl Prober {
                     "The lag of other replicas is unknown without the DESCRIBE permission on the \
                      cluster"
                 );
-                (self.describe, self.is_reported) = (Schedule::after(DENIED_PAUSE), false);
+                (self.describe, self.is_reported) = (Schedule::after(DENIED_BACKOFF), false);
             }
-            _ => self.describe.failed(),
+            _ => self.describe.back_off(),
         }
     }
 
@@ -158,6 +159,8 @@ impl Prober {
                 .await
                 .ok()?,
         };
+
+        // After an error, the connection is dropped, and the next request opens a new one.
         let response = connection.describe_quorum().await.ok()?;
         self.connection = Some(connection);
         Some(response)
@@ -180,7 +183,7 @@ impl Prober {
         match Connection::open(&self.peers, &address).await {
             Ok(_) => self.set(Reachability::Confirmed),
             Err(error) => {
-                self.self_test.failed();
+                self.self_test.back_off();
                 let reason =
                     format!("its connection test to its own address {address} failed: {error}");
                 self.set(Reachability::Failed(reason));
@@ -205,7 +208,8 @@ impl Prober {
 
 /// What the leader reports about its connection to this node; `None` if nothing yet.
 fn reported(view: &LocalStatus, own: &Status) -> Option<Reachability> {
-    let voter = view.voters.iter().find(|it| it.key.id == own.node_id)?;
+    let mut voters = view.voters.iter();
+    let voter = voters.find(|voter| voter.key.id == own.node_id)?;
     let Some(silent_ms) = voter.silent_ms else {
         return Some(Reachability::Confirmed);
     };

@@ -43,7 +43,7 @@ impl Loading {
     }
 }
 
-/// The destination of [`report_catch_up`] in a server.
+/// Logs a line of [`report_catch_up`]. Commands print these lines instead.
 pub(super) fn log(line: &str) {
     tracing::info!("{line}");
 }
@@ -67,7 +67,7 @@ pub(super) async fn report_catch_up(
 fn catch_up_line(status: &Status, applied: Offset, due: Offset) -> Option<String> {
     status.leader?;
     match status.download {
-        // It has a warning of its own, and may last for days.
+        // A full disk has a warning of its own, and may last for days.
         Some(DownloadProgress::DiskFull) => None,
         Some(download) => Some(format!("Catching up: {download}")),
         None => {

@@ -1,5 +1,8 @@
-//! Each controller tries its access to the brokers, also as a standby, and publishes which
+//! Each controller tests its access to the brokers, also as a standby, and publishes which
 //! protections it would have as the leader.
+//!
+//! One test of one broker is a [`Trial`]. A full trial checks all that the protections need. A
+//! short trial checks only the permissions that the ACLs leave in doubt.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -26,14 +29,17 @@ use super::logins::Logins;
 use super::parts;
 use crate::observer::source::live::Live;
 
-const PAUSE: Duration = Duration::from_secs(1);
+/// The interval between two rounds, each of which publishes the protections.
+const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+/// The maximum number of trials that run at the same time.
 const PARALLEL: usize = 16;
 /// The backoff after a failed trial. After this time, the metadata shows a broker that had crashed.
 const RETRY: Duration = Duration::from_secs(15);
 /// The usual interval between two full trials of a broker. It is long because a broker logs each
 /// refusal. A change of the ACLs or of the users ends it early.
 const REPEAT: Duration = Duration::from_secs(300);
-const RIGHTS_PAUSE: Duration = Duration::from_secs(3);
+/// The time that a broker gets to apply a change of the metadata, such as a new ACL.
+const APPLY_DELAY: Duration = Duration::from_secs(3);
 
 fn trier(policy: SafeguardPolicy<'_>, login: &PeerSettings, cluster_id: &str) -> Trier {
     Trier {
@@ -75,7 +81,7 @@ fn trial(
 }
 
 /// Selects what a full trial of `broker` queries. `offset` is the last offset of the image.
-fn whole_sample(
+fn full_sample(
     trier: &Trier,
     image: &Image,
     offset: Offset,
@@ -98,7 +104,7 @@ fn keep(results: &mut BTreeMap<i32, Trial>, broker: &Broker, mut trial: Trial) {
     results.insert(broker.id.0, trial);
 }
 
-/// The protections that a controller with this file would have, tried from this machine.
+/// The protections that a controller with this config would have, tested from this machine.
 ///
 /// # Errors
 /// Why no OAUTHBEARER token for the brokers could be obtained.
@@ -112,27 +118,27 @@ pub async fn try_file(
     if let Some(client) = &logins.brokers {
         client.start().await?;
     }
-    let login = logins
-        .brokers
-        .map_or_else(PeerSettings::for_brokers, |client| client.settings);
+    let brokers = logins.brokers;
+    let login = brokers.map_or_else(PeerSettings::for_brokers, |client| client.settings);
 
     let settings = parts::settings(config, cluster_id);
     let policy = SafeguardPolicy::resolve(image, &settings);
     let mut trials = BTreeMap::new();
     let active = Vec::from_iter(image.brokers().values().filter(|broker| broker.is_active()));
     let doubts = &AccessDoubts::of(image, user(&login));
-    let mut open = usize::MAX;
+    let mut left_before = usize::MAX;
     let trier = trier(policy, &login, cluster_id);
 
-    // One trial reads a limited number of topics.
+    // One trial reads a limited number of topics, so the trials repeat while they settle doubts.
     while let left @ 1.. = doubts.untested_access(&trials).count()
-        && left < std::mem::replace(&mut open, left)
+        && left < left_before
         && trials.values().all(|trial| trial.obstacle.is_none())
     {
-        for some in active.chunks(PARALLEL) {
-            let running = JoinSet::from_iter(some.iter().map(|broker| {
+        left_before = left;
+        for group in active.chunks(PARALLEL) {
+            let running = JoinSet::from_iter(group.iter().map(|broker| {
                 let earlier = trials.get(&broker.id.0);
-                let sample = whole_sample(&trier, image, offset, broker, earlier);
+                let sample = full_sample(&trier, image, offset, broker, earlier);
                 trial(&trier, broker, sample, earlier)
             }));
             for (broker, trial) in running.join_all().await {
@@ -170,12 +176,12 @@ struct Attempt {
     /// The last trial has failed in a way that a crash of the broker could explain.
     has_failed: bool,
     /// The last trial was inconclusive: it has failed, or has read nothing.
-    is_open: bool,
+    is_inconclusive: bool,
     /// The number of consecutive trials that the broker has refused.
     refusals: u32,
     /// When a short trial is due, which checks only the doubts about permissions that this broker
     /// can settle.
-    pursuit: Option<Instant>,
+    short_trial_at: Option<Instant>,
     /// The running trial is a short one.
     is_short: bool,
 }
@@ -196,6 +202,7 @@ impl Trials {
             let broker = image.broker(NodeId(*id));
             broker.is_some_and(|broker| broker.is_active() && broker.epoch == attempt.epoch)
         });
+
         let before = self.results.len();
         self.results.retain(|id, _| self.attempts.contains_key(id));
         if self.results.len() < before {
@@ -211,24 +218,21 @@ impl Trials {
                 break;
             }
 
-            let is_whole = self.is_due(image, broker);
+            let is_full = self.is_due(image, broker);
             let earlier = self.results.get(&broker.id.0);
-            let attempt = self.attempts.get_mut(&broker.id.0);
-            let is_short = attempt.is_some_and(|last| {
-                last.is_short = !is_whole && last.pursuit.is_some_and(|at| at <= Instant::now());
-                last.is_short
-            });
+            let mut is_short = false;
+            if let Some(last) = self.attempts.get_mut(&broker.id.0) {
+                is_short = !is_full && last.short_trial_at.is_some_and(|at| at <= Instant::now());
+                last.is_short = is_short;
+            }
 
-            let sample = match (is_whole, is_short) {
-                (true, _) => whole_sample(trier, image, offset, broker, earlier),
-                (_, true) => (self.doubts).short_trial_sample(
-                    image,
-                    offset,
-                    broker,
-                    user(&trier.client.settings),
-                    &mut taken,
-                ),
-                _ => continue,
+            let doubts = &mut self.doubts;
+            let sample = if is_full {
+                full_sample(trier, image, offset, broker, earlier)
+            } else if is_short {
+                doubts.short_trial_sample(image, offset, broker, user(&trier.client.settings), &mut taken)
+            } else {
+                continue;
             };
             self.running.spawn(trial(trier, broker, sample, earlier));
         }
@@ -239,7 +243,7 @@ impl Trials {
     /// Waits for the next round, and takes the results. With a backlog, that round begins as soon
     /// as the running trials have ended.
     async fn wait(&mut self) {
-        let end = Instant::now() + PAUSE;
+        let end = Instant::now() + ROUND_INTERVAL;
         while self.has_backlog
             && let Ok(Some(Ok((broker, trial)))) = timeout_at(end, self.running.join_next()).await
         {
@@ -248,6 +252,7 @@ impl Trials {
                 return;
             }
         }
+
         sleep_until(end).await;
         while let Some(Ok((broker, trial))) = self.running.try_join_next() {
             self.learn(&broker, trial);
@@ -261,47 +266,49 @@ impl Trials {
                 let age = last.at.elapsed();
                 let led = || image.partitions_with_leader_from(broker.id, ScanPosition::default());
                 age >= last.pause
-                    || last.lacks_topic && age >= RIGHTS_PAUSE && led().next().is_some()
+                    || last.lacks_topic && age >= APPLY_DELAY && led().next().is_some()
             })
     }
 
     /// Records the result of a trial. A failure that a crash could explain counts only when it
     /// repeats.
     fn learn(&mut self, broker: &Broker, mut trial: Trial) {
-        let is_open =
+        let is_inconclusive =
             trial.may_be_passing() || trial.has_read == Some(false) && trial.obstacle.is_none();
-        let before = self
-            .attempts
-            .get(&broker.id.0)
-            .map_or(0, |last| last.refusals);
+        let last = self.attempts.get(&broker.id.0);
+        let before = last.map_or(0, |last| last.refusals);
         let is_refused = trial.obstacle.is_some() || trial.denies_cluster();
+
         let mut attempt = Attempt {
-            pursuit: None,
+            short_trial_at: None,
             is_short: false,
             refusals: if is_refused { before + 1 } else { 0 },
             epoch: broker.epoch,
             at: Instant::now(),
-            pause: if is_open { RETRY } else { REPEAT },
+            pause: if is_inconclusive { RETRY } else { REPEAT },
             has_failed: trial.may_be_passing(),
-            is_open,
+            is_inconclusive,
             lacks_topic: trial.lacks_topic,
         };
-        if let Some(last) = self.attempts.get(&broker.id.0)
+
+        // A short trial does not postpone the next full one.
+        if let Some(last) = last
             && last.is_short
-            && !is_open
+            && !is_inconclusive
             && trial.obstacle.is_none()
         {
             (attempt.at, attempt.pause) = (last.at, last.pause);
         }
+
         let last = self.attempts.insert(broker.id.0, attempt);
-        if !trial.may_be_passing() || last.is_some_and(|last| last.is_open) {
+        if !trial.may_be_passing() || last.is_some_and(|last| last.is_inconclusive) {
             self.doubts.record_trial(&mut trial);
             keep(&mut self.results, broker, trial);
         }
     }
 
     /// Schedules a short trial of each broker that can settle a doubt, unless it has refused.
-    fn pursue(&mut self, image: &Image) {
+    fn schedule_short_trials(&mut self, image: &Image) {
         let mut wanted = BTreeSet::new();
         for example in self.doubts.untested_access(&self.results) {
             match example.and_then(|name| image.topic_by_name(name)) {
@@ -311,7 +318,7 @@ impl Trials {
         }
 
         for (id, attempt) in &mut self.attempts {
-            // After a failure, `learn` relies on the whole pause.
+            // After a failure, `learn` relies on the whole backoff.
             if let Some(last) = self.results.get(id)
                 && wanted.contains(id)
                 && last.obstacle.is_none()
@@ -319,13 +326,15 @@ impl Trials {
             {
                 // A broker applies the ACLs a moment after it reports their offset.
                 let wait = if !last.is_complete {
-                    RIGHTS_PAUSE
+                    APPLY_DELAY
                 } else if self.has_backlog {
                     Duration::ZERO
                 } else {
-                    PAUSE
+                    ROUND_INTERVAL
                 };
-                attempt.pursuit.get_or_insert_with(|| Instant::now() + wait);
+                attempt
+                    .short_trial_at
+                    .get_or_insert_with(|| Instant::now() + wait);
             }
         }
     }
@@ -335,7 +344,7 @@ impl Trials {
         for attempt in self.attempts.values_mut() {
             let soon = match attempt.refusals {
                 // The broker needs a moment to apply the change.
-                count @ 1..=4 => attempt.at.elapsed() + count * RIGHTS_PAUSE,
+                count @ 1..=4 => attempt.at.elapsed() + count * APPLY_DELAY,
                 _ => 4 * RETRY,
             };
             attempt.pause = attempt.pause.min(soon);
@@ -393,16 +402,17 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
         let policy = SafeguardPolicy::resolve(image, settings);
         let trier = trier(policy, login, &settings.cluster_id);
         let wanted = [trier.probes_ports, trier.sends_queries, trier.reads_disks];
+        // Results that were found with other configs do not count.
         if switches.replace(wanted) != Some(wanted) {
             trials = Trials::default();
         }
 
         let before = rights.replace(rights_of(image));
         let has_other_rights = before.is_some_and(|have_changed| have_changed(image));
-        is_outdated |= trials
+        let has_other_doubts = trials
             .doubts
-            .update(image, user(login), &mut trials.results)
-            || has_other_rights;
+            .update(image, user(login), &mut trials.results);
+        is_outdated |= has_other_doubts || has_other_rights;
         if is_outdated {
             trials.hurry();
             // The running trials began before the change.
@@ -410,8 +420,8 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
         }
 
         trials.forget_stopped(image);
-        trials.pursue(image);
-        let means = ProtectionEvidence {
+        trials.schedule_short_trials(image);
+        let evidence = ProtectionEvidence {
             policy,
             user: user(login),
             authorizer: settings.authorizer.as_ref(),
@@ -420,7 +430,7 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
             brokers_without_directory_ids: without_ids,
             exemption: exemption.as_ref(),
         };
-        live.set_protections(means.standings(), image);
+        live.set_protections(evidence.standings(), image);
 
         if trials.running.is_empty() && live.activity().allows_search(Instant::now()) {
             trials.start(&trier, image, Offset(published.end.0 - 1));

@@ -34,12 +34,12 @@ pub(super) fn run(
     let Some((successor, ms)) = successor.zip(left_ms()) else {
         return;
     };
+
     tracing::info!("Redirecting brokers to node {successor} for {ms} ms before this pod ends");
     let mut receive = |ms| {
         inbox.wait(Duration::from_millis(ms)).ok()?;
-        inbox
-            .take(Lane::Ordinary)
-            .or_else(|| inbox.take(Lane::Urgent))
+        let ordinary = inbox.take(Lane::Ordinary);
+        ordinary.or_else(|| inbox.take(Lane::Urgent))
     };
     while let Some(message) = left_ms().and_then(&mut receive) {
         if let Message::Request { request, reply, .. } = message
@@ -66,8 +66,9 @@ fn respond(raft: &Raft, cluster_id: &str, successor: NodeId, request: &Request) 
         } => (listener, fetch),
         _ => return None,
     };
+
     // The epoch of this quorum must not reach a node of another.
-    if fetch.cluster_id.as_ref().is_some_and(|it| it != cluster_id) {
+    if fetch.cluster_id.as_ref().is_some_and(|id| id != cluster_id) {
         return None;
     }
     let code = match fetch.current_leader_epoch.cmp(&raft.epoch().0) {
@@ -75,8 +76,11 @@ fn respond(raft: &Raft, cluster_id: &str, successor: NodeId, request: &Request) 
         Ordering::Equal => ErrorCode::NotLeaderOrFollower,
         Ordering::Greater => return None,
     };
-    let voter = raft.voters().iter().find(|it| it.key.id == successor)?;
-    let endpoint = voter.endpoints.iter().find(|it| *it.0 == **listener);
+
+    let mut voters = raft.voters().iter();
+    let voter = voters.find(|voter| voter.key.id == successor)?;
+    let mut endpoints = voter.endpoints.iter();
+    let endpoint = endpoints.find(|(name, ..)| **name == **listener);
     Some(Answer::Raft(raft::Response::Fetch(FetchResponse {
         error: RaftError::Partition(code),
         hint: LeaderHint {

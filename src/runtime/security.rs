@@ -31,15 +31,16 @@ pub(super) struct Secured {
     pub(super) http: Option<http::Settings>,
 }
 
-/// Reads the key stores, JAAS entries and files that `config` names. Also returns warnings.
+/// Reads the keystores, JAAS entries and files that `config` names. Also returns warnings.
 ///
 /// # Errors
 /// All findings, if at least one prevents the start.
 pub(super) fn secure(config: &Config) -> Result<(Secured, Vec<Finding>), Vec<Finding>> {
     let published = Arc::new(ArcSwap::from_pointee(PublishedState::empty()));
     let secret = config.token_secret.as_ref();
-    let secret = secret.and_then(|it| TokenSecret::new(&it.0));
+    let secret = secret.and_then(|secret| TokenSecret::new(&secret.0));
     let credentials = credentials::credentials(Arc::clone(&published), secret);
+
     let (security, http, mut warnings) = match (
         security::load(config, &credentials),
         http::Settings::load(config),
@@ -51,6 +52,7 @@ pub(super) fn secure(config: &Config) -> Result<(Secured, Vec<Finding>), Vec<Fin
             return Err(findings);
         }
     };
+
     config.provided.hide(&mut warnings);
     let secured = Secured {
         published,
@@ -66,9 +68,7 @@ pub(super) fn client_login(scope: &Scope) -> Result<Arc<ClientLogin>, Vec<Findin
     let (login, _) = ClientLogin::new(scope)?;
     let scope = scope.for_mechanism(login.mechanism());
     let tokens = login.oauth().into_iter();
-    let findings: Vec<_> = tokens
-        .flat_map(|it| oauth::load_token(&scope, it))
-        .collect();
+    let findings = Vec::from_iter(tokens.flat_map(|tokens| oauth::load_token(&scope, tokens)));
 
     if findings.iter().any(Finding::refuses) {
         return Err(findings);
@@ -80,18 +80,17 @@ impl Secured {
     /// The listeners with TLS, also that of HTTP.
     pub(super) fn tls(&self) -> Vec<(String, Tls)> {
         let https = self.http.as_ref().and_then(http::Settings::tls);
-        let all = self
-            .security
-            .tls()
-            .chain(https.map(|tls| (http::LISTENER, tls)));
-        all.map(|(name, tls)| (name.to_owned(), tls.clone()))
-            .collect()
+        let https = https.map(|tls| (http::LISTENER, tls));
+        let all = self.security.tls().chain(https);
+        Vec::from_iter(all.map(|(name, tls)| (name.to_owned(), tls.clone())))
     }
 
     /// Keeps certificates, OAUTHBEARER keys and tokens current. Must be called inside a tokio
     /// runtime.
     pub(super) fn keep_current(&self, config: &Config) {
         let now = net::wall_clock();
+
+        // A process without listeners watches the certificate of its outgoing connections.
         let outgoing = if config.listeners.is_empty() {
             self.security.outgoing.tls.as_ref()
         } else {
@@ -112,12 +111,8 @@ impl Secured {
         let listeners: Vec<_> = listeners.collect();
         if !listeners.is_empty() {
             let published = Arc::clone(&self.published);
-            tokio::spawn(watch(
-                listeners,
-                config.provided.clone(),
-                published,
-                config.node_id,
-            ));
+            let provided = config.provided.clone();
+            tokio::spawn(watch(listeners, provided, published, config.node_id));
         }
 
         for validator in self.security.validators() {
@@ -152,16 +147,24 @@ impl Values {
         if self.provided.is_remote() && self.periods != 0 {
             return;
         }
+
         let read = self.provided.read_tls();
-        if let (Err(finding), false) = (&read, self.is_failing) {
+        if let Err(finding) = &read
+            && !self.is_failing
+        {
             let reason = finding.to_string();
             let reason = OneLine(&reason);
             tracing::warn!("Cannot reload the certificates, so the old ones stay in use: {reason}");
         }
-        self.is_failing = read.map(|values| self.provided = values).is_err();
+
+        self.is_failing = read.is_err();
+        if let Ok(values) = read {
+            self.provided = values;
+        }
     }
 }
 
+/// Reloads changed certificates and warns of their expiry, until the process ends.
 async fn watch(
     mut all: Vec<Watched>,
     provided: Provided,
@@ -175,20 +178,21 @@ async fn watch(
         is_failing: false,
         periods: 0,
     };
+
     loop {
         period.tick().await;
         let published = Arc::clone(&published);
-        // Files may be on a slow disk, and opening a store takes some milliseconds.
-        let looked = tokio::task::spawn_blocking(move || {
+        // Files may be on a slow disk, and opening a keystore takes some milliseconds.
+        let checked = tokio::task::spawn_blocking(move || {
             values.refresh();
-            let dynamic = changes(published.load().quorum_auth_image(), node);
+            let dynamic = listener_configs(published.load().quorum_auth_image(), node);
             for watched in &mut all {
                 watched.reload(&values.provided, &dynamic);
-                watched.warn_of_end(net::wall_clock());
+                watched.warn_of_expiry(net::wall_clock());
             }
             (all, values)
         });
-        match looked.await {
+        match checked.await {
             Ok(back) => (all, values) = back,
             Err(error) => {
                 tracing::error!("Certificates are no longer reloaded, which is a bug: {error}");
@@ -218,7 +222,7 @@ impl Watched {
         }
     }
 
-    fn warn_of_end(&mut self, now: Timestamp) {
+    fn warn_of_expiry(&mut self, now: Timestamp) {
         let urgency = urgency(&self.tls, now);
         if urgency > self.warned
             && let Some(expiry) = self.tls.expiry()
@@ -247,12 +251,13 @@ impl Watched {
 }
 
 fn urgency(tls: &Tls, now: Timestamp) -> Urgency {
-    tls.expiry().map_or(Urgency::None, |it| it.urgency(now))
+    let expiry = tls.expiry();
+    expiry.map_or(Urgency::None, |expiry| expiry.urgency(now))
 }
 
 /// The dynamic listener configs of this node. As in the Java controller, those for all nodes have
 /// no effect.
-fn changes(image: &Image, node: NodeId) -> Vec<(String, String)> {
+fn listener_configs(image: &Image, node: NodeId) -> Vec<(String, String)> {
     let config = image.config(&ConfigResource::broker(node));
     let pairs = config.into_iter().flat_map(|config| config.iter());
     pairs

@@ -37,11 +37,13 @@ pub(super) fn run<F: Future<Output: Send>>(
     let clock = Clock::start();
     let runtimes = Runtimes::start().context("Cannot start the network threads")?;
     let runtime = &runtimes.quorum;
+
     // Before everything else, because an unhandled signal ends the process.
     let signals = {
         let _context = runtime.enter();
         Signals::listen()?
     };
+
     let (thread, work) = thread::core_thread();
     let shell = Shell {
         clock,
@@ -58,6 +60,7 @@ pub(super) fn run<F: Future<Output: Send>>(
         let ended = serving.join();
         ended.map_err(|_| anyhow!("Stopped: a thread panicked, which is a bug"))
     });
+
     runtimes.stop();
     ended
 }

@@ -25,7 +25,7 @@ impl Signals {
     pub(super) fn listen() -> anyhow::Result<Self> {
         let listen = |kind| signal(kind).context(NO_SIGNALS);
         let hangup = SignalKind::hangup();
-        // As in Java, `nohup` keeps its effect.
+        // As with the Java controller, `nohup` keeps its effect.
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let hangup = if is_ignored(&status, hangup) {
             None
@@ -38,6 +38,7 @@ impl Signals {
         if kraftd_shell::config::jvm::command_line().is_some() {
             drop(listen(SignalKind::quit())?);
         }
+
         Ok(Self {
             stop: StopSignals {
                 interrupt: listen(SignalKind::interrupt())?,
@@ -79,6 +80,7 @@ impl StopSignals {
 pub fn exit_on_stop(clean_up: impl FnOnce() + Send + 'static) -> anyhow::Result<()> {
     let runtime = super::thread::new_runtime().context(NO_SIGNALS)?;
     let mut signals = runtime.block_on(async { Signals::listen() })?;
+
     let wait = move || {
         runtime.block_on(signals.stop.received());
         clean_up();

@@ -55,7 +55,8 @@ pub fn load_whole<'a>(
     let path = snapshot::path(dir.path, id);
     let file = SnapshotFile::open(&path)?.with_display_path(dir.name_of(&path));
     let summary = file.verify()?;
-    let (image, incomplete) = load(dir, id, skips)?;
+    let (image, skipped_records) = load(dir, id, skips)?;
+
     Ok(ReplayedSnapshot {
         stored: StoredSnapshot {
             id,
@@ -63,7 +64,7 @@ pub fn load_whole<'a>(
             last_timestamp: Some(summary.last_timestamp),
         },
         image,
-        skipped_records: incomplete,
+        skipped_records,
         control_records: summary.control_records,
     })
 }
@@ -104,19 +105,25 @@ pub(super) fn load<'a>(
             return Ok(false);
         };
         end += batch.size() as u64;
-        for record in batch.records().take_while(|_| !batch.is_control()) {
+        if batch.is_control() {
+            return Ok(true);
+        }
+
+        for record in batch.records() {
             let record = record.with_context(file_name)?;
             let value = record.value.as_deref().unwrap_or_default();
             decoded.records.push((record.offset, decode_record(value)));
         }
         Ok(true)
     };
+
     read_ahead(decode, |batch| {
         loading.at(batch.position, replayer.image().partition_count());
         replay(&mut replayer, batch, id.offset.prev()).with_context(file_name)
     })?;
-    let incomplete = replayer.skipped_records().cloned();
-    Ok((replayer.into_image(), incomplete))
+
+    let skipped_records = replayer.skipped_records().cloned();
+    Ok((replayer.into_image(), skipped_records))
 }
 
 fn decode_record(value: &[u8]) -> Result<Record, DecodeError> {

@@ -76,7 +76,7 @@ impl Reporter {
         status.uptime_ms = now.instant.since(self.started.instant);
         status.leader_since = status.leader_since.max(now.wall_at(self.started.instant));
 
-        // Voters that fetch from this node have connected and logged in.
+        // Voters that fetch from this node have connected and authenticated.
         if status.is_active {
             let confirmed = Arc::new(Reachability::Confirmed);
             self.probed.reachability.store(confirmed);
@@ -86,12 +86,12 @@ impl Reporter {
         status.protections = BTreeMap::clone(&self.probed.protections.load());
         status.is_kraftd_by_node.insert(status.node_id, true);
         status.refusals = refusals().report(status.node_id, tokio::time::Instant::now(), status.at);
-        status.expiring_certificates = Vec::from_iter(self.tls.iter().filter_map(|(name, tls)| {
-            Some((
-                name.clone(),
-                tls.expiry().filter(|it| it.is_overdue(now.wall))?.end,
-            ))
-        }));
+
+        let expiring = self.tls.iter().filter_map(|(name, tls)| {
+            let expiry = tls.expiry().filter(|expiry| expiry.is_overdue(now.wall))?;
+            Some((name.clone(), expiry.end))
+        });
+        status.expiring_certificates = expiring.collect();
 
         if let Some(described) = &*self.probed.described.load() {
             add_described(&mut status, described);
@@ -105,25 +105,26 @@ impl Reporter {
         for peer in peers {
             let since = before.get(&peer.name).copied().unwrap_or(now.instant);
             let failing_since = peer.error.is_some().then_some(since);
-            self.failing_since
-                .extend(failing_since.map(|since| (peer.name, since)));
-            let ago = peer.seen.and_then(|it| i64::try_from(it.as_millis()).ok());
+            if failing_since.is_some() {
+                self.failing_since.insert(peer.name, since);
+            }
+
+            let ago = peer.seen.and_then(|ago| ago.as_millis().try_into().ok());
             let connection = Connection {
                 is_open: peer.connected.is_some(),
                 error: peer.error,
                 failing_since: failing_since.map(|since| now.wall_at(since)),
-                last_response: ago.map(|ms| Timestamp(status.at.0 - ms)),
+                last_response: ago.map(|ms: i64| Timestamp(status.at.0 - ms)),
             };
+
             let address = Replica::address(&peer.host, peer.port);
             // An observer of a static quorum calls the voters as bootstrap servers.
             let voter = status.voters.iter_mut().find(|voter| {
                 peer.name == PeerName::Node(voter.id) || voter.address.as_ref() == Some(&address)
             });
+            let is_older = |known: &Connection| known.last_response < connection.last_response;
             if let Some(voter) = voter
-                && voter
-                    .connection
-                    .as_ref()
-                    .is_none_or(|it| it.last_response < connection.last_response)
+                && voter.connection.as_ref().is_none_or(is_older)
             {
                 voter.connection = Some(connection.clone());
             }
@@ -163,21 +164,23 @@ fn add_described(
         });
         status.voters = voters.collect();
     }
-    for voter in status.voters.iter_mut().filter(|it| it.address.is_none()) {
-        let node = described.nodes.iter().find(|it| it.key.id == voter.id);
+
+    let voters = status.voters.iter_mut();
+    for voter in voters.filter(|voter| voter.address.is_none()) {
+        let node = described.nodes.iter().find(|node| node.key.id == voter.id);
         let endpoint = node.and_then(|node| node.endpoints.first());
         voter.address = endpoint.map(|(_, host, port)| Replica::address(host, *port));
     }
 
     let age_ms = milliseconds(at.elapsed());
     let is_recent = age_ms < DESCRIBED_MS_MAX;
-    if status.leader.is_some() && is_recent && described.hint.epoch == status.epoch {
+    if let Some(leader) = status.leader
+        && is_recent
+        && described.hint.epoch == status.epoch
+    {
         status.add_progress(&described.voters, &described.observers);
-        status.is_kraftd_by_node.extend(
-            status
-                .leader
-                .map(|id| (id, described.local_status.is_some())),
-        );
+        let is_kraftd = described.local_status.is_some();
+        status.is_kraftd_by_node.insert(leader, is_kraftd);
         status.leader_quorum_description = Some(described.clone());
         status.reported_at = Some(Timestamp(status.at.0.saturating_sub_unsigned(age_ms)));
 
@@ -185,11 +188,8 @@ fn add_described(
             && !status.is_active
         {
             status.broker_notes.clone_from(&own.notes);
-            let others = own
-                .report
-                .refusals
-                .iter()
-                .filter(|it| it.controller != status.node_id);
+            let refusals = own.report.refusals.iter();
+            let others = refusals.filter(|refusal| refusal.controller != status.node_id);
             status.refusals.extend(others.cloned());
             status.leader_disk_overdue_ms = own.disk_overdue_ms;
         }

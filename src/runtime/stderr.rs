@@ -198,6 +198,7 @@ impl Lines {
             pending.dropped += 1;
         }
         drop(pending);
+
         // The writer waits only while there is nothing to write.
         if was_empty {
             self.changed.notify_all();
@@ -213,6 +214,7 @@ impl Lines {
         let bytes = std::mem::take(&mut pending.bytes);
         let dropped = std::mem::take(&mut pending.dropped);
         drop(pending);
+
         let mut rest = bytes.as_slice();
         while !rest.is_empty() {
             let lines;
@@ -220,6 +222,7 @@ impl Lines {
             // A full disk or a closed pipe must not stop the controller.
             let _ = out.write_all(lines);
         }
+
         if dropped > 0 {
             log_dropped(dropped);
         }

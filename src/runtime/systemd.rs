@@ -24,6 +24,7 @@ pub(super) async fn notify(live: Arc<Live>, mut stop: watch::Receiver<()>) {
         Ok(opened) => opened,
         Err(error) => return tracing::warn!("Cannot notify systemd at {name}: {error}"),
     };
+
     let mut reported = None;
     loop {
         // Only a working core thread renews the status, so a blocked one triggers the watchdog.
@@ -55,9 +56,8 @@ fn open(name: &str) -> io::Result<(UnixDatagram, SocketAddr)> {
 
 fn message(status: &Status, is_first: bool) -> String {
     let ready = if is_first { "READY=1\n" } else { "" };
-    let leader = status
-        .leader
-        .map_or_else(|| "none".to_owned(), |id| id.to_string());
+    let leader = status.leader.map(|id| id.to_string());
+    let leader = leader.as_deref().unwrap_or("none");
     format!(
         "{ready}WATCHDOG=1\nSTATUS=role={} epoch={} leader={leader}\n",
         status.role, status.epoch

@@ -19,7 +19,7 @@ const DAMAGE: &str = "damage-";
 const AHEAD_MS_MAX: i64 = 300_000;
 
 fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|it| !it.is_empty())
+    std::env::var(name).ok().filter(|text| !text.is_empty())
 }
 
 /// Adds the variables to the options, for a directory whose newest record has the time `written`.
@@ -31,7 +31,7 @@ pub(super) fn apply(
     written: Timestamp,
     now: Now,
 ) -> anyhow::Result<()> {
-    if let Some(text) = variable(ACCEPT_LOST_LOG).filter(|it| !it.starts_with(DAMAGE)) {
+    if let Some(text) = variable(ACCEPT_LOST_LOG).filter(|text| !text.starts_with(DAMAGE)) {
         options.accepted_log = parse_position(&text);
         // Only a node that runs can report the right value.
         if options.accepted_log.is_none() {
@@ -85,12 +85,12 @@ pub(super) fn check_damage_accepted(fault: StorageFault, dir: &Path) -> anyhow::
     let sentence = fault.to_string();
     // A refused start changes no segment, and a repair or a new record changes one.
     let files = dir.read_dir().into_iter().flatten().flatten();
-    let segments = files.filter(|it| it.path().extension().is_some_and(|it| it == "log"));
-    let modified = segments
-        .filter_map(|it| it.metadata().ok()?.modified().ok())
-        .max();
+    let segments = files.filter(|file| file.path().extension().is_some_and(|end| end == "log"));
+    let times = segments.filter_map(|file| file.metadata().ok()?.modified().ok());
+    let modified = times.max();
     let checksum = crc32c::crc32c(format!("{sentence} {modified:?}").as_bytes());
     let value = format!("{DAMAGE}{checksum:08x}");
+
     match variable(ACCEPT_LOST_LOG) {
         Some(given) if given == value => Ok(()),
         _ => bail!(

@@ -24,13 +24,13 @@ use crate::observer::source::live::Live;
 
 const TICK: Duration = Duration::from_secs(1);
 /// The interval between two queries of a voter while something is wrong.
-const ALERT_PAUSE: Duration = Duration::from_secs(2);
+const ALERT_INTERVAL: Duration = Duration::from_secs(2);
 /// The interval between two queries of a voter while nothing is wrong.
-const CALM_PAUSE: Duration = Duration::from_secs(10);
+const CALM_INTERVAL: Duration = Duration::from_secs(10);
 /// The backoff after a failed authentication, which the voter logs each time.
-const REFUSED_PAUSE: Duration = Duration::from_secs(30);
+const REFUSED_BACKOFF: Duration = Duration::from_secs(30);
 /// The backoff after a denied request, which the voter logs each time.
-const DENIED_PAUSE: Duration = Duration::from_secs(600);
+const DENIED_BACKOFF: Duration = Duration::from_secs(600);
 
 /// What this node knows of one process of a voter.
 struct Known {
@@ -43,19 +43,19 @@ struct Known {
 }
 
 impl Known {
-    fn is_due(&self, status: &Status, pause: Duration) -> bool {
-        self.asked_at.elapsed()
-            >= match &self.heard.view {
-                Ok(view) if view.implementation().is_none() => DENIED_PAUSE,
-                Err(Reason::Failed(call))
-                    if matches!(call.step, CallStep::Tls | CallStep::Login) && !pause.is_zero() =>
-                {
-                    REFUSED_PAUSE
-                }
-                _ if self.heard.leadership_at_query != leadership(status) => Duration::ZERO,
-                Err(_) => pause.min(ALERT_PAUSE),
-                Ok(_) => pause,
+    /// Whether to query the voter again. An `interval` of zero means that a request waits.
+    fn is_due(&self, status: &Status, interval: Duration) -> bool {
+        let is_refusal = |step: &CallStep| matches!(step, CallStep::Tls | CallStep::Login);
+        let wait = match &self.heard.view {
+            Ok(view) if view.implementation().is_none() => DENIED_BACKOFF,
+            Err(Reason::Failed(call)) if is_refusal(&call.step) && !interval.is_zero() => {
+                REFUSED_BACKOFF
             }
+            _ if self.heard.leadership_at_query != leadership(status) => Duration::ZERO,
+            Err(_) => interval.min(ALERT_INTERVAL),
+            Ok(_) => interval,
+        };
+        self.asked_at.elapsed() >= wait
     }
 }
 
@@ -101,6 +101,26 @@ fn is_late(status: &Status, voter: &Replica) -> bool {
     health::leader_progress(status).is_some() && contact == Contact::NotFetching
 }
 
+/// Publishes which voters run kraftd, and their protections.
+fn publish_views(known: &BTreeMap<NodeId, Known>, probed: &Probed) {
+    let mut is_kraftd = BTreeMap::new();
+    let mut protections = BTreeMap::new();
+    for (id, voter) in known {
+        let Some(view) = &voter.last_view else {
+            continue;
+        };
+        if view.implementation().is_some() {
+            is_kraftd.insert(*id, view.local_status.is_some());
+        }
+        if let Some(own) = &view.local_status {
+            protections.insert(*id, own.report.protections[..].into());
+        }
+    }
+
+    probed.is_kraftd.store(Arc::new(is_kraftd));
+    probed.protections.store(Arc::new(protections));
+}
+
 /// Queries the other voters and publishes their views, until its task is dropped.
 pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Arc<Probed>) {
     let mut known = BTreeMap::<NodeId, Known>::new();
@@ -109,6 +129,7 @@ pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Ar
         let is_wanted = timeout(TICK, live.voters().wanted()).await.is_ok();
         let status = live.status();
         let asked_at = Instant::now();
+
         let process = |id| Some(live.published().image.controllers().get(&id)?.incarnation);
         absences.note(&status, &known, process, asked_at);
         known.retain(|id, old| {
@@ -121,31 +142,31 @@ pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Ar
         };
         let is_alert =
             findings.iter().any(|found| found.is_problem()) || status.voters.iter().any(has_fault);
-        let pause = if is_wanted {
+        let interval = if is_wanted {
             Duration::ZERO
         } else if is_alert {
-            ALERT_PAUSE
+            ALERT_INTERVAL
         } else {
-            CALM_PAUSE
+            CALM_INTERVAL
         };
 
-        let queries = status.voters.iter().filter_map(|voter| {
+        let mut queries = JoinSet::new();
+        for voter in &status.voters {
             let id = voter.id;
             let old = known.get(&id);
-            let address = HostPort::parse(voter.address.as_deref()?)?;
-            let is_due = id != status.node_id && old.is_none_or(|old| old.is_due(&status, pause));
-            is_due.then(|| {
+            let is_due = old.is_none_or(|old| old.is_due(&status, interval));
+            if let Some(address) = voter.address.as_deref().and_then(HostPort::parse)
+                && id != status.node_id
+                && is_due
+            {
                 let peers = peers.clone();
                 let last = old.and_then(|old| old.last_view.clone());
-                async move {
-                    (
-                        id,
-                        Box::pin(view::refresh(&peers, &address, id, last)).await,
-                    )
-                }
-            })
-        });
-        let queries = JoinSet::from_iter(queries);
+                queries.spawn(async move {
+                    let view = Box::pin(view::refresh(&peers, &address, id, last)).await;
+                    (id, view)
+                });
+            }
+        }
 
         for (id, view) in queries.join_all().await {
             let last_view = view.clone().ok().or_else(|| known.remove(&id)?.last_view);
@@ -154,32 +175,16 @@ pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Ar
                 view,
                 since_return_ms: None,
             };
-            known.insert(
-                id,
-                Known {
-                    incarnation: process(id),
-                    asked_at,
-                    heard,
-                    last_view,
-                },
-            );
+            let new = Known {
+                incarnation: process(id),
+                asked_at,
+                heard,
+                last_view,
+            };
+            known.insert(id, new);
         }
 
-        let views = known
-            .iter()
-            .filter_map(|(id, old)| Some((*id, old.last_view.as_ref()?)));
-        let is_kraftd = views.clone().filter_map(|(id, view)| {
-            view.implementation()
-                .map(|_| (id, view.local_status.is_some()))
-        });
-        probed.is_kraftd.store(Arc::new(is_kraftd.collect()));
-        let protections = views.filter_map(|(id, view)| {
-            Some((
-                id,
-                view.local_status.as_ref()?.report.protections[..].into(),
-            ))
-        });
-        probed.protections.store(Arc::new(protections.collect()));
+        publish_views(&known, &probed);
 
         let heard = known.iter().map(|(id, old)| {
             let heard = VoterQueryResult {

@@ -125,10 +125,8 @@ impl RecentChange {
         let name = quote(name);
         let Some(deleted) = &topic.before else {
             let partitions = topic.after.as_ref().map_or(0, |created| created.partitions);
-            return format!(
-                "topic {name} created with {}",
-                count(partitions, "partition")
-            );
+            let partitions = count(partitions, "partition");
+            return format!("topic {name} created with {partitions}");
         };
         let Some(present) = self.present_partitions else {
             return format!("topic {name} deleted");
@@ -292,11 +290,8 @@ fn is_of_restored_acl(change: &Change, acls: &Acls) -> bool {
     let Change::Acl(_, acl) = change else {
         return false;
     };
-    acl.after.is_none()
-        && acl
-            .before
-            .as_ref()
-            .is_some_and(|deleted| acls.contains(deleted))
+    let exists = |deleted| acls.contains(deleted);
+    acl.after.is_none() && acl.before.as_ref().is_some_and(exists)
 }
 
 fn is_of_elr_feature(change: &Change) -> bool {

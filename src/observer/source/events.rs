@@ -30,7 +30,8 @@ impl Span<'_> {
     /// The first offset of `batch` with wanted events, if it may have any.
     fn first_in(&self, batch: &Batch) -> Option<Offset> {
         let time = batch.max_timestamp();
-        match (self.since.map(|it| it.0), self.until.map(|it| it.0)) {
+        let target = |At(target)| target;
+        match (self.since.map(target), self.until.map(target)) {
             (_, Some(Target::Time(until))) if time > until => None,
             (_, Some(Target::Offset(until))) if batch.base_offset() > until => None,
             (Some(Target::Time(since)), _) if time < since => None,
@@ -63,7 +64,7 @@ pub fn read<'a>(
     sink: Sink<'_>,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<History, Failure> {
-    let since = span.since.map_or(Target::Offset(Offset::ZERO), |it| it.0);
+    let At(since) = span.since.unwrap_or(At(Target::Offset(Offset::ZERO)));
     let target = span.end.map_or(Target::Newest, Target::Offset);
 
     let mut start = None;
@@ -92,11 +93,12 @@ fn follow(
     while let Some(batch) = replay.batch()? {
         let (total, done) = replay.progress();
         progress(total, done);
+
         let mut events = Vec::new();
         feed.from = span.first_in(&batch).unwrap_or(Offset(i64::MAX));
         feed.apply_of(span.topic, &batch, &mut events);
         if let Some(At(Target::Offset(until))) = span.until {
-            events.retain(|it| it.offset <= until);
+            events.retain(|event| event.offset <= until);
         }
         if sink(events).is_break() {
             break;
@@ -115,17 +117,18 @@ pub(super) fn load_checkpoint(
     let end = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
     let mut replayer = Replayer::new(Image::empty(), end, OnFault::SkipUnknownFeatureLevels);
     let (total_bytes, _) = replay.progress();
+
     let decode = |decoded: &mut Decoded| {
         decoded.records.clear();
         let batch = replay.checkpoint_batch()?;
         if let Some(batch) = batch.as_ref().filter(|batch| !batch.is_control()) {
-            decoded
-                .records
-                .extend(batch.numbered_records().map(|(_, raw)| raw?.decode()));
+            let records = batch.numbered_records().map(|(_, raw)| raw?.decode());
+            decoded.records.extend(records);
         }
         (_, decoded.done_bytes) = replay.progress();
         Ok(batch.is_some())
     };
+
     read_ahead(decode, |decoded| {
         progress(total_bytes, decoded.done_bytes);
         let replayed = replayer.replay_in_bulk(
@@ -148,6 +151,7 @@ struct Decoded {
     done_bytes: u64,
 }
 
+/// Replays only the records that the history of the topic needs; all of them for `None`.
 struct OfTopic<'a>(Option<&'a str>);
 
 impl Visitor for OfTopic<'_> {

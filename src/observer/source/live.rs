@@ -161,15 +161,15 @@ impl Live {
 
     pub fn set_measured(&self, brokers: Brokers, report: Bytes) {
         let at = Instant::now();
-        self.measured.store(Some(Arc::new(Measured {
+        let measured = Measured {
             at,
             brokers,
             report,
-        })));
-        if let Some(highest) = self
-            .facts(&self.status())
-            .highest_broker_min_isr(&self.published().image)
-        {
+        };
+        self.measured.store(Some(Arc::new(measured)));
+
+        let facts = self.facts(&self.status());
+        if let Some(highest) = facts.highest_broker_min_isr(&self.published().image) {
             self.min_isr.store(Some(Arc::new(highest)));
         }
     }
@@ -180,22 +180,16 @@ impl Live {
         self.min_isr.store(value.map(Arc::new));
     }
 
-    /// `min.insync.replicas` of the brokers' files. The last value of all brokers stays while one
-    /// of them restarts. `own` is a user's statement to an observer, or only a guess from the file
-    /// of a controller.
+    /// `min.insync.replicas` of the brokers' static configs. The last value of all brokers stays
+    /// while one of them restarts. `own` is the value in the local config: a user's statement on an
+    /// observer, but only a guess on a controller.
     pub fn min_isr(&self, own: Option<usize>) -> Option<usize> {
         let stated = if self.status().is_observer { own } else { None };
-        stated
-            .or_else(|| {
-                self.source
-                    .get()
-                    .broker_view()?
-                    .highest_static_min_isr
-                    .value()
-                    .copied()
-            })
-            .or_else(|| self.min_isr.load().as_deref().copied())
-            .or(own)
+        let source = self.source.get();
+        let view = source.broker_view();
+        let reported = view.and_then(|view| view.highest_static_min_isr.value().copied());
+        let measured = self.min_isr.load().as_deref().copied();
+        stated.or(reported).or(measured).or(own)
     }
 
     /// Changes this node's report about itself. Only one thread calls this at a time.
@@ -207,10 +201,8 @@ impl Live {
 
     /// What this controller tells others of itself, without its findings.
     pub fn report(&self, status: &Status) -> NodeReport {
-        let refusals = status
-            .refusals
-            .iter()
-            .filter(|refusal| refusal.controller == status.node_id);
+        let refusals = status.refusals.iter();
+        let refusals = refusals.filter(|refusal| refusal.controller == status.node_id);
         let implementations = status.is_kraftd_by_node.iter();
         let kraftd_voters = implementations
             .filter(|(id, is_kraftd)| **is_kraftd && **id != status.node_id)
@@ -232,10 +224,7 @@ impl Live {
             is_stopping: status.is_stopping,
             kraftd_voters: kraftd_voters.collect(),
             held_voters: held_voters.map(|voter| voter.id).collect(),
-            protections: self
-                .protections()
-                .map(|own| own.to_vec())
-                .unwrap_or_default(),
+            protections: self.protections().unwrap_or_default().to_vec(),
             ..NodeReport::clone(&self.report.load())
         }
     }
@@ -257,9 +246,8 @@ impl Live {
 
     /// The measurements for the node's own view; empty if the node does not measure.
     pub fn readings(&self) -> Bytes {
-        self.measured()
-            .map(|own| own.report.clone())
-            .unwrap_or_default()
+        let measured = self.measured();
+        measured.map(|own| own.report.clone()).unwrap_or_default()
     }
 
     /// What this node knows of the controllers at the time of `status`.
@@ -276,12 +264,8 @@ impl Live {
         }
 
         let published = self.published();
-        let answers = controller_answers(
-            status,
-            &published.image,
-            self.report(status),
-            &self.voters.get(),
-        );
+        let report = self.report(status);
+        let answers = controller_answers(status, &published.image, report, &self.voters.get());
         let node = LocalNode {
             status: Arc::clone(status),
             last_applied: LastApplied {
@@ -294,13 +278,12 @@ impl Live {
         let mut facts = ClusterFacts::new(answers, Some(node));
         mark_voters_with_findings(&mut facts);
         facts.source.offset = Some(published.end.prev());
-        let levels = if status.lacks_content() {
-            None
-        } else {
-            status.skipped_records.as_ref()
-        };
-        facts.source.unknown_feature_level =
-            levels.and_then(|skipped| skipped.reasons.last().cloned());
+        // Unless content is missing, all skipped records have set unknown feature levels.
+        if let Some(skipped) = &status.skipped_records
+            && !status.lacks_content()
+        {
+            facts.source.unknown_feature_level = skipped.reasons.last().cloned();
+        }
         facts
     }
 
@@ -311,11 +294,8 @@ impl Live {
             brokers: found.stalled.clone(),
             has_sampling_ended: false,
         });
-        facts.merge_broker_measurements(
-            self.measured()
-                .map(|own| own.brokers.clone())
-                .unwrap_or_default(),
-        );
+        let brokers = self.measured().map(|own| own.brokers.clone());
+        facts.merge_broker_measurements(brokers.unwrap_or_default());
         facts
     }
 
@@ -333,6 +313,7 @@ impl Live {
         if last.mode.as_deref() == own::stored_default(&self.published().image, PROTECTIONS) {
             return Some(Arc::clone(&last.standings));
         }
+
         Some(Arc::new(Protection::ALL.map(|protection| Standing {
             protection,
             force: Force::Unknown,
@@ -343,19 +324,16 @@ impl Live {
 
     fn own_notes(&self) -> Vec<BrokerNote> {
         let sampled = self.sampled.load();
-        let diagnoses = sampled
-            .value()
-            .into_iter()
-            .flat_map(|found| &found.diagnoses);
+        let found = sampled.value().into_iter();
+        let diagnoses = found.flat_map(|found| &found.diagnoses);
         diagnoses.map(Diagnosis::note).collect()
     }
 
     pub fn set_status(&self, mut status: Status) {
         status.broker_notes.extend(self.own_notes());
-        let own = self.protections();
-        status
-            .protections
-            .extend(own.map(|own| (status.node_id, own)));
+        if let Some(own) = self.protections() {
+            status.protections.insert(status.node_id, own);
+        }
         status.rehearsal_counts = self.rehearsed.load().as_deref().copied();
         self.status
             .store(Arc::new((Arc::new(status), Instant::now())));

@@ -116,7 +116,7 @@ pub struct Observation {
     pub metadata: Metadata,
     pub cluster: ClusterFacts,
     pub cluster_id: Option<String>,
-    /// `min.insync.replicas` of the brokers' files, if it does not follow from `cluster`.
+    /// `min.insync.replicas` of the brokers' static configs, if it does not follow from `cluster`.
     pub stated_min_isr: Option<usize>,
     /// The node that has looked; `None` for a command.
     pub status: Option<Arc<Status>>,
@@ -167,25 +167,25 @@ impl Observation {
             }
             SourceKind::Brokers(view) => {
                 all.extend(view.why_outdated().map(|lack| Doubt::OldView(lack.text)));
-                all.extend(
-                    view.why_topics_hidden(self.image())
-                        .map(|_| Doubt::HiddenTopics),
-                );
+                let hidden_topics = view.why_topics_hidden(self.image());
+                all.extend(hidden_topics.map(|_| Doubt::HiddenTopics));
                 all.extend((!view.knows_acls).then_some(Doubt::HiddenAcls));
             }
         }
 
         let lacks_records = source.lacks_records || status.is_some_and(Status::lacks_content);
         all.extend(lacks_records.then_some(Doubt::LacksRecords));
+
+        let read_failure = source.log_read_failure.as_ref();
         let is_too_new = source.unknown_feature_level.is_some()
             || status.is_some_and(|own| own.skipped_records.is_some())
-            || (source.log_read_failure.as_ref())
-                .is_some_and(|why| why.kind == FailureKind::TooNew);
+            || read_failure.is_some_and(|why| why.kind == FailureKind::TooNew);
         all.extend(is_too_new.then_some(Doubt::TooNew));
         all.extend(status.map_or_else(|| self.without_report(), |own| self.of_node(own)));
         all
     }
 
+    /// The doubt of a command to which no leader has described the quorum.
     fn without_report(&self) -> Option<Doubt> {
         self.cluster.quorum.leader.is_none().then(|| {
             let mut findings = quorum::findings(&self.cluster, self.now).into_iter();
@@ -195,6 +195,7 @@ impl Observation {
         })
     }
 
+    /// The doubt that follows from the state of the node that has made this observation.
     fn of_node(&self, status: &Status) -> Option<Doubt> {
         let end = self.position().map(|end| end.offset);
         let is_late = end.is_some() && age_ms(status.report_time(), self.now) > STOP_EVIDENCE_MS;
@@ -224,10 +225,8 @@ impl Observation {
 
     pub fn why_no_stop(&self) -> Option<String> {
         let doubts = self.doubts();
-        doubts
-            .iter()
-            .find_map(Doubt::against_stop)
-            .map(str::to_owned)
+        let reason = doubts.iter().find_map(Doubt::against_stop);
+        reason.map(str::to_owned)
     }
 
     /// The whole cluster, with lists of a limited length.
@@ -277,14 +276,13 @@ impl Observation {
             now: self.now,
             unreliable_reason: doubts.iter().rev().find_map(Doubt::against_acls),
         });
-        answer.mark_denial_unknown_if_unsecured(
-            question,
-            &nodes_by_authorizer_presence(&self.cluster, false),
-        );
-        let assumption = self
-            .staleness()
-            .map(|why| format!("Assumed: the ACLs are current. {why}"));
-        answer.assumptions.extend(assumption);
+
+        let without_authorizer = nodes_by_authorizer_presence(&self.cluster, false);
+        answer.mark_denial_unknown_if_unsecured(question, &without_authorizer);
+        if let Some(why) = self.staleness() {
+            let assumption = format!("Assumed: the ACLs are current. {why}");
+            answer.assumptions.push(assumption);
+        }
         answer
     }
 }

@@ -73,15 +73,18 @@ impl Origin {
     pub fn load_with_timeline(&self, progress: Progress<'_>) -> Result<Past, Failure> {
         self.read_past(|path| {
             let until = self.committed().map_or(Offset(i64::MAX), Offset::next);
-            // Both read the log at the same time. Its end is known only afterwards.
+
+            // The image and the timeline are read at the same time. The end of the image is known
+            // only afterwards, so a timeline that ends elsewhere is read again.
             let (past, guess) = std::thread::scope(|scope| {
                 let read = || timeline::read(path, until).ok();
                 let reader = std::thread::Builder::new().spawn_scoped(scope, read);
                 let past = past::load_with_changes(path, self.end(), progress);
-                (past, reader.ok().and_then(|it| it.join().ok()?))
+                (past, reader.ok().and_then(|thread| thread.join().ok()?))
             });
+
             let past = past?;
-            let is_whole = |it: &Timeline| it.end() == past.provenance.offset.next();
+            let is_whole = |timeline: &Timeline| timeline.end() == past.provenance.offset.next();
             let timeline = match guess.filter(is_whole) {
                 Some(timeline) => timeline,
                 None => timeline::read(path, past.provenance.offset.next())?,

@@ -95,11 +95,8 @@ fn written_unit_ms(text: &str) -> i64 {
         None => return DAY_MS,
     };
     let without_zone = time_of_day.split(['Z', 'z', '+', '-', '[']).next();
-    let digits = without_zone
-        .unwrap_or_default()
-        .chars()
-        .filter(char::is_ascii_digit);
-    match digits.count() {
+    let characters = without_zone.unwrap_or_default().chars();
+    match characters.filter(char::is_ascii_digit).count() {
         2 => 3_600_000,
         4 => 60_000,
         6 => 1_000,
@@ -109,7 +106,7 @@ fn written_unit_ms(text: &str) -> i64 {
 
 fn parse(text: &str, now: Timestamp) -> Result<At, ParseAtError> {
     let digits = text.replace(',', "").parse::<i64>().ok();
-    if let Some(value) = digits.filter(|it| !text.contains(',') || number(it) == text) {
+    if let Some(value) = digits.filter(|value| !text.contains(',') || number(value) == text) {
         return match value {
             ..0 => Err(ParseAtError::Negative),
             END_MS.. => Err(ParseAtError::TooLarge),
@@ -117,6 +114,7 @@ fn parse(text: &str, now: Timestamp) -> Result<At, ParseAtError> {
             _ => Ok(At(Target::Offset(Offset(value)))),
         };
     }
+
     let time = parse_age(text).map(|ms| now.0.saturating_sub(ms).max(0));
     match time.or_else(|| parse_time(text.trim_end_matches(" UTC"), now)) {
         Some(ms) => Ok(At(Target::Time(Timestamp(ms)))),
@@ -127,7 +125,7 @@ fn parse(text: &str, now: Timestamp) -> Result<At, ParseAtError> {
 /// Parses an age such as `90s` into milliseconds.
 fn parse_age(text: &str) -> Option<i64> {
     let text = text.strip_prefix('-').unwrap_or(text);
-    let (count, unit) = text.split_at(text.find(|it: char| !it.is_ascii_digit())?);
+    let (count, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
     let unit = if unit == "m" {
         "min"
     } else {
@@ -174,9 +172,8 @@ impl Start {
     }
 
     pub(super) fn of(replay: &Replay<'_>) -> Option<Self> {
-        replay
-            .oldest_start()
-            .map(|(offset, time)| Self { offset, time })
+        let (offset, time) = replay.oldest_start()?;
+        Some(Self { offset, time })
     }
 
     /// Whether the history begins after `point`.
@@ -255,6 +252,7 @@ impl Past {
         if target != Target::Newest || !is_directory(source) {
             return;
         }
+
         match RecordedLoss::read(&source.dir, self.provenance.offset >= Offset::ZERO) {
             Ok(None) => {}
             Ok(Some(loss)) => {
@@ -353,10 +351,8 @@ pub(super) fn load_with(
     // If the user requested an offset and gets it, no records are missing.
     let is_open_end = !matches!(target, Target::Offset(_));
     let mut lacks_records = is_open_end && !source.non_file_faults.is_empty();
-    let ignored = replay
-        .checkpoint_faults()
-        .iter()
-        .chain(&source.non_file_faults);
+    let checkpoint_faults = replay.checkpoint_faults().iter();
+    let ignored = checkpoint_faults.chain(&source.non_file_faults);
     let mut notes: Vec<String> = ignored.map(|fault| format!("ignored: {fault}")).collect();
     if let Some(damage) = replay.damage() {
         let is_torn = damage.kind == DamageKind::TornTail;
@@ -380,10 +376,8 @@ pub(super) fn load_with(
     }
     if let Some(damage) = replay.skipped_damage() {
         lacks_records = true;
-        notes.push(format!(
-            "earlier records are missing: {}.",
-            damage.description
-        ));
+        let what = &damage.description;
+        notes.push(format!("earlier records are missing: {what}."));
     }
     if let Some(fault) = source.wrong_topic_error() {
         lacks_records = true;
@@ -393,6 +387,7 @@ pub(super) fn load_with(
         lacks_records |= is_open_end && took_part(&source);
         notes.push(note);
     }
+
     let omitted = "tagged fields that a fork or a newer release of Kafka wrote are omitted";
     notes.extend(image.has_omitted_fields().then(|| omitted.to_owned()));
     notes.extend(open_transaction(&image, provenance));
@@ -463,6 +458,7 @@ fn replay_all(
         (_, decoded.done_bytes) = replay.progress();
         Ok(decoded.steps.len() == STEPS_MAX)
     };
+
     read_ahead(decode, |decoded| {
         let replayed = replayer.replay_in_bulk(
             &decoded.steps,
@@ -510,6 +506,7 @@ fn without_log(source: &Source, provenance: Provenance) -> Option<String> {
     if !source.segments.is_empty() {
         return is_new.then(|| format!("the log in {path} has no records"));
     }
+
     Some(if took_part(source) {
         format!(
             "{path} has no segment (*.log), although this node took part in a quorum: the records \
@@ -540,16 +537,13 @@ fn open_transaction(image: &Image, provenance: Provenance) -> Option<String> {
 
 /// The note about records at the end that may not be committed.
 fn uncommitted(source: &Source, target: Target, provenance: Provenance) -> Option<String> {
-    let Provenance {
-        offset, committed, ..
-    } = provenance;
-    if target != Target::Newest
-        || !is_directory(source)
-        || offset < Offset::ZERO
-        || committed.is_some_and(|known| known >= offset)
-    {
+    let offset = provenance.offset;
+    let committed = provenance.committed;
+    let is_end_of_log = target == Target::Newest && is_directory(source) && offset >= Offset::ZERO;
+    if !is_end_of_log || committed.is_some_and(|known| known >= offset) {
         return None;
     }
+
     let known = match committed {
         Some(known) => format!("the log is known to be committed up to offset {known}"),
         None => "the log directory does not show how far the log is committed".to_owned(),

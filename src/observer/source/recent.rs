@@ -1,7 +1,7 @@
 //! The newest events of the feed and their lines, in memory.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kraftd_core::types::{Offset, Timestamp};
 use tokio::sync::watch;
@@ -21,7 +21,7 @@ const BYTES_MAX: usize = 2 << 20;
 /// quotas the one harmful config.
 #[derive(Debug, Default)]
 pub struct Recent {
-    kept: std::sync::Mutex<Kept>,
+    kept: Mutex<Kept>,
     last: watch::Sender<Offset>,
 }
 
@@ -84,12 +84,14 @@ impl<T> Ring<T> {
 /// rendered to measure them.
 fn size(event: &Event) -> usize {
     match &event.change {
-        Change::Partition(it) => it
-            .values
-            .iter()
-            .map(|it| 200 + 30 * it.replicas.len())
-            .sum(),
-        Change::Topic(_, it) => event.line().len() + it.iter().map(|it| it.bytes()).sum::<usize>(),
+        Change::Partition(change) => {
+            let states = change.values.iter();
+            states.map(|state| 200 + 30 * state.replicas.len()).sum()
+        }
+        Change::Topic(_, topic) => {
+            let definitions = topic.iter().map(|definition| definition.bytes());
+            event.line().len() + definitions.sum::<usize>()
+        }
         _ => event.line().len(),
     }
 }
@@ -125,6 +127,7 @@ impl Kept {
         }
     }
 
+    /// Notes that an event at `offset` is not kept.
     fn miss(&mut self, offset: Offset) {
         self.has_missed = true;
         self.complete_from = self.complete_from.max(offset.next());
@@ -278,10 +281,8 @@ impl Recent {
         self.last.receiver_count() > 0
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Kept> {
-        self.kept
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Kept> {
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -53,11 +53,10 @@ pub fn read<'a>(
         Ok((Image::empty(), None))
     })?;
 
-    if oldest_start(path.path).is_some_and(|it| it < first) {
+    if oldest_start(path.path).is_some_and(|start| start < first) {
         past.lacks_records = true;
-        (past.notes).push(format!(
-            "the log before offset {first} cannot be read: see `kraftd fsck`"
-        ));
+        let note = format!("the log before offset {first} cannot be read: see `kraftd fsck`");
+        past.notes.push(note);
     }
     Ok((rehearsal.expect("the files were read"), past))
 }
@@ -66,29 +65,33 @@ pub fn read<'a>(
 fn oldest_start(path: &Path) -> Option<Offset> {
     let files = listing::list(&Location::of(path).partition).ok()?;
     let first = *files.segment_bases.first()?;
-    let mut ends = files.checkpoints.iter().map(|it| it.offset);
-    (first == Offset::ZERO)
-        .then_some(first)
-        .or_else(|| ends.find(|it| *it >= first))
+    if first == Offset::ZERO {
+        return Some(first);
+    }
+
+    let mut ends = files.checkpoints.iter().map(|id| id.offset);
+    ends.find(|end| *end >= first)
 }
 
-fn record(it: &VersionedRecord) -> Value {
-    json!({"type": it.record.name(), "version": it.version, "data": it.record.json(it.version)})
+fn record(VersionedRecord { record, version }: &VersionedRecord) -> Value {
+    json!({"type": record.name(), "version": version, "data": record.json(*version)})
 }
 
 /// The keys of `--json`.
 pub fn json(report: &Report) -> Value {
-    let differences = report.differences.iter().map(|it| {
+    let differences = report.differences.iter().map(|difference| {
+        let own_record = difference.kraftd_record.iter().flatten().next();
         json!({
-            "offset": it.offset.0,
-            "cause": it.cause,
-            "partition": it.partition,
-            "log": it.logged_record.as_ref().map(record),
-            "kraftd": it.kraftd_record.as_ref().ok().and_then(Option::as_ref).map(record),
-            "refusal": it.kraftd_record.as_ref().err(),
-            "known": it.known_reason,
+            "offset": difference.offset.0,
+            "cause": difference.cause,
+            "partition": difference.partition,
+            "log": difference.logged_record.as_ref().map(record),
+            "kraftd": own_record.map(record),
+            "refusal": difference.kraftd_record.as_ref().err(),
+            "known": difference.known_reason,
         })
     });
+
     let counts = report.counts;
     json!({
         "equal": counts.equal_records,
@@ -98,38 +101,36 @@ pub fn json(report: &Report) -> Value {
         "decisions": counts.decisions,
         "kinds": Value::from_iter(report.decision_counts_by_kind()),
         "partial": report.is_partial(),
-        "from": report.time_range.map(|it| iso_time(it.0)),
-        "until": report.time_range.map(|it| iso_time(it.1)),
+        "from": report.time_range.map(|(first, _)| iso_time(first)),
+        "until": report.time_range.map(|(_, last)| iso_time(last)),
         "partitionChanges": counts.partition_changes,
         "uncleanElections": counts.unclean_elections,
-        "unexplained": Value::from_iter(report.unexplained_offsets.iter().map(|it| it.0)),
+        "unexplained": Value::from_iter(report.unexplained_offsets.iter().map(|offset| offset.0)),
         "reasons": report.not_compared_by_reason,
         "differences": Value::from_iter(differences),
     })
 }
 
 /// A difference in three lines: where it is, and both decisions.
-pub fn lines(it: &Difference) -> [String; 3] {
+pub fn lines(difference: &Difference) -> [String; 3] {
     let show = |found: &Option<VersionedRecord>| match found {
-        Some(it) => format!("{} {}", it.record.name(), it.record.json(it.version)),
+        Some(VersionedRecord { record, version }) => {
+            format!("{} {}", record.name(), record.json(*version))
+        }
         None => "no record".to_owned(),
     };
-    let own = it
-        .kraftd_record
-        .as_ref()
-        .map_or_else(|why| format!("rejects the request with {why}"), show);
-    let partition = it
-        .partition
-        .as_ref()
-        .map(|name| format!(", partition {name}"));
+    let own = match &difference.kraftd_record {
+        Ok(record) => show(record),
+        Err(why) => format!("rejects the request with {why}"),
+    };
+    let mut place = format!("offset {}, {}", difference.offset, difference.cause);
+    if let Some(name) = &difference.partition {
+        place += &format!(", partition {name}");
+    }
+
     [
-        format!(
-            "offset {}, {}{}",
-            it.offset,
-            it.cause,
-            partition.unwrap_or_default()
-        ),
-        format!("  log:    {}", show(&it.logged_record)),
+        place,
+        format!("  log:    {}", show(&difference.logged_record)),
         format!("  kraftd: {own}"),
     ]
     .map(|line| OneLine(&line).to_string())
@@ -159,35 +160,30 @@ fn coverage(report: &Report) -> impl Iterator<Item = String> {
     let period = report
         .time_range
         .map(|(first, last)| format!("{} to {}", iso_time(first), iso_time(last)));
-    let (seen, unseen): (Vec<_>, Vec<_>) =
-        report.decision_counts_by_kind().partition(|it| it.1 > 0);
-    let seen = seen
-        .iter()
-        .map(|(kind, total)| format!("{kind} ({})", number(total)));
+    let kinds = report.decision_counts_by_kind();
+    let (seen, unseen): (Vec<_>, Vec<_>) = kinds.partition(|(_, total)| *total > 0);
+    let with_total = |(kind, total)| format!("{kind} ({})", number(total));
+
     let rows = [
         ("Period", period.unwrap_or_default()),
-        ("Compared", list(seen)),
-        ("Not in this log", list(unseen.iter().map(|it| it.0))),
+        ("Compared", list(seen.into_iter().map(with_total))),
+        ("Not in this log", list(unseen.iter().map(|(kind, _)| kind))),
     ];
-    let rows = rows.into_iter().filter(|it| !it.1.is_empty());
+    let rows = rows.into_iter().filter(|(_, text)| !text.is_empty());
     rows.map(|(title, text)| format!("  {title}: {text}."))
 }
 
 /// The result, what it leaves out, and the first differences without a known reason.
 pub fn text(report: &Report, doubt: Option<&str>) -> Vec<String> {
     let counts = report.counts;
-    let span = duration(
-        report
-            .time_range
-            .map_or(0, |(first, last)| age_ms(first, last)),
-    );
+    let range = report.time_range;
+    let span = duration(range.map_or(0, |(first, last)| age_ms(first, last)));
     let scope = format!("({span}, {} compared)", count(counts.decisions, "decision"));
     let equal = count(counts.equal_records, "record");
+
     let mut text = Vec::from_iter(doubt.map(|why| format!("Unknown: {why}.")));
-    if doubt.is_none()
-        && report.is_partial()
-        && counts.different_records == counts.known_differences
-    {
+    let unknown_count = counts.different_records - counts.known_differences;
+    if doubt.is_none() && report.is_partial() && unknown_count == 0 {
         text.push(
             "Partial: the metadata log has no restart of a broker with partitions, so the \
              rehearsal could not compare how kraftd handles one."
@@ -204,31 +200,26 @@ pub fn text(report: &Report, doubt: Option<&str>) -> Vec<String> {
             count(different, "record")
         ),
     });
+
     text.extend(coverage(report));
     for (why, number) in &report.known_reasons {
-        text.push(format!(
-            "  {} with a known cause: {why}.",
-            count(*number, "difference")
-        ));
+        let differences = count(*number, "difference");
+        text.push(format!("  {differences} with a known cause: {why}."));
     }
-    text.extend((counts.unclean_elections > 0).then(|| {
+    if counts.unclean_elections > 0 {
         let elections = count(counts.unclean_elections, "unclean election");
-        format!(
-            "  Before {elections}, kraftd compares the replicas and may elect a more complete one."
-        )
-    }));
-    for (why, number) in &report.not_compared_by_reason {
         text.push(format!(
-            "  {} cannot be compared: {why}.",
-            count(*number, "decision")
+            "  Before {elections}, kraftd compares the replicas and may elect a more complete one."
         ));
     }
-    let unknown = report
-        .differences
-        .iter()
-        .filter(|it| it.known_reason.is_none());
-    let left_out =
-        counts.different_records - counts.known_differences - unknown.clone().count() as u64;
+    for (why, number) in &report.not_compared_by_reason {
+        let decisions = count(*number, "decision");
+        text.push(format!("  {decisions} cannot be compared: {why}."));
+    }
+
+    let differences = report.differences.iter();
+    let unknown = differences.filter(|difference| difference.known_reason.is_none());
+    let left_out = unknown_count - unknown.clone().count() as u64;
     text.extend(unknown.flat_map(lines));
     text.extend((left_out > 0).then(|| format!("and {left_out} more")));
     text

@@ -16,7 +16,7 @@ use kraftd_shell::client::brokers::{Edge, Pool, Target};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-/// The maximum number of delayed partitions whose followers one visit queries.
+/// The maximum number of delayed partitions whose followers one job queries.
 const DELAYED_MAX: usize = 4;
 
 type LogEnds = Result<Vec<Result<LogEnd, NoLogEnd>>, Reason>;
@@ -33,10 +33,8 @@ impl Runner {
             Task::FindLateFollowers(probes) | Task::MeasureLag(probes) => &probes[..],
             _ => &[],
         };
-        let ids = probes
-            .iter()
-            .flat_map(|probe| &probe.peers)
-            .chain([&job.broker]);
+        let peers = probes.iter().flat_map(|probe| &probe.peers);
+        let ids = peers.chain([&job.broker]);
         let brokers = ids.filter_map(|id| Some((*id, pool.target(image.broker(NodeId(*id))?))));
         Self {
             pool: Arc::clone(pool),
@@ -45,35 +43,33 @@ impl Runner {
     }
 
     pub(super) async fn run(self, job: Job) -> (Job, Outcome) {
-        let outcome = match (self.brokers.get(&job.broker), &job.task) {
-            (None, _) => Outcome::Configs(Err(Reason::Unanswered)),
-            (Some(broker), Task::DescribeLogDirs { with_sizes }) => {
+        let Some(broker) = self.brokers.get(&job.broker) else {
+            return (job, Outcome::Configs(Err(Reason::Unanswered)));
+        };
+
+        let outcome = match &job.task {
+            Task::DescribeLogDirs { with_sizes } => {
                 Outcome::Disks(self.pool.directories(broker, *with_sizes).await)
             }
-            (Some(broker), Task::DescribeConfigs(question)) => {
+            Task::DescribeConfigs(question) => {
                 Outcome::Configs(self.pool.describe(broker, question).await)
             }
-            (Some(broker), Task::Connect) => Outcome::Connected(self.pool.connect(broker).await),
-            (Some(broker), Task::MeasureResponseTime) => {
+            Task::Connect => Outcome::Connected(self.pool.connect(broker).await),
+            Task::MeasureResponseTime => {
                 let time = self.pool.response_time(broker).await;
                 Outcome::ResponseMs(time.map(|time| time.as_millis() as u64))
             }
-            (Some(broker), Task::DescribeGroups(probes)) => {
-                Outcome::Groups(self.groups(broker, probes).await)
+            Task::DescribeGroups(probes) => Outcome::Groups(self.groups(broker, probes).await),
+            Task::FindOpenTransactions(probes) => Outcome::TransactionOffsets(Box::new(
+                self.transaction_offsets(broker, probes).await,
+            )),
+            Task::FindLateFollowers(probes) => {
+                Outcome::LogEndOffsets(self.find_late_followers(broker, probes).await)
             }
-            (Some(broker), Task::FindOpenTransactions(probes)) => {
-                Outcome::TransactionOffsets(Box::new(self.stability(broker, probes).await))
-            }
-            (Some(broker), Task::FindLateFollowers(probes)) => {
-                Outcome::LogEndOffsets(self.visit(broker, probes).await)
-            }
-            (Some(broker), Task::MeasureLag(probes)) => {
+            Task::MeasureLag(probes) => {
                 let mut ends = self.own_ends(broker, probes, Edge::End).await;
-                let known = Vec::from_iter(
-                    probes
-                        .iter()
-                        .filter(|probe| ends.offset_at(probe, job.broker).is_some()),
-                );
+                let has_end = |probe: &&PartitionProbe| ends.offset_at(probe, job.broker).is_some();
+                let known = Vec::from_iter(probes.iter().filter(has_end));
                 self.add_peers(&mut ends, &known).await;
                 Outcome::LogEndOffsets(ends)
             }
@@ -96,29 +92,37 @@ impl Runner {
             }
             _ => BTreeMap::new(),
         };
-        Ok(Vec::from_iter(probes.iter().zip(codes).map(
-            |(probe, code)| {
-                let leader = leaders.get(&probe.partition.index);
-                leader.is_none_or(|id| *id == broker.id.0).then_some(code)
-            },
-        )))
+
+        let results = probes.iter().zip(codes).map(|(probe, code)| {
+            let leader = leaders.get(&probe.partition.index);
+            leader.is_none_or(|id| *id == broker.id.0).then_some(code)
+        });
+        Ok(results.collect())
     }
 
-    async fn stability(&self, broker: &Target, probes: &[PartitionProbe]) -> TransactionOffsets {
+    /// Queries the offsets that show open transactions. Each query leaves out the partitions that
+    /// the previous one has cleared.
+    async fn transaction_offsets(
+        &self,
+        broker: &Target,
+        probes: &[PartitionProbe],
+    ) -> TransactionOffsets {
         let id = broker.id.0;
         let select = |is_wanted: &dyn Fn(&&PartitionProbe) -> bool| {
             Vec::from_iter(probes.iter().filter(is_wanted).cloned())
         };
+
         let watermarks = self.own_ends(broker, probes, Edge::HighWatermark).await;
         let written = select(&|probe| watermarks.offset_at(probe, id) > Some(0));
         let stable = self.own_ends(broker, &written, Edge::Stable).await;
+
         let blocked = select(&|probe| {
-            let ends = stable
-                .offset_at(probe, id)
-                .zip(watermarks.offset_at(probe, id));
+            let watermark = watermarks.offset_at(probe, id);
+            let ends = stable.offset_at(probe, id).zip(watermark);
             ends.is_some_and(|(stable, watermark)| stable < watermark)
         });
         let starts = self.own_ends(broker, &blocked, Edge::Start).await;
+
         TransactionOffsets {
             high_watermarks: watermarks,
             last_stable_offsets: stable,
@@ -126,6 +130,7 @@ impl Runner {
         }
     }
 
+    /// Queries one offset of each partition from the replica on `broker`.
     async fn own_ends(
         &self,
         broker: &Target,
@@ -147,7 +152,13 @@ impl Runner {
         ends
     }
 
-    async fn visit(&self, leader: &Target, probes: &[PartitionProbe]) -> QueriedOffsets {
+    /// Looks for late followers of `leader`. Only the followers of a partition whose high watermark
+    /// does not reach an earlier log end offset in time are queried themselves.
+    async fn find_late_followers(
+        &self,
+        leader: &Target,
+        probes: &[PartitionProbe],
+    ) -> QueriedOffsets {
         let mut ends = self.own_ends(leader, probes, Edge::End).await;
         let id = leader.id.0;
         if !ends.denied_topics.is_empty() || ends.offsets.values().all(|end| *end == 0) {
@@ -158,17 +169,14 @@ impl Runner {
         let committed = self.own_ends(leader, probes, Edge::HighWatermark).await;
         let mut delayed = Vec::new();
         for probe in probes {
-            match ends
-                .offset_at(probe, id)
-                .zip(committed.offset_at(probe, id))
-            {
+            let watermark = committed.offset_at(probe, id);
+            match ends.offset_at(probe, id).zip(watermark) {
                 Some((end, watermark)) if watermark < end => delayed.push(probe),
-                Some((_, watermark)) => ends.offsets.extend(
-                    probe
-                        .peers
-                        .iter()
-                        .map(|peer| ((probe.key(), *peer), watermark)),
-                ),
+                Some((_, watermark)) => {
+                    for peer in &probe.peers {
+                        ends.offsets.insert((probe.key(), *peer), watermark);
+                    }
+                }
                 None => {}
             }
         }
@@ -188,11 +196,8 @@ impl Runner {
                 let pool = Arc::clone(&self.pool);
                 let broker = broker.clone();
                 queries.spawn(async move {
-                    (
-                        broker.id,
-                        offsets(&pool, &broker, &own, Edge::End).await,
-                        own,
-                    )
+                    let result = offsets(&pool, &broker, &own, Edge::End).await;
+                    (broker.id, result, own)
                 });
             }
         }

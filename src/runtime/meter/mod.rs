@@ -35,6 +35,7 @@ const TICK: Duration = Duration::from_millis(TICK_MS);
 /// The number of ticks after which a node publishes its readings.
 const TICKS_PER_REPORT: usize = 4;
 
+/// A meter with its connections to the brokers and its running jobs.
 pub struct Measurement {
     pub meter: Meter,
     pool: Arc<Pool>,
@@ -123,15 +124,15 @@ pub(super) struct Duty {
 }
 
 impl Duty {
-    /// The duty of a controller. Without `login`, it connects to the brokers with PLAINTEXT.
+    /// The duty of a controller. Without `credentials`, it connects to the brokers with PLAINTEXT.
     pub(super) fn of_controller(
         own: &Settings,
-        login: Option<PeerSettings>,
+        credentials: Option<PeerSettings>,
         has_http: bool,
     ) -> Self {
         let listener = own.static_configs.get(BROKER_CLIENT_LISTENER);
         Self {
-            settings: login.unwrap_or_else(PeerSettings::for_brokers),
+            settings: credentials.unwrap_or_else(PeerSettings::for_brokers),
             listener: listener.map(|name| name.trim().to_owned()),
             is_at_entrance: false,
             has_http,

@@ -12,7 +12,7 @@ use crate::observer::source::live::{Live, Sampled};
 
 const PAUSE: Duration = Duration::from_secs(1);
 /// The time between two warnings about brokers that cannot be queried.
-const WARN_PAUSE: Duration = Duration::from_secs(3_600);
+const WARN_INTERVAL: Duration = Duration::from_secs(3_600);
 
 /// Samples the brokers and publishes the diagnoses, until the node ends.
 pub(super) async fn keep_looking(live: Weak<Live>, pool: impl Fn(&Live) -> Arc<Pool>) {
@@ -37,7 +37,7 @@ pub(super) async fn keep_looking(live: Weak<Live>, pool: impl Fn(&Live) -> Arc<P
         if let Some(why) = &obstacle
             && next_warning <= Instant::now()
         {
-            next_warning = Instant::now() + WARN_PAUSE;
+            next_warning = Instant::now() + WARN_INTERVAL;
             tracing::warn!(
                 "Sick brokers may go unnoticed: {why}; see docs/observer.md#sick-brokers"
             );

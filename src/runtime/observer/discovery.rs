@@ -50,7 +50,7 @@ async fn discover(
     for server in servers {
         let settings = settings.clone();
         let server = server.clone();
-        let describe = move |it| describe(it, must_fetch, knows_id);
+        let describe = move |connection| describe(connection, must_fetch, knows_id);
         calls.spawn(async move { (visit(&settings, &server, describe).await, server) });
     }
 
@@ -60,8 +60,8 @@ async fn discover(
         let (obstacle, reason) = match outcome {
             Ok(Ok(cluster)) => return Ok(cluster),
             Ok(Err(refusal)) => refusal,
-            Err(it) if it.is_wrong_port => (Obstacle::WrongPort, it.text),
-            Err(it) => (Obstacle::NoResponse, it.text),
+            Err(error) if error.is_wrong_port => (Obstacle::WrongPort, error.text),
+            Err(error) => (Obstacle::NoResponse, error.text),
         };
         furthest = furthest.max(obstacle);
         reasons.push(format!("{server}: {reason}"));
@@ -71,6 +71,7 @@ async fn discover(
     Err((furthest, text))
 }
 
+/// Sends DescribeCluster, and a Fetch if that is needed to learn which permission is missing.
 async fn describe(
     mut connection: Connection,
     must_fetch: bool,
@@ -79,7 +80,7 @@ async fn describe(
     const DENIED: ErrorCode = ErrorCode::ClusterAuthorizationFailed;
     const ALTER: &str = "ALTER on the cluster (with --cluster-id, ALTER is not needed)";
     let cluster = match connection.describe_cluster().await {
-        Err(it) if it.fault == CallFault::Unsupported => Err(ErrorCode::UnsupportedVersion),
+        Err(error) if error.fault == CallFault::Unsupported => Err(ErrorCode::UnsupportedVersion),
         outcome => outcome?,
     };
 
@@ -88,17 +89,15 @@ async fn describe(
         && connection
             .fetch_in(0)
             .await
-            .is_ok_and(|it| it.error.code() == DENIED)
+            .is_ok_and(|response| response.error.code() == DENIED)
     {
         let (obstacle, rest) = if needs_alter {
             (Obstacle::Denied, format!("and {ALTER}"))
         } else {
             (Obstacle::FetchDenied, "on the cluster".to_owned())
         };
-        return Ok(Err((
-            obstacle,
-            format!("the principal lacks CLUSTER_ACTION {rest}"),
-        )));
+        let why = format!("the principal lacks CLUSTER_ACTION {rest}");
+        return Ok(Err((obstacle, why)));
     }
 
     Ok(cluster.map_err(|code| match code {
@@ -222,12 +221,8 @@ impl Observer {
         let mut pause = PAUSE;
         loop {
             let client = &mut self.client;
-            let found = discover(
-                &client.settings,
-                &client.servers,
-                must_fetch,
-                known.is_some(),
-            );
+            let knows_id = known.is_some();
+            let found = discover(&client.settings, &client.servers, must_fetch, knows_id);
             let (obstacle, why) = match found.await {
                 Ok(cluster) => {
                     let advertised = Vec::from_iter(cluster.controllers.into_values());
@@ -249,7 +244,7 @@ impl Observer {
             }
 
             // Without an id, no broker has answered either, so the usual pauses and errors apply.
-            let uses_standby = standby.is_some() && is_closed && known.is_some();
+            let uses_standby = standby.is_some() && is_closed && knows_id;
             match (obstacle, known) {
                 _ if uses_standby && attempts == 0 => tracing::info!("{why}; trying again"),
                 _ if uses_standby => {}
@@ -264,7 +259,6 @@ impl Observer {
                 (Obstacle::Denied, None) => bail!(FailureKind::Hidden.with(why)),
                 (_, Some(id)) => {
                     tracing::info!("{why}; continuing with the cluster id {id}");
-
                     return Ok((id.clone(), home.controllers()));
                 }
                 (_, None) if attempts.is_multiple_of(10) => tracing::warn!("{why}; trying again"),

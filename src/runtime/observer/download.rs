@@ -76,9 +76,11 @@ impl Leader {
         for server in servers {
             attempts.spawn(attempt(server.clone()));
         }
+
         while let Some(outcome) = attempts.join_next().await {
             match outcome.ok()? {
                 Ok(leader) => return Some(leader),
+                // Only the first leader that a server names is tried.
                 Err(Some(named)) if !known.contains(&named) && known.len() == servers.len() => {
                     known.push(named.clone());
                     attempts.spawn(attempt(named));
@@ -100,6 +102,7 @@ impl Leader {
         let mut connection = Connection::open(&settings, &to).await.map_err(|_| None)?;
         let hint = connection.fetch_in(0).await.map_err(|_| None)?.hint;
         hint.leader.ok_or(None)?;
+
         let mut leader = Self {
             connection: connection.allowing_slow_responses(),
             cluster_id,
@@ -118,22 +121,24 @@ impl Leader {
         let first = self.fetch(Offset::ZERO, Epoch(0), 1).await?;
         let start = first.log_start;
         let end = Offset(first.high_watermark);
-        if end <= Offset::ZERO || first.snapshot.is_some_and(|it| it.offset > end) {
+        if end <= Offset::ZERO || first.snapshot.is_some_and(|id| id.offset > end) {
             return Err(failed("the leader does not know the high watermark yet"));
         }
 
+        // The copied log starts at `from`, after the snapshot `base`.
         let (from, base) = match first.snapshot {
             None => (Offset::ZERO, None),
             Some(newest) if start >= newest.offset || self.purpose == Purpose::State => {
                 self.require_snapshot(dir, newest).await?;
                 (newest.offset, Some(newest))
             }
+            // A Fetch at offset 0 would get the snapshot again.
             Some(_) if start == Offset::ZERO => (Offset(1), None),
             Some(newest) => (start, Some(self.oldest_snapshot(dir, start, newest).await?)),
         };
-        if let Some(newest) = first
-            .snapshot
-            .filter(|id| self.purpose == Purpose::Node && Some(*id) != base)
+        if let Some(newest) = first.snapshot
+            && self.purpose == Purpose::Node
+            && base != Some(newest)
         {
             self.require_snapshot(dir, newest).await?;
         }
@@ -157,16 +162,16 @@ impl Leader {
         newest: OffsetAndEpoch,
     ) -> Result<OffsetAndEpoch, Failure> {
         let mut records = self.fetch(offset.next(), self.epoch, 1).await?.records;
-        let last = next_batch(&mut records)?.map_or(newest.epoch, |it| it.epoch());
+        let last = next_batch(&mut records)?.map_or(newest.epoch, |batch| batch.epoch());
         for epoch in (0..=last.0).rev().take(EPOCHS_MAX).map(Epoch) {
             let id = OffsetAndEpoch { offset, epoch };
             if self.copy_snapshot(dir, id).await? {
                 return Ok(id);
             }
         }
-        Err(failed(format!(
-            "the leader has no snapshot at offset {offset}, where its log starts"
-        )))
+
+        let why = format!("the leader has no snapshot at offset {offset}, where its log starts");
+        Err(failed(why))
     }
 
     async fn copy_log(
@@ -207,16 +212,14 @@ impl Leader {
 
             log.flush()?;
             if next == before {
-                return Err(failed(format!(
-                    "the leader sent no records from offset {next} on"
-                )));
+                let why = format!("the leader sent no records from offset {next} on");
+                return Err(failed(why));
             }
         }
 
         if !has_metadata {
-            return Err(failed(
-                "the first leader has not committed any metadata yet",
-            ));
+            let why = "the first leader has not committed any metadata yet";
+            return Err(failed(why));
         }
         log.finish(next)
     }
@@ -238,9 +241,12 @@ impl Leader {
             max_bytes,
             declines_leadership: false,
         });
+
         match self.call(request).await? {
-            Response::Fetch(it) if it.error == RaftError::None => Ok(it),
-            Response::Fetch(it) => Err(failed(format!("Fetch failed with {}", it.error.code()))),
+            Response::Fetch(response) if response.error == RaftError::None => Ok(response),
+            Response::Fetch(other) => {
+                Err(failed(format!("Fetch failed with {}", other.error.code())))
+            }
             _ => Err(failed(OTHER_API)),
         }
     }
@@ -248,7 +254,7 @@ impl Leader {
     async fn require_snapshot(&mut self, dir: &Path, id: OffsetAndEpoch) -> Result<(), Failure> {
         let exists = self.copy_snapshot(dir, id).await?;
         let missing = format!("the leader deleted its snapshot at offset {}", id.offset);
-        exists.then_some(()).ok_or_else(|| failed(missing))
+        if exists { Ok(()) } else { Err(failed(missing)) }
     }
 
     /// Copies the snapshot `id` into `dir`. Returns whether the leader has it.
@@ -320,7 +326,7 @@ pub(super) async fn in_short_rounds<T, F: Future<Output = Option<T>>>(
 /// Takes the next whole batch from `records`. A response may end inside a batch.
 fn next_batch(records: &mut Bytes) -> Result<Option<Batch>, Failure> {
     let verified = |batch: Batch| batch.verify_crc().map(|()| batch);
-    let batch = Batch::take_from(records).and_then(|it| it.map(verified).transpose());
+    let batch = Batch::take_from(records).and_then(|next| next.map(verified).transpose());
     batch.map_err(|fault| failed(format!("the leader sent an invalid batch: {fault}")))
 }
 
@@ -367,8 +373,9 @@ impl<'a> Log<'a> {
             let text = format!("cannot write to {dir}: the log is larger than 16 GiB");
             return Err(FailureKind::Invalid.with(text));
         }
-        let is_full =
-            |it: &CopiedSegment| it.bytes() + self.unwritten.len() as u64 >= SEGMENT_BYTES;
+
+        let unwritten = self.unwritten.len() as u64;
+        let is_full = |segment: &CopiedSegment| segment.bytes() + unwritten >= SEGMENT_BYTES;
         if self.segment.as_ref().is_none_or(is_full) {
             self.roll(batch.base_offset())?;
         }

@@ -1,4 +1,4 @@
-//! While an observer cannot follow the log, HTTP shows what the brokers tell.
+//! While an observer cannot follow the log, HTTP shows the metadata that the brokers report.
 
 use std::cell::Cell;
 use std::path::PathBuf;
@@ -55,8 +55,8 @@ pub(super) struct Standby {
 impl Standby {
     /// Says why no controller serves the log to this observer.
     pub(super) fn set_obstacle(&self, why: &str) {
-        self.obstacle
-            .store(Some(Arc::new(FailureKind::Unreachable.with(why))));
+        let failure = FailureKind::Unreachable.with(why);
+        self.obstacle.store(Some(Arc::new(failure)));
     }
 }
 
@@ -148,6 +148,7 @@ impl Fallback {
                 shown = None;
                 sleep(TICK).await;
             }
+
             let log_returns = async {
                 while !self.does_log_work() {
                     sleep(TICK).await;
@@ -157,6 +158,7 @@ impl Fallback {
                 () = log_returns => None,
                 result = Box::pin(self.serve(&mut shown)) => Some(result),
             };
+
             match ended {
                 Some(Ok(())) => {}
                 Some(Err(why)) => {
@@ -174,12 +176,12 @@ impl Fallback {
 
     fn does_log_work(&self) -> bool {
         let status = self.log.status();
-        let has_caught_up = status
-            .high_watermark
-            .is_some_and(|end| end <= self.log.published().end.next());
+        let is_applied = |end| end <= self.log.published().end.next();
+        let has_caught_up = status.high_watermark.is_some_and(is_applied);
         status.leader.is_some() && status.is_current && has_caught_up && !status.lacks_content()
     }
 
+    /// Why the log cannot be used; `None` if the fallback is not needed.
     fn why_needed(&self) -> Option<Failure> {
         let status = self.log.status();
         if status.role == RoleName::Unreported {
@@ -206,6 +208,7 @@ impl Fallback {
         if cluster_id.is_empty() {
             cluster_id.clone_from(&self.identity.cluster_id);
         }
+
         let mut view = ClientView::new(self.login.clone(), self.servers.clone(), cluster_id);
         view.records = Some(Vec::new());
         let mut pause = PERIOD;
@@ -231,9 +234,11 @@ impl Fallback {
         view.has_other_sight = false;
         let state = view.records.replace(Vec::new()).unwrap_or_default();
         let mut journal = Journal::create(&self.dir, state, self.clock.now().wall)?;
+
         let published = Arc::new(ArcSwap::from_pointee(PublishedState::empty()));
         let live = Arc::new(Live::new(published, journal.dir().to_path_buf()));
         self.publish(&live, &view, &journal, None);
+
         let (_running, stop) = watch::channel(());
         tokio::spawn(systemd::notify(Arc::clone(&live), stop));
         *shown = Some(self.http.show(Sources {
@@ -241,6 +246,7 @@ impl Fallback {
             settings: Arc::clone(&self.settings),
         }));
         tracing::info!("The status page and the metrics show only what the brokers report");
+
         if self.measures {
             Duty {
                 settings: self.login.clone(),
@@ -251,6 +257,7 @@ impl Fallback {
             }
             .spawn(&live);
         }
+
         let began = Cell::new(Instant::now());
         let readings = self.keep_reading(&live, &mut view, &mut journal, &began);
         tokio::select! {
@@ -259,6 +266,8 @@ impl Fallback {
         }
     }
 
+    /// Reads the brokers periodically, and completely when an HTTP client asks for that. `began`
+    /// gets the start of each reading.
     async fn keep_reading(
         &self,
         live: &Live,
@@ -278,9 +287,8 @@ impl Fallback {
 
             began.set(Instant::now());
             let is_whole = is_wanted && next_whole <= began.get();
-            let result = view
-                .renew(if is_whole { Depth::All } else { Depth::Due })
-                .await;
+            let depth = if is_whole { Depth::All } else { Depth::Due };
+            let result = view.renew(depth).await;
             if view.has_other_sight {
                 break;
             }
@@ -313,10 +321,8 @@ impl Fallback {
                 && limits.refresh_error.is_none()
                 && began.get().elapsed() > Duration::from_millis(READING_MS_MAX)
             {
-                limits.mark_outdated(format!(
-                    "No broker has responded within {}",
-                    duration(READING_MS_MAX)
-                ));
+                let limit = duration(READING_MS_MAX);
+                limits.mark_outdated(format!("No broker has responded within {limit}"));
                 live.source().publish(source.clone(), None);
             }
             live.set_status(self.status(Status::clone(&live.status()), &source));
@@ -333,6 +339,7 @@ impl Fallback {
             role: RoleName::Observer,
             ..journal.published()
         };
+
         let age_ms = milliseconds(view.reported_at.elapsed());
         let reported_at = self.clock.now().wall.0.saturating_sub_unsigned(age_ms);
         let status = Status {
@@ -342,6 +349,7 @@ impl Fallback {
             log_end: published.end,
             ..Status::clone(&live.status())
         };
+
         if published.end != live.published().end {
             live.publish(Arc::new(published));
         }

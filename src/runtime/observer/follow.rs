@@ -48,13 +48,14 @@ pub(super) fn forget_source(dir: &Path, follow: Option<&Follow>) -> anyhow::Resu
     if !path.exists() {
         return Ok(());
     }
-    if follow.is_none_or(|it| it.after.is_none() && it.after_time.is_none()) {
+    if follow.is_none_or(|follow| follow.after.is_none() && follow.after_time.is_none()) {
         bail!(
             "{shown} has an offset from a run with --source, which may have printed changes that \
              were never committed: pass --follow and --from with an earlier offset, or another \
              --dir"
         );
     }
+
     fs::remove_file(&path).with_context(|| format!("Cannot delete {shown}"))
 }
 
@@ -95,21 +96,16 @@ impl Follow {
             .truncate(false)
             .open(&path)
             .with_context(failed)?;
-        let text = fs::read(&path).with_context(failed)?;
-        let saved = String::from_utf8_lossy(&text)
-            .trim()
-            .parse()
-            .ok()
-            .map(Offset);
+        let bytes = fs::read(&path).with_context(failed)?;
+        let text = String::from_utf8_lossy(&bytes);
+        let saved = text.trim().parse().ok().map(Offset);
 
         let at_time = |time| past::offset_at(live.dir(), time).map_or(Offset::ZERO, Offset::next);
         let known = self.lock().position;
         let position = known.or_else(|| self.after_time.map(at_time)).or(saved);
         if position.is_none() && !text.is_empty() {
-            bail!(
-                "{} has no offset: pass --from, or delete the file",
-                path.display()
-            );
+            let shown = path.display();
+            bail!("{shown} has no offset: pass --from, or delete the file");
         }
 
         // The source can replace records before the reader has saved a position.
@@ -125,10 +121,8 @@ impl Follow {
                 return ControlFlow::Break(());
             }
             if !std::mem::replace(&mut has_begun, true) {
-                tracing::info!(
-                    "Printing the changes after offset {}",
-                    position.unwrap_or(next).prev()
-                );
+                let after = position.unwrap_or(next).prev();
+                tracing::info!("Printing the changes after offset {after}");
             }
             ControlFlow::Continue(())
         })
@@ -147,12 +141,14 @@ impl Follow {
             self.lock().position = Some(position);
             file.write_all_at(format!("{:020}\n", position.0).as_bytes(), 0)
         };
+
         let mut out = io::BufWriter::new(io::stdout());
         for group in events.chunk_by(|a, b| a.offset == b.offset) {
             if stop.has_changed().is_err() {
                 return Ok(());
             }
-            for event in group.iter().filter(|it| Some(it.time) > self.after_time) {
+            let is_wanted = |event: &&Event| Some(event.time) > self.after_time;
+            for event in group.iter().filter(is_wanted) {
                 writeln!(out, "{}", event.line())?;
             }
             out.flush()?;
@@ -164,10 +160,11 @@ impl Follow {
     /// Prints the lines from offset `first` on again, the newest first, marked as taken back. The
     /// printing has ended, and the log in `dir` still has their records.
     pub(super) fn take_back(&self, dir: &Path, first: Offset) -> anyhow::Result<()> {
-        let Some(position) = self.lock().position.filter(|it| *it > first) else {
+        let Some(position) = self.lock().position.filter(|next| *next > first) else {
             return Ok(());
         };
-        let begin = self.after.map_or(first, |it| first.max(it.next()));
+
+        let begin = self.after.map_or(first, |after| first.max(after.next()));
         let span = Span {
             since: Some(At(Target::Offset(begin))),
             until: Some(At(Target::Offset(position.prev()))),
@@ -179,11 +176,10 @@ impl Follow {
             ControlFlow::Continue(())
         };
         events::read(dir, span, &mut sink, &mut |_, _| ())?;
+
         let mut out = io::stdout().lock();
-        let mut lines = events
-            .iter()
-            .rev()
-            .filter_map(|it: &Event| it.line().strip_suffix('}'));
+        let newest_first = events.iter().rev();
+        let mut lines = newest_first.filter_map(|event: &Event| event.line().strip_suffix('}'));
         let printed = lines.try_for_each(|line| writeln!(out, "{line},\"takenBack\":true}}"));
         let saved =
             printed.and_then(|()| fs::write(dir.join(POSITION_FILE), format!("{:020}\n", first.0)));

@@ -44,20 +44,22 @@ impl<'a> Home<'a> {
                 dir.display()
             ))
         };
+
         let real = resolve(dir);
-        let foreign: Vec<PathBuf> = foreign.iter().map(|it| resolve(it)).collect();
+        let foreign: Vec<PathBuf> = foreign.iter().map(|other| resolve(other)).collect();
         let is_of_node =
-            |it: &&Path| foreign.iter().any(|other| other == it) || is_formatted_for_node(it);
+            |dir: &&Path| foreign.iter().any(|other| other == dir) || is_formatted_for_node(dir);
         if let Some(owner) = real.ancestors().find(is_of_node) {
             return refuse(format!(
                 "belongs to the broker or controller with the log directory {}",
                 owner.display()
             ));
         }
+
+        let is_ignored =
+            |entry: fs::DirEntry| IGNORED.iter().any(|name| entry.file_name() == *name);
         let is_empty = match fs::read_dir(&real) {
-            Ok(entries) => entries
-                .flatten()
-                .all(|it| IGNORED.iter().any(|name| it.file_name() == *name)),
+            Ok(entries) => entries.flatten().all(is_ignored),
             Err(error) if error.kind() == io::ErrorKind::NotFound => true,
             Err(error) => return refuse(format!("cannot be read ({error})")),
         };
@@ -99,13 +101,15 @@ impl<'a> Home<'a> {
         created.map_err(|error| self.failed(&error))?;
         let _lock = DirLock::acquire(self.0)?;
         self.discard_download();
+
         let lines = controllers
             .iter()
-            .map(|it| format!("{} {}\n", it.host, it.port));
+            .map(|server| format!("{} {}\n", server.host, server.port));
         let marked = fs::write(self.0.join(MARKER_FILE), lines.collect::<String>());
         marked
             .and_then(|()| self.create_log())
             .map_err(|error| self.failed(&error))?;
+
         if self.identity()?.is_some() {
             return Ok(());
         }
@@ -124,7 +128,7 @@ impl<'a> Home<'a> {
 
     /// Whether there is neither a record nor a snapshot.
     pub(super) fn is_empty(&self) -> bool {
-        Source::open(self.0).is_ok_and(|it| !it.has_records())
+        Source::open(self.0).is_ok_and(|source| !source.has_records())
     }
 
     /// Whether `--source` has written the log: it knows no controllers, and is no replica.
@@ -153,7 +157,7 @@ impl<'a> Home<'a> {
     }
 
     fn discard_download(&self) {
-        // Mostly there is none.
+        // Usually there is no such directory.
         let _ = fs::remove_dir_all(self.0.join(DOWNLOAD_DIR));
     }
 
@@ -186,13 +190,13 @@ fn is_formatted_for_node(dir: &Path) -> bool {
 /// The absolute path without links, also if its end does not exist yet.
 fn resolve(path: &Path) -> PathBuf {
     let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf());
-    absolute
-        .components()
-        .fold(PathBuf::new(), |mut real, part| {
-            match part {
-                std::path::Component::ParentDir => drop(real.pop()),
-                part => real.push(part),
-            }
-            real.canonicalize().unwrap_or(real)
-        })
+    let mut real = PathBuf::new();
+    for part in absolute.components() {
+        match part {
+            std::path::Component::ParentDir => drop(real.pop()),
+            part => real.push(part),
+        }
+        real = real.canonicalize().unwrap_or(real);
+    }
+    real
 }

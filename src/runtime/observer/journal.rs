@@ -44,11 +44,13 @@ impl Journal {
         let _ = DirBuilder::new().mode(0o700).create(parent);
         let dir = tempfile::tempdir_in(parent)
             .with_context(|| format!("Cannot write to {}", parent.display()))?;
+
         let mut snapshot = SnapshotWriter::create(dir.path(), START, time, time, &[])?;
         for bytes in state {
             snapshot.push(&VersionedRecord::decode(&bytes)?)?;
         }
         snapshot.finish()?;
+
         let segment = CopiedSegment::create(dir.path(), START.offset)?;
         Ok(Self {
             dir,
@@ -71,12 +73,14 @@ impl Journal {
         mut records: Vec<Vec<u8>>,
         time: Timestamp,
     ) -> anyhow::Result<()> {
-        if records.is_empty() && (self.end == START.offset || age_ms(self.time, time) >= IDLE_MS) {
+        let needs_record = self.end == START.offset || age_ms(self.time, time) >= IDLE_MS;
+        if records.is_empty() && needs_record {
             records.extend(Record::from(NoOpRecord::default()).at(0).encode());
         }
-        for some in records.chunks(BATCH_RECORDS) {
+
+        for values in records.chunks(BATCH_RECORDS) {
             let mut batch = BatchBuilder::data(self.end, START.epoch, time);
-            for value in some {
+            for value in values {
                 batch.push(None, Some(value));
             }
             let batch = batch.build();

@@ -1,4 +1,4 @@
-//! Keeps a copy and its image equal to the log in the files of another node. The caller brings the
+//! Keeps a copy and its image equal to the log in the files of another node. The caller passes the
 //! time and does the waiting.
 
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ use kraftd_shell::storage::{MetaProperties, StorageFault};
 
 use crate::runtime::snapshot;
 
-/// The time between two looks at the snapshots and at the identity of the source.
+/// The time between two surveys, which check the snapshots and the identity of the source.
 const SURVEY_MS: u64 = 2_000;
 
 /// The files that a mirror reads, and their cluster.
@@ -62,10 +62,10 @@ fn cluster_of(source: &Location, given: Option<&str>) -> Result<String, Failure>
     let read = |root: &PathBuf| MetaProperties::read(&root.join(META_PROPERTIES_FILE));
     let found = source.root.as_ref().map(read).transpose()?.flatten();
     let path = source.partition.display();
-    match (found.and_then(|it| it.cluster_id), given) {
+    match (found.and_then(|identity| identity.cluster_id), given) {
         (Some(id), Some(other)) if id != other => {
-            Err(FailureKind::Invalid
-                .with(format!("{path} belongs to cluster {id}, not to {other}")))
+            let why = format!("{path} belongs to cluster {id}, not to {other}");
+            Err(FailureKind::Invalid.with(why))
         }
         (Some(id), _) => Ok(id),
         (None, Some(id)) => Ok(id.to_owned()),
@@ -194,9 +194,8 @@ impl Mirror {
         }
 
         let now = now.instant;
-        self.blocked_at = tail
-            .is_at_invalid_bytes
-            .then_some(self.blocked_at.unwrap_or(now));
+        let since = self.blocked_at.unwrap_or(now);
+        self.blocked_at = tail.is_at_invalid_bytes.then_some(since);
         self.tail = Some((tail, comparison));
         if self.blocked_at.is_some_and(|at| now.since(at) > SURVEY_MS) {
             let dir = self.source.dir().display();
@@ -214,6 +213,7 @@ impl Mirror {
         if let Ok(Some(state)) = quorum_state::read(&dir.join(QUORUM_STATE_FILE)) {
             self.quorum_state = Some(state);
         }
+
         // An overlap shows whether both logs agree. Without one, only a snapshot does.
         let overlap = segments.range(..self.end()).next_back();
         if self.tail.is_none()
@@ -231,8 +231,9 @@ impl Mirror {
             }
             self.tail = Some((Tail::new(dir, first), Comparison::new(&self.copy)));
         }
+
         let newest = snapshots.last().copied();
-        if let Some(id) = newest.filter(|it| Some(*it) != self.failed_snapshot)
+        if let Some(id) = newest.filter(|id| Some(*id) != self.failed_snapshot)
             && let Err(why) = self.add_snapshot(id, now)
         {
             tracing::warn!("{why}; without snapshots, the local copy of the log keeps growing");
@@ -277,9 +278,8 @@ impl Content for CopyImage {
         let loaded = snapshot::load_whole(dir, id, true)?;
         let time = loaded.stored.last_timestamp.unwrap_or_default();
         let replayer = Replayer::new(loaded.image, id.offset, OnFault::Skip);
-        Ok(Self(
-            replayer.with_initial_state(time, loaded.skipped_records),
-        ))
+        let replayer = replayer.with_initial_state(time, loaded.skipped_records);
+        Ok(Self(replayer))
     }
 
     fn add(&mut self, batch: &Batch) {

@@ -46,8 +46,8 @@ use super::shell::{self, Shell};
 use super::{credentials, peers, progress, snapshot, stderr};
 use crate::observer::source::live::Live;
 
-/// The first pause between two attempts to find the cluster, and the time between two checks of the
-/// directory.
+/// The first backoff between two attempts to find the cluster, and the interval between two checks
+/// of the directory.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// How long a stop waits for the reader of stdout.
@@ -108,15 +108,17 @@ impl Observer {
         if let Some(path) = &self.source {
             return self.mirror(path, shell).await.map(|()| None);
         }
+
         let dir = self.dir.clone();
         let home = Home::check(&dir, &self.client.foreign_dirs)?;
         if home.is_of_source() {
             follow::forget_source(&dir, self.follow.as_ref())?;
         }
+
         let config = &mut self.client.config;
         (config.log_dirs, config.metadata_log_dir) = (vec![dir.clone()], dir.clone());
         if !self.copies_once {
-            let known = home.identity()?.and_then(|it| it.node_id);
+            let known = home.identity()?.and_then(|identity| identity.node_id);
             config.node_id = known.unwrap_or_else(home::new_node_id);
         }
 
@@ -128,12 +130,12 @@ impl Observer {
             _ = shell.signals.stop.received() => return Ok(None),
             result = self.await_broker(&monitor) => result?,
         }
+
         live.assume_min_isr(self.brokers.as_ref().and_then(|entrance| entrance.min_isr));
-        let why_hidden = self
-            .brokers
-            .as_mut()
-            .and_then(|entrance| entrance.why_hidden.take());
+        let entrance = self.brokers.as_mut();
+        let why_hidden = entrance.and_then(|entrance| entrance.why_hidden.take());
         sickness::spawn(&self.client, self.brokers.take(), &live);
+
         let cluster_id = tokio::select! {
             _ = shell.signals.stop.received() => return Ok(None),
             found = self.find_cluster(&home, &monitor, standby.as_ref(), why_hidden) => found?,
@@ -143,7 +145,7 @@ impl Observer {
     }
 
     /// Starts HTTP. It requires a token unless every process of the machine can read what this
-    /// observer reads, which is the case if the observer is `User:ANONYMOUS`.
+    /// observer reads. Without credentials the observer is `User:ANONYMOUS`, as they can be.
     fn start_monitor(&self) -> anyhow::Result<Monitor> {
         let brokers = self.brokers.as_ref().map(|entrance| &entrance.client);
         let config = &self.client.config;
@@ -173,9 +175,8 @@ impl Observer {
             let config = &self.client.config;
             home.prepare(cluster_id, config.node_id, &config.quorum.bootstrap_servers)?;
             if (self.wants_history || self.copies_once) && home.is_empty() {
-                monitor.set_obstacle(Some(
-                    "Looking for the quorum leader to copy its metadata log",
-                ));
+                let why = "Looking for the quorum leader to copy its metadata log";
+                monitor.set_obstacle(Some(why));
                 let copied = tokio::select! {
                     _ = shell.signals.stop.received() => return Ok(None),
                     copied = self.download(&home, cluster_id, self.copies_once) => copied,
@@ -187,13 +188,12 @@ impl Observer {
                     Err(why) => tracing::info!("{NO_HISTORY}: {why:#}"),
                 }
             }
+
             monitor.set_obstacle(None);
             let running = self.start(&home, &shell, live, monitor).await?;
             monitor.set_obstacle(Some("Waiting for a leader to send the metadata log"));
-            match self
-                .supervise(running, &home, &mut shell, live, monitor)
-                .await?
-            {
+            let cause = self.supervise(running, &home, &mut shell, live, monitor);
+            match cause.await? {
                 Cause::Stopped => return Ok(None),
                 Cause::Copied => {
                     let mut end = live.published().end;
@@ -209,6 +209,7 @@ impl Observer {
                     tracing::warn!("{} was deleted; fetching the metadata again", dir.display())
                 }
             }
+
             // The deletion may still be in progress.
             sleep(PAUSE).await;
             home = Home::check(dir, &self.client.foreign_dirs)?;
@@ -254,16 +255,12 @@ impl Observer {
         let options = shell::directories(&self.client.config, None, Default::default());
         let opened = match shell::open(options.clone(), core, &shell.thread).await? {
             Err(fault) if matches!(fault.kind, FaultKind::Damaged | FaultKind::Missing) => {
-                tracing::warn!(
-                    "{} is damaged or missing; fetching the metadata again",
-                    fault.path.display()
-                );
+                let path = fault.path.display();
+                tracing::warn!("{path} is damaged or missing; fetching the metadata again");
                 home.clear()?;
-                let cluster_id = home.identity()?.and_then(|it| it.cluster_id);
-                if let Err(why) = self
-                    .download(home, &cluster_id.unwrap_or_default(), false)
-                    .await
-                {
+                let cluster_id = home.identity()?.and_then(|identity| identity.cluster_id);
+                let cluster_id = cluster_id.unwrap_or_default();
+                if let Err(why) = self.download(home, &cluster_id, false).await {
                     tracing::info!("{NO_HISTORY}: {why:#}");
                 }
                 shell::open(options, core, &shell.thread).await?
@@ -290,10 +287,10 @@ impl Observer {
             Some(id) => snapshot::load(&dir, id, true),
             None => Ok((Image::empty(), None)),
         });
-        let (image, incomplete) = loaded.await.map_err(|_| anyhow!(snapshot::PANIC))??;
+        let (image, skipped_records) = loaded.await.map_err(|_| anyhow!(snapshot::PANIC))??;
         let end = newest.map_or(Offset::ZERO, |id| id.offset);
 
-        // Logins to HTTP must not accept users that were deleted after the snapshot.
+        // HTTP must not accept the password of a user who was deleted after the snapshot.
         let http = self.client.secured.http.as_ref();
         let own_log = http
             .map(|_| credentials::of_own_log(live.dir(), (&image, end), &[]))
@@ -307,7 +304,7 @@ impl Observer {
         let parts = parts::build(config, &opened, first, &HashMap::new(), shell.clock, None)?;
         log_start(config.node_id, &opened);
         let settings = Arc::new(parts.settings.clone());
-        let node = Node::observer(parts, incomplete);
+        let node = Node::observer(parts, skipped_records);
         let peer_settings = PeerSettings {
             node_id: config.node_id,
             ..self.client.settings.clone()
@@ -378,14 +375,10 @@ impl Observer {
         let cause = loop {
             if !is_current && live.published().is_current {
                 is_current = true;
-                tracing::info!(
-                    "Caught up with the leader at offset {}",
-                    live.published().end.prev()
-                );
-                if let Some(Err(why)) = self
-                    .follow
-                    .as_ref()
-                    .map(|it| it.check_start(live.published().end))
+                let end = live.published().end;
+                tracing::info!("Caught up with the leader at offset {}", end.prev());
+                if let Some(follow) = &self.follow
+                    && let Err(why) = follow.check_start(end)
                 {
                     break Err(why);
                 }

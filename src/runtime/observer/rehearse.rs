@@ -30,39 +30,28 @@ pub(super) fn spawn(
         let mut running: Option<Running> = None;
         while stop.has_changed().is_ok() {
             let published = live.published();
-            if let Some(start) = running.as_ref().and_then(|it| it.log.passed_by(&published)) {
+            let log = running.as_ref().map(|running| &running.log);
+            if let Some(start) = log.and_then(|log| log.passed_by(&published)) {
                 running = None;
                 tracing::warn!(
                     "The log before offset {start} was deleted; restarting the rehearsal"
                 );
             }
+
             let stepped = match &mut running {
                 _ if !published.is_current => Ok(()),
-                Some(it) => it.catch_up(&published),
-                None => Running::new(&live, &published, &settings).map(|it| running = Some(it)),
+                Some(running) => running.catch_up(&published),
+                None => Running::new(&live, &published, &settings).map(|new| running = Some(new)),
             };
             drop(published);
             if let Err(why) = stepped {
                 live.set_rehearsed(None);
                 return tracing::warn!("The rehearsal has ended: {why:#}");
             }
-            if let Some(it) = &mut running {
-                let report = &mut it.rehearsal.report;
-                for difference in report
-                    .differences
-                    .drain(..)
-                    .filter(|it| it.known_reason.is_none())
-                {
-                    let lines = rehearsal::lines(&difference).join(";");
-                    tracing::warn!("kraftd would have decided differently at {lines}");
-                }
-                for offset in report.unexplained_offsets.drain(..) {
-                    tracing::warn!(
-                        "The rehearsal cannot tell which request caused the partition change at \
-                         offset {offset}"
-                    );
-                }
-                live.set_rehearsed(Some(report.counts));
+
+            if let Some(running) = &mut running {
+                running.log_findings();
+                live.set_rehearsed(Some(running.rehearsal.report.counts));
             }
             let _ = runtime.block_on(async { timeout(PAUSE, stop.changed()).await });
         }
@@ -85,9 +74,27 @@ impl Running {
         Ok(Self { rehearsal, log })
     }
 
+    /// Logs the differences and the unexplained changes since the last call.
+    fn log_findings(&mut self) {
+        let report = &mut self.rehearsal.report;
+        for difference in report.differences.drain(..) {
+            if difference.known_reason.is_none() {
+                let lines = rehearsal::lines(&difference).join(";");
+                tracing::warn!("kraftd would have decided differently at {lines}");
+            }
+        }
+        for offset in report.unexplained_offsets.drain(..) {
+            tracing::warn!(
+                "The rehearsal cannot tell which request caused the partition change at offset \
+                 {offset}"
+            );
+        }
+    }
+
     fn catch_up(&mut self, published: &PublishedState) -> anyhow::Result<()> {
         while let Read::Batches(batches) = self.log.read(published)? {
-            silently(|| batches.iter().try_for_each(|it| self.rehearsal.apply(it)))?;
+            let apply = |batch| self.rehearsal.apply(batch);
+            silently(|| batches.iter().try_for_each(apply))?;
         }
         Ok(())
     }

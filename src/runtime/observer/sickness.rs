@@ -20,7 +20,7 @@ use crate::runtime::logins::broker_client;
 use crate::runtime::meter::Duty;
 
 const PAUSE: Duration = Duration::from_secs(1);
-const LOGIN_PAUSE: Duration = Duration::from_secs(60);
+const TOKEN_BACKOFF: Duration = Duration::from_secs(60);
 
 /// The client and the brokers of `--bootstrap-server`. The meter uses them unless configs name
 /// others.
@@ -56,7 +56,9 @@ pub(super) fn spawn(own: &Client, given: Option<Entrance>, live: &Arc<Live>) {
     let (client, mut findings) = file.map(broker_client).unwrap_or_default();
     own.config.provided.hide(&mut findings);
     own.config.redaction.apply(&mut findings);
-    findings.iter().for_each(|it| tracing::warn!("{it}"));
+    for finding in &findings {
+        tracing::warn!("{finding}");
+    }
     if file.is_some() && client.is_none() {
         return tracing::warn!("Sick brokers may go unnoticed: {BROKER_CLIENT_CONFIG} is invalid");
     }
@@ -105,6 +107,7 @@ impl Entrance {
     }
 }
 
+/// Starts the meter as soon as the client has its OAUTHBEARER token, if it needs one.
 async fn run(
     client: Option<Client>,
     listener: Option<String>,
@@ -115,7 +118,7 @@ async fn run(
         && let Err(why) = client.start().await
     {
         tracing::warn!("Sick brokers may go unnoticed: {why:#}");
-        sleep(LOGIN_PAUSE).await;
+        sleep(TOKEN_BACKOFF).await;
     }
 
     let duty = Duty {

@@ -31,7 +31,9 @@ use crate::runtime::monitor::Monitor;
 use crate::runtime::parts;
 use crate::runtime::shell::Shell;
 
-/// The pause at the end of the log.
+const PANIC: &str = "Stopped: the copy of the log panicked, which is a bug";
+
+/// The interval between two reads at the end of the log.
 const POLL: Duration = Duration::from_millis(100);
 
 /// Polls a mirror on the core thread, and publishes its image and status.
@@ -88,11 +90,12 @@ impl Publisher {
             if self.mirror.end() > end && self.status.is_current {
                 self.grown_at = Some(now.instant);
             }
-            if pause == POLL && !std::mem::replace(&mut self.status.is_current, true) {
+            if matches!(polled, Ok(Progress::None)) && !self.status.is_current {
+                self.status.is_current = true;
                 tracing::info!("Caught up with the source at offset {}", end.prev());
             }
 
-            self.publish(now, polled.err().map(|it| it.text));
+            self.publish(now, polled.err().map(|failure| failure.text));
             if stop.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
                 return None;
             }
@@ -111,8 +114,8 @@ impl Publisher {
             self.live.publish(Arc::clone(&new));
         }
 
-        let known = status.followed_files.take().and_then(|it| it.error);
-        if let Some(why) = error.as_ref().filter(|it| Some(*it) != known.as_ref()) {
+        let known = status.followed_files.take().and_then(|files| files.error);
+        if let Some(why) = error.as_ref().filter(|why| Some(*why) != known.as_ref()) {
             tracing::warn!("{why}; trying again");
         }
         status.followed_files = Some(FollowedFilesState {
@@ -154,6 +157,7 @@ impl Observer {
                 Err(error) if kubernetes::is_pod() => format!("{error:#}"),
                 Err(error) => return Err(error),
             };
+
             if why != reported {
                 tracing::warn!("{why}; trying again");
                 monitor.set_obstacle(Some(&why));
@@ -179,11 +183,9 @@ impl Observer {
         let foreign = [&self.client.foreign_dirs[..], &[own]].concat();
         let home = Home::check(&self.dir, &foreign)?;
         let known = home.identity()?;
-        self.check_copy(
-            known.as_ref().and_then(|it| it.cluster_id.as_ref()),
-            &cluster_id,
-        )?;
-        let node_id = known.and_then(|it| it.node_id);
+        let stored_id = known.as_ref().and_then(|known| known.cluster_id.as_ref());
+        self.check_copy(stored_id, &cluster_id)?;
+        let node_id = known.and_then(|known| known.node_id);
         let node_id = node_id.unwrap_or_else(home::new_node_id);
         let settings = Arc::new(parts::settings(config, &cluster_id));
 
@@ -254,6 +256,7 @@ impl Observer {
                 checks_start = false;
                 follow.check_start(live.published().end)?;
             }
+
             let has_printed = async { Some(printed.as_mut()?.await) };
             tokio::select! {
                 _ = shell.signals.stop.received() => break None,
@@ -264,7 +267,7 @@ impl Observer {
         };
         drop((running, readers));
 
-        let Some(offset) = conflict.filter(|it| *it != Mirror::ALL) else {
+        let Some(offset) = conflict.filter(|offset| *offset != Mirror::ALL) else {
             if conflict.is_some() {
                 tracing::warn!("{} was deleted; copying the log again", self.dir.display());
             }
@@ -275,6 +278,8 @@ impl Observer {
         let Some((follow, printed)) = self.follow.clone().zip(printed) else {
             return Ok(conflict);
         };
+
+        // The lines can be taken back only after the printing has ended.
         let dir = self.dir.clone();
         let mut done = shell.thread.run(move || {
             let _ = printed.blocking_recv();
@@ -290,5 +295,3 @@ impl Observer {
         }
     }
 }
-
-const PANIC: &str = "Stopped: the copy of the log panicked, which is a bug";

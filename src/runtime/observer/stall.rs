@@ -36,16 +36,15 @@ impl Stall {
     /// Returns a message each time that the limit passes without progress. A leader that responds
     /// only at a bootstrap address does not count: its snapshot comes from its advertised one.
     pub(super) fn check(&mut self, status: &Status, peers: &[PeerStatus]) -> Option<String> {
-        let committed = status.high_watermark.filter(|it| *it > Offset::ZERO);
-        let progress = (
-            status.log_end.min(committed.unwrap_or_default()),
-            status.download,
-        );
-        if self.progress.is_some_and(|it| it.0 != progress) {
+        let committed = status.high_watermark.filter(|end| *end > Offset::ZERO);
+        let committed_end = status.log_end.min(committed.unwrap_or_default());
+        let progress = (committed_end, status.download);
+        if self.progress.is_some_and(|(last, _)| last != progress) {
             self.partial_bytes = 0;
         }
-        let connected = peers.iter().filter(|it| it.connected.is_some());
-        let partial_bytes = connected.map(|it| it.partial_bytes).sum();
+
+        let connected = peers.iter().filter(|peer| peer.connected.is_some());
+        let partial_bytes = connected.map(|peer| peer.partial_bytes).sum();
         if partial_bytes > self.partial_bytes {
             (self.partial_bytes, self.progress) = (partial_bytes, None);
         }
@@ -53,25 +52,20 @@ impl Stall {
         // The core thread publishes the first status.
         let is_busy = status.role == RoleName::Unreported
             || status.download == Some(DownloadProgress::Loading);
-        let since = self.progress.filter(|it| it.0 == progress && !is_busy);
-        let since = since.map_or(status.uptime_ms, |it| it.1);
+        let since = match self.progress {
+            Some((last, since)) if last == progress && !is_busy => since,
+            _ => status.uptime_ms,
+        };
         self.progress = (!is_busy).then_some((progress, since));
 
-        let failed = peers.iter().filter(|it| it.connected.is_none());
-        let failed = failed.filter(|it| matches!(it.name, PeerName::Node(_)));
-        let failed = Vec::from_iter(failed.filter_map(|it| {
-            let name = it.name;
-            let host = &it.host;
-            let port = it.port;
-            Some(format!("{name} at {host}:{port}: {}", it.error.as_ref()?))
-        }));
+        let failed = Vec::from_iter(peers.iter().filter_map(connection_error));
         let ms = status.uptime_ms.saturating_sub(since);
         let leader = if failed.is_empty() {
             status.leader
         } else {
             None
         };
-        let may_replay = leader.is_some() && committed.is_some_and(|it| it <= status.log_end);
+        let may_replay = leader.is_some() && committed.is_some_and(|end| end <= status.log_end);
         let limits = if may_replay { REPLAY_LIMITS } else { 1 };
         if ms < self.limit_ms.saturating_mul(limits) {
             return None;
@@ -99,4 +93,12 @@ impl Stall {
             failed.join("; ")
         ))
     }
+}
+
+/// Why there is no connection to a node, if the last attempt has failed.
+fn connection_error(peer: &PeerStatus) -> Option<String> {
+    let name = peer.name;
+    let error = peer.error.as_ref()?;
+    let is_down = peer.connected.is_none() && matches!(name, PeerName::Node(_));
+    is_down.then(|| format!("{name} at {}:{}: {error}", peer.host, peer.port))
 }
