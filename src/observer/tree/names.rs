@@ -1,20 +1,22 @@
 //! Kafka's names of numeric codes and entities, and their parsers.
 
+use kraftd_core::controller::security::authorize;
 use kraftd_core::image::{QuotaEntity, configs};
-use kraftd_core::types::OneLine;
+use kraftd_core::types::{OneLine, SecurityProtocol};
+
+/// The types of config resources, as (code, name).
+const CONFIG_KINDS: [(i8, &str); 5] = [
+    (configs::TOPIC, "TOPIC"),
+    (configs::BROKER, "BROKER"),
+    (8, "BROKER_LOGGER"),
+    (configs::CLIENT_METRICS, "CLIENT_METRICS"),
+    (configs::GROUP, "GROUP"),
+];
 
 /// The type of a configuration resource, as in `TOPIC:foo`; an unknown type as `TYPE_` and its
 /// number.
 pub(crate) fn config_kind(kind: i8) -> String {
-    let name = match kind {
-        configs::TOPIC => "TOPIC",
-        configs::BROKER => "BROKER",
-        8 => "BROKER_LOGGER",
-        configs::CLIENT_METRICS => "CLIENT_METRICS",
-        configs::GROUP => "GROUP",
-        other => return format!("TYPE_{other}"),
-    };
-    name.to_owned()
+    name_in(&CONFIG_KINDS, kind).unwrap_or_else(|| format!("TYPE_{kind}"))
 }
 
 /// The node name of a configuration resource. An empty name means the default of the type.
@@ -29,13 +31,9 @@ pub(crate) fn config_resource(kind: i8, name: &str) -> String {
 /// Parses the result of [`config_resource`] to (type, name).
 pub(crate) fn parse_config_resource(node: &str) -> Option<(i8, &str)> {
     let (kind, name) = node.split_once(':').unwrap_or((node, ""));
-    let number = match kind {
-        "TOPIC" => configs::TOPIC,
-        "BROKER" => configs::BROKER,
-        "BROKER_LOGGER" => 8,
-        "CLIENT_METRICS" => configs::CLIENT_METRICS,
-        "GROUP" => configs::GROUP,
-        other => other.strip_prefix("TYPE_")?.parse().ok()?,
+    let number = match CONFIG_KINDS.iter().find(|(_, known)| *known == kind) {
+        Some((number, _)) => *number,
+        None => kind.strip_prefix("TYPE_")?.parse().ok()?,
     };
     Some((number, name))
 }
@@ -117,68 +115,48 @@ pub(crate) const SCRAM_MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, 
 
 /// The name of a SCRAM mechanism.
 pub(crate) fn scram_mechanism(number: i8) -> String {
-    known(&SCRAM_MECHANISMS, number)
+    name_in(&SCRAM_MECHANISMS, number).unwrap_or_else(|| number.to_string())
 }
 
-/// The name of a number in Kafka's enumeration, or the number if unknown.
-fn known(names: &[(i8, &str)], number: i8) -> String {
-    let found = names.iter().find(|(known, _)| *known == number);
-    found.map_or_else(|| number.to_string(), |(_, name)| (*name).to_owned())
+fn name_in(names: &[(i8, &str)], number: i8) -> Option<String> {
+    let (_, name) = names.iter().find(|(known, _)| *known == number)?;
+    Some((*name).to_owned())
+}
+
+/// The name of a code in an ACL. A code that is unknown, or that only a filter for ACLs can have,
+/// is shown as its number.
+fn acl_code(name: &str, number: i8) -> String {
+    match name {
+        "UNKNOWN" | "ANY" | "MATCH" => number.to_string(),
+        _ => name.to_owned(),
+    }
 }
 
 /// The type of the resource of an access control entry.
 pub(crate) fn acl_resource_type(number: i8) -> String {
-    const NAMES: [(i8, &str); 6] = [
-        (2, "TOPIC"),
-        (3, "GROUP"),
-        (4, "CLUSTER"),
-        (5, "TRANSACTIONAL_ID"),
-        (6, "DELEGATION_TOKEN"),
-        (7, "USER"),
-    ];
-    known(&NAMES, number)
+    acl_code(authorize::resource_type_name(number), number)
 }
 
 /// The pattern type of an access control entry.
 pub(crate) fn acl_pattern_type(number: i8) -> String {
-    known(&[(3, "LITERAL"), (4, "PREFIXED")], number)
+    acl_code(authorize::pattern_type_name(number), number)
 }
 
 /// The operation of an access control entry.
 pub(crate) fn acl_operation(number: i8) -> String {
-    const NAMES: [(i8, &str); 14] = [
-        (2, "ALL"),
-        (3, "READ"),
-        (4, "WRITE"),
-        (5, "CREATE"),
-        (6, "DELETE"),
-        (7, "ALTER"),
-        (8, "DESCRIBE"),
-        (9, "CLUSTER_ACTION"),
-        (10, "DESCRIBE_CONFIGS"),
-        (11, "ALTER_CONFIGS"),
-        (12, "IDEMPOTENT_WRITE"),
-        (13, "CREATE_TOKENS"),
-        (14, "DESCRIBE_TOKENS"),
-        (15, "TWO_PHASE_COMMIT"),
-    ];
-    known(&NAMES, number)
+    acl_code(authorize::operation_name(number), number)
 }
 
 /// The permission type of an access control entry.
 pub(crate) fn acl_permission(number: i8) -> String {
-    known(&[(2, "DENY"), (3, "ALLOW")], number)
+    acl_code(authorize::permission_name(number), number)
 }
 
 /// The name of a security protocol.
 pub(crate) fn security_protocol(number: i16) -> String {
-    match number {
-        0 => "PLAINTEXT".to_owned(),
-        1 => "SSL".to_owned(),
-        2 => "SASL_PLAINTEXT".to_owned(),
-        3 => "SASL_SSL".to_owned(),
-        other => other.to_string(),
-    }
+    let mut protocols = SecurityProtocol::ALL.into_iter();
+    let known = protocols.find(|protocol| protocol.id() == number);
+    known.map_or_else(|| number.to_string(), |protocol| protocol.name().to_owned())
 }
 
 /// Escapes a text from the cluster, see [`OneLine`].

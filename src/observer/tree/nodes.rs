@@ -15,7 +15,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use kraftd_core::image::{ConfigMap, Image, QuotaValues, TopicRef, ZkMigration};
+use kraftd_core::image::{ConfigMap, ConfigResource, Image, QuotaValues, TopicRef, ZkMigration};
 use kraftd_core::types::features::METADATA_VERSION;
 use kraftd_core::types::{NodeId, PartitionId, counted, edit_distance, ids};
 
@@ -91,9 +91,11 @@ pub type Named<'a> = (Cow<'a, str>, Node<'a>);
 
 type Children<'a> = Box<dyn Iterator<Item = Named<'a>> + 'a>;
 
-fn fixed<'a, const N: usize>(names: [(&'static str, Directory<'a>); N]) -> Children<'a> {
-    let each = names.into_iter();
-    Box::new(each.map(|(name, inner)| (Cow::Borrowed(name), Node::Directory(inner))))
+fn directories<'a, N: Into<Cow<'a, str>>>(
+    each: impl IntoIterator<Item = (N, Directory<'a>), IntoIter: 'a>,
+) -> Children<'a> {
+    let each = each.into_iter();
+    Box::new(each.map(|(name, directory)| (name.into(), Node::Directory(directory))))
 }
 
 fn leaves<'a, N: Into<Cow<'a, str>>>(
@@ -119,21 +121,23 @@ impl<'a> View<'a> {
         let image = self.settled();
         match directory {
             Directory::Root => self.root_children(),
-            Directory::Acls => fixed([("byId", Directory::AclsById)]),
+            Directory::Acls => directories([("byId", Directory::AclsById)]),
             Directory::AclsById => {
                 let acls = image.acls().by_id().iter();
                 leaves(acls.map(|(id, acl)| (ids::base64url(*id), Leaf::Acl(acl))))
             }
-            Directory::ClientQuotas => Box::new(image.quotas().iter().map(|(entity, values)| {
-                let name = names::quota_entity(entity);
-                (name.into(), Node::Directory(Directory::Quota(values)))
-            })),
-            Directory::Quota(values) => leaves(
-                values
-                    .iter()
-                    .map(|(key, value)| (&**key, Leaf::Quota(*value))),
-            ),
-            Directory::Cluster => fixed([
+            Directory::ClientQuotas => {
+                let entities = image.quotas().iter();
+                directories(entities.map(|(entity, values)| {
+                    let name = names::quota_entity(entity);
+                    (name, Directory::Quota(values))
+                }))
+            }
+            Directory::Quota(values) => {
+                let quotas = values.iter();
+                leaves(quotas.map(|(key, value)| (&**key, Leaf::Quota(*value))))
+            }
+            Directory::Cluster => directories([
                 ("brokers", Directory::Brokers),
                 ("controllers", Directory::Controllers),
             ]),
@@ -145,14 +149,14 @@ impl<'a> View<'a> {
                 let all = image.controllers().iter();
                 leaves(all.map(|(id, one)| (id.to_string(), Leaf::Controller(one))))
             }
-            Directory::Configs => Box::new(image.configs().map(|(kind, name, map)| {
+            Directory::Configs => directories(image.configs().map(|(kind, name, map)| {
                 let name = names::config_resource(kind, name);
-                (name.into(), Node::Directory(Directory::Config(kind, map)))
+                (name, Directory::Config(kind, map))
             })),
-            Directory::Config(kind, map) => leaves(
-                map.iter()
-                    .map(move |(key, value)| (key, Leaf::Config { kind, key, value })),
-            ),
+            Directory::Config(kind, map) => {
+                let configs = map.iter();
+                leaves(configs.map(move |(key, value)| (key, Leaf::Config { kind, key, value })))
+            }
             Directory::DelegationToken => {
                 let tokens = image.tokens().iter();
                 leaves(tokens.map(|(id, token)| (&**id, Leaf::Token(id, token))))
@@ -163,16 +167,29 @@ impl<'a> View<'a> {
                 let next = Leaf::Number(image.recorded_next_producer_id().unwrap_or(-1));
                 leaves(std::iter::once(("nextProducerId", next)))
             }
-            Directory::Scram => {
-                fixed(SCRAM_MECHANISMS.map(|(id, name)| (name, Directory::ScramMechanism(id))))
-            }
+            Directory::Scram => directories(
+                SCRAM_MECHANISMS.map(|(id, name)| (name, Directory::ScramMechanism(id))),
+            ),
             Directory::ScramMechanism(wanted) => {
                 let all = image.scram().iter();
                 let these = all.filter(move |((_, mechanism), _)| *mechanism == wanted);
                 leaves(these.map(|((user, _), credential)| (&**user, Leaf::Scram(credential))))
             }
-            Directory::Topics | Directory::TopicsById | Directory::TopicsByName => {
-                self.topics(directory)
+            Directory::Topics => directories([
+                ("byId", Directory::TopicsById),
+                ("byName", Directory::TopicsByName),
+            ]),
+            Directory::TopicsById => {
+                let mut topics: Vec<_> = image.topics_unordered().collect();
+                topics.sort_unstable_by_key(|topic| topic.id());
+                let topics = topics.into_iter();
+                directories(
+                    topics.map(|topic| (ids::base64url(topic.id()), Directory::Topic(topic))),
+                )
+            }
+            Directory::TopicsByName => {
+                let topics = image.topics();
+                directories(topics.map(|topic| (topic.name(), Directory::Topic(topic))))
             }
             Directory::Topic(topic) => topic_children(topic),
         }
@@ -181,7 +198,7 @@ impl<'a> View<'a> {
     fn root_children(self) -> Children<'a> {
         let provenance = Node::Leaf(Leaf::Provenance(self.provenance));
         let provenance = std::iter::once((Cow::Borrowed("provenance"), provenance));
-        let before = fixed([
+        let before = directories([
             ("acls", Directory::Acls),
             ("clientQuotas", Directory::ClientQuotas),
             ("cluster", Directory::Cluster),
@@ -190,7 +207,7 @@ impl<'a> View<'a> {
             ("features", Directory::Features),
             ("producerIds", Directory::ProducerIds),
         ]);
-        let after = fixed([("scram", Directory::Scram), ("topics", Directory::Topics)]);
+        let after = directories([("scram", Directory::Scram), ("topics", Directory::Topics)]);
         Box::new(before.chain(provenance).chain(after))
     }
 
@@ -207,30 +224,6 @@ impl<'a> View<'a> {
             others.map(|(name, level)| (names::finalized(name), Leaf::Number(level.into())));
         let version = std::iter::once(("metadataVersion".to_owned(), version));
         leaves(others.chain(version).chain(migration))
-    }
-
-    fn topics(self, directory: Directory<'a>) -> Children<'a> {
-        let image = self.settled();
-        if matches!(directory, Directory::TopicsByName) {
-            return Box::new(image.topics().map(|topic| {
-                (
-                    topic.name().into(),
-                    Node::Directory(Directory::Topic(topic)),
-                )
-            }));
-        }
-        if matches!(directory, Directory::TopicsById) {
-            let mut topics: Vec<_> = image.topics_unordered().collect();
-            topics.sort_unstable_by_key(|topic| topic.id());
-            return Box::new(topics.into_iter().map(|topic| {
-                let id = ids::base64url(topic.id());
-                (id.into(), Node::Directory(Directory::Topic(topic)))
-            }));
-        }
-        fixed([
-            ("byId", Directory::TopicsById),
-            ("byName", Directory::TopicsByName),
-        ])
     }
 
     /// The node with this name, found by key in directories that may be large.
@@ -263,7 +256,7 @@ impl<'a> View<'a> {
             Directory::Configs => {
                 let (kind, name) = names::parse_config_resource(name)?;
                 let name = name.to_owned();
-                let map = image.config(&kraftd_core::image::ConfigResource { kind, name })?;
+                let map = image.config(&ConfigResource { kind, name })?;
                 return Some(Node::Directory(Directory::Config(kind, map)));
             }
             Directory::TopicsByName => {
@@ -288,10 +281,8 @@ impl<'a> View<'a> {
     }
 
     fn walk(self, directory: Directory<'a>, name: &str) -> Option<Node<'a>> {
-        let mut children = self.children(directory);
-        children
-            .find(|(known, _)| known == name)
-            .map(|(_, node)| node)
+        let (_, node) = self.children(directory).find(|(known, _)| known == name)?;
+        Some(node)
     }
 
     /// The node that a selector refers to, and its path without a leading slash.
@@ -299,24 +290,27 @@ impl<'a> View<'a> {
     /// # Errors
     /// The first missing name, its directory, and similar names.
     pub fn find(self, selector: &str) -> Result<(String, Node<'a>), Unknown> {
-        let parts: Vec<&str> = selector
-            .split('/')
-            .filter(|part| !part.is_empty())
-            .collect();
+        let parts = Vec::from_iter(selector.split('/').filter(|part| !part.is_empty()));
         let parts = match parts[..] {
             ["image", ..] => parts[1..].to_vec(),
             ["brokers" | "controllers", ..] => [&["cluster"], &parts[..]].concat(),
             ["delegationTokens", ..] => [&["delegationToken"], &parts[1..]].concat(),
             _ => parts,
         };
-        let mut furthest = None;
+
+        let mut furthest = Furthest {
+            path: String::new(),
+            node: self.root(),
+            rest: parts.join("/"),
+        };
         let found = self.descend(String::new(), self.root(), &parts, &mut furthest);
         let found = found.or_else(|| {
+            // The selector may be the short form for a topic. An error names the path as typed.
             let name = parts.strip_prefix(&["topics"]).unwrap_or(&parts);
             let parts = [&["topics", "byName"], name].concat();
-            self.descend(String::new(), self.root(), &parts, &mut None)
+            self.descend(String::new(), self.root(), &parts, &mut furthest.clone())
         });
-        found.ok_or_else(|| self.unknown(selector, furthest))
+        found.ok_or_else(|| self.unknown(furthest))
     }
 
     /// Searches depth first; a name consists of one part or, if that leads to no node, of several.
@@ -325,18 +319,17 @@ impl<'a> View<'a> {
         path: String,
         node: Node<'a>,
         parts: &[&str],
-        furthest: &mut Option<Furthest<'a>>,
+        furthest: &mut Furthest<'a>,
     ) -> Option<(String, Node<'a>)> {
         if parts.is_empty() {
             return Some((path, node));
         }
-        let Node::Directory(directory) = node else {
-            note(furthest, path, None, parts);
-            return None;
-        };
+
         for taken in 1..=parts.len().min(NAME_PARTS_MAX) {
             let name = parts[..taken].join("/");
-            if let Some(child) = self.child(directory, &name) {
+            if let Node::Directory(directory) = node
+                && let Some(child) = self.child(directory, &name)
+            {
                 let below = if path.is_empty() {
                     name
                 } else {
@@ -348,32 +341,26 @@ impl<'a> View<'a> {
                 }
             }
         }
-        note(furthest, path, Some(directory), parts);
+
+        if path.len() > furthest.path.len() {
+            let rest = parts.join("/");
+            *furthest = Furthest { path, node, rest };
+        }
         None
     }
 
-    fn unknown(self, selector: &str, furthest: Option<Furthest<'a>>) -> Unknown {
-        let Some(furthest) = furthest else {
-            return Unknown::new(selector, String::new());
+    fn unknown(self, Furthest { path, node, rest }: Furthest<'a>) -> Unknown {
+        let (near, count) = match node {
+            Node::Directory(directory) => similar_names(&rest, self.children(directory)),
+            Node::Leaf(_) => (Vec::new(), 0),
         };
-        let Furthest {
+        Unknown {
+            name: rest,
             path,
-            directory,
-            rest,
-        } = furthest;
-        let mut unknown = Unknown::new(&rest, path);
-        match directory {
-            None => unknown.is_leaf = true,
-            Some(directory) => {
-                let mut nearest = Nearest::to(&rest);
-                for (name, _) in self.children(directory) {
-                    nearest.offer(&name);
-                }
-                unknown.count = nearest.count;
-                unknown.near = nearest.names();
-            }
+            is_leaf: matches!(node, Node::Leaf(_)),
+            near,
+            count,
         }
-        unknown
     }
 }
 
@@ -381,30 +368,12 @@ impl<'a> View<'a> {
 const NAME_PARTS_MAX: usize = 16;
 
 /// The deepest node that a selector reached.
+#[derive(Clone)]
 struct Furthest<'a> {
     path: String,
-    directory: Option<Directory<'a>>,
+    node: Node<'a>,
     /// The rest of the selector.
     rest: String,
-}
-
-fn note<'a>(
-    furthest: &mut Option<Furthest<'a>>,
-    path: String,
-    directory: Option<Directory<'a>>,
-    parts: &[&str],
-) {
-    if furthest
-        .as_ref()
-        .is_none_or(|known| path.len() > known.path.len())
-    {
-        let rest = parts.join("/");
-        *furthest = Some(Furthest {
-            path,
-            directory,
-            rest,
-        });
-    }
 }
 
 /// The name of the state of a migration in progress.
@@ -448,39 +417,19 @@ pub struct Unknown {
     pub count: usize,
 }
 
-impl Unknown {
-    fn new(name: &str, path: String) -> Self {
-        Self {
-            name: name.to_owned(),
-            path,
-            is_leaf: false,
-            near: Vec::new(),
-            count: 0,
-        }
-    }
-}
-
 impl fmt::Display for Unknown {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            name,
-            path,
-            near,
-            count,
-            ..
-        } = self;
-        let place = if path.is_empty() {
-            "the image".to_owned()
-        } else {
-            one_line(path)
+        let place = match self.path.as_str() {
+            "" => "the image".to_owned(),
+            path => one_line(path),
         };
 
-        write!(f, "{name:?} does not exist in {place}")?;
-        match (count, near.is_empty()) {
+        write!(f, "{:?} does not exist in {place}", self.name)?;
+        match (self.count, &self.near[..]) {
             _ if self.is_leaf => f.write_str(", which is a value"),
             (0, _) => f.write_str(", which is empty"),
-            (_, false) => write!(f, "; similar: {}", one_line(&near.join(", "))),
-            (_, true) => write!(f, ", nor a similar name ({})", counted(count, "entry")),
+            (count, []) => write!(f, ", nor a similar name ({})", counted(count, "entry")),
+            (_, near) => write!(f, "; similar: {}", one_line(&near.join(", "))),
         }
     }
 }
@@ -488,43 +437,28 @@ impl fmt::Display for Unknown {
 /// The maximum number of similar names in an error.
 const NEAR_MAX: usize = 3;
 
-/// Collects the names that are most similar to a wanted one.
-struct Nearest<'w> {
-    wanted: &'w str,
-    lower: String,
-    found: Vec<(usize, String)>,
-    count: usize,
-}
+/// The names of `children` that are most similar to the first part of `selector`, and the number of
+/// all children.
+fn similar_names(selector: &str, children: Children<'_>) -> (Vec<String>, usize) {
+    let wanted = selector.split('/').next().unwrap_or_default();
+    let distance_max = (wanted.chars().count() / 3).max(2);
+    let wanted = wanted.to_lowercase();
 
-impl<'w> Nearest<'w> {
-    fn to(wanted: &'w str) -> Self {
-        let wanted = wanted.split('/').next().unwrap_or_default();
-        Self {
-            wanted,
-            lower: wanted.to_lowercase(),
-            found: Vec::new(),
-            count: 0,
-        }
-    }
-
-    fn offer(&mut self, name: &str) {
-        self.count += 1;
-        let lower = name.to_lowercase();
-        let limit = (self.wanted.chars().count() / 3).max(2);
-        let contained = !self.lower.is_empty() && lower.contains(&self.lower);
-        let distance = if contained {
+    let mut nearest: Vec<(usize, String)> = Vec::new();
+    let mut count = 0;
+    for (name, _) in children {
+        count += 1;
+        let lowercase = name.to_lowercase();
+        let distance = if !wanted.is_empty() && lowercase.contains(&wanted) {
             Some(1)
         } else {
-            edit_distance(&self.lower, &lower, limit)
+            edit_distance(&wanted, &lowercase, distance_max)
         };
         if let Some(distance) = distance {
-            let at = self.found.partition_point(|(known, _)| *known <= distance);
-            self.found.insert(at, (distance, name.to_owned()));
-            self.found.truncate(NEAR_MAX);
+            let at = nearest.partition_point(|(known, _)| *known <= distance);
+            nearest.insert(at, (distance, name.into_owned()));
+            nearest.truncate(NEAR_MAX);
         }
     }
-
-    fn names(self) -> Vec<String> {
-        self.found.into_iter().map(|(_, name)| name).collect()
-    }
+    (nearest.into_iter().map(|(_, name)| name).collect(), count)
 }

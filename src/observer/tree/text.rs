@@ -3,8 +3,7 @@
 use std::fmt::Write as _;
 use std::io::{self, Write};
 
-use kraftd_core::image::BrokerPhase;
-use kraftd_core::image::{Acl, Broker, Endpoint, Partition};
+use kraftd_core::image::{Acl, Broker, BrokerPhase, Endpoint, Partition};
 use kraftd_core::types::{Offset, counted, ids};
 use serde_json::Value;
 
@@ -30,11 +29,16 @@ pub fn write(view: View<'_>, node: Node<'_>, out: &mut dyn Write) -> io::Result<
             write(view, Node::Directory(Directory::TopicsByName), out)
         }
         Node::Directory(directory) => {
-            let mut table = Table::new(header(directory));
+            let header = Vec::from_iter(header(directory).iter().map(ToString::to_string));
+            let mut rows = Vec::from_iter((!header.is_empty()).then_some(header));
             for child in view.children(directory) {
-                table.add(row(view, directory, child), out)?;
+                rows.push(row(view, directory, child));
+                if rows.len() >= BLOCK_ROWS {
+                    write_aligned(&rows, out)?;
+                    rows.clear();
+                }
             }
-            table.flush(out)
+            write_aligned(&rows, out)
         }
     }
 }
@@ -128,30 +132,23 @@ fn provenance(provenance: Provenance) -> String {
     if provenance.offset < Offset::ZERO {
         return "empty log".to_owned();
     }
-    let committed = provenance
-        .committed
-        .filter(|known| *known < provenance.offset);
-    let committed = committed.map(|known| format!(", committed at least up to {known}"));
-    format!(
-        "after offset {}, epoch {}, {}{}",
-        provenance.offset,
-        provenance.epoch,
-        iso_time(provenance.time),
-        committed.unwrap_or_default()
-    )
+    let (offset, epoch) = (provenance.offset, provenance.epoch);
+    let time = iso_time(provenance.time);
+    let mut text = format!("after offset {offset}, epoch {epoch}, {time}");
+    if let Some(known) = provenance.committed.filter(|known| *known < offset) {
+        let _ = write!(text, ", committed at least up to {known}");
+    }
+    text
 }
 
 fn acl_row(name: String, acl: &Acl) -> Vec<String> {
+    let resource_type = names::acl_resource_type(acl.resource_type);
     vec![
         name,
         one_line(&acl.principal),
         names::acl_permission(acl.permission_type),
         names::acl_operation(acl.operation),
-        format!(
-            "{} {}",
-            names::acl_resource_type(acl.resource_type),
-            one_line(&acl.resource_name)
-        ),
+        format!("{resource_type} {}", one_line(&acl.resource_name)),
         names::acl_pattern_type(acl.pattern_type),
         one_line(&acl.host),
     ]
@@ -169,14 +166,13 @@ fn broker_row(name: String, broker: &Broker) -> Vec<String> {
     if cordoned > 0 {
         let _ = write!(directories, ", {cordoned} cordoned");
     }
+
+    let rack = broker.rack.as_deref().unwrap_or("-");
     vec![
         name,
         state.to_owned(),
         broker.epoch.to_string(),
-        broker
-            .rack
-            .as_deref()
-            .map_or_else(|| "-".to_owned(), one_line),
+        one_line(rack),
         listeners(&broker.endpoints),
         directories,
     ]
@@ -246,18 +242,17 @@ fn summary(view: View<'_>, directory: Directory<'_>) -> String {
             }
         }
         Directory::Controllers => counted(image.controllers().len(), "controller"),
-        Directory::Configs => {
-            let resources = view.children(directory).count();
-            counted(resources, "resource")
-        }
+        Directory::Configs => counted(view.children(directory).count(), "resource"),
         Directory::DelegationToken => counted(image.tokens().len(), "token"),
         Directory::ProducerIds => format!("next {}", image.next_producer_id()),
         Directory::Scram => counted(image.scram().len(), "credential"),
-        Directory::Topics => format!(
-            "{}, {}",
-            counted(image.topic_count(), "topic"),
-            counted(image.partition_count(), "partition")
-        ),
+        Directory::Topics => {
+            let topics = counted(image.topic_count(), "topic");
+            format!(
+                "{topics}, {}",
+                counted(image.partition_count(), "partition")
+            )
+        }
         Directory::TopicsById | Directory::TopicsByName => counted(image.topic_count(), "topic"),
         Directory::ScramMechanism(_) => counted(view.children(directory).count(), "credential"),
         Directory::Root | Directory::Features | Directory::Quota(_) | Directory::Config(..) => {
@@ -274,57 +269,26 @@ fn summary(view: View<'_>, directory: Directory<'_>) -> String {
     }
 }
 
-/// Aligns rows in columns.
-struct Table {
-    header: &'static [&'static str],
-    rows: Vec<Vec<String>>,
-}
-
-impl Table {
-    fn new(header: &'static [&'static str]) -> Self {
-        let mut table = Self {
-            header,
-            rows: Vec::new(),
-        };
-        table.begin();
-        table
-    }
-
-    fn begin(&mut self) {
-        if !self.header.is_empty() {
-            let names = self.header.iter();
-            self.rows
-                .push(names.map(|name| (*name).to_owned()).collect());
-        }
-    }
-
-    fn add(&mut self, row: Vec<String>, out: &mut dyn Write) -> io::Result<()> {
-        self.rows.push(row);
-        if self.rows.len() >= BLOCK_ROWS {
-            self.flush(out)?;
-        }
-        Ok(())
-    }
-
-    fn flush(&mut self, out: &mut dyn Write) -> io::Result<()> {
-        let mut widths: Vec<usize> = Vec::new();
-        for row in &self.rows {
-            for (at, cell) in row.iter().enumerate().take(row.len().saturating_sub(1)) {
-                let width = cell.chars().count();
-                match widths.get_mut(at) {
-                    Some(known) => *known = (*known).max(width),
-                    None => widths.push(width),
-                }
+/// Writes rows with aligned columns. The last cell of a row does not widen its column.
+fn write_aligned(rows: &[Vec<String>], out: &mut dyn Write) -> io::Result<()> {
+    let mut widths: Vec<usize> = Vec::new();
+    for row in rows {
+        for (at, cell) in row.iter().enumerate().take(row.len().saturating_sub(1)) {
+            let width = cell.chars().count();
+            match widths.get_mut(at) {
+                Some(known) => *known = (*known).max(width),
+                None => widths.push(width),
             }
         }
-        for row in self.rows.drain(..) {
-            let mut line = String::new();
-            for (at, cell) in row.iter().enumerate() {
-                let width = widths.get(at).copied().unwrap_or(0);
-                let _ = write!(line, "{cell:width$}  ");
-            }
-            writeln!(out, "{}", line.trim_end())?;
-        }
-        Ok(())
     }
+
+    for row in rows {
+        let mut line = String::new();
+        for (at, cell) in row.iter().enumerate() {
+            let width = widths.get(at).copied().unwrap_or(0);
+            let _ = write!(line, "{cell:width$}  ");
+        }
+        writeln!(out, "{}", line.trim_end())?;
+    }
+    Ok(())
 }
