@@ -13,7 +13,7 @@ use kraftd_core::image::diff::{BrokerField, PartitionField};
 use kraftd_core::records::audit::Audit;
 use kraftd_core::records::comparison::Doubt;
 use kraftd_core::types::features::METADATA_VERSION;
-use kraftd_core::types::format::{count, examples, list};
+use kraftd_core::types::format::{count, examples, form, list};
 use kraftd_core::types::{Offset, OneLine, Timestamp, quote};
 use kraftd_diagnosis::Severity;
 
@@ -33,15 +33,16 @@ const SLICED_CHANGES_MIN: usize = 1_000;
 const PARTITION_KIND: &str = "partition";
 
 /// What a sentence starts with.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Subject {
+    #[default]
     None,
     Topic(String),
     Broker(i32),
 }
 
 /// A change in words, split so that a page can link the subject. It displays on one line.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sentence {
     pub subject: Subject,
     /// The words after the subject, with the space or colon that separates them from it.
@@ -104,12 +105,10 @@ pub fn is_noise(change: &Change) -> bool {
         Change::ProducerIds(_) => true,
         Change::Config(it) => it.kind == ConfigKind::WithTopic,
         // Every start of a broker reports that it has no cordoned directories.
-        Change::Broker(_, it) => it.both().is_some_and(|(a, b)| {
-            broker_fields(a, b) == [BrokerField::Cordoned]
-                && (
-                    a.cordoned_directories.as_deref(),
-                    b.cordoned_directories.as_deref(),
-                ) == (None, Some(&[]))
+        Change::Broker(_, states) => states.both().is_some_and(|(old, new)| {
+            broker_fields(old, new) == [BrokerField::Cordoned]
+                && old.cordoned_directories.is_none()
+                && new.cordoned_directories.as_ref().is_some_and(Vec::is_empty)
         }),
         Change::Partition(it) => {
             let is_minor = |it: &_| matches!(it, LeaderEpoch | PartitionEpoch | Directories);
@@ -130,7 +129,7 @@ fn precedes_effects(change: &Change) -> bool {
 }
 
 /// One cause with its effects.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Line {
     /// The offsets of the line's first and last change.
     pub first_offset: Offset,
@@ -199,7 +198,7 @@ impl<'a> Item<'a> {
 }
 
 /// A line that may get more effects.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Draft {
     line: Line,
     began: Timestamp,
@@ -226,26 +225,12 @@ impl Draft {
                 offset,
                 time,
                 kind: PARTITION_KIND,
-                sentence: Sentence {
-                    subject: Subject::None,
-                    rest: String::new(),
-                },
                 by: by.clone(),
-                unclean: 0,
-                lacks_requester: false,
-                harm: None,
-                change_count: 0,
-                brokers: BrokerIds::new(),
-                is_unknown: false,
+                ..Line::default()
             },
             began: time,
             may_continue: true,
-            effects: [0; EFFECTS.len()],
-            moved: BTreeSet::new(),
-            throttles: None,
-            rescues: None,
-            doubts: BTreeMap::new(),
-            emptied: Vec::new(),
+            ..Self::default()
         };
 
         match head {
@@ -274,9 +259,9 @@ impl Draft {
 
         let is_fencing = matches!(change, Broker(_, states)
             if states.both().is_some_and(|(old, new)| new.fenced && !old.fenced));
-        line.harm = line
-            .harm
-            .or_else(|| is_fencing.then_some(Severity::Degraded));
+        if is_fencing {
+            line.harm.get_or_insert(Severity::Degraded);
+        }
         self.may_continue = !line.has_cause() || precedes_effects(change);
 
         self.throttles = Throttles::of(change);
@@ -379,62 +364,57 @@ impl Draft {
 
     /// Notes what the sentence names of a change, beyond its count.
     fn add_details(&mut self, change: &PartitionChange, effect: Effect) {
+        let name = || format!("{}-{}", change.topic, change.index);
+
         self.line.unclean += usize::from(change.is_plainly_unclean());
         if let Some(rescue) = &change.rescue {
-            let first = || {
-                (
-                    0,
-                    format!("{}-{}: {}", change.topic, change.index, rescue.ends()),
-                )
-            };
+            let first = || (0, format!("{}: {}", name(), rescue.ends()));
             let (total, _) = self.rescues.get_or_insert_with(first);
             *total += 1;
         }
         if let Some(doubt) = change.doubt() {
-            let name = format!("{}-{}", change.topic, change.index);
-            self.doubts.entry(doubt).or_default().push(name);
+            self.doubts.entry(doubt).or_default().push(name());
         }
-        self.emptied.extend(
-            change
-                .is_emptied()
-                .then(|| format!("{}-{}", change.topic, change.index)),
-        );
+        if change.is_emptied() {
+            self.emptied.push(name());
+        }
         if effect.kind >= BEGAN || change.fields.contains(&PartitionField::Replicas) {
             self.moved.insert(change.topic.clone());
         }
     }
 
+    /// The effects so far, in words.
+    fn effect_list(&self) -> String {
+        let mut clauses = Vec::new();
+        for (total, (noun, verb)) in self.effects.into_iter().zip(EFFECTS) {
+            clauses.extend((total > 0).then(|| count(total, noun) + verb));
+        }
+
+        if self.line.unclean > 0 {
+            clauses.push(count(self.line.unclean, "unclean election"));
+        }
+        if let Some((total, first)) = &self.rescues {
+            let elections = count(total, "election");
+            let such_as = form(*total, "", "such as ");
+            clauses.push(format!(
+                "{elections} of a more complete replica ({such_as}{first})"
+            ));
+        }
+        for (doubt, names) in &self.doubts {
+            let names = examples(names, names.len());
+            clauses.push(format!("a possible loss in {names} ({})", doubt.clause()));
+        }
+        if !self.emptied.is_empty() {
+            let names = examples(&self.emptied, self.emptied.len());
+            clauses.push(names + " started empty, unless the partition's data was copied");
+        }
+        list(clauses)
+    }
+
     /// The line with the effects so far.
     fn line(&self) -> Line {
         let mut line = self.line.clone();
-
-        let counted = self.effects.iter().zip(EFFECTS).filter(|it| *it.0 > 0);
-        let counted = counted.map(|(total, (noun, verb))| count(total, noun) + verb);
-        let unclean = (line.unclean > 0).then(|| count(line.unclean, "unclean election"));
-        let rescues = self.rescues.as_ref().map(|(total, first)| match total {
-            1 => format!("1 election of a more complete replica ({first})"),
-            _ => format!(
-                "{} of a more complete replica (such as {first})",
-                count(total, "election")
-            ),
-        });
-        let emptied = (!self.emptied.is_empty()).then(|| {
-            format!(
-                "{} started empty, unless the partition's data was copied",
-                examples(&self.emptied, self.emptied.len())
-            )
-        });
-        let doubts = self.doubts.iter().map(|(doubt, names)| {
-            let names = examples(names, names.len());
-            format!("a possible loss in {names} ({})", doubt.clause())
-        });
-        let effects = list(
-            counted
-                .chain(unclean)
-                .chain(rescues)
-                .chain(doubts)
-                .chain(emptied),
-        );
+        let effects = self.effect_list();
 
         let sentence = &mut line.sentence;
         if let Some(throttles) = self.throttles.as_ref().filter(|it| it.changes > 1) {
@@ -499,20 +479,15 @@ impl Causes {
         batch: impl IntoIterator<Item = &'e Event>,
         counted: &'e [CountedChange],
     ) -> Vec<Line> {
-        let events = Vec::from_iter(batch.into_iter().filter(|event| !is_noise(&event.change)));
-        let mut items = Vec::from_iter(events.into_iter().map(Item::Event));
+        let events = batch.into_iter().filter(|event| !is_noise(&event.change));
+        let mut items = Vec::from_iter(events.map(Item::Event));
         items.extend(counted.iter().map(Item::Counted));
         items.sort_by_key(|item| item.origin().0);
 
-        let broker_changes = items
-            .iter()
-            .enumerate()
-            .filter_map(|(at, item)| match item {
-                Item::Event(event) if matches!(event.change, Change::Broker(..)) => {
-                    Some((at, *event))
-                }
-                _ => None,
-            });
+        let broker_changes = (0..).zip(&items).filter_map(|(at, &item)| match item {
+            Item::Event(event) if matches!(event.change, Change::Broker(..)) => Some((at, event)),
+            _ => None,
+        });
         let mut broker_changes = broker_changes.peekable();
         let mut previous = None;
         let mut open_cause = None;

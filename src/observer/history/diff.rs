@@ -4,6 +4,7 @@
 //! JSON it also has the values before and after; for an entry in both images only the fields that
 //! differ. A created or deleted topic is one difference, including its partitions.
 
+use std::convert::identity;
 use std::io::{self, Write};
 
 use kraftd_core::image::diff::{
@@ -59,15 +60,7 @@ impl Changes<'_> {
     }
 
     /// Writes one line per difference, with `+` for added, `-` for removed and `~` for changed, and
-    /// a summary.
-    ///
-    /// # Errors
-    /// If writing to `out` fails.
-    pub fn write_text(&self, out: &mut dyn Write) -> io::Result<()> {
-        self.write_text_of(None, out)
-    }
-
-    /// [`Self::write_text`] with only the changes of a topic, if one is named.
+    /// a summary. With a `topic`, only its changes count.
     ///
     /// # Errors
     /// If writing to `out` fails.
@@ -121,39 +114,46 @@ impl Changes<'_> {
         let after = self.after.0.without_open_transaction();
         let diff = before.diff(after);
 
-        let features = diff.features.iter();
-        let features = features.map(|it| Change::Feature(it.key.to_owned(), Pair::of(it, |it| it)));
-        let migration = diff.zk_migration.iter();
-        let brokers = diff.brokers.iter();
-        let controllers = diff.controllers.iter();
-        let quotas = diff.quotas.iter().map(|it| {
-            let entity = it.key.entity.clone();
-            let key = it.key.key.to_owned();
-            Change::Quota(entity, key, Pair::of(it, |it| it))
-        });
-        let ids = diff.next_producer_id.iter();
-        let acls = diff.acls.iter();
-        let scram = diff.scram.iter();
-        let tokens = diff.tokens.iter().map(|it| {
-            let values = self.masked(it, |token| Leaf::Token(it.key, token));
-            Change::Token(it.key.to_owned(), values)
-        });
-
-        features
-            .chain(migration.map(|it| Change::Migration(Pair::of(it, |it| it))))
-            .chain(brokers.map(|it| Change::Broker(it.key, Pair::of(it, Broker::clone).into())))
-            .chain(
-                controllers
-                    .map(|it| Change::Controller(it.key, Pair::of(it, Controller::clone).into())),
-            )
-            .chain(diff.topics.iter().flat_map(topic))
-            .chain(diff.configs.iter().map(|it| self.config(it, &diff)))
-            .chain(quotas)
-            .chain(ids.map(|it| Change::ProducerIds(Pair::of(it, |it| it))))
-            .chain(acls.map(|it| Change::Acl(it.key, Pair::of(it, Acl::clone).into())))
-            .chain(scram.map(|it| Change::Scram(it.key.clone(), self.masked(it, Leaf::Scram))))
-            .chain(tokens)
-            .try_for_each(sink)
+        for feature in &diff.features {
+            let levels = Pair::of(feature, identity);
+            sink(Change::Feature(feature.key.to_owned(), levels))?;
+        }
+        if let Some(migration) = &diff.zk_migration {
+            sink(Change::Migration(Pair::of(migration, identity)))?;
+        }
+        for broker in &diff.brokers {
+            let registrations = Pair::of(broker, Broker::clone);
+            sink(Change::Broker(broker.key, registrations.into()))?;
+        }
+        for controller in &diff.controllers {
+            let registrations = Pair::of(controller, Controller::clone);
+            sink(Change::Controller(controller.key, registrations.into()))?;
+        }
+        for change in diff.topics.iter().flat_map(topic) {
+            sink(change)?;
+        }
+        for config in &diff.configs {
+            sink(self.config(config, &diff))?;
+        }
+        for quota in &diff.quotas {
+            let (entity, key) = (quota.key.entity.clone(), quota.key.key.to_owned());
+            sink(Change::Quota(entity, key, Pair::of(quota, identity)))?;
+        }
+        if let Some(next_id) = &diff.next_producer_id {
+            sink(Change::ProducerIds(Pair::of(next_id, identity)))?;
+        }
+        for acl in &diff.acls {
+            sink(Change::Acl(acl.key, Pair::of(acl, Acl::clone).into()))?;
+        }
+        for credential in &diff.scram {
+            let values = self.masked(credential, Leaf::Scram);
+            sink(Change::Scram(credential.key.clone(), values))?;
+        }
+        for change in &diff.tokens {
+            let values = self.masked(change, |token| Leaf::Token(change.key, token));
+            sink(Change::Token(change.key.to_owned(), values))?;
+        }
+        Ok(())
     }
 
     /// The values of a credential or a token before and after, as JSON. Secrets are compared before
@@ -182,15 +182,12 @@ impl Changes<'_> {
             ConfigKind::Plain
         };
 
+        let name = name.to_owned();
+        let shown = |value: &str| if is_hidden { REDACTED } else { value }.to_owned();
         Change::Config(ConfigChange {
-            resource: ConfigResource {
-                kind,
-                name: name.to_owned(),
-            },
+            resource: ConfigResource { kind, name },
             key: key.to_owned(),
-            values: Pair::of(change, |it| {
-                if is_hidden { REDACTED } else { it }.to_owned()
-            }),
+            values: Pair::of(change, shown),
             kind: config_kind,
             topic_id: None,
         })
@@ -199,27 +196,29 @@ impl Changes<'_> {
 
 /// The creation or deletion of a topic, or else the changes of its partitions.
 fn topic(change: &TopicChange<'_>) -> impl Iterator<Item = Change> {
-    let kept = if change.kind() == TopicChangeKind::Changed {
-        change.after
-    } else {
-        None
+    let (whole, kept_id) = match (change.kind(), change.after) {
+        (TopicChangeKind::Changed, Some(kept)) => (None, Some(kept.id())),
+        _ => {
+            let before = change.before.map(Definition::of);
+            let after = change.after.map(Definition::of);
+            let definitions = Box::new(Pair { before, after });
+            (
+                Some(Change::Topic(change.name.to_owned(), definitions)),
+                None,
+            )
+        }
     };
-    let whole = kept.is_none().then(|| {
-        let [before, after] = [change.before, change.after].map(|it| it.map(Definition::of));
-        Change::Topic(change.name.to_owned(), Pair { before, after }.into())
-    });
 
-    let id = kept.map(|it| it.id());
-    let partitions = change.partitions.iter().map_while(move |it| {
-        let both = it.before.zip(it.after);
+    let partitions = change.partitions.iter().map_while(move |partition| {
+        let both = partition.before.zip(partition.after);
         Some(Change::Partition(Box::new(PartitionChange {
-            topic_id: id?,
+            topic_id: kept_id?,
             topic: change.name.to_owned(),
-            index: it.key,
-            values: Pair::of(it, Into::into),
-            fields: both.map_or_else(Vec::new, |(a, b)| PartitionField::between(a, b)),
+            index: partition.key,
+            values: Pair::of(partition, Into::into),
+            fields: both.map_or_else(Vec::new, |(old, new)| PartitionField::between(old, new)),
             is_unclean: both
-                .is_some_and(|(a, b)| a.is_unclean_election(b.leader(), b.recovering())),
+                .is_some_and(|(old, new)| old.is_unclean_election(new.leader(), new.recovering())),
             rescue: None,
             comparison: None,
         })))

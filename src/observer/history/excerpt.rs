@@ -49,11 +49,14 @@ fn present_config(image: &Image, set: &ConfigRecord) -> ConfigRecord {
     }
 }
 
+/// The entity whose quota a record changes.
+pub(super) fn quota_entity(record: &ClientQuotaRecord) -> QuotaEntity {
+    let parts = record.entity.iter();
+    QuotaEntity::from_iter(parts.map(|part| (part.entity_type.clone(), part.entity_name.clone())))
+}
+
 fn present_quota(image: &Image, set: &ClientQuotaRecord) -> Option<ClientQuotaRecord> {
-    let parts = set.entity.iter();
-    let entity: QuotaEntity = parts
-        .map(|part| (part.entity_type.clone(), part.entity_name.clone()))
-        .collect();
+    let entity = quota_entity(set);
     let value = image.quotas().get(&entity)?.get(&set.key)?;
     Some(quota_record(&entity, &set.key, Some(*value)))
 }

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use kraftd_core::disk::control;
 use kraftd_core::image::replayer::{Admission, BadRecord, OnFault, Replayer, Visitor};
 use kraftd_core::image::{Acl, Acls, Image, configs};
 use kraftd_core::raft::ControlRecord;
@@ -67,7 +68,7 @@ impl Event {
                 json!({"principal": it.principal, "address": it.address, "request": it.request})
             });
             let parts = [at, self.change.json(), by.unwrap_or_default()].into_iter();
-            let keys = parts.flat_map(|it| match it {
+            let keys = parts.flat_map(|part| match part {
                 Value::Object(keys) => keys,
                 _ => serde_json::Map::new(),
             });
@@ -236,12 +237,8 @@ impl Feed {
             let is_known = compares && self.end() == first;
             events.push(Event::new(at, Change::Gap(first, last, is_known)));
             if is_known {
-                compare(
-                    (self.image(), &image),
-                    &image,
-                    self.show_secrets,
-                    |difference| events.push(Event::new(at, difference)),
-                );
+                let add = |difference| events.push(Event::new(at, difference));
+                compare((self.image(), &image), &image, self.show_secrets, add);
             }
         }
 
@@ -408,10 +405,8 @@ impl<V> Collector<'_, V> {
     /// batch.
     fn finish(mut self, image: &Image) -> (Vec<Event>, Vec<CountedChange>) {
         if self.batch.is_control() {
-            for (offset, record) in
-                kraftd_core::disk::control::fetched(self.batch).unwrap_or_default()
-            {
-                self.events.push(control(self.at(offset), record));
+            for (offset, record) in control::fetched(self.batch).unwrap_or_default() {
+                self.events.push(control_event(self.at(offset), record));
             }
         }
         self.close_group(image);
@@ -555,7 +550,7 @@ pub(in crate::observer) fn is_needed(topic: Option<&str>, image: &Image, record:
     }
 }
 
-fn control(at: Provenance, record: ControlRecord) -> Event {
+fn control_event(at: Provenance, record: ControlRecord) -> Event {
     let change = match record {
         ControlRecord::LeaderChange { leader, .. } => Change::Leader(leader, at.epoch),
         ControlRecord::KraftVersion(level) => Change::KraftVersion(level),

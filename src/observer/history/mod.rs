@@ -8,7 +8,7 @@
 //! | turn a committed batch into events | `feed.rs` | `apply` |
 //! | copy only the entry that a record changes | `excerpt.rs` | `excerpt` |
 //! | give events only to the last of many records | `surplus.rs` | `of` |
-//! | write the differences between two images | `diff.rs` | `write_text` |
+//! | write the differences between two images | `diff.rs` | `write_text_of` |
 //! | put a change into words | `change/words.rs` | `text` |
 //! | select events by topic, broker and kind | `filter.rs` | `accepts` |
 //! | sum up the events of one cause in one line | `causes.rs` | `lines` |

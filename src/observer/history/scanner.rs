@@ -6,16 +6,16 @@
 
 use std::sync::Arc;
 
-use kraftd_core::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
+use kraftd_core::image::{Acl, ConfigResource, Image, configs};
 use kraftd_core::records::{
     AccessControlEntryRecord, ClientQuotaRecord, ConfigRecord, Record, UserScramCredentialRecord,
 };
 use kraftd_core::types::{Offset, Timestamp, Uuid};
 use kraftd_shell::storage::reader::{Replay, ReplayedRecord};
-use serde_json::Value;
 
 use super::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
 use super::client_events::{ACL_DENY, ChangeLog, LARGE_TOPIC_PARTITIONS, WINDOW_MS};
+use super::excerpt::quota_entity;
 use super::feed::{Event, is_first_acl};
 use super::filter::is_bookkeeping;
 use crate::observer::tree::Provenance;
@@ -86,10 +86,7 @@ impl Creation {
             offset: Offset(self.position.offset.0 + topic.partition_count() as i64),
             ..self.position
         };
-        let values = Pair {
-            before: None,
-            after: Some(Definition::outline(topic)),
-        };
+        let values = Pair::new(None, Some(Definition::outline(topic)));
         let change = Change::Topic(topic.name().to_owned(), Box::new(values));
         Some(Event::new(position, change))
     }
@@ -249,25 +246,22 @@ fn change_of(image: &Image, record: &Record) -> Option<Change> {
             let mut excerpt = Image::empty();
             excerpt.replay(record, Offset::ZERO).ok()?;
             let acl = excerpt.acls().by_id().get(&added.id)?;
-            let values = Pair {
-                before: None,
-                after: Some(acl.as_ref().clone()),
-            };
+            let values = Pair::new(None, Some(acl.as_ref().clone()));
             Some(Change::Acl(added.id, Box::new(values)))
         }
         Record::RemoveAccessControlEntry(removed) => {
             let acl = image.acls().by_id().get(&removed.id)?;
-            let values = removal(acl.as_ref().clone());
+            let values = Pair::new(Some(acl.as_ref().clone()), None);
             Some(Change::Acl(removed.id, Box::new(values)))
         }
         Record::RemoveTopic(removed) => {
             let topic = image.topic_by_id(removed.topic_id)?;
-            let values = removal(Definition::outline(topic));
+            let values = Pair::new(Some(Definition::outline(topic)), None);
             Some(Change::Topic(topic.name().to_owned(), Box::new(values)))
         }
         Record::RemoveUserScramCredential(removed) => {
             let key = (removed.name.clone(), removed.mechanism);
-            Some(Change::Scram(key, removal(Value::from(REDACTED))))
+            Some(Change::Scram(key, Pair::new(Some(REDACTED.into()), None)))
         }
         Record::UserScramCredential(credential) => scram_change(image, credential),
         Record::Config(config) => config_change(image, config),
@@ -284,13 +278,6 @@ fn change_of(image: &Image, record: &Record) -> Option<Change> {
     }
 }
 
-const fn removal<T>(old: T) -> Pair<T> {
-    Pair {
-        before: Some(old),
-        after: None,
-    }
-}
-
 fn scram_change(image: &Image, record: &UserScramCredentialRecord) -> Option<Change> {
     let key = (record.name.clone(), record.mechanism);
     let old = image.scram().get(&key)?;
@@ -300,10 +287,7 @@ fn scram_change(image: &Image, record: &UserScramCredentialRecord) -> Option<Cha
         return None;
     }
 
-    let values = Pair {
-        before: Some(Value::from(REDACTED)),
-        after: Some(Value::from(REDACTED)),
-    };
+    let values = Pair::new(Some(REDACTED.into()), Some(REDACTED.into()));
     Some(Change::Scram(key, values))
 }
 
@@ -322,9 +306,8 @@ fn config_change(image: &Image, record: &ConfigRecord) -> Option<Change> {
         kind: record.resource_type,
         name: record.resource_name.clone(),
     };
-    let old = image
-        .config(&resource)
-        .and_then(|all| all.get(&record.name));
+    let present = image.config(&resource);
+    let old = present.and_then(|all| all.get(&record.name));
     let new = record.value.as_deref();
     if old == new {
         return None;
@@ -342,29 +325,18 @@ fn config_change(image: &Image, record: &ConfigRecord) -> Option<Change> {
     Some(Change::Config(ConfigChange {
         resource,
         key: record.name.clone(),
-        values: Pair {
-            before: old.map(shown),
-            after: new.map(shown),
-        },
+        values: Pair::new(old.map(shown), new.map(shown)),
         kind,
         topic_id,
     }))
 }
 
 fn quota_change(image: &Image, record: &ClientQuotaRecord) -> Option<Change> {
-    let entity: QuotaEntity = record
-        .entity
-        .iter()
-        .map(|part| (part.entity_type.clone(), part.entity_name.clone()))
-        .collect();
-
+    let entity = quota_entity(record);
     let quotas = image.quotas().get(&entity);
     let before = quotas.and_then(|all| all.get(&record.key)).copied();
     let after = (!record.remove).then_some(record.value);
-    if before == after {
-        return None;
-    }
 
     let values = Pair { before, after };
-    Some(Change::Quota(entity, record.key.clone(), values))
+    (before != after).then(|| Change::Quota(entity, record.key.clone(), values))
 }

@@ -8,7 +8,7 @@ use kraftd_diagnosis::{THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
 
 use super::change::{Change, ConfigKind};
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Throttles {
     pub(super) are_set: bool,
     pub(super) changes: usize,
@@ -21,32 +21,27 @@ impl Throttles {
     /// The throttle that a change sets or removes. `None` unless it changes a throttle of one
     /// broker or topic.
     pub(super) fn of(change: &Change) -> Option<Self> {
-        let Change::Config(it) = change else {
+        let Change::Config(config) = change else {
             return None;
         };
 
-        let is_rate = THROTTLE_RATE_KEYS.contains(&&*it.key);
-        let is_replica_list = THROTTLED_REPLICAS_KEYS.contains(&&*it.key);
-        let broker = if is_rate { change.broker() } else { None };
-        let topic = if is_replica_list {
-            change.topic()
-        } else {
-            None
-        };
-        let shows_rate = broker.is_some() && it.kind == ConfigKind::Plain;
-        let rate = if shows_rate {
-            it.values.after.as_deref()
-        } else {
-            None
-        };
-
-        (broker.is_some() || topic.is_some()).then(|| Self {
-            are_set: it.values.after.is_some(),
+        let mut throttles = Self {
+            are_set: config.values.after.is_some(),
             changes: 1,
-            brokers: BTreeSet::from_iter(broker),
-            topics: BTreeSet::from_iter(topic.map(str::to_owned)),
-            rates: BTreeSet::from_iter(rate.map(quote)),
-        })
+            ..Self::default()
+        };
+        if THROTTLE_RATE_KEYS.contains(&&*config.key) {
+            throttles.brokers.insert(change.broker()?);
+            if config.kind == ConfigKind::Plain {
+                let rate = config.values.after.as_deref();
+                throttles.rates.extend(rate.map(quote));
+            }
+        } else if THROTTLED_REPLICAS_KEYS.contains(&&*config.key) {
+            throttles.topics.insert(change.topic()?.to_owned());
+        } else {
+            return None;
+        }
+        Some(throttles)
     }
 
     pub(super) fn add(&mut self, other: Self) {

@@ -59,9 +59,7 @@ impl Definition {
     pub(in crate::observer::history) fn of(topic: TopicRef<'_>) -> Self {
         let mut assignment = String::new();
         let mut counts = BTreeSet::new();
-        let mut brokers = BTreeSet::new();
         for (_, partition) in topic.partitions() {
-            brokers.extend(partition.replicas());
             let replicas = partition.replicas().iter();
             let replicas = replicas.filter(|id| !partition.adding().contains(id));
             counts.insert(replicas.clone().count());
@@ -73,21 +71,19 @@ impl Definition {
         let is_usable = counts.len() == 1 && assignment.len() <= ASSIGNMENT_BYTES_MAX;
         assignment.pop();
 
-        let set = topic.config().into_iter();
-        let set = set.flat_map(|map| map.iter());
-        let keys = set.clone().map(|it| it.0);
-        let unknown = keys.filter(|key| is_secret_config(configs::TOPIC, key));
-        let set = set.filter(|(key, _)| !is_secret_config(configs::TOPIC, key));
+        let all = topic.config().into_iter().flat_map(|map| map.iter());
+        let (unknown, known): (Vec<_>, Vec<_>) = all
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .partition(|(key, _)| is_secret_config(configs::TOPIC, key));
 
+        let mut partitions = topic.partitions();
         Self {
-            id: topic.id(),
-            brokers,
-            unknown_keys: unknown.map(str::to_owned).collect(),
-            was_moving: topic.partitions().any(|(_, it)| it.reassigning()),
-            partitions: topic.partition_count(),
+            was_moving: partitions.any(|(_, partition)| partition.reassigning()),
             replicas: counts.last().copied().unwrap_or(0),
             assignment: is_usable.then_some(assignment),
-            configs: Vec::from_iter(set.map(|(key, value)| (key.to_owned(), value.to_owned()))),
+            configs: known,
+            unknown_keys: unknown.into_iter().map(|(key, _)| key).collect(),
+            ..Self::outline(topic)
         }
     }
 }

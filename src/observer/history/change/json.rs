@@ -111,14 +111,13 @@ impl Change {
         let values = self.values().map(Option::unwrap_or_default);
         let mut fields = json!({"change": verb(&values), "type": self.kind(), "path": self.path()});
         [fields["before"], fields["after"]] = values;
-        if let Some(rescue) = self.partition().and_then(|change| change.rescue.as_ref()) {
+
+        let partition = self.partition();
+        if let Some(rescue) = partition.and_then(|change| change.rescue.as_ref()) {
             fields["rescue"] = rescue.json();
         }
-        if let Some(ended) = self
-            .partition()
-            .and_then(|change| change.comparison.as_ref())
-        {
-            fields["comparison"] = ended.json();
+        if let Some(comparison) = partition.and_then(|change| change.comparison.as_ref()) {
+            fields["comparison"] = comparison.json();
         }
         fields
     }

@@ -34,10 +34,12 @@ pub struct Pair<T> {
 }
 
 impl<T> Pair<T> {
-    pub(super) fn of<K, V: Copy>(change: &diff::Change<K, V>, own: impl Fn(V) -> T) -> Self {
-        let before = change.before.map(&own);
-        let after = change.after.map(&own);
+    pub(super) const fn new(before: Option<T>, after: Option<T>) -> Self {
         Self { before, after }
+    }
+
+    pub(super) fn of<K, V: Copy>(change: &diff::Change<K, V>, own: impl Fn(V) -> T) -> Self {
+        Self::new(change.before.map(&own), change.after.map(&own))
     }
 
     pub fn map<'a, U>(&'a self, convert: impl Fn(&'a T) -> U) -> [Option<U>; 2] {

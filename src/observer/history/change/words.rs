@@ -186,12 +186,9 @@ fn uuids(ids: &[Uuid]) -> String {
 }
 
 fn full_topic(pair: &Pair<Definition>) -> String {
-    let size = |it: &Definition| {
-        format!(
-            "{}, id {}",
-            counted(it.partitions, "partition"),
-            base64url(it.id)
-        )
+    let size = |topic: &Definition| {
+        let partitions = counted(topic.partitions, "partition");
+        format!("{partitions}, id {}", base64url(topic.id))
     };
     match pair.map(size) {
         [Some(old), Some(new)] => format!("deleted and created again: {old} -> {new}"),
@@ -226,10 +223,8 @@ fn whole_partition(change: &PartitionChange) -> String {
 fn election(change: &PartitionChange) -> String {
     let kind = match &change.rescue {
         Some(rescue) if rescue.is_unclean => {
-            format!(
-                " in an unclean election, as the more complete replica ({})",
-                rescue.ends()
-            )
+            let ends = rescue.ends();
+            format!(" in an unclean election, as the more complete replica ({ends})")
         }
         Some(rescue) => format!(" as the more complete replica ({})", rescue.ends()),
         None if change.is_unclean => " in an unclean election".to_owned(),
@@ -322,10 +317,9 @@ const FEATURES: &str = "supported features changed";
 fn changed_broker(a: &Broker, b: &Broker, is_full: bool) -> Vec<String> {
     use BrokerField as F;
     let rack = |broker: &Broker| broker.rack.clone().unwrap_or_else(|| "none".to_owned());
-    let cordoned = |it: &Broker| {
-        it.cordoned_directories
-            .as_deref()
-            .map_or_else(|| "unknown".into(), uuids)
+    let cordoned = |broker: &Broker| match &broker.cordoned_directories {
+        Some(directories) => uuids(directories),
+        None => "unknown".to_owned(),
     };
     let mut fields = broker_fields(a, b);
     fields.retain(|it| is_full || *it != F::Incarnation);

@@ -157,7 +157,7 @@ fn changes<'a>(before: &'a Image, after: &'a Image) -> Changes<'a> {
 
 fn text(changes: Changes<'_>) -> String {
     let mut out = Vec::new();
-    changes.write_text(&mut out).unwrap();
+    changes.write_text_of(None, &mut out).unwrap();
     String::from_utf8(out).unwrap()
 }
 

@@ -66,19 +66,15 @@ fn interim_step<'e>(
     } else {
         None
     };
-    let value = defaults
-        .effect_of(now, edit)
-        .safe_longer_limit(coming_default)?;
+    let effect = defaults.effect_of(now, edit);
+    let value = effect.safe_longer_limit(coming_default)?;
 
     let mut notes = vec![PURPOSE.to_owned()];
     if value == UNLIMITED {
         notes.push(NO_LIMIT.to_owned());
     }
-    let action = Action::SetConfig(
-        edit.resource.clone(),
-        edit.key.to_owned(),
-        value.to_string(),
-    );
+    let resource = edit.resource.clone();
+    let action = Action::SetConfig(resource, edit.key.to_owned(), value.to_string());
     Some(Step {
         event: step.event,
         remedies: vec![action.into()],

@@ -20,11 +20,8 @@ pub(super) fn mark(now: &Acls, steps: &mut [Step<'_>]) {
     // Many ACLs can have one resource, so each resource is searched once.
     let mut is_listed_by_resource = HashMap::new();
     let mut stays_listed = |acl: &Acl| {
-        let resource = (
-            acl.resource_type,
-            acl.pattern_type,
-            acl.resource_name.clone(),
-        );
+        let name = acl.resource_name.clone();
+        let resource = (acl.resource_type, acl.pattern_type, name);
         *is_listed_by_resource.entry(resource).or_insert_with(|| {
             let mut others = now.matching(acl.resource_type, &acl.resource_name);
             others.any(|other| other.covers(acl) && !removed.contains(other))
@@ -32,18 +29,16 @@ pub(super) fn mark(now: &Acls, steps: &mut [Step<'_>]) {
     };
 
     for step in steps {
-        let harm = step
-            .remedies
-            .iter()
-            .find_map(|remedy| match &remedy.action {
-                Action::RemoveAcl(acl) if !stays_listed(acl) => {
-                    Some("a resource that loses its last ACL is open to every user")
-                }
-                Action::AddAcl(acl) if !stays_listed(acl) => {
-                    Some("the first ACL on a resource locks all other users out")
-                }
-                _ => None,
-            });
+        let mut actions = step.remedies.iter().map(|remedy| &remedy.action);
+        let harm = actions.find_map(|action| match action {
+            Action::RemoveAcl(acl) if !stays_listed(acl) => {
+                Some("a resource that loses its last ACL is open to every user")
+            }
+            Action::AddAcl(acl) if !stays_listed(acl) => {
+                Some("the first ACL on a resource locks all other users out")
+            }
+            _ => None,
+        });
         if let Some(harm) = harm {
             step.require_consent(&format!(
                 "If a node has allow.everyone.if.no.acl.found=true, {harm}."

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, HashMap};
 use kraftd_core::controller::RECORDS_PER_OPERATION_MAX;
 use kraftd_core::controller::configs::own;
 use kraftd_core::controller::configs::releases::is_settable;
-use kraftd_core::image::{Acl, ConfigResource, Image, QuotaEntity, TopicRef, configs};
+use kraftd_core::image::{Acl, Broker, ConfigResource, Image, QuotaEntity, TopicRef, configs};
 use kraftd_core::keys::MIN_ISR;
 use kraftd_core::types::features::ELR_VERSION;
 use kraftd_core::types::{NodeId, Uuid, quote};
@@ -72,44 +72,36 @@ pub fn steps<'e>(
     events.retain(|it| !passing.has(&it.change) || is_deletion(&it.change));
 
     let at = Bootstrap::for_script(now);
-    let step = |event: &'e Event| {
-        let mut remedies = Vec::new();
-        let mut notes = Vec::new();
-        if passing.has(&event.change) {
-            let note = "Not undone: the topic was also created within the listed changes; use \
-                --topic to get the command that recreates it.";
-            notes.push(note.to_owned());
-            return Step {
-                event,
-                remedies,
-                notes,
-                is_interim: false,
-                needs_consent: false,
-                at,
-            };
-        }
-
-        for action in state.undo(&event.change, &mut notes) {
-            let remedy = action.map(Remedy::from);
-            match remedy.and_then(|it| it.commands(at).map(|_| it)) {
-                Ok(remedy) => remedies.push(remedy),
-                Err(why) => notes.push(format!("Cannot be restored: {why}.")),
-            }
-        }
-        Step {
+    let step_of = |event: &'e Event| {
+        let mut step = Step {
             event,
-            remedies,
-            notes,
+            remedies: Vec::new(),
+            notes: Vec::new(),
             is_interim: false,
             needs_consent: false,
             at,
+        };
+        if passing.has(&event.change) {
+            let note = "Not undone: the topic was also created within the listed changes; use \
+                --topic to get the command that recreates it.";
+            step.notes.push(note.to_owned());
+            return step;
         }
+
+        for action in state.undo(&event.change, &mut step.notes) {
+            let remedy = action.map(Remedy::from);
+            match remedy.and_then(|remedy| remedy.commands(at).map(|_| remedy)) {
+                Ok(remedy) => step.remedies.push(remedy),
+                Err(why) => step.notes.push(format!("Cannot be restored: {why}.")),
+            }
+        }
+        step
     };
 
-    let mut steps = net::of(events.into_iter().map(step).collect());
-    steps
-        .iter_mut()
-        .for_each(|it| risk::mark(now, defaults, it));
+    let mut steps = net::of(events.into_iter().map(step_of).collect());
+    for step in &mut steps {
+        risk::mark(now, defaults, step);
+    }
     steps = interim::add(now, defaults, steps);
     if let Some(topic) = topic {
         confine(&mut steps, topic);
@@ -131,10 +123,9 @@ fn confine(steps: &mut [Step<'_>], topic: &str) {
             && acls.iter().any(is_wider)
         {
             step.remedies.clear();
-            step.notes = vec![
-                "Not undone: the ACL matches other topics too; use --type acl without --topic."
-                    .to_owned(),
-            ];
+            let note =
+                "Not undone: the ACL matches other topics too; use --type acl without --topic.";
+            step.notes = vec![note.to_owned()];
         }
     }
 }
@@ -214,15 +205,12 @@ impl<'e> State<'_, 'e> {
         let obstacle = self.why_not_assigned(definition);
         let needed = definition.replicas;
         let brokers = self.now.brokers().values();
-        let mut usable = brokers.filter(|it| it.has_uncordoned_dir());
-        let total = usable.clone().count();
-        if total < needed {
-            return Err(NotUndone::TooFewBrokers {
-                needed,
-                usable: total,
-            });
+        let mut uncordoned = brokers.filter(|broker| broker.has_uncordoned_dir());
+        let usable = uncordoned.clone().count();
+        if usable < needed {
+            return Err(NotUndone::TooFewBrokers { needed, usable });
         }
-        if !usable.any(|it| it.is_active()) {
+        if !uncordoned.any(|broker| broker.is_active()) {
             return Err(NotUndone::NoActiveBroker);
         }
         if 1 + definition.configs.len() + definition.partitions > RECORDS_PER_OPERATION_MAX {
@@ -237,11 +225,9 @@ impl<'e> State<'_, 'e> {
 
         notes.push("The topic will be empty: its messages do not come back.".to_owned());
         if definition.was_moving {
-            notes.push(
-                "The topic was being reassigned: it gets its original replicas, perhaps in another \
-                 order."
-                    .to_owned(),
-            );
+            let note = "The topic was being reassigned: it gets its original replicas, perhaps in \
+                another order.";
+            notes.push(note.to_owned());
         }
         notes.extend(obstacle.map(|why| format!("The assignment is not restored: {why}.")));
 
@@ -291,11 +277,10 @@ impl<'e> State<'_, 'e> {
         };
         let broker = |id: &str| self.now.broker(NodeId(id.parse().ok()?));
         let is_valid = |list: &str| {
-            let mut brokers = list.split(':').map(broker);
-            brokers
-                .clone()
-                .all(|it| it.is_some_and(|it| it.has_uncordoned_dir()))
-                && brokers.any(|it| it.is_some_and(|it| it.is_active()))
+            let brokers = list.split(':').map(broker);
+            let is_usable =
+                |broker: Option<&Broker>| broker.is_some_and(Broker::has_uncordoned_dir);
+            brokers.clone().all(is_usable) && brokers.flatten().any(Broker::is_active)
         };
         let why = "some of its brokers are unregistered, cordoned or down";
         (!assignment.split(',').all(is_valid)).then_some(why)
@@ -356,9 +341,8 @@ impl<'e> State<'_, 'e> {
         let would_clear = if resource.kind == configs::TOPIC {
             self.now.topic_by_name(&resource.name).is_some_and(has_elr)
         } else {
-            *self
-                .has_any_elr
-                .get_or_init(|| self.now.topics_unordered().any(has_elr))
+            let search = || self.now.topics_unordered().any(has_elr);
+            *self.has_any_elr.get_or_init(search)
         };
         if would_clear {
             return Err(NotUndone::WouldClearElr);

@@ -67,12 +67,10 @@ impl Passing {
 pub(super) fn of(steps: Vec<Step<'_>>) -> Vec<Step<'_>> {
     let mut ends = HashMap::new();
     let mut is_kept = vec![true; steps.len()];
-    for (at, step) in steps
-        .iter()
-        .enumerate()
-        .filter(|it| !it.1.remedies.is_empty())
-    {
-        if let Some((entry, [before, after])) = entry(&step.event.change) {
+    for (at, step) in steps.iter().enumerate() {
+        if !step.remedies.is_empty()
+            && let Some((entry, [before, after])) = entry(&step.event.change)
+        {
             let (present, last) = ends.entry(entry).or_insert((after, at));
             is_kept[std::mem::replace(last, at)] = false;
             is_kept[at] = before != *present;
@@ -104,24 +102,18 @@ fn create_with_old_values(steps: &mut Vec<Step<'_>>) {
         };
 
         // `--config` cannot set every value.
-        is_kept[at] = value
-            .as_deref()
-            .is_some_and(|it| !is_plain_config_value(it));
-        steps[creation]
-            .remedies
-            .retain_mut(|remedy| match &mut remedy.action {
-                Action::CreateTopic { configs, .. } => {
-                    configs.retain(|it| it.0 != key);
-                    configs.extend(
-                        value
-                            .clone()
-                            .filter(|it| is_plain_config_value(it))
-                            .map(|it| (key.clone(), it)),
-                    );
-                    true
-                }
-                other => !matches!(other, Action::SetConfig(_, own, _) if *own == key),
-            });
+        let plain_value = value.as_ref().filter(|value| is_plain_config_value(value));
+        is_kept[at] = value.is_some() && plain_value.is_none();
+
+        let remedies = &mut steps[creation].remedies;
+        remedies.retain_mut(|remedy| match &mut remedy.action {
+            Action::CreateTopic { configs, .. } => {
+                configs.retain(|(known, _)| *known != key);
+                configs.extend(plain_value.map(|value| (key.clone(), value.clone())));
+                true
+            }
+            other => !matches!(other, Action::SetConfig(_, known, _) if *known == key),
+        });
     }
 
     let mut is_kept = is_kept.into_iter();

@@ -65,10 +65,8 @@ fn turn(now: &Image, step: &Step<'_>) -> Turn {
     let present = value(&change.resource, &change.key);
     let old = change.values.before.as_deref();
 
-    let is_comment = step
-        .remedies
-        .iter()
-        .any(|own| own.may_lose != MayLose::Nothing);
+    let mut remedies = step.remedies.iter();
+    let is_comment = remedies.any(|remedy| remedy.may_lose != MayLose::Nothing);
     if !is_comment || !may_erase(&change.key, present, old) {
         return Turn::Harmless;
     }
