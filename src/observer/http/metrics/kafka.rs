@@ -10,12 +10,9 @@ pub(super) fn write(out: &mut Text, metrics: &[Metric<'_>]) {
     out.prefix = "";
     for metric in metrics {
         let name = metric_name(&metric.mbean);
-        let labels = labels(&metric.mbean);
-        let labels = Vec::from_iter(
-            labels
-                .iter()
-                .map(|(key, value)| (&**key, value as &dyn Display)),
-        );
+        let owned_labels = labels(&metric.mbean);
+        let labels = owned_labels.iter();
+        let labels = Vec::from_iter(labels.map(|(key, value)| (&**key, value as &dyn Display)));
 
         match &metric.reading {
             Reading::Gauge(value) => out.metric(&name, metric.help).sample("", &labels, value),

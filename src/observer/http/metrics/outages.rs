@@ -6,7 +6,7 @@ use kraftd_core::types::protection::{Force, Protection};
 use kraftd_diagnosis::facts::meter::Urgency as _;
 use kraftd_diagnosis::{Check, Finding};
 
-use super::text::Text;
+use super::text::{Labels, Text};
 use crate::observer::http::facts::Facts;
 
 /// The maximum number of series of the metric `culprits` for one check.
@@ -16,11 +16,8 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
     culprits(out, findings);
 
     let cluster = &facts.seen.cluster;
-    let level = facts
-        .seen
-        .cluster
-        .quorum
-        .disk_warn_percent(&facts.seen.metadata.image);
+    let metadata = &facts.seen.metadata;
+    let level = cluster.quorum.disk_warn_percent(&metadata.image);
     let mut used = BTreeMap::new();
     let mut full = BTreeMap::new();
     let mut left = BTreeMap::new();
@@ -39,25 +36,19 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
         }
     }
 
-    out.metric(
-        "broker_disk_used_ratio",
-        "Usage of the broker's fullest volume",
-    )
-    .by("broker", used);
-    out.metric(
-        "broker_disk_full_seconds",
-        "Estimated time until a volume is full",
-    )
-    .by("broker", full);
-    out.metric(
-        "broker_catch_up_seconds",
-        "Estimated time until the broker's replicas are in sync",
-    )
-    .by("broker", left);
+    let help = "Usage of the broker's fullest volume";
+    out.metric("broker_disk_used_ratio", help)
+        .by("broker", used);
+    let help = "Estimated time until a volume is full";
+    out.metric("broker_disk_full_seconds", help)
+        .by("broker", full);
+    let help = "Estimated time until the broker's replicas are in sync";
+    out.metric("broker_catch_up_seconds", help)
+        .by("broker", left);
 
-    let active = facts.seen.metadata.image.brokers().values();
-    let active = active
-        .filter(|broker| broker.is_active() && facts.seen.metadata.image.partition_count() > 0);
+    let brokers = metadata.image.brokers().values();
+    let active =
+        brokers.filter(|broker| broker.is_active() && metadata.image.partition_count() > 0);
     let unmeasured = active.filter(|broker| {
         let known = cluster.brokers.get(&broker.id.0);
         known.is_none_or(|known| known.disks.gap().is_some() || known.replication.gap().is_some())
@@ -67,51 +58,36 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
         .quorum
         .protection_state_at(facts.status.node_id, Protection::OutageReport);
     if report != Some(Force::Unused) {
-        out.metric(
-            "unmeasured_brokers",
-            "Brokers whose disk usage or log end offsets this node cannot read",
-        )
-        .set(unmeasured.count());
+        let help = "Brokers whose disk usage or log end offsets this node cannot read";
+        out.metric("unmeasured_brokers", help)
+            .set(unmeasured.count());
     }
 
-    let mut rates = facts
-        .seen
-        .metadata
-        .timeline
-        .producer_id_blocks
-        .rates(facts.seen.now);
-    out.metric(
-        "new_producers_per_second",
-        "Producer ids allocated per second, over the last minute",
-    )
-    .set(rates.next().map_or(0, |rate| rate.ids_per_second));
+    let mut rates = metadata.timeline.producer_id_blocks.rates(facts.seen.now);
+    let ids_per_second = rates.next().map_or(0, |rate| rate.ids_per_second);
+    let help = "Producer ids allocated per second, over the last minute";
+    out.metric("new_producers_per_second", help)
+        .set(ids_per_second);
 }
 
 fn culprits(out: &mut Text, findings: &[Finding]) {
-    out.metric(
-        "culprits",
-        "1 for the first brokers and topics that a check reports",
-    );
+    let help = "1 for the first brokers and topics that a check reports";
+    out.metric("culprits", help);
+
+    let is_listed = |check: Check| check.alert().is_some() || check == Check::RackDistant;
     let mut series = BTreeMap::<&str, BTreeSet<_>>::new();
-    for finding in findings
-        .iter()
-        .filter(|finding| finding.check.alert().is_some() || finding.check == Check::RackDistant)
-    {
+    for finding in findings.iter().filter(|finding| is_listed(finding.check)) {
         let broker = match finding.brokers[..] {
             [id] => id.to_string(),
             [id, ..] if finding.is_problem() => id.to_string(),
             _ => String::new(),
         };
         let effects = finding.effects.iter().map(|effect| {
-            (
-                effect.condition.key(),
-                effect.partitions.names().next().map(|name| name.topic),
-            )
+            let topic = effect.partitions.names().next().map(|name| name.topic);
+            (effect.condition.key(), topic)
         });
-        let plain = finding
-            .effects
-            .is_empty()
-            .then(|| ("", finding.topics.first().cloned()));
+        let first_topic = || ("", finding.topics.first().cloned());
+        let plain = finding.effects.is_empty().then(first_topic);
         let known = series.entry(finding.check.name()).or_default();
         for (state, topic) in effects.chain(plain) {
             let topic = topic.unwrap_or_default();
@@ -120,16 +96,13 @@ fn culprits(out: &mut Text, findings: &[Finding]) {
                 && known.len() < CULPRITS_MAX
                 && known.insert((broker.clone(), topic.clone(), state))
             {
-                out.sample(
-                    "",
-                    &[
-                        ("check", &finding.check),
-                        ("broker", &broker),
-                        ("topic", &topic),
-                        ("state", &state),
-                    ],
-                    1,
-                );
+                let labels: &Labels<'_> = &[
+                    ("check", &finding.check),
+                    ("broker", &broker),
+                    ("topic", &topic),
+                    ("state", &state),
+                ];
+                out.sample("", labels, 1);
             }
         }
     }

@@ -119,15 +119,12 @@ impl<'a> Table<'a> {
 
     fn add_meter(&mut self, mbean: ObjectName, help: &'static str, count: u64, rates: Rates) {
         let mean_rate = count as f64 / self.uptime_seconds;
-        self.add(
-            mbean,
-            help,
-            Reading::Meter {
-                count,
-                mean_rate,
-                rates,
-            },
-        );
+        let reading = Reading::Meter {
+            count,
+            mean_rate,
+            rates,
+        };
+        self.add(mbean, help, reading);
     }
 
     #[rustfmt::skip]

@@ -5,6 +5,9 @@ use std::fmt::{Display, Write as _};
 
 use super::unknown::Unknown;
 
+/// The names and values of a sample's labels.
+pub(super) type Labels<'a> = [(&'a str, &'a dyn Display)];
+
 /// The text of a scrape.
 #[derive(Default)]
 pub(super) struct Text {
@@ -63,26 +66,15 @@ impl Text {
 
     /// Writes the only sample of an info metric, with the value 1. The space between its labels
     /// hides it from scripts that look for a 1 as the second word.
-    pub(super) fn info(&mut self, labels: &[(&str, &dyn Display)]) {
+    pub(super) fn info(&mut self, labels: &Labels<'_>) {
         self.line("", ", ", labels, 1);
     }
 
-    pub(super) fn sample(
-        &mut self,
-        suffix: &str,
-        labels: &[(&str, &dyn Display)],
-        value: impl Display,
-    ) {
+    pub(super) fn sample(&mut self, suffix: &str, labels: &Labels<'_>, value: impl Display) {
         self.line(suffix, ",", labels, value);
     }
 
-    fn line(
-        &mut self,
-        suffix: &str,
-        comma: &str,
-        labels: &[(&str, &dyn Display)],
-        value: impl Display,
-    ) {
+    fn line(&mut self, suffix: &str, comma: &str, labels: &Labels<'_>, value: impl Display) {
         let name = format!("{}{suffix}", self.name);
         if self.unknown.hides(&self.name, &value) || self.reserved.contains(&name) {
             return;

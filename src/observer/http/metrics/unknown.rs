@@ -62,9 +62,9 @@ impl Unknown {
             return unknown;
         };
         unknown.absent.extend(OF_LOG);
-        unknown
-            .absent
-            .extend(view.is_unanswered.then_some("_activebrokercount"));
+        if view.is_unanswered {
+            unknown.absent.push("_activebrokercount");
+        }
         unknown.bounds.push("_currentmetadataversion");
         if view.quorum_response.is_none() {
             unknown.absent.extend(OF_REPORT);

@@ -35,24 +35,21 @@ impl Naming {
     /// each version bundles another client library of Prometheus, and a jar has the paths of its
     /// classes as plain text.
     pub(super) fn of_jar(jar: &Path) -> Self {
-        let marks = [
-            ("io/prometheus/metrics/", Self::Version1),
-            ("io/prometheus/client/", Self::Version0),
-        ];
         let Some(file) = jar.is_file().then(|| File::open(jar).ok()).flatten() else {
             return Self::Both;
         };
 
-        // Hundreds of paths have the mark, so one across the end of a chunk does not matter.
+        // Hundreds of paths have each prefix, so one across the end of a chunk does not matter.
         let mut file = file.take(JAR_BYTES_MAX);
         let mut chunk = Vec::new();
         let mut naming = Self::Both;
         while let Ok(1..) = file.by_ref().take(CHUNK_BYTES).read_to_end(&mut chunk) {
             let has = |mark: &str| memmem::find(&chunk, mark.as_bytes()).is_some();
-            match marks.into_iter().find(|(mark, _)| has(mark)) {
-                Some((_, Self::Version1)) => return Self::Version1,
-                Some((_, found)) => naming = found,
-                None => {}
+            if has("io/prometheus/metrics/") {
+                return Self::Version1;
+            }
+            if has("io/prometheus/client/") {
+                naming = Self::Version0;
             }
             chunk.clear();
         }
@@ -100,10 +97,8 @@ fn as_in_version_0(samples: Vec<Sample>) -> Families {
     let mut written = BTreeSet::new();
     for sample in samples {
         if written.insert((sample.name.clone(), sample.labels.clone())) {
-            families
-                .entry(sample.name.clone())
-                .or_default()
-                .push(sample);
+            let name = sample.name.clone();
+            families.entry(name).or_default().push(sample);
         }
     }
     families
@@ -112,10 +107,8 @@ fn as_in_version_0(samples: Vec<Sample>) -> Families {
 fn as_in_version_1(samples: Vec<Sample>) -> Families {
     let mut by_stem = Families::new();
     for sample in samples {
-        by_stem
-            .entry(stem(&sample.name).to_owned())
-            .or_default()
-            .push(sample);
+        let stem = stem(&sample.name).to_owned();
+        by_stem.entry(stem).or_default().push(sample);
     }
 
     let mut families = Families::new();
@@ -132,9 +125,8 @@ fn as_in_version_1(samples: Vec<Sample>) -> Families {
         for sample in &mut samples {
             sample.kind = kind;
             if has_equal_labels {
-                sample
-                    .labels
-                    .insert("_objectname".to_owned(), sample.source.clone());
+                let source = sample.source.clone();
+                sample.labels.insert("_objectname".to_owned(), source);
             }
         }
         let suffix = if kind == Kind::Counter { "_total" } else { "" };

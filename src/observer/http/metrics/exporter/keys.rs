@@ -1,7 +1,6 @@
 //! Finds the keys of a rule file that do not have the effect that their author expects.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use kraftd_shell::config::yaml::Node;
 
@@ -36,10 +35,12 @@ const UNSUPPORTED: [&str; 5] = [
     "openTelemetry",
 ];
 
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub(super) enum IgnoredKey {
+    #[error("kraftd ignores the JMX exporter's option {0}")]
     Unsupported(&'static str),
     /// The file has this key with letters in another case, so the agent ignores it too.
+    #[error("a key differs from {0} in its case, so kraftd ignores it, as the JMX exporter does")]
     WrongCase(&'static str),
 }
 
@@ -48,19 +49,6 @@ impl IgnoredKey {
         match self {
             Self::Unsupported(_) => "check the controller metrics of your alerts and dashboards",
             Self::WrongCase(_) => "remove it, or correct it if you want its effect",
-        }
-    }
-}
-
-impl fmt::Display for IgnoredKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unsupported(key) => write!(f, "kraftd ignores the JMX exporter's option {key}"),
-            Self::WrongCase(key) => write!(
-                f,
-                "a key differs from {key} in its case, so kraftd ignores it, as the JMX \
-                 exporter does"
-            ),
         }
     }
 }
@@ -77,10 +65,8 @@ pub(super) fn ignored(file: &Node) -> Vec<IgnoredKey> {
     }
 
     let maps = [file, file.get("httpServer")].into_iter();
-    for (written, _) in maps
-        .chain(file.get("rules").items())
-        .flat_map(Node::entries)
-    {
+    let maps = maps.chain(file.get("rules").items());
+    for (written, _) in maps.flat_map(Node::entries) {
         let is_meant = |key: &&str| *key != written && key.eq_ignore_ascii_case(written);
         ignored.extend(READ.into_iter().find(is_meant).map(IgnoredKey::WrongCase));
     }

@@ -1,6 +1,5 @@
 //! Reads the rule file of a JMX exporter.
 
-use std::fmt;
 use std::path::Path;
 
 use kraftd_core::types::quote;
@@ -61,27 +60,21 @@ pub(super) enum Kind {
 }
 
 /// Why a whole file is unusable.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(super) enum FileError {
-    Unreadable(ReadError),
-    Yaml(yaml::Error),
+    #[error(transparent)]
+    Unreadable(#[from] ReadError),
+    #[error(transparent)]
+    Yaml(#[from] yaml::Error),
+    #[error("it is not a YAML map with keys such as `rules`")]
     NoMap,
+    #[error("it has more than {RULES_MAX} rules")]
     TooManyRules,
 }
 
-impl fmt::Display for FileError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unreadable(error) => error.fmt(f),
-            Self::Yaml(error) => error.fmt(f),
-            Self::NoMap => f.write_str("it is not a YAML map with keys such as `rules`"),
-            Self::TooManyRules => write!(f, "it has more than {RULES_MAX} rules"),
-        }
-    }
-}
-
 /// A rule that kraftd cannot apply.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("the JMX exporter's rule {number} (\"{}\") is skipped: {error}", quote(.pattern))]
 pub(super) struct SkippedRule {
     /// The position of the rule in the file, counted from 1.
     number: usize,
@@ -89,50 +82,30 @@ pub(super) struct SkippedRule {
     error: RuleError,
 }
 
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 enum RuleError {
+    #[error("it is not a YAML map with keys such as `pattern`")]
     NoMap,
+    #[error("{0}")]
     Syntax(java_pattern::SyntaxError),
+    #[error("its pattern needs over {} KiB", PATTERN_BYTES_MAX >> 10)]
     TooLarge,
+    #[error(
+        "it has over {} KiB of text, {LABELS_MAX} labels or {REFERENCES_MAX} references",
+        RULE_BYTES_MAX >> 10
+    )]
     TooLong,
     /// This text refers to a group that the pattern lacks.
+    #[error("\"{}\" refers to no capture group", quote(.0))]
     Reference(String),
     /// The field of this name has an invalid value.
+    #[error("its {0} is invalid")]
     Invalid(&'static str),
-}
-
-impl fmt::Display for SkippedRule {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let number = self.number;
-        let pattern = quote(&self.pattern);
-        write!(
-            f,
-            "the JMX exporter's rule {number} (\"{pattern}\") is skipped: "
-        )?;
-
-        match &self.error {
-            RuleError::NoMap => f.write_str("it is not a YAML map with keys such as `pattern`"),
-            RuleError::Syntax(error) => error.fmt(f),
-            RuleError::TooLarge => {
-                write!(f, "its pattern needs over {} KiB", PATTERN_BYTES_MAX >> 10)
-            }
-            RuleError::TooLong => write!(
-                f,
-                "it has over {} KiB of text, {LABELS_MAX} labels or {REFERENCES_MAX} references",
-                RULE_BYTES_MAX >> 10
-            ),
-            RuleError::Reference(text) => {
-                write!(f, "\"{}\" refers to no capture group", quote(text))
-            }
-            RuleError::Invalid(field) => write!(f, "its {field} is invalid"),
-        }
-    }
 }
 
 impl Rules {
     pub(super) fn read(path: &Path) -> Result<(Self, Vec<SkippedRule>), FileError> {
-        let text = read_text(path).map_err(FileError::Unreadable)?;
-        let file = yaml::parse(&text).map_err(FileError::Yaml)?;
+        let file = yaml::parse(&read_text(path)?)?;
         if !matches!(file, Node::Map(_) | Node::Null) {
             return Err(FileError::NoMap);
         }
@@ -152,23 +125,18 @@ impl Rules {
         for (number, node) in (1..).zip(written) {
             match Rule::read(node) {
                 Ok(rule) => rules.push(rule),
-                Err(error) => {
-                    let pattern = node.get("pattern").text().unwrap_or_default().to_owned();
-                    skipped.push(SkippedRule {
-                        number,
-                        pattern,
-                        error,
-                    });
-                }
+                Err(error) => skipped.push(SkippedRule {
+                    number,
+                    pattern: node.get("pattern").text().unwrap_or_default().to_owned(),
+                    error,
+                }),
             }
         }
 
         // Agents before 0.20 have only the second spelling of each key.
         let names = |keys: [&str; 2]| {
-            let list = keys
-                .into_iter()
-                .map(|key| file.get(key))
-                .find(|list| **list != Node::Null)?;
+            let mut lists = keys.into_iter().map(|key| file.get(key));
+            let list = lists.find(|list| **list != Node::Null)?;
             let texts = list.items().iter().filter_map(Node::text);
             Some(Vec::from_iter(texts.map(NamePattern::parse)))
         };
@@ -210,10 +178,8 @@ impl Rule {
         };
         let mut labels = Vec::new();
         for (name, value) in node.get("labels").entries() {
-            labels.push((
-                replacement(name)?,
-                replacement(value.text().unwrap_or_default())?,
-            ));
+            let value = value.text().unwrap_or_default();
+            labels.push((replacement(name)?, replacement(value)?));
         }
 
         let value_factor = node.get("valueFactor").text().unwrap_or("1").parse();
@@ -273,9 +239,7 @@ struct NamePattern {
 
 impl NamePattern {
     fn parse(text: &str) -> Self {
-        let properties = text
-            .split_once(':')
-            .map_or("", |(_, properties)| properties);
+        let (_, properties) = text.split_once(':').unwrap_or_default();
         Self {
             name: ObjectName::parse(text),
             allows_more_properties: properties.split(',').any(|property| property == "*"),
@@ -285,9 +249,8 @@ impl NamePattern {
     fn matches(&self, mbean: &ObjectName) -> bool {
         let wanted = &self.name.properties;
         let has = |(key, glob): &(String, String)| {
-            mbean
-                .property(key)
-                .is_some_and(|value| is_glob_match(glob, value))
+            let value = mbean.property(key);
+            value.is_some_and(|value| is_glob_match(glob, value))
         };
         is_glob_match(&self.name.domain, &mbean.domain)
             && wanted.iter().all(has)

@@ -17,38 +17,27 @@ pub(super) struct Sample {
     pub(super) source: String,
 }
 
-struct Attribute<'a> {
-    metric: &'a Metric<'a>,
-    name: String,
-    value: Value,
-}
-
 pub(super) fn of(rules: &Rules, metrics: &[Metric<'_>]) -> Vec<Sample> {
-    let selected = metrics.iter().filter(|metric| rules.selects(&metric.mbean));
-    let attributes = selected.flat_map(|metric| {
-        let attributes = metric.reading.attributes().into_iter();
-        attributes.map(move |(name, value)| Attribute {
-            metric,
-            name,
-            value,
-        })
-    });
-    attributes
-        .filter_map(|attribute| sample_of(rules, &attribute))
-        .collect()
+    let mut samples = Vec::new();
+    for metric in metrics.iter().filter(|metric| rules.selects(&metric.mbean)) {
+        for (attribute, value) in metric.reading.attributes() {
+            samples.extend(sample_of(rules, metric, &attribute, &value));
+        }
+    }
+    samples
 }
 
 /// The sample for an attribute. The first rule that matches decides, also if it yields no sample.
-fn sample_of(rules: &Rules, attribute: &Attribute<'_>) -> Option<Sample> {
-    let mbean = &attribute.metric.mbean;
-    let snake_case_name = snake_case(&attribute.name);
-    let plain_input = format!("{}: {}", source(mbean, &attribute.name), attribute.value);
-    let snake_case_input = format!("{}: {}", source(mbean, &snake_case_name), attribute.value);
+fn sample_of(rules: &Rules, metric: &Metric<'_>, attribute: &str, value: &Value) -> Option<Sample> {
+    let mbean = &metric.mbean;
+    let snake_case_name = snake_case(attribute);
+    let plain_input = format!("{}: {value}", source(mbean, attribute));
+    let snake_case_input = format!("{}: {value}", source(mbean, &snake_case_name));
     let name_and_input = |rule: &Rule| {
         if rule.has_snake_case_attribute {
-            (&snake_case_name, &snake_case_input)
+            (snake_case_name.as_str(), &snake_case_input)
         } else {
-            (&attribute.name, &plain_input)
+            (attribute, &plain_input)
         }
     };
 
@@ -58,7 +47,7 @@ fn sample_of(rules: &Rules, attribute: &Attribute<'_>) -> Option<Sample> {
     let (attribute_name, input) = name_and_input(rule);
     let captures = rule.pattern.captures(input)?;
 
-    let value = match (&rule.value, &attribute.value) {
+    let value = match (&rule.value, value) {
         (Some(value), _) => value.expand(&captures).trim().parse().ok()?,
         (None, Value::Number(number)) => *number,
         (None, Value::Text(_)) => return None,
@@ -89,7 +78,7 @@ fn sample_of(rules: &Rules, attribute: &Attribute<'_>) -> Option<Sample> {
             .collect(),
         value: value * rule.value_factor,
         kind: rule.kind,
-        help: help.unwrap_or_else(|| attribute.metric.help.to_owned()),
+        help: help.unwrap_or_else(|| metric.help.to_owned()),
         source: source(mbean, attribute_name),
     })
 }
@@ -107,10 +96,8 @@ fn source(mbean: &ObjectName, attribute: &str) -> String {
 fn default_format(mbean: &ObjectName, attribute: &str) -> (String, Vec<(String, String)>) {
     let mut properties = mbean.properties.iter().cloned();
     let (_, first) = properties.next().unwrap_or_default();
-    (
-        format!("{}_{first}_{attribute}", mbean.domain),
-        properties.collect(),
-    )
+    let name = format!("{}_{first}_{attribute}", mbean.domain);
+    (name, properties.collect())
 }
 
 /// Converts a name to snake case: `99thPercentile` gives `99th_percentile`.
