@@ -116,18 +116,15 @@ impl Access {
     /// Checks the `Host` header. Browsers always send it; load balancers that check with HTTP/1.0
     /// do not.
     pub(super) fn check_host(&self, headers: &HeaderMap) -> Result<(), Error> {
-        let mut hosts = headers
-            .get_all(HOST)
-            .iter()
-            .map(|it| it.to_str().unwrap_or_default());
-        let Some(host) = hosts.find(|host| !self.settings.is_own_host(host)) else {
-            return Ok(());
-        };
-        let message = format!(
-            "Unknown host '{}': add its name to kraftd.http.hosts.",
-            quote(host)
-        );
-        Err(Error::new(StatusCode::MISDIRECTED_REQUEST, message))
+        for host in headers.get_all(HOST) {
+            let host = host.to_str().unwrap_or_default();
+            if !self.settings.is_own_host(host) {
+                let host = quote(host);
+                let message = format!("Unknown host '{host}': add its name to kraftd.http.hosts.");
+                return Err(Error::new(StatusCode::MISDIRECTED_REQUEST, message));
+            }
+        }
+        Ok(())
     }
 
     /// Checks that the client may read routes of this level.
@@ -179,14 +176,9 @@ impl Access {
         } else {
             &PERMISSIONS[..1]
         };
+        let audit = Audit::AllowedAndDenied;
         for &(operation, resource, name) in needed {
-            if !authorize::allows(
-                rules,
-                acls,
-                requester,
-                (operation, resource),
-                Audit::AllowedAndDenied,
-            ) {
+            if !authorize::allows(rules, acls, requester, (operation, resource), audit) {
                 let message = format!("{principal} needs the permission {name}.");
                 return Err(Error::new(denial, message));
             }
@@ -229,10 +221,7 @@ impl Access {
         let mut last = client.login.lock().await;
         // Removed first, so that a connection gets only one fast comparison.
         let known = last.take().filter(|(known, _)| known == header);
-        if known
-            .as_ref()
-            .is_some_and(|(_, at)| at.elapsed() < LOGIN_TIME)
-        {
+        if matches!(&known, Some((_, checked_at)) if checked_at.elapsed() < LOGIN_TIME) {
             *last = known;
             return Ok(user);
         }
@@ -275,13 +264,8 @@ impl Access {
 /// permission for the topic `*`.
 fn hides_any(rules: &AuthorizerRules, acls: &Acls, requester: Requester<'_>) -> bool {
     let is_allowed = |operation, resource| {
-        authorize::allows(
-            Some(rules),
-            acls,
-            requester,
-            (operation, resource),
-            Audit::Nothing,
-        )
+        let permission = (operation, resource);
+        authorize::allows(Some(rules), acls, requester, permission, Audit::Nothing)
     };
     let (topic_type, _) = Resource::Topic("").type_and_name();
     let (group_type, _) = Resource::Group("").type_and_name();
@@ -315,10 +299,8 @@ fn hides_any(rules: &AuthorizerRules, acls: &Acls, requester: Requester<'_>) -> 
 pub(super) fn check_site(headers: &HeaderMap) -> Result<(), Error> {
     let has = |name, value: &str| headers.get(name).is_some_and(|it| it == value);
     if has("sec-fetch-site", "cross-site") && !has("sec-fetch-dest", "document") {
-        return Err(Error::new(
-            StatusCode::FORBIDDEN,
-            "Cross-site request rejected.",
-        ));
+        let message = "Cross-site request rejected.";
+        return Err(Error::new(StatusCode::FORBIDDEN, message));
     }
     Ok(())
 }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use kraftd_core::node::{Replica, Status};
 use kraftd_core::types::ids::base64url;
-use kraftd_diagnosis::diagnose;
+use kraftd_diagnosis::json::status_document;
 use kraftd_diagnosis::remedies::Connection;
-use kraftd_diagnosis::{Scope, Subject, health};
+use kraftd_diagnosis::{Scope, Subject, diagnose, health};
 use serde_json::{Value, json};
 
 use super::document;
@@ -41,11 +41,9 @@ pub(super) fn ready(reader: Option<&Reader>, starting: String) -> Response {
         None => ("starting".to_owned(), Some(starting)),
         Some(Reader { live, .. }) => {
             let (status, now) = live.status_now();
-            let end = Provenance::of(&live.published());
-            (
-                status.role.to_string(),
-                health::why_not_ready(&status, end.applied(), now),
-            )
+            let applied = Provenance::of(&live.published()).applied();
+            let reason = health::why_not_ready(&status, applied, now);
+            (status.role.to_string(), reason)
         }
     };
     probe(&json!({"ready": reason.is_none(), "state": state, "reason": reason}))
@@ -66,7 +64,7 @@ pub(super) fn status(
     };
     let subject = Subject {
         scope,
-        lists_all: query.read("all", str::parse)?.unwrap_or(false),
+        lists_all: query.flag("all")?,
         ..facts.seen.subject()
     };
     if let Some(sentence) = subject.why_scope_invalid() {
@@ -85,13 +83,7 @@ pub(super) fn status(
     let verdict = diagnose(&subject, &facts.acceptance);
     let counts = Arc::clone(&facts.seen.metadata.counts);
     document::respond(downloads, move |out| {
-        kraftd_diagnosis::json::status_document(
-            &verdict,
-            Some(&counts),
-            Connection::UNKNOWN,
-            &source,
-        )
-        .write_line(out)
+        status_document(&verdict, Some(&counts), Connection::UNKNOWN, &source).write_line(out)
     })
 }
 

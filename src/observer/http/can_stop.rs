@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::document;
 use super::facts::Facts;
 use super::query::Query;
-use super::response::{Error, Response};
+use super::response::{self, Error, Response};
 use super::workers::Workers;
 use crate::observer::source::live::Live;
 
@@ -38,7 +38,6 @@ pub(super) fn answer(facts: &Facts, query: &Query) -> Result<Answer, Error> {
         let ids = text.split(',').map(|it| it.trim().parse());
         ids.collect::<Result<Vec<i32>, _>>()
     })?;
-    let is_set = |name| Ok::<_, Error>(query.read(name, str::parse)?.unwrap_or(false));
     let min_isr = query.read("min-isr", str::parse::<std::num::NonZeroUsize>)?;
     let question = Question {
         nodes: match (&ids, query.get("rack")) {
@@ -46,10 +45,10 @@ pub(super) fn answer(facts: &Facts, query: &Query) -> Result<Answer, Error> {
             (None, Some(name)) => Nodes::Rack(name),
             _ => return Err(Error::invalid("Give either 'node' or 'rack'.")),
         },
-        is_permanent: is_set("remove")?,
-        allows_unavoidable: is_set("allow-unavoidable")?,
+        is_permanent: query.flag("remove")?,
+        allows_unavoidable: query.flag("allow-unavoidable")?,
         min_isr: min_isr.map(usize::from),
-        lists_all: is_set("all")?,
+        lists_all: query.flag("all")?,
     };
     Ok(facts.seen.can_stop(question)?)
 }
@@ -91,10 +90,8 @@ pub(super) async fn prove(live: &Live, start: Instant, stops_voter: bool) -> Quo
     }
 
     let views = async {
-        let renewal = timeout(
-            Duration::from_millis(PROOF_MS_MAX),
-            live.voters().renew_after(start),
-        );
+        let limit = Duration::from_millis(PROOF_MS_MAX);
+        let renewal = timeout(limit, live.voters().renew_after(start));
         !stops_voter || renewal.await.is_ok()
     };
     let (closed, mut report, are_fresh) = tokio::join!(closed, reports, views);
@@ -122,7 +119,6 @@ pub(super) fn respond(answer: Answer, downloads: &Workers) -> Result<Response, E
         Reply::No => StatusCode::CONFLICT,
         Reply::Unknown => StatusCode::SERVICE_UNAVAILABLE,
     };
-    let mut response = document::respond(downloads, move |out| answer.json().write_line(out))?;
-    *response.status_mut() = status;
-    Ok(response)
+    let body = document::respond(downloads, move |out| answer.json().write_line(out))?;
+    Ok(response::with_status(body, status))
 }

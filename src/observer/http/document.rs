@@ -19,22 +19,21 @@ pub(super) fn respond(
     write: impl Fn(&mut dyn Write) -> io::Result<()> + Send + 'static,
 ) -> Result<Response, Error> {
     let mut buffer = Cursor::new(vec![0; WHOLE_BYTES_MAX].into_boxed_slice());
-    Ok(if write(&mut buffer).is_ok() {
-        response::whole(
-            JSON,
-            buffer.get_ref()[..buffer.position() as usize].to_vec(),
-        )
-    } else {
-        let (response, chunks) = response::streamed(JSON);
-        // A request that waited here would hold its images.
-        downloads.start_now(move || {
-            let mut out = BufWriter::with_capacity(CHUNK_BYTES, chunks);
-            if let Err(error) = write(&mut out).and_then(|()| out.flush()) {
-                out.into_parts().0.abort(error);
-            }
-        })?;
-        response
-    })
+    if write(&mut buffer).is_ok() {
+        let written = &buffer.get_ref()[..buffer.position() as usize];
+        return Ok(response::whole(JSON, written.to_vec()));
+    }
+
+    // The document is too large for the buffer. It needs a free thread at once, because a request
+    // that waited here would hold its images.
+    let (response, chunks) = response::streamed(JSON);
+    downloads.start_now(move || {
+        let mut out = BufWriter::with_capacity(CHUNK_BYTES, chunks);
+        if let Err(error) = write(&mut out).and_then(|()| out.flush()) {
+            out.into_parts().0.abort(error);
+        }
+    })?;
+    Ok(response)
 }
 
 /// Marks a document of the metadata up to `offset`.

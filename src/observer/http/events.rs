@@ -42,12 +42,9 @@ pub(super) fn changes(live: Arc<Live>, after: Option<At>) -> Response {
         Target::Newest => live.published().end.prev(),
         Target::Offset(offset) => offset,
         Target::Time(time) => {
-            let last = live
-                .recent()
-                .newest()
-                .into_iter()
-                .find(|it| it.time <= time);
-            last.map_or(Offset(-1), |it| it.offset)
+            let newest_first = live.recent().newest();
+            let last = newest_first.iter().find(|event| event.time <= time);
+            last.map_or(Offset(-1), |event| event.offset)
         }
     };
     tokio::spawn(send_changes(live, after, out));
@@ -59,26 +56,26 @@ async fn send_changes(live: Arc<Live>, mut after: Offset, mut out: Chunks) -> io
     out.send(format!("retry: 1000\nid: {after}\n\n")).await?;
     loop {
         let read = *progress.borrow_and_update();
+        let gap = |after: Offset| format!("event: gap\ndata: {}\n", json!({"after": after.0}));
         if live.recent().is_closed() {
             // Without an id, the client begins anew.
-            let gap = json!({"after": after.0});
-            return out.send(format!("event: gap\ndata: {gap}\nid:\n\n")).await;
+            return out.send(gap(after) + "id:\n\n").await;
         }
+
         let (events, is_complete) = live.recent().after(after);
         if !is_complete {
-            let gap = json!({"after": after.0});
-            out.send(format!("event: gap\ndata: {gap}\n\n")).await?;
+            out.send(gap(after) + "\n").await?;
         }
         for group in events.chunk_by(|a, b| a.offset == b.offset) {
             after = group[0].offset;
-            let lines: Vec<_> = group
+            let lines = group
                 .iter()
-                .map(|it| format!("data: {}\n", it.line()))
-                .collect();
+                .map(|event| format!("data: {}\n", event.line()));
+            let data = Vec::from_iter(lines).join("\n");
             // Only the last event of an offset has its id, so a client that resumes misses none.
-            out.send(format!("{}id: {after}\n\n", lines.join("\n")))
-                .await?;
+            out.send(format!("{data}id: {after}\n\n")).await?;
         }
+
         if !is_complete {
             after = after.max(read);
         } else if events.is_empty() {

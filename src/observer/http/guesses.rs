@@ -39,10 +39,8 @@ impl Guesses {
 
     pub(super) fn admit(&self, pair: u64, now: Instant) -> Result<(), Error> {
         let cleared = self.cleared.lock().unwrap_or_else(PoisonError::into_inner);
-        if cleared
-            .get(&pair)
-            .is_none_or(|it| *it <= now + PAUSE * (BURST - 1))
-        {
+        let latest = now + PAUSE * (BURST - 1);
+        if cleared.get(&pair).is_none_or(|time| *time <= latest) {
             return Ok(());
         }
         let message = "Too many wrong passwords for this user from your address: wait a minute.";

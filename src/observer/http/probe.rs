@@ -63,14 +63,10 @@ impl Probe {
         runtime.shutdown_background();
 
         let response = response?;
-        let body = serde_json::from_slice(&response.body).ok();
-        body.filter(|body: &Value| body.get("reason").is_some())
-            .with_context(|| {
-                format!(
-                    "{}: the response ({}) is not a health check",
-                    self.url, response.status
-                )
-            })
+        let (url, status) = (&self.url, response.status);
+        let body = serde_json::from_slice::<Value>(&response.body).ok();
+        body.filter(|body| body.get("reason").is_some())
+            .with_context(|| format!("{url}: the response ({status}) is not a health check"))
     }
 }
 

@@ -48,6 +48,11 @@ impl Query {
         self.read_exact(name, |text| parse(text.trim()))
     }
 
+    /// The value of a parameter that is `true` or `false`; `false` if it is missing.
+    pub(super) fn flag(&self, name: &str) -> Result<bool, Error> {
+        Ok(self.read(name, str::parse)?.unwrap_or(false))
+    }
+
     /// [`Self::read`] for a value in which each space counts, such as a principal.
     pub(super) fn read_exact<T, E: std::fmt::Display>(
         &self,
@@ -64,6 +69,13 @@ impl Query {
         copy.0.insert(name.to_owned(), value.to_string());
         copy.0.retain(|_, value| !value.is_empty());
         copy
+    }
+
+    /// Sets each of these parameters to its value in `source`.
+    pub(super) fn with_values_of(self, source: &Self, names: &[&str]) -> Self {
+        let copy =
+            |query: Self, name: &&str| query.with(name, source.get(name).unwrap_or_default());
+        names.iter().fold(self, copy)
     }
 
     /// The names and values in the order that links use, which starts with `view`.

@@ -150,17 +150,6 @@ impl Reader {
         self.live.min_isr(self.settings.min_isr())
     }
 
-    /// Lets `follower` read on. Returns the state that it was heading for, and why it has failed.
-    fn step(
-        &self,
-        follower: &mut HistoryFollower,
-        recent: &Recent,
-    ) -> (Arc<PublishedState>, Option<anyhow::Error>) {
-        let published = self.live.published();
-        let result = follower.step(&self.live, &published, recent, self.min_isr());
-        (published, result.err())
-    }
-
     pub(super) fn is_large(&self) -> bool {
         self.live.published().image.partition_count() >= LARGE_CLUSTER_PARTITIONS
     }
@@ -382,21 +371,20 @@ impl Reader {
             let step = survive(|| {
                 let mut follower = lock(&self.follower);
                 let before = follower.position();
-                let (goal, fault) = self.step(&mut follower, self.live.recent());
+                let goal = self.live.published();
+                let result = follower.step(&self.live, &goal, self.live.recent(), self.min_isr());
                 has_caught_up = goal.is_current && follower.position() >= goal.end;
-                ([before, follower.position(), goal.end], fault)
+                ([before, follower.position(), goal.end], result.err())
             });
             if let Some((offsets, fault)) = step {
                 pace.wait(offsets, fault).await;
             }
 
-            let is_awaited = self.live.recent().has_subscribers();
-            sleep(if is_awaited {
-                SUBSCRIBED_PAUSE
+            if self.live.recent().has_subscribers() {
+                sleep(SUBSCRIBED_PAUSE).await;
             } else {
-                STEP_PAUSE
-            })
-            .await;
+                sleep(STEP_PAUSE).await;
+            }
         }
     }
 
@@ -445,7 +433,7 @@ impl Reader {
 
         while !is_aborted() {
             let before = older.position();
-            let (_, fault) = self.step(&mut older, &recent);
+            let result = older.step(&self.live, &self.live.published(), &recent, self.min_isr());
 
             let mut follower = lock(&self.follower);
             if older.position() >= follower.position().max(own_start.offset) {
@@ -453,9 +441,7 @@ impl Reader {
                 *follower = older;
                 break;
             }
-            if let Some(fault) = fault {
-                return Err(fault);
-            }
+            result?;
             ensure!(older.position() > before, "offset {before} is missing");
         }
         Ok(())

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http_body_util::channel::{Channel, Sender};
 use http_body_util::{Either, Full};
 use hyper::StatusCode;
-use hyper::header::{self, HeaderValue};
+use hyper::header::{self, HeaderValue, IntoHeaderName};
 use kraftd_common::{Failure, FailureKind};
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
@@ -22,6 +22,8 @@ const CHUNK_TIME_MAX: Duration = Duration::from_secs(20);
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
                       connect-src 'self'; form-action 'self'; base-uri 'none'; \
                       frame-ancestors 'none'";
+
+const CHALLENGE: &str = r#"Basic realm="kraftd", charset="UTF-8""#;
 
 type Body = Either<Full<Bytes>, Channel<Bytes, io::Error>>;
 pub(super) type Response = hyper::Response<Body>;
@@ -73,29 +75,32 @@ impl Error {
     }
 
     /// Adds the status and the headers of this error.
-    pub(super) fn with_body(&self, mut response: Response) -> Response {
-        *response.status_mut() = self.status;
-        if self.status == StatusCode::UNAUTHORIZED {
-            response
-                .headers_mut()
-                .insert(header::CONNECTION, HeaderValue::from_static("close"));
+    pub(super) fn with_body(&self, body: Response) -> Response {
+        let response = with_status(body, self.status);
+        match self.status {
+            StatusCode::UNAUTHORIZED => {
+                let response = with_header(response, header::CONNECTION, "close");
+                with_header(response, header::WWW_AUTHENTICATE, CHALLENGE)
+            }
+            StatusCode::METHOD_NOT_ALLOWED => with_header(response, header::ALLOW, "GET, HEAD"),
+            StatusCode::SERVICE_UNAVAILABLE => with_header(response, header::RETRY_AFTER, "1"),
+            _ => response,
         }
-        let (name, value) = match self.status {
-            StatusCode::UNAUTHORIZED => (
-                header::WWW_AUTHENTICATE,
-                r#"Basic realm="kraftd", charset="UTF-8""#,
-            ),
-            StatusCode::METHOD_NOT_ALLOWED => (header::ALLOW, "GET, HEAD"),
-            StatusCode::SERVICE_UNAVAILABLE => (header::RETRY_AFTER, "1"),
-            _ => return response,
-        };
-        response
-            .headers_mut()
-            .insert(name, HeaderValue::from_static(value));
-        response
     }
 }
 
+pub(super) fn with_status(mut response: Response, status: StatusCode) -> Response {
+    *response.status_mut() = status;
+    response
+}
+
+fn with_header(mut response: Response, name: impl IntoHeaderName, value: &'static str) -> Response {
+    let value = HeaderValue::from_static(value);
+    response.headers_mut().insert(name, value);
+    response
+}
+
+/// A response with the headers that every route sends.
 fn with_headers(content_type: &'static str, body: Body) -> Response {
     let mut response = Response::new(body);
     for (name, value) in [
@@ -105,9 +110,7 @@ fn with_headers(content_type: &'static str, body: Body) -> Response {
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::REFERRER_POLICY, "no-referrer"),
     ] {
-        response
-            .headers_mut()
-            .insert(name, HeaderValue::from_static(value));
+        response = with_header(response, name, value);
     }
     response
 }
@@ -117,15 +120,12 @@ pub(super) fn whole(content_type: &'static str, body: impl Into<Bytes>) -> Respo
 }
 
 pub(super) fn json(status: StatusCode, value: &Value) -> Response {
-    let mut response = whole(JSON, format!("{value}\n"));
-    *response.status_mut() = status;
-    response
+    with_status(whole(JSON, format!("{value}\n")), status)
 }
 
 /// Sets a cookie, and sends the browser on to `target`. Both must be ASCII.
 pub(super) fn redirect(target: &str, cookie: &str) -> Response {
-    let mut response = whole("text/plain", "");
-    *response.status_mut() = StatusCode::SEE_OTHER;
+    let mut response = with_status(whole("text/plain", ""), StatusCode::SEE_OTHER);
     for (name, text) in [(header::LOCATION, target), (header::SET_COOKIE, cookie)] {
         let value = HeaderValue::from_str(text).expect("a URL and a token are encoded in ASCII");
         response.headers_mut().insert(name, value);
@@ -136,11 +136,9 @@ pub(super) fn redirect(target: &str, cookie: &str) -> Response {
 /// A response whose body is written while the client reads it.
 pub(super) fn streamed(content_type: &'static str) -> (Response, Chunks) {
     let (sender, body) = Channel::new(2);
-    let mut response = with_headers(content_type, Either::Right(body));
-    // Without it, nginx holds events back.
-    response
-        .headers_mut()
-        .insert("x-accel-buffering", HeaderValue::from_static("no"));
+    let response = with_headers(content_type, Either::Right(body));
+    // Without this header, nginx holds events back.
+    let response = with_header(response, "x-accel-buffering", "no");
     let deadline = Instant::now() + STREAM_TIME_MAX;
     (response, Chunks { sender, deadline })
 }

@@ -81,9 +81,8 @@ impl Service {
     }
 
     pub(super) async fn respond(&self, request: &Parts, client: &Client) -> Response {
-        let path = self
-            .exporter_route(request)
-            .unwrap_or_else(|| request.uri.path());
+        let exporter_route = self.exporter_route(request);
+        let path = exporter_route.unwrap_or_else(|| request.uri.path());
         let headers = &request.headers;
         let is_stream = matches!(path, "/api/v1/changes" | "/page/events");
         match self.admit(path, request, client).await {
@@ -110,9 +109,7 @@ impl Service {
         let level = self.access.level_without_password(&request.headers);
         match obstacle.as_deref() {
             None => format!("This node is starting: {LOADING}."),
-            Some(why) if level == Level::All => {
-                format!("This node is starting. {why}.")
-            }
+            Some(why) if level == Level::All => format!("This node is starting. {why}."),
             Some(_) => format!("This node is starting: {HIDDEN}."),
         }
     }
@@ -143,38 +140,28 @@ impl Service {
         }
 
         // The core thread publishes the first status.
-        let own = self
-            .reader
-            .load_full()
-            .filter(|own| own.live.status().role != RoleName::Unreported);
+        let own = self.reader.load_full();
+        let own = own.filter(|own| own.live.status().role != RoleName::Unreported);
         let substitute = self.substitute.load_full();
         let reader = substitute.as_ref().or(own.as_ref());
+        let why_starting = || self.why_starting(request);
         let level = match path {
             "/livez" => return Ok(api::live(reader.map(Arc::as_ref))),
-            "/readyz" => {
-                return Ok(api::ready(
-                    reader.map(Arc::as_ref),
-                    self.why_starting(request),
-                ));
-            }
+            "/readyz" => return Ok(api::ready(reader.map(Arc::as_ref), why_starting())),
             "/metrics" => Level::Metrics,
             _ => Level::All,
         };
-        let reader = reader.ok_or_else(|| Error::unavailable(self.why_starting(request)))?;
+        let reader = reader.ok_or_else(|| Error::unavailable(why_starting()))?;
 
-        // Only the log has the SCRAM users.
-        let own = own
-            .as_ref()
-            .filter(|own| substitute.is_none() || own.live.published().is_current);
-        let judge = own.unwrap_or(reader);
+        // Only the log has the SCRAM users, so the node's own reader authenticates if it can.
+        let is_usable =
+            |own: &&Arc<Reader>| substitute.is_none() || own.live.published().is_current;
+        let own = own.as_ref().filter(is_usable);
+        let authenticator = own.unwrap_or(reader);
+        let published = authenticator.live.published();
+        let rules = self.rules(authenticator);
         self.access
-            .check(
-                level,
-                &request.headers,
-                client,
-                judge.live.published(),
-                self.rules(judge).as_ref(),
-            )
+            .check(level, &request.headers, client, published, rules.as_ref())
             .await?;
         client.is_admitted.store(true, Relaxed);
 
@@ -227,9 +214,8 @@ impl Service {
             "/page/events" => Ok(events::refreshes(live)),
             "/metrics" => {
                 let rule_file = self.access.settings.rule_file.clone();
-                self.monitoring
-                    .run(move || metrics::respond(&facts(reader.now()), rule_file.as_deref()))
-                    .await
+                let work = move || metrics::respond(&facts(reader.now()), rule_file.as_deref());
+                self.monitoring.run(work).await
             }
             "/api/v1/status" => {
                 let query = query(&["topic", "broker", "all"])?;
@@ -243,8 +229,11 @@ impl Service {
             }
             "/api/v1/access" => {
                 let query = query(&permission::PARAMETERS)?;
-                let settings = Arc::clone(&reader.settings);
-                let work = move || permission::respond(&facts(reader.now()), &settings, &query);
+                let work = move || {
+                    let answer =
+                        permission::answer(&facts(reader.now()), &reader.settings, &query)?;
+                    Ok(response::json(StatusCode::OK, &answer.json()))
+                };
                 self.images.run(work).await?
             }
             "/api/v1/can-stop" => {
@@ -347,9 +336,8 @@ impl Service {
                 let overdue = certificates
                     .iter()
                     .filter(|(_, expiry)| expiry.is_overdue(now));
-                node.expiring_certificates = overdue
-                    .map(|(name, expiry)| (name.clone(), expiry.end))
-                    .collect();
+                let ends = overdue.map(|(name, expiry)| (name.clone(), expiry.end));
+                node.expiring_certificates = ends.collect();
             }
             Facts {
                 seen,
@@ -401,9 +389,7 @@ impl Service {
         selector: &str,
         query: &Query,
     ) -> Result<Response, Error> {
-        let selector = percent_decode_str(selector)
-            .decode_utf8_lossy()
-            .into_owned();
+        let selector = String::from(percent_decode_str(selector).decode_utf8_lossy());
         if selector.len() > SELECTOR_BYTES_MAX {
             let message = format!("The selector is longer than {SELECTOR_BYTES_MAX} bytes.");
             return Err(Error::invalid(message));
@@ -435,10 +421,8 @@ impl Service {
             let after = reader.at(to)?;
             let offset = after.provenance.offset;
             let write = move |out: &mut dyn Write| before.changes_to(&after).write_json(out);
-            Ok(document::up_to(
-                offset,
-                document::respond(&downloads, write)?,
-            ))
+            let response = document::respond(&downloads, write)?;
+            Ok(document::up_to(offset, response))
         };
         self.replays.run(work).await?
     }

@@ -1,6 +1,7 @@
 //! The configs `kraftd.http.*`: where HTTP listens, and what it serves without authentication.
 
 use std::net::{IpAddr, Ipv6Addr};
+use std::str::FromStr as _;
 use std::sync::Arc;
 
 use hyper::http::uri::Authority;
@@ -60,9 +61,7 @@ impl Address {
         let (host, port) = rest.trim_end_matches('/').rsplit_once(':')?;
         let is_name = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
         let host = match host.strip_prefix('[') {
-            Some(rest) => rest
-                .strip_suffix(']')?
-                .parse::<Ipv6Addr>()
+            Some(rest) => Ipv6Addr::from_str(rest.strip_suffix(']')?)
                 .ok()?
                 .to_string(),
             None => host.chars().all(is_name).then(|| host.to_lowercase())?,
@@ -101,10 +100,8 @@ fn load_tls(scope: &Scope) -> Result<(Tls, Vec<Finding>), Vec<Finding>> {
         return Tls::load(scope, SecurityProtocol::SaslSsl);
     }
     let requested = (format!("{}{KEY}", scope.prefix()), "requested".to_owned());
-    Tls::load(
-        &scope.with(scope.own(KEY).is_none().then_some(requested)),
-        SecurityProtocol::Ssl,
-    )
+    let default = scope.own(KEY).is_none().then_some(requested);
+    Tls::load(&scope.with(default), SecurityProtocol::Ssl)
 }
 
 fn assumed_rules(global: &Scope) -> AuthorizerRules {
@@ -140,18 +137,13 @@ fn rule_file(findings: &mut Vec<Finding>) -> Option<Arc<RuleFile>> {
 }
 
 fn own_hosts(config: &Config, global: &Scope, address: &Address) -> Vec<String> {
-    let machine = rustix::system::uname()
-        .nodename()
-        .to_string_lossy()
-        .into_owned();
+    let system = rustix::system::uname();
+    let machine = system.nodename().to_string_lossy().into_owned();
+    let advertised = config.advertised_listeners.iter();
+
     let mut hosts = global.list("kraftd.http.hosts");
     hosts.extend(["localhost".to_owned(), address.host.clone(), machine]);
-    hosts.extend(
-        config
-            .advertised_listeners
-            .iter()
-            .filter_map(|it| it.host.clone()),
-    );
+    hosts.extend(advertised.filter_map(|listener| listener.host.clone()));
     hosts
 }
 
@@ -222,23 +214,21 @@ impl Settings {
                 access";
             findings.push(finding(Severity::Warning, ANONYMOUS, rule, fix));
         }
-        Ok((
-            Some(Self {
-                hosts: own_hosts(config, &global, &address),
-                address,
-                anonymous,
-                is_opened_by_config: global.text(ANONYMOUS).as_deref() == Some("all"),
-                cluster_name: global
-                    .text("kraftd.http.cluster.name")
-                    .filter(|it| !it.is_empty()),
-                assumed_rules: assumed_rules(&global),
-                acceptance: acceptance?,
-                rule_file: rule_file(&mut findings),
-                is_of_exporter: exporter.is_some(),
-                tls,
-            }),
-            findings,
-        ))
+
+        let cluster_name = global.text("kraftd.http.cluster.name");
+        let settings = Self {
+            hosts: own_hosts(config, &global, &address),
+            address,
+            anonymous,
+            is_opened_by_config: global.text(ANONYMOUS).as_deref() == Some("all"),
+            cluster_name: cluster_name.filter(|name| !name.is_empty()),
+            assumed_rules: assumed_rules(&global),
+            acceptance: acceptance?,
+            rule_file: rule_file(&mut findings),
+            is_of_exporter: exporter.is_some(),
+            tls,
+        };
+        Ok((Some(settings), findings))
     }
 
     /// Whether a token protects the page and the API if the cluster restricts access. Other
@@ -258,10 +248,8 @@ impl Settings {
     /// node (DNS rebinding), but cannot make a browser send an IP address as its origin.
     pub(super) fn is_own_host(&self, header: &str) -> bool {
         header.parse().is_ok_and(|authority: Authority| {
-            let host = authority
-                .host()
-                .trim_matches(['[', ']'])
-                .trim_end_matches('.');
+            let host = authority.host().trim_matches(['[', ']']);
+            let host = host.trim_end_matches('.');
             let is_known = |known: &String| known == "*" || known.eq_ignore_ascii_case(host);
             host.parse::<IpAddr>().is_ok() || self.hosts.iter().any(is_known)
         })

@@ -26,13 +26,11 @@ impl Substitute {
         let reader = Arc::new(Reader::new(sources));
         self.service.substitute.store(Some(Arc::clone(&reader)));
         let acceptance = Arc::clone(&self.service.access.settings.acceptance);
+        let task = self.runtime.spawn(Arc::clone(&reader).maintain(acceptance));
         Shown {
             service: Arc::clone(&self.service),
-            reader: Arc::clone(&reader),
-            maintenance: self
-                .runtime
-                .spawn(reader.maintain(acceptance))
-                .abort_handle(),
+            reader,
+            maintenance: task.abort_handle(),
         }
     }
 }

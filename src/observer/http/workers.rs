@@ -24,13 +24,11 @@ pub(super) fn in_parallel<A: Send, B>(
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().spawn_scoped(scope, &aside);
         let own = own();
-        match thread {
-            Ok(thread) => (
-                thread.join().unwrap_or_else(|panic| resume_unwind(panic)),
-                own,
-            ),
-            Err(_) => (aside(), own),
-        }
+        let aside = match thread {
+            Ok(thread) => thread.join().unwrap_or_else(|panic| resume_unwind(panic)),
+            Err(_) => aside(),
+        };
+        (aside, own)
     })
 }
 

@@ -42,9 +42,8 @@ const NO_ACL_CHOICES: [(&str, &str); 3] =
 const NOTES_MAX: usize = 20;
 
 fn about_topic<'a>(page: &'a Page<'_>, name: &'a str) -> impl Iterator<Item = &'a Acl> {
-    page.image
-        .acls()
-        .matching(Resource::Topic(name).type_and_name().0, name)
+    let (topic_type, _) = Resource::Topic(name).type_and_name();
+    page.image.acls().matching(topic_type, name)
 }
 
 /// The list of ACLs. A search also finds the entries that apply to a found topic or principal
@@ -89,21 +88,17 @@ fn table<'a>(
 ) -> Markup {
     let table = Table::new("ACLs", size, ["Entry|name grow", "Added|dim wide"]).note(note);
     table.render(page, acls, |acl| {
-        let mut named = page
-            .image
-            .acls()
-            .with_resource_name(acl.resource_type, &acl.resource_name);
-        let id = named.find(|(_, it)| ***it == *acl);
-        let added = id.and_then(|(id, _)| page.facts.seen.metadata.timeline.acl_added_at(*id));
+        let all = page.image.acls();
+        let mut named = all.with_resource_name(acl.resource_type, &acl.resource_name);
+        let id = named.find(|(_, candidate)| ***candidate == *acl);
+        let added = id.and_then(|(id, _)| page.metadata.timeline.acl_added_at(*id));
+
         let severity = match acl.permission_type {
             ALLOW => Severity::Healthy,
             _ => Severity::Critical,
         };
         let entry = state(severity, text(describe_acl(acl)));
-        [
-            entry,
-            optional(added.map(|it| clock(it, page.facts.seen.now))),
-        ]
+        [entry, optional(added.map(|time| clock(time, page.now)))]
     })
 }
 
@@ -178,8 +173,9 @@ fn question(page: &Page<'_>, topic: &str, operation: &str) -> Query {
     };
 
     let names = [resource, "principal", "host", "super-users", NO_ACL_FIELD];
-    let copy = |to: Query, name| to.with(name, page.query.get(name).unwrap_or_default());
-    names.into_iter().fold(question.with("topic", topic), copy)
+    question
+        .with("topic", topic)
+        .with_values_of(&page.query, &names)
 }
 
 /// The answer repeats its question, because the user may have changed the form since.

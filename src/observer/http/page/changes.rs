@@ -27,7 +27,7 @@ fn change(page: &Page<'_>, line: &Line) -> Markup {
 
 /// The lines of the history up to the shown offset, the newest first.
 fn lines(page: &Page<'_>, filter: &Filter) -> Vec<Arc<Line>> {
-    let end = page.facts.seen.metadata.provenance.offset;
+    let end = page.metadata.provenance.offset;
     // The last line of a live page may have grown since its image.
     let is_shown =
         |line: &Line| line.offset <= end || (!page.is_past() && line.first_offset <= end);
@@ -49,9 +49,8 @@ fn lines(page: &Page<'_>, filter: &Filter) -> Vec<Arc<Line>> {
     // the single events must do.
     let is_in_line = |event: &&Event| {
         let later = lines.partition_point(|line| line.first_offset <= event.offset);
-        lines[..later]
-            .last()
-            .is_some_and(|line| event.offset <= line.offset)
+        let candidate = lines[..later].last();
+        candidate.is_some_and(|line| event.offset <= line.offset)
     };
     let events = Vec::from_iter(page.earlier_events().rev());
     let parts = events.split(is_in_line);
@@ -69,7 +68,7 @@ pub(super) fn start(page: &Page<'_>, filter: &Filter) -> Markup {
     let needs_events = filter.topic.is_some() || filter.broker.is_some() || page.is_past();
     let is_partial = |start: Start| !recent.after(start.offset.prev()).1;
 
-    let now = page.facts.seen.now;
+    let now = page.now;
     let sentence = |start: Option<Start>| start.map(|start| start.sentence(now));
 
     let (start, gap) = match (&page.topic_history, recent.start()) {
@@ -88,10 +87,8 @@ pub(super) fn start(page: &Page<'_>, filter: &Filter) -> Markup {
             "Older changes of partitions are missing",
         ),
         (_, Some(start)) if is_displaced(page, start) => {
-            let words = format!(
-                "This list is complete from offset {} on.",
-                number(start.offset)
-            );
+            let offset = number(start.offset);
+            let words = format!("This list is complete from offset {offset} on.");
             (Some(words), "A topic's page has all its older changes")
         }
         (_, start) => (sentence(start), ""),
@@ -155,7 +152,7 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Markup {
                 @for (line, rest) in runs.iter().filter_map(|it| it.split_first()) {
                     li data-key=(line.first_offset.0) {
                         small {
-                            (ago(line.time, page.facts.seen.now))
+                            (ago(line.time, page.now))
                             " · offset " (offset_link(page, line))
                             @let undo = undo::link_of_line(page, line, filter);
                             @if !undo.0.is_empty() { " · " (undo) }
@@ -222,7 +219,7 @@ pub(super) fn table(page: &Page<'_>, size: Size, filter: &Filter) -> Markup {
         table = table.note(selection(page, filter)).foot(foot);
     }
 
-    let time = |line: &Line| clock(line.time, page.facts.seen.now);
+    let time = |line: &Line| clock(line.time, page.now);
     let who = |line: &Line| line.by.as_deref().map(requester);
     let found = lines.iter().filter(|line| {
         // A number in the search of all tables is more likely an id than a part of a time.
@@ -241,29 +238,24 @@ pub(super) fn table(page: &Page<'_>, size: Size, filter: &Filter) -> Markup {
 }
 
 pub(super) fn until_now(page: &Page<'_>) -> Markup {
-    let before = &page.facts.seen.metadata;
+    let before = page.metadata;
     let now = page.reader.now();
     let visible = page.rows(Size::Full);
 
     let mut rows = Vec::new();
     let mut total = 0;
-    let compared = before.changes_to(&now).each(&mut |it| {
+    let compared = before.changes_to(&now).each(&mut |change| {
         let row = || {
-            format!(
-                "{} {} {} {}",
-                it.verb(),
-                it.kind(),
-                Sentence::of(&it),
-                it.path()
-            )
+            let (verb, kind, path) = (change.verb(), change.kind(), change.path());
+            format!("{verb} {kind} {} {path}", Sentence::of(&change))
         };
-        if !is_noise(&it) && page.finds(row) {
+        if !is_noise(&change) && page.finds(row) {
             if visible.contains(&total) {
-                let change = html! { span.change.(it.verb()) { (it.verb()) } };
+                let verb = html! { span.change.(change.verb()) { (change.verb()) } };
                 let words = html! {
-                    (sentence(page, &Sentence::of(&it))) (undo::whole_values(&it))
+                    (sentence(page, &Sentence::of(&change))) (undo::whole_values(&change))
                 };
-                rows.push([change, text(it.kind()), words]);
+                rows.push([verb, text(change.kind()), words]);
             }
             total += 1;
         }
@@ -272,12 +264,8 @@ pub(super) fn until_now(page: &Page<'_>) -> Markup {
     compared.expect("the sink does not fail");
 
     let [from, to] = [before, &now].map(|it| number(it.provenance.offset));
-    let table = Table::new(
-        "Differences",
-        Size::Full,
-        ["Change", "Kind|dim wide", "Difference|name grow"],
-    );
-    table
+    let columns = ["Change", "Kind|dim wide", "Difference|name grow"];
+    Table::new("Differences", Size::Full, columns)
         .keyed_by(3)
         .note(format!("from offset {from} to {to}"))
         .render_rows(page, &rows, total)

@@ -18,15 +18,17 @@ use crate::observer::history::undo::deletion;
 /// The table of the deleted topics that the search finds; nothing without a match.
 pub(super) fn list(page: &Page<'_>) -> Markup {
     let mut seen = BTreeSet::new();
-    let found = page
-        .earlier_events()
-        .filter_map(|event| match &event.change {
-            Change::Topic(name, it) if it.after.is_none() => Some((name.as_str(), event)),
-            _ => None,
-        });
-    let found = Vec::from_iter(found.filter(|(name, _)| {
-        page.has_term(name) && page.image.topic_by_name(name).is_none() && seen.insert(*name)
-    }));
+    let mut found = Vec::new();
+    for event in page.earlier_events() {
+        if let Change::Topic(name, definitions) = &event.change
+            && definitions.after.is_none()
+            && page.has_term(name)
+            && page.image.topic_by_name(name).is_none()
+            && seen.insert(name)
+        {
+            found.push((name, event));
+        }
+    }
     if found.is_empty() {
         return Markup::default();
     }
@@ -37,7 +39,7 @@ pub(super) fn list(page: &Page<'_>) -> Markup {
         .render(page, found, |(name, event)| {
             [
                 page.topic_link(name),
-                text(clock(event.time, page.facts.seen.now)),
+                text(clock(event.time, page.now)),
                 optional(event.by.as_deref().map(requester).map(text)),
             ]
         })
@@ -61,7 +63,7 @@ pub(super) fn one(page: &Page<'_>, name: &str) -> Markup {
             div.answer {
                 b {
                     (state(Severity::Degraded, "Deleted at "))
-                    (clock(event.time, page.facts.seen.now))
+                    (clock(event.time, page.now))
                     @if let Some(by) = &event.by { " by " (text(requester(by))) } "."
                 }
                 @if event.by.is_none() { " The log does not record by whom." }

@@ -63,10 +63,8 @@ pub(super) fn failure(title: &str, reason: &str, seconds: Option<&str>) -> Marku
 }
 
 pub(super) fn document(page: &Page<'_>, content: &Markup) -> Markup {
-    let state = page
-        .verdict
-        .as_ref()
-        .map_or("Earlier state", |it| it.title());
+    let verdict = page.verdict.as_ref();
+    let state = verdict.map_or("Earlier state", Verdict::title);
     let cluster = page.cluster_name.unwrap_or(&page.facts.status.cluster_id);
     html! {
         (DOCTYPE)
@@ -104,7 +102,7 @@ fn live_ms(page: &Page<'_>) -> Option<u64> {
 
 /// The headline that the script shows in place of the verdict, once that is no longer current.
 fn lost(page: &Page<'_>) -> Markup {
-    let now = page.facts.seen.now;
+    let now = page.now;
     let entries = page.verdict.as_ref().map(Verdict::entries);
     let problem = entries.iter().flatten().next().map(Entry::lead_finding);
     html! {
@@ -184,7 +182,7 @@ fn header(page: &Page<'_>) -> Markup {
 }
 
 fn earlier(page: &Page<'_>) -> Markup {
-    let at = page.facts.seen.metadata.provenance;
+    let at = page.metadata.provenance;
     let is_diff = page.view() == "diff";
     let now = if is_diff {
         page.to("")
@@ -197,7 +195,7 @@ fn earlier(page: &Page<'_>) -> Markup {
                 strong { "Earlier state" } " "
                 span {
                     "The metadata after offset " (number(at.offset)) ", written "
-                    (clock(at.time, page.facts.seen.now)) " in epoch " (at.epoch.0) "."
+                    (clock(at.time, page.now)) " in epoch " (at.epoch.0) "."
                 }
             }
             @if !is_diff { a.button href=(page.to("diff").link()) { "Compare with now" } }

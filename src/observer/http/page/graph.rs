@@ -18,7 +18,8 @@ const HEIGHT: usize = 100;
 /// The height of the smallest value above zero.
 const HEIGHT_MIN: usize = 8;
 /// The maximum number of bands in the overview, and in the list of brokers.
-const BANDS_MAX: (usize, usize) = (6, 200);
+const OVERVIEW_BANDS_MAX: usize = 6;
+const BROKER_LIST_BANDS_MAX: usize = 200;
 
 /// An area of steps, with a value for each column.
 fn area(values: &[usize]) -> Markup {
@@ -34,10 +35,8 @@ fn area(values: &[usize]) -> Markup {
         path.push(format!("M{x} {HEIGHT}"));
         for run in hill.chunk_by(|a, b| a == b) {
             x += run.len();
-            path.push(format!(
-                "V{}H{x}",
-                HEIGHT - (run[0] * HEIGHT / peak).max(HEIGHT_MIN)
-            ));
+            let height = (run[0] * HEIGHT / peak).max(HEIGHT_MIN);
+            path.push(format!("V{}H{x}", HEIGHT - height));
         }
         // Trouble that goes on has no visible edge.
         path.push(format!("h{}V{HEIGHT}", usize::from(x == COLUMNS)));
@@ -51,11 +50,8 @@ fn area(values: &[usize]) -> Markup {
 
 fn lane(page: &Page<'_>, columns: &[Peaks], condition: Condition) -> Markup {
     let at = condition as usize;
-    let (peak, offset) = columns
-        .iter()
-        .copied()
-        .fold(Peaks::default(), Peaks::merged_with)
-        .0[at];
+    let peaks = columns.iter().copied();
+    let (peak, offset) = peaks.fold(Peaks::default(), Peaks::merged_with).0[at];
     let partitions = page.to("partitions").with("state", condition.key());
     html! {
         div.lane.(condition.key()).flat[peak == 0] {
@@ -75,12 +71,8 @@ fn lane(page: &Page<'_>, columns: &[Peaks], condition: Condition) -> Markup {
 /// The bands of the brokers that were down. If they do not fit, the brokers with the shortest
 /// outages share the last band.
 fn bands(page: &Page<'_>, series: &Series, period: Period) -> Markup {
-    let total = |parts: &[Period]| {
-        parts
-            .iter()
-            .map(|it| it.duration_ms().unsigned_abs())
-            .sum::<u64>()
-    };
+    let duration_ms = |part: &Period| part.duration_ms().unsigned_abs();
+    let total = |parts: &[Period]| parts.iter().map(duration_ms).sum::<u64>();
     let band = |parts: &[Period]| {
         let mut values = [0; COLUMNS];
         for part in parts {
@@ -88,10 +80,10 @@ fn bands(page: &Page<'_>, series: &Series, period: Period) -> Markup {
         }
         area(&values)
     };
-    let max = if page.view() == "brokers" {
-        BANDS_MAX.1
-    } else {
-        BANDS_MAX.0
+
+    let max = match page.view() {
+        "brokers" => BROKER_LIST_BANDS_MAX,
+        _ => OVERVIEW_BANDS_MAX,
     };
     let mut shown = Vec::from_iter(series.outages(period));
     shown.sort_by_key(|it| Reverse(total(&it.1)));
@@ -123,17 +115,14 @@ fn bands(page: &Page<'_>, series: &Series, period: Period) -> Markup {
 
 fn words(peaks: Peaks) -> String {
     let levels = peaks.levels();
-    let partitions = levels[..BROKERS_DOWN_INDEX]
-        .iter()
-        .zip(Condition::ALL)
-        .filter(|it| *it.0 > 0);
-    let partitions = partitions.map(|(level, it)| format!("{} {}", number(level), it.label()));
-    list(
-        partitions.chain(
-            (levels[BROKERS_DOWN_INDEX] > 0)
-                .then(|| count(levels[BROKERS_DOWN_INDEX], "broker") + " down"),
-        ),
-    )
+    let mut clauses = Vec::new();
+    for (level, condition) in levels[..BROKERS_DOWN_INDEX].iter().zip(Condition::ALL) {
+        clauses.extend((*level > 0).then(|| format!("{} {}", number(level), condition.label())));
+    }
+
+    let brokers_down = levels[BROKERS_DOWN_INDEX];
+    clauses.extend((brokers_down > 0).then(|| count(brokers_down, "broker") + " down"));
+    list(clauses)
 }
 
 /// A link for each run of equal columns, to its worst state. The keyboard has the slider instead.
@@ -142,9 +131,7 @@ fn links(page: &Page<'_>, columns: &[Peaks]) -> Markup {
     let runs = runs.scan(0, |x, run| {
         Some((std::mem::replace(x, *x + run.len()), run))
     });
-    let view = page
-        .to(page.view())
-        .with("state", page.query.get("state").unwrap_or_default());
+    let view = page.to(page.view()).with_values_of(&page.query, &["state"]);
     html! {
         svg viewBox={ "0 0 " (COLUMNS) " 1" } preserveAspectRatio="none" {
             @for (x, run) in runs {

@@ -44,11 +44,9 @@ impl ConfigRow<'_> {
     fn words(&self) -> String {
         let Self { key, value, .. } = self;
         let time = config_time(key, value).map(|time| format!(" ({time})"));
+        let time = time.unwrap_or_default();
         let (kind, resource) = (self.kind_name(), self.resource_name());
-        format!(
-            "{kind} {resource} {key} {value}{}",
-            time.unwrap_or_default()
-        )
+        format!("{kind} {resource} {key} {value}{time}")
     }
 
     fn resource_link(&self, page: &Page<'_>) -> Markup {
@@ -67,7 +65,7 @@ impl ConfigRow<'_> {
                 && config.resource.kind == self.kind
                 && config.resource.name == self.resource)
         })?;
-        let time = clock(event.time, page.facts.seen.now);
+        let time = clock(event.time, page.now);
         Some(html! { (time) " " (undo::link_of_event(event)) })
     }
 }
@@ -119,16 +117,12 @@ pub(super) fn features(page: &Page<'_>, size: Size) -> Markup {
 
     let table = Table::new("Features", size, ["Name|mono", "Level|n", "Release"]);
     table.render_found(page, "feature", levels, |(name, level)| {
-        let release = if name == METADATA_VERSION {
-            MetadataVersion::from_level(level)
-        } else {
-            None
+        let version = match name.as_str() {
+            METADATA_VERSION => MetadataVersion::from_level(level),
+            _ => None,
         };
-        [
-            text(name),
-            text(level),
-            optional(release.map(MetadataVersion::name)),
-        ]
+        let release = optional(version.map(MetadataVersion::name));
+        [text(name), text(level), release]
     })
 }
 
@@ -182,6 +176,6 @@ pub(super) fn users(page: &Page<'_>, size: Size) -> Markup {
 pub(super) fn tokens(page: &Page<'_>, size: Size) -> Markup {
     let table = Table::new("Delegation tokens", size, ["Id|mono", "Expires"]).in_view("tokens");
     table.render_found(page, "token", page.image.tokens().iter(), |(id, token)| {
-        [text(id), text(clock(token.expires_at, page.facts.seen.now))]
+        [text(id), text(clock(token.expires_at, page.now))]
     })
 }

@@ -140,26 +140,22 @@ pub(super) fn respond(
         verdict: is_now.then(|| diagnose(&facts.seen.subject(), &facts.acceptance)),
         facts: &facts,
         image: &facts.seen.metadata.image,
+        metadata: &facts.seen.metadata,
+        cluster: &facts.seen.cluster,
+        now: facts.seen.now,
         events: recent.newest(),
         topic_history: topic_of(&query).and_then(|name| reader.topic_histories.get(name, recent)),
         stop_answer,
         query,
     };
 
-    let (status, content) = match view(&page) {
-        Ok(content) => (
-            time_error.map_or(StatusCode::OK, |error| error.status),
-            content,
-        ),
-        Err(error) => (
-            error.status,
-            html! { p.empty.error role="alert" { (error.message) } },
-        ),
-    };
+    let content = view(&page);
+    let error = content.as_ref().err().or(time_error.as_ref());
+    let status = error.map_or(StatusCode::OK, |error| error.status);
+    let content =
+        content.unwrap_or_else(|error| html! { p.empty.error role="alert" { (error.message) } });
     let text = frame::document(&page, &content).into_string();
-    let mut response = response::whole(HTML, text);
-    *response.status_mut() = status;
-    response
+    response::with_status(response::whole(HTML, text), status)
 }
 
 /// The metadata at `at`. An error for a point outside the log says where the log begins or ends.
@@ -182,7 +178,7 @@ fn metadata_at(reader: &Reader, at: Option<At>) -> Result<Metadata, Error> {
 
 fn view(page: &Page<'_>) -> Result<Markup, Error> {
     page.query.read("period", timeline::parse_period)?;
-    let brokers = page.facts.seen.cluster.source.broker_view();
+    let brokers = page.cluster.source.broker_view();
     Ok(match page.view() {
         "configs" | "quotas" | "users" | "tokens" if brokers.is_some() => html! {
             p.empty { "This list needs the metadata log, which only the controllers serve." }

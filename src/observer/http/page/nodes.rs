@@ -61,7 +61,7 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
     let note = html! {
         "epoch " (number(status.epoch))
         @if let Some(election) = status.last_election {
-            " · last election " (ago(election.ended_at, page.facts.seen.now))
+            " · last election " (ago(election.ended_at, page.now))
             ", took " (duration(election.duration_ms))
         }
         " · kraft.version " (status.kraft_version)
@@ -77,12 +77,11 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
         };
     }
 
-    let observers = status
-        .observers
-        .iter()
-        .filter(|it| size == Size::Full || page.image.broker(it.id).is_none());
-    let voters = status.voters.iter().map(|it| (it, "voter"));
-    let replicas = voters.chain(observers.map(|it| (it, "observer")));
+    // Only the full table lists the brokers among the observers.
+    let is_listed = |id| size == Size::Full || page.image.broker(id).is_none();
+    let observers = status.observers.iter().filter(|node| is_listed(node.id));
+    let voters = status.voters.iter().map(|voter| (voter, "voter"));
+    let replicas = voters.chain(observers.map(|observer| (observer, "observer")));
 
     let columns = [
         "Node",
@@ -95,16 +94,13 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
         "Directory id|mono dim widest",
         "Supports|dim wider",
     ];
-    let table = Table {
-        total: Some(count(status.voters.len(), "voter")),
-        foot: if size == Size::Preview {
-            protections::summary(page)
-        } else {
-            None
-        },
-        ..Table::new("Quorum", size, columns).note(note)
-    };
-    table.render_found(page, "node", replicas, |(it, kind)| replica(page, it, kind))
+    let mut table = Table::new("Quorum", size, columns).note(note);
+    table.total = Some(count(status.voters.len(), "voter"));
+    if size == Size::Preview {
+        table.foot = protections::summary(page);
+    }
+    let cells = |(node, kind)| replica(page, node, kind);
+    table.render_found(page, "node", replicas, cells)
 }
 
 fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 9] {
@@ -113,16 +109,14 @@ fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 9] {
     let is_leader = status.leader == Some(id);
     let broker = page.image.broker(id);
 
+    let (of_fault, of_self) = match status.leader {
+        Some(_) => (Degraded, Healthy),
+        None => (Critical, Degraded),
+    };
     let role = match health::replica_fault(status, replica) {
-        Some(fault) => state(
-            status.leader.map_or(Critical, |_| Degraded),
-            fault.state.label(),
-        ),
+        Some(fault) => state(of_fault, fault.state.label()),
         None if is_leader => state(Healthy, html! { b { "leader" } }),
-        None if id == status.node_id => state(
-            status.leader.map_or(Degraded, |_| Healthy),
-            status.role.as_str(),
-        ),
+        None if id == status.node_id => state(of_self, status.role.as_str()),
         None if replica.last_fetch.is_none() => html! { span.state { (kind) } },
         None if kind == "voter" => state(Healthy, "follower"),
         None => state(Healthy, broker.map_or(kind, |_| "broker")),
@@ -131,10 +125,8 @@ fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 9] {
     let (lag_records, fetched) = if is_leader {
         (None, None)
     } else {
-        (
-            health::reported_progress(status, replica).lag,
-            replica.last_fetch,
-        )
+        let progress = health::reported_progress(status, replica);
+        (progress.lag, replica.last_fetch)
     };
     let lag = lag_records.map(|records| {
         match health::lag_ms(status, replica).filter(|ms| *ms >= 1_000) {
@@ -142,7 +134,10 @@ fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 9] {
             None => number(records),
         }
     });
-    let features = page.image.controllers().get(&id).map(|it| &it.features);
+    let controller = page.image.controllers().get(&id);
+    let features = controller.map(|controller| &controller.features);
+    let features = features.or_else(|| Some(&broker?.features));
+    let directory_id = Some(replica.directory_id).filter(|id| !id.is_nil());
 
     [
         html! {
@@ -156,16 +151,8 @@ fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 9] {
         optional(replica.log_end.map(number)),
         optional(lag),
         optional(fetched.map(|time| ago(time, health::report_time(status)))),
-        optional(
-            Some(replica.directory_id)
-                .filter(|it| !it.is_nil())
-                .map(base64url),
-        ),
-        optional(
-            features
-                .or_else(|| Some(&broker?.features))
-                .and_then(supported),
-        ),
+        optional(directory_id.map(base64url)),
+        optional(features.and_then(supported)),
     ]
 }
 
@@ -177,73 +164,54 @@ pub(super) fn controllers(page: &Page<'_>, size: Size) -> Markup {
         "Supports|dim",
     ];
     let table = Table::new("Registered controllers", size, columns).in_view("quorum");
-    table.render_found(
-        page,
-        "controller",
-        page.image.controllers().values(),
-        |it| {
-            [
-                html! { b { (it.id.0) } },
-                listeners(&it.endpoints),
-                text(base64url(it.incarnation)),
-                optional(supported(&it.features)),
-            ]
-        },
-    )
+    let controllers = page.image.controllers().values();
+    table.render_found(page, "controller", controllers, |controller| {
+        [
+            html! { b { (controller.id.0) } },
+            listeners(&controller.endpoints),
+            text(base64url(controller.incarnation)),
+            optional(supported(&controller.features)),
+        ]
+    })
 }
 
 /// The severity and the label of a broker's state, which is as bad as the worst finding about it.
 fn broker_state(page: &Page<'_>, id: NodeId) -> (Severity, &'static str) {
     let problems = || {
-        page.verdict
-            .iter()
-            .flat_map(Verdict::problems)
-            .filter(|it| it.brokers == [id.0])
+        let all = page.verdict.iter().flat_map(Verdict::problems);
+        all.filter(|problem| problem.brokers == [id.0])
     };
+    let has_problem = |check| problems().any(|problem| problem.check == check);
+
     let (severity, label) = match BrokerPhase::of(page.image.broker(id)) {
         BrokerPhase::Unregistered => (Degraded, "unregistered"),
-        _ if problems().any(|it| it.check == Check::BrokerSick) => (Degraded, "sick"),
-        _ if problems().any(|found| found.check == Check::BrokerSlow) => (Degraded, "slow"),
+        _ if has_problem(Check::BrokerSick) => (Degraded, "sick"),
+        _ if has_problem(Check::BrokerSlow) => (Degraded, "slow"),
         BrokerPhase::ShutDown => (Degraded, "shut down"),
         BrokerPhase::Fenced => (Degraded, "fenced"),
         BrokerPhase::ShuttingDown => (Degraded, "shutting down"),
-        BrokerPhase::Active if problems().any(|it| it.check == Check::BrokerSilent) => {
-            (Degraded, "silent")
-        }
+        BrokerPhase::Active if has_problem(Check::BrokerSilent) => (Degraded, "silent"),
         BrokerPhase::Active if page.facts.seen.subject().demoted_brokers().contains(id.0) => {
             (page.fine(), "demoted")
         }
         BrokerPhase::Active => (page.fine(), "active"),
     };
-    (
-        problems()
-            .map(|it| it.severity)
-            .fold(severity, Severity::min),
-        label,
-    )
+
+    // The worst severity is the smallest.
+    let severities = problems().map(|problem| problem.severity);
+    (severities.fold(severity, Severity::min), label)
 }
 
 /// The registered brokers and those that still have replicas; active ones last.
 pub(super) fn brokers(page: &Page<'_>, size: Size) -> Markup {
-    let image = page.image;
-    let assigned = page
-        .facts
-        .seen
-        .metadata
-        .counts
-        .brokers
-        .keys()
-        .map(|id| NodeId(*id));
-    let ids = image.brokers().keys().copied().chain(assigned);
+    let assigned = page.metadata.counts.brokers.keys().copied().map(NodeId);
+    let ids = page.image.brokers().keys().copied().chain(assigned);
     let sorted: BTreeSet<_> = ids.map(|id| (broker_state(page, id), id)).collect();
 
     let mut labels: Vec<_> = sorted.iter().map(|((_, label), _)| *label).collect();
-    labels.sort_unstable_by_key(|it| (*it == "active", *it));
-    let note = list(
-        labels
-            .chunk_by(|a, b| a == b)
-            .map(|it| format!("{} {}", it.len(), it[0])),
-    );
+    labels.sort_unstable_by_key(|label| (*label == "active", *label));
+    let groups = labels.chunk_by(|a, b| a == b);
+    let note = list(groups.map(|group| format!("{} {}", group.len(), group[0])));
     let table = Table::new("Brokers", size, BROKER_COLUMNS).note(note);
     table.render_found(page, "broker", sorted, |(_, id)| broker(page, id))
 }
@@ -292,16 +260,14 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
 
 /// How long a broker has been unfenced at the last record.
 fn uptime(page: &Page<'_>, id: NodeId) -> Option<String> {
-    let metadata = &page.facts.seen.metadata;
+    let metadata = page.metadata;
     page.image.broker(id).filter(|it| it.is_active())?;
     let (bound, since) = match metadata.timeline.last_state_event(id.0) {
         Some((time, _)) => ("", time),
         None => ("≥ ", metadata.timeline.start()?.1),
     };
-    Some(format!(
-        "{bound}{}",
-        duration(age_ms(since, metadata.provenance.time))
-    ))
+    let uptime = duration(age_ms(since, metadata.provenance.time));
+    Some(format!("{bound}{uptime}"))
 }
 
 /// The usage of the broker's fullest volume. Nothing for an earlier state.
@@ -310,19 +276,10 @@ fn disk(page: &Page<'_>, id: NodeId) -> Option<Markup> {
         return None;
     }
 
-    let quorum = &page.facts.seen.cluster.quorum;
-    let own = page
-        .facts
-        .seen
-        .cluster
-        .brokers
-        .get(&id.0)?
-        .disks
-        .value()?
-        .iter();
-    let fullest = own.max_by_key(|disk| disk.percent())?;
+    let disks = page.cluster.brokers.get(&id.0)?.disks.value()?;
+    let fullest = disks.iter().max_by_key(|disk| disk.percent())?;
     let level = format!("{} %", fullest.percent());
-    if fullest.is_urgent(quorum.disk_warn_percent(page.image)) {
+    if fullest.is_urgent(page.cluster.quorum.disk_warn_percent(page.image)) {
         Some(state(Degraded, level))
     } else {
         Some(text(level))
@@ -332,15 +289,8 @@ fn disk(page: &Page<'_>, id: NodeId) -> Option<Markup> {
 fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 12] {
     let status = &page.facts.status;
     let broker = page.image.broker(id);
-    let load = page
-        .facts
-        .seen
-        .metadata
-        .counts
-        .brokers
-        .get(&id.0)
-        .cloned()
-        .unwrap_or_default();
+    let loads = &page.metadata.counts.brokers;
+    let load = loads.get(&id.0).cloned().unwrap_or_default();
     let (severity, label) = broker_state(page, id);
 
     let age = if page.is_past() {
@@ -350,7 +300,7 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 12] {
     };
     let heartbeat = age.map(|ms| Timestamp(status.at.0.saturating_sub_unsigned(*ms)));
     let event = if !broker.is_some_and(Broker::is_active) || page.view() == "broker" {
-        page.facts.seen.metadata.timeline.last_state_event(id.0)
+        page.metadata.timeline.last_state_event(id.0)
     } else {
         None
     };
@@ -375,7 +325,7 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 12] {
             (state(severity, label))
             @if let Some((time, event)) = event {
                 @let words = page.facts.seen.subject().describe_event(id.0, event);
-                span.dim { ", " (words) " at " (clock(time, page.facts.seen.now)) }
+                span.dim { ", " (words) " at " (clock(time, page.now)) }
             }
         },
         optional(host.map(|it| html! { span.whole.host { (text(&it.host)) } })),

@@ -30,16 +30,10 @@ const MIN_ISR: &str = "These partitions reject acks=all. kafka-topics.sh \
 
 fn worst(page: &Page<'_>, found: FoundPartition<'_>) -> Option<Condition> {
     let state = Some(found.state).filter(|state| !state.is_fully_in_sync())?;
-    let min_isr = page
-        .facts
-        .seen
-        .metadata
-        .counts
-        .default_min_isr
-        .with_config(found.topic.config());
-    Condition::ALL
-        .into_iter()
-        .find(|condition| condition.applies(state, min_isr))
+    let defaults = &page.metadata.counts.default_min_isr;
+    let min_isr = defaults.with_config(found.topic.config());
+    let mut conditions = Condition::ALL.into_iter();
+    conditions.find(|condition| condition.applies(state, min_isr))
 }
 
 /// Whether the row of a partition has the search term, apart from the time of its state.
@@ -71,12 +65,11 @@ pub(super) fn named(page: &Page<'_>, _: Size) -> Markup {
 
 /// The partitions in the condition that the parameter `state` names.
 pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
-    let condition = Condition::ALL
-        .into_iter()
-        .find(|it| page.query.get("state") == Some(it.key()));
+    let is_named = |condition: &Condition| page.query.get("state") == Some(condition.key());
+    let condition = Condition::ALL.into_iter().find(is_named);
     let condition = condition.ok_or_else(|| Error::invalid("Unknown partition state."))?;
 
-    let counts = &page.facts.seen.metadata.counts;
+    let counts = &page.metadata.counts;
     let partitions_of = |topic| {
         let min_isr = counts.default_min_isr.with_config(TopicRef::config(topic));
         topic
@@ -105,27 +98,24 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
     let found = topics.flat_map(partitions_of);
     let found = found.take(page.rows(Size::Full).end);
     Ok(html! {
-        (counted_table(page, condition.label(), found, total))
+        (table(page, condition.label(), found, total))
         @if condition == Condition::UnderMinIsr { p.aside { (MIN_ISR) } }
     })
 }
 
 /// The partitions with a replica on a broker. Those in trouble come first, the worst at the top.
 pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Markup {
-    let defaults = &page.facts.seen.metadata.counts.default_min_isr;
+    let defaults = &page.metadata.counts.default_min_isr;
     let mut ranks = ShapeCache::default();
     let mut lists = <[PartitionList; Condition::ALL.len() + 1]>::default();
     let limit = page.rows(Size::Full).end;
 
     for found in page.image.partitions_possibly_on(&[id]) {
-        let rank = ranks.get_or_compute(
-            found.state,
-            defaults.with_config(found.topic.config()).topic_override,
-            || {
-                let rank = worst(page, found).map_or(Condition::ALL.len(), |worst| worst as usize);
-                found.state.has_replica(id).then_some(rank)
-            },
-        );
+        let min_isr = defaults.with_config(found.topic.config());
+        let rank = ranks.get_or_compute(found.state, min_isr.topic_override, || {
+            let rank = worst(page, found).map_or(Condition::ALL.len(), |worst| worst as usize);
+            found.state.has_replica(id).then_some(rank)
+        });
         if let Some(rank) = *rank
             && is_found(page, found)
         {
@@ -135,33 +125,19 @@ pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Markup {
 
     let found = lists.iter().flat_map(|listed| listed.find_in(page.image));
     let total = lists.iter().map(|listed| listed.count).sum();
-    counted_table(
-        page,
-        "with a replica on this broker",
-        found.take(limit),
-        total,
-    )
-}
-
-pub(super) fn table<'a>(
-    page: &Page<'_>,
-    note: &str,
-    found: impl Iterator<Item = FoundPartition<'a>>,
-) -> Markup {
-    counted_table(page, note, found, 0)
+    let note = "with a replica on this broker";
+    table(page, note, found.take(limit), total)
 }
 
 /// A table of partitions that has at least `rows_min` rows in all; see [`Table::rows_min`].
-fn counted_table<'a>(
+pub(super) fn table<'a>(
     page: &Page<'_>,
     note: &str,
     found: impl Iterator<Item = FoundPartition<'a>>,
     rows_min: usize,
 ) -> Markup {
-    let table = Table {
-        rows_min,
-        ..Table::new("Partitions", Size::Full, COLUMNS).note(note)
-    };
+    let mut table = Table::new("Partitions", Size::Full, COLUMNS).note(note);
+    table.rows_min = rows_min;
     table.render(page, found, |found| cells(page, found))
 }
 
@@ -188,7 +164,7 @@ fn condition(page: &Page<'_>, found: FoundPartition<'_>) -> Markup {
     html! {
         (state(Severity::of(worst), worst.label()))
         span.dim {
-            (Since::to_message_suffix(since, page.facts.seen.now))
+            (Since::to_message_suffix(since, page.now))
             @if let Some(event) = after { ", after " (event) }
         }
     }
@@ -221,9 +197,7 @@ fn replica_notes(
 
 /// Renders one replica, with a mark if it is outside the ISR. Its directory appears on hover.
 fn replica(page: &Page<'_>, partition: Partition<'_>, id: i32) -> Markup {
-    let directory = partition
-        .directory_of(id)
-        .filter(|directory| !is_reserved(*directory));
+    let directory = partition.directory_of(id).filter(|dir| !is_reserved(*dir));
     html! {
         span.replica.missing[is_missing(partition, id)]
             title=[directory.map(|it| format!("Directory {}", base64url(it)))] {

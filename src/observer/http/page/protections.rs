@@ -14,7 +14,7 @@ use super::words::{prose, state};
 /// The states at all voters. `None` unless some voter has reported its protections, which only
 /// kraftd does.
 fn table_of(page: &Page<'_>) -> Option<ProtectionTable> {
-    let quorum = &page.facts.seen.cluster.quorum;
+    let quorum = &page.cluster.quorum;
     let is_known = !page.is_past() && !quorum.protections.is_empty() && !quorum.voters.is_empty();
     is_known.then(|| ProtectionTable::from_quorum(quorum))
 }
@@ -22,11 +22,8 @@ fn table_of(page: &Page<'_>) -> Option<ProtectionTable> {
 /// The ids of the voters at which a protection has this state.
 fn voters_with(table: &ProtectionTable, protection: Protection, force: Force) -> Vec<i32> {
     let states = table.states_of(protection);
-    Vec::from_iter(
-        states
-            .filter(|(_, own)| own.force == force)
-            .map(|(id, _)| id.0),
-    )
+    let matching = states.filter(|(_, state)| state.force == force);
+    matching.map(|(id, _)| id.0).collect()
 }
 
 /// The state of a protection in the whole quorum. It is on only if it is on at every voter, because
@@ -52,11 +49,8 @@ pub(super) fn summary(page: &Page<'_>) -> Option<Markup> {
     let mut groups = Vec::new();
     for force in [Force::On, Force::Off, Force::Unknown] {
         let has_state = |protection: &Protection| overall_state(&table, *protection) == force;
-        let names = Protection::ALL
-            .into_iter()
-            .filter(has_state)
-            .map(Protection::name);
-        let names = Vec::from_iter(names);
+        let protections = Protection::ALL.into_iter().filter(has_state);
+        let names = Vec::from_iter(protections.map(Protection::name));
         if !names.is_empty() {
             groups.push(format!("{}: {}", force.name(), list(names)));
         }
@@ -76,9 +70,8 @@ pub(super) fn section(page: &Page<'_>) -> Markup {
     let columns = ["Protection", "State|name", "What it does|name dim wide"];
     let mut section = Table::new("Protections", Size::Fixed, columns);
     if !table.missing_protections().is_empty() {
-        section = section.foot(prose(
-            "`kraftd protections` shows the reasons and the fixes.",
-        ));
+        let hint = "`kraftd protections` shows the reasons and the fixes.";
+        section = section.foot(prose(hint));
     }
     let rows = section.render(page, Protection::ALL, |protection| {
         [

@@ -26,7 +26,7 @@ pub(super) fn list(page: &Page<'_>, scope: Scope<'_>) -> Markup {
         return Markup::default();
     };
 
-    let now = page.facts.seen.now;
+    let now = page.now;
     let limit = changes.limit(now);
     if changes.shown.is_empty() {
         return html! { @if let Some(limit) = limit { p.unchecked.dim { (limit) } } };

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use kraftd_core::image::Image;
 use kraftd_core::types::Timestamp;
 use kraftd_diagnosis::stop::Answer;
-use kraftd_diagnosis::{Check, Severity, Verdict};
+use kraftd_diagnosis::{Check, ClusterFacts, Severity, Verdict};
 use maud::{Markup, html};
 
 use crate::observer::history::feed::Event;
 use crate::observer::http::facts::Facts;
 use crate::observer::http::query::Query;
-use crate::observer::http::reader::Reader;
+use crate::observer::http::reader::{Metadata, Reader};
 use crate::observer::source::topic_history::TopicHistory;
 
 pub(super) struct Page<'a> {
@@ -28,7 +28,11 @@ pub(super) struct Page<'a> {
     /// The verdict about the cluster; `None` for an earlier state.
     pub(super) verdict: Option<Verdict>,
     pub(super) facts: &'a Facts,
+    /// The parts of `facts` that most views need.
     pub(super) image: &'a Image,
+    pub(super) metadata: &'a Metadata,
+    pub(super) cluster: &'a ClusterFacts,
+    pub(super) now: Timestamp,
     /// The recent changes, the newest first.
     pub(super) events: Vec<Arc<Event>>,
     /// What the log has about the topic of the view, or why it cannot be read. `None` if `events`
@@ -95,10 +99,8 @@ impl Page<'_> {
 
     /// The query for another view at the same point in time.
     pub(super) fn to(&self, view: &str) -> Query {
-        let keep = |to: Query, name| to.with(name, self.query.get(name).unwrap_or_default());
-        ["at", "period"]
-            .into_iter()
-            .fold(Query::default().with("view", view), keep)
+        let query = Query::default().with("view", view);
+        query.with_values_of(&self.query, &["at", "period"])
     }
 
     pub(super) fn topic_link(&self, name: &str) -> Markup {
@@ -115,11 +117,9 @@ impl Page<'_> {
 
     /// The events up to the shown offset, the newest first.
     pub(super) fn earlier_events(&self) -> impl DoubleEndedIterator<Item = &Event> {
-        let end = self.facts.seen.metadata.provenance.offset;
-        self.events
-            .iter()
-            .map(Arc::as_ref)
-            .filter(move |event| event.offset <= end)
+        let end = self.metadata.provenance.offset;
+        let events = self.events.iter().map(Arc::as_ref);
+        events.filter(move |event| event.offset <= end)
     }
 
     /// Whether a later refresh will know more of the topic's history.
@@ -139,7 +139,7 @@ impl Page<'_> {
         let Some(Ok(history)) = &self.topic_history else {
             return self.earlier_events().collect();
         };
-        let end = self.facts.seen.metadata.provenance.offset;
+        let end = self.metadata.provenance.offset;
         let events = history.events.iter().rev().map(Arc::as_ref);
         events.filter(|event| event.offset <= end).collect()
     }

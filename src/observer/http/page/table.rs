@@ -80,28 +80,24 @@ impl<'a, const N: usize> Table<'a, N> {
         }
     }
 
-    pub(super) fn note(self, note: impl Render) -> Self {
-        Self {
-            note: note.render(),
-            ..self
-        }
+    pub(super) fn note(mut self, note: impl Render) -> Self {
+        self.note = note.render();
+        self
     }
 
-    pub(super) fn foot(self, foot: Markup) -> Self {
-        let foot = Some(foot);
-        Self { foot, ..self }
+    pub(super) fn foot(mut self, foot: Markup) -> Self {
+        self.foot = Some(foot);
+        self
     }
 
-    pub(super) fn keyed_by(self, key_columns: usize) -> Self {
-        Self {
-            key_columns,
-            ..self
-        }
+    pub(super) fn keyed_by(mut self, key_columns: usize) -> Self {
+        self.key_columns = key_columns;
+        self
     }
 
-    pub(super) fn in_view(self, view: &'a str) -> Self {
-        let view = Some(view);
-        Self { view, ..self }
+    pub(super) fn in_view(mut self, view: &'a str) -> Self {
+        self.view = Some(view);
+        self
     }
 
     /// Renders the rows whose text has the search term. `noun` counts as the first word of each, so

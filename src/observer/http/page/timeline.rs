@@ -47,10 +47,8 @@ pub(super) fn parse_period(text: &str) -> Result<Choice, &'static str> {
         (from < until).then_some(Choice::Fixed(Period { from, until }))
     };
 
-    let last = LENGTHS
-        .iter()
-        .find(|it| it.0 == text)
-        .map(|it| Choice::Last(it.2));
+    let length = LENGTHS.iter().find(|(name, ..)| *name == text);
+    let last = length.map(|(.., ms)| Choice::Last(*ms));
     last.or_else(fixed)
         .ok_or("write 15m, 1h, 1d, all, or FROM-TO in milliseconds since 1970")
 }
@@ -77,15 +75,11 @@ fn replayable(page: &Page<'_>, series: &Series) -> Option<Period> {
         return Some(whole);
     }
 
-    let oldest = status
-        .snapshots
-        .iter()
-        .find(|it| it.id.offset >= status.log_start);
+    let mut snapshots = status.snapshots.iter();
+    let oldest = snapshots.find(|snapshot| snapshot.id.offset >= status.log_start);
     let from = oldest.and_then(|snapshot| snapshot.last_timestamp);
-    Some(
-        from.and_then(|from| whole.overlap(Period { from, ..whole }))
-            .unwrap_or(whole),
-    )
+    let since_snapshot = from.and_then(|from| whole.overlap(Period { from, ..whole }));
+    Some(since_snapshot.unwrap_or(whole))
 }
 
 /// The period to show. Without a choice, it has the last incident, the shown moment and the end of
@@ -97,10 +91,9 @@ fn wanted(page: &Page<'_>, series: &Series, whole: Period) -> Period {
         Some(Choice::Last(ms)) => Timestamp(whole.until.0.saturating_sub(ms)),
         None if !has_graph(page) => whole.from,
         None => {
-            let from = series
-                .last_incident()
-                .map_or(whole.from, |it| with_margins(since(it.from)).from);
-            page.moment.map_or(from, |it| it.min(from))
+            let incident = series.last_incident();
+            let from = incident.map_or(whole.from, |last| with_margins(since(last.from)).from);
+            page.moment.map_or(from, |moment| moment.min(from))
         }
     };
     since(from)
@@ -115,10 +108,8 @@ fn percent(period: Period, until: Timestamp) -> String {
 /// The labels of the axis: round times with their positions. A label at the very edge would be cut.
 fn ticks(period: Period) -> Vec<(String, String)> {
     let least = period.duration_ms() / TICKS_MAX;
-    let step = TICK_SECONDS
-        .iter()
-        .map(|it| it * 1_000)
-        .find(|it| *it > least);
+    let mut steps_ms = TICK_SECONDS.iter().map(|seconds| seconds * 1_000);
+    let step = steps_ms.find(|ms| *ms > least);
     let step = step.unwrap_or((least / DAY_MS + 1) * DAY_MS);
 
     let edge = period.duration_ms() / 14;
@@ -137,8 +128,8 @@ fn ticks(period: Period) -> Vec<(String, String)> {
 
 /// A sentence for each way in which the graph of `wanted` is partial.
 fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Markup {
-    let now = page.facts.seen.now;
-    let metadata = &page.facts.seen.metadata;
+    let now = page.now;
+    let metadata = page.metadata;
     let is_behind = series.end_offset <= metadata.provenance.offset
         && (page.is_past() || age_ms(whole.until, metadata.provenance.time) > 1_000);
     let is_old = wanted.until >= whole.until && age_ms(whole.until, now) > IDLE_MS;
@@ -146,12 +137,8 @@ fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Ma
         until: wanted.from,
         ..whole
     };
-    let silences = Vec::from_iter(
-        series
-            .silent_periods
-            .iter()
-            .filter(|it| it.overlap(wanted).is_some()),
-    );
+    let silences = series.silent_periods.iter();
+    let silences = Vec::from_iter(silences.filter(|silence| silence.overlap(wanted).is_some()));
 
     html! {
         @if let Some(it) = silences.iter().max_by_key(|it| it.duration_ms()) {
@@ -208,32 +195,34 @@ fn mark(event: &Event) -> Option<(&'static str, &'static str)> {
 
 /// The slider with the marks of events, and the axis.
 fn track(page: &Page<'_>, period: Period, whole: Period) -> Markup {
-    let events = page.events.iter().filter(|it| period.contains(it.time));
-    // The last mark of a column is drawn.
-    let events = events
+    // The last mark of a column is drawn, so unclean elections are added once more at the end.
+    let events = page
+        .events
+        .iter()
+        .filter(|event| period.contains(event.time));
+    let unclean = events
         .clone()
-        .chain(events.filter(|it| it.change.is_unclean_election()));
-    let column = |from| {
-        period
-            .column_range(Period { from, ..period }, COLUMNS)
-            .start
-    };
-    let marks: BTreeMap<_, _> = events
-        .filter_map(|it| Some((column(it.time), (mark(it)?, it.time))))
-        .collect();
+        .filter(|event| event.change.is_unclean_election());
+    let mut marks = BTreeMap::new();
+    for event in events.chain(unclean) {
+        let from = event.time;
+        let columns = period.column_range(Period { from, ..period }, COLUMNS);
+        marks.extend(mark(event).map(|mark| (columns.start, (mark, event.time))));
+    }
+
     let shown = page.moment.unwrap_or(period.until);
     html! {
         div.track {
             svg aria-hidden="true" {
                 @for ((class, label), time) in marks.into_values() {
                     rect.(class) x=(percent(period, time)) width="3" height="8" {
-                        title { (label) ", " (clock(time, page.facts.seen.now)) }
+                        title { (label) ", " (clock(time, page.now)) }
                     }
                 }
                 @for (x, label) in ticks(period) { text x=(x) y="32" { (label) } }
             }
             input #slider type="range" min=(period.from.0) max=(period.until.0) step="any"
-                value=(shown.0) aria-label="Time" aria-valuetext=(clock(shown, page.facts.seen.now))
+                value=(shown.0) aria-label="Time" aria-valuetext=(clock(shown, page.now))
                 data-now[period.until == whole.until];
         }
     }
@@ -248,13 +237,13 @@ fn drawing(page: &Page<'_>, series: &Series, period: Period) -> Markup {
         }
     };
     let graph = graph::render(page, series, period, &lines);
-    let now = page.facts.seen.now;
+    let now = page.now;
 
     let incident = series.last_incident().map(with_margins);
     let incident = incident.map(|it| format!("{}-{}", it.from.0, it.until.0));
-    let choices = [("", "auto")]
-        .into_iter()
-        .chain(incident.as_deref().map(|it| (it, "last incident")));
+    let mut choices = vec![("", "auto")];
+    choices.extend(incident.as_deref().map(|value| (value, "last incident")));
+    choices.extend(LENGTHS.map(|(value, label, _)| (value, label)));
 
     html! {
         div.head {
@@ -267,7 +256,7 @@ fn drawing(page: &Page<'_>, series: &Series, period: Period) -> Markup {
                     ": the history shows no broker down and no partition in trouble."
                 }
             }
-            span { (page.choices("period", choices.chain(LENGTHS.map(|it| (it.0, it.1))))) }
+            span { (page.choices("period", choices)) }
         }
         (graph.unwrap_or_default())
     }

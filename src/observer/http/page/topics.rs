@@ -38,22 +38,17 @@ const ASSUMED: &str = "Assumed for topics without min.insync.replicas. kraftd ca
 /// The four counts, each a link to its partitions.
 pub(super) fn conditions(page: &Page<'_>) -> Markup {
     // The brokers report the effective value for each topic.
-    let brokers = page.facts.seen.cluster.source.broker_view();
-    let assumed = if brokers.is_none_or(|view| view.unreadable_config_topic_count > 0) {
-        page.facts
-            .seen
-            .metadata
-            .counts
-            .default_min_isr
-            .assumed_static_value()
-    } else {
-        None
+    let brokers = page.cluster.source.broker_view();
+    let counts = &page.metadata.counts;
+    let assumed = match brokers {
+        Some(view) if view.unreadable_config_topic_count == 0 => None,
+        _ => counts.default_min_isr.assumed_static_value(),
     };
 
     html! {
         nav.counts aria-label="Partitions that need attention" {
             @for condition in Condition::ALL {
-                @let count = page.facts.seen.metadata.counts.partition_count_in(condition);
+                @let count = counts.partition_count_in(condition);
                 @let is_open = page.query.get("state") == Some(condition.key());
                 a href=(page.to("partitions").with("state", condition.key()).link())
                     aria-current=[is_open.then_some("page")] {
@@ -80,22 +75,18 @@ pub(super) fn conditions(page: &Page<'_>) -> Markup {
 
 /// The worst condition of a topic, with its number of partitions.
 fn worst(page: &Page<'_>, topic: TopicRef<'_>) -> Option<(Condition, usize)> {
-    let counts = page.facts.seen.metadata.counts.topic_counts(topic)?;
-    Condition::ALL
-        .into_iter()
-        .zip(*counts)
-        .find(|(_, count)| *count > 0)
+    let counts = page.metadata.counts.topic_counts(topic)?;
+    let mut worst_first = Condition::ALL.into_iter().zip(*counts);
+    worst_first.find(|(_, count)| *count > 0)
 }
 
 /// The severity and the words of a topic's state.
 fn topic_state(page: &Page<'_>, topic: TopicRef<'_>) -> (Severity, String) {
-    match worst(page, topic) {
-        Some((condition, count)) => (
-            Severity::of(condition),
-            format!("{} {}", number(count), condition.label()),
-        ),
-        None => (page.fine(), "online".to_owned()),
-    }
+    let Some((condition, count)) = worst(page, topic) else {
+        return (page.fine(), "online".to_owned());
+    };
+    let words = format!("{} {}", number(count), condition.label());
+    (Severity::of(condition), words)
 }
 
 fn replica_count(topic: TopicRef<'_>) -> Option<usize> {
@@ -145,14 +136,7 @@ fn first_matches<'a>(page: &Page<'a>, limit: usize) -> (Vec<&'a str>, usize) {
         }),
     };
     let weight = |condition: Condition| Condition::ALL.len() - condition as usize;
-    let occurs = |condition: &Condition| {
-        page.facts
-            .seen
-            .metadata
-            .counts
-            .partition_count_in(*condition)
-            > 0
-    };
+    let occurs = |condition: &Condition| page.metadata.counts.partition_count_in(*condition) > 0;
     let weight_max = Condition::ALL.into_iter().find(occurs).map_or(0, weight);
 
     let mut first = BinaryHeap::new();
@@ -192,10 +176,8 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
         "State",
         "Set on the topic|mono dim wider",
     ];
-    let mut table = Table {
-        rows_min: total,
-        ..Table::new("Topics", size, columns)
-    };
+    let mut table = Table::new("Topics", size, columns);
+    table.rows_min = total;
     if size == Size::Full {
         let orders = [
             ("", "relevance"),
@@ -229,12 +211,10 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
 
 /// The topic that the parameter `name` names. The history remains after it was deleted.
 pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
-    let name = page
-        .query
-        .get("name")
-        .ok_or_else(|| Error::invalid("'name' is missing."))?;
+    let name = page.query.get("name");
+    let name = name.ok_or_else(|| Error::invalid("'name' is missing."))?;
     let topic = page.image.topic_by_name(name);
-    let note = page.facts.seen.metadata.counts.min_isr(name).describe();
+    let note = page.metadata.counts.min_isr(name).describe();
     let filter = Filter {
         topic: Some(name.to_owned()),
         ..Filter::default()
@@ -251,7 +231,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
                     @let all = topic.found_partitions();
                     @let found = all.filter(|found| partitions::is_found(page, *found));
                     (verdict::of(page, Scope::Topic(name)))
-                    (partitions::table(page, &note, found))
+                    (partitions::table(page, &note, found, 0))
                     (acls::of_topic(page, name))
                     (configuration(page, name))
                 } @else {
@@ -267,21 +247,13 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
 /// The assumed value, and its source, of a config that a broker's `server.properties` can set under
 /// one of `names`.
 fn assumption(page: &Page<'_>, key: &str, default: Markup, names: &[&str]) -> (Markup, Markup) {
-    let stated = page
-        .facts
-        .seen
-        .metadata
-        .counts
-        .default_min_isr
-        .static_value();
+    let stated = page.metadata.counts.default_min_isr.static_value();
     let (value, source) = match stated {
         Some(value) if key == MIN_ISR => (text(value), "this node's value"),
         _ => (default, "Kafka's default"),
     };
-    let source = format!(
-        "assumed: {source}, unless a broker's server.properties sets {}",
-        names.join(" or ")
-    );
+    let names = names.join(" or ");
+    let source = format!("assumed: {source}, unless a broker's server.properties sets {names}");
     (value, html! { span.dim { (source) } })
 }
 
@@ -292,56 +264,57 @@ fn configuration(page: &Page<'_>, topic: &str) -> Markup {
         let layers = Layers::of_broker(page.image, broker);
         effective_configs(layers, |key| page.image.topic_config(topic)?.get(key))
     };
+
+    // The values that single brokers set dynamically, by the name of the config.
     let mut overrides = BTreeMap::<_, Vec<_>>::new();
     let brokers = page.image.brokers().keys();
     for id in brokers.filter(|id| page.image.config(&ConfigResource::broker(**id)).is_some()) {
-        let values = values(Some(*id)).into_iter();
-        for it in values.filter(|it| it.source == Source::Node) {
-            let of_key = overrides.entry(it.definition.name).or_default();
-            of_key.push((id, it.value.unwrap_or_default()));
+        let configs = values(Some(*id)).into_iter();
+        for config in configs.filter(|config| config.source == Source::Node) {
+            let of_key = overrides.entry(config.definition.name).or_default();
+            of_key.push((id, config.value.unwrap_or_default()));
         }
     }
-    let mut values = values(None);
-    values.sort_by_key(|it| it.source.id());
-    let (set, others): (Vec<_>, Vec<_>) = values.into_iter().partition(|it| {
-        matches!(it.source, Source::Topic | Source::Cluster)
-            || MAIN_KEYS.contains(&it.definition.name)
-            || overrides.contains_key(it.definition.name)
-    });
-    let rows = [set, others].map(|values| {
-        Vec::from_iter(values.into_iter().map(|it| {
-            let key = it.definition.name;
-            let known = config_value(key, &it.value.unwrap_or_default());
-            let (value, source) = match it.source {
-                Source::Topic => (known, html! { b { "topic" } }),
-                Source::Cluster => (known, text("cluster")),
-                _ if it.definition.fallbacks.is_empty() => {
-                    (known, html! { span.dim { "default" } })
-                }
-                _ => assumption(page, key, known, it.definition.fallbacks),
-            };
-            let source = html! {
-                (source)
-                @for (id, value) in overrides.get(key).into_iter().flatten() {
-                    "; on broker " (page.broker_link(id.0)) ": " (config_value(key, value))
-                }
-            };
-            [html! { span.whole.key { (key) } }, value, source]
-        }))
-    });
+
+    let mut configs = values(None);
+    configs.sort_by_key(|config| config.source.id());
+    let mut main_rows = Vec::new();
+    let mut unset_rows = Vec::new();
+    for config in configs {
+        let key = config.definition.name;
+        let fallbacks = config.definition.fallbacks;
+        let known = config_value(key, &config.value.unwrap_or_default());
+        let (value, source) = match config.source {
+            Source::Topic => (known, html! { b { "topic" } }),
+            Source::Cluster => (known, text("cluster")),
+            _ if fallbacks.is_empty() => (known, html! { span.dim { "default" } }),
+            _ => assumption(page, key, known, fallbacks),
+        };
+        let source = html! {
+            (source)
+            @for (id, value) in overrides.get(key).into_iter().flatten() {
+                "; on broker " (page.broker_link(id.0)) ": " (config_value(key, value))
+            }
+        };
+
+        let row = [html! { span.whole.key { (key) } }, value, source];
+        let is_dynamic = matches!(config.source, Source::Topic | Source::Cluster);
+        if is_dynamic || MAIN_KEYS.contains(&key) || overrides.contains_key(key) {
+            main_rows.push(row);
+        } else {
+            unset_rows.push(row);
+        }
+    }
+
     let table = |title, rows: &[_]| {
-        let table = Table::new(
-            title,
-            Size::Fixed,
-            ["Config|mono", "Value|mono value", "Source|name"],
-        );
-        table.render_rows(page, rows, rows.len())
+        let columns = ["Config|mono", "Value|mono value", "Source|name"];
+        Table::new(title, Size::Fixed, columns).render_rows(page, rows, rows.len())
     };
     html! {
-        (table("Configuration", &rows[0]))
+        (table("Configuration", &main_rows))
         details #unset.box {
             summary { b { "Other configs, which have no dynamic value" } }
-            (table("Not set", &rows[1]))
+            (table("Not set", &unset_rows))
         }
     }
 }

@@ -139,7 +139,7 @@ fn one_step(page: &Page<'_>, step: &Step<'_>) -> Markup {
             p {
                 b { (sentence(page, &Sentence::of(&event.change))) } " "
                 span.dim {
-                    "at " (clock(event.time, page.facts.seen.now))
+                    "at " (clock(event.time, page.now))
                     @if let Some(by) = &event.by { " by " (text(requester(by))) }
                 }
             }

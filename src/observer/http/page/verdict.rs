@@ -19,7 +19,7 @@ const ADVICE_MAX: usize = 30;
 /// Renders the verdict. The overview has all findings. Other views have only the first line, so
 /// that their content starts high on the page.
 pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
-    let now = page.facts.seen.now;
+    let now = page.now;
     let is_overview = page.view().is_empty();
     let entries = verdict.entries();
     let first = entries.first().map(Entry::lead_finding);
@@ -89,7 +89,7 @@ fn is_prominent(finding: &Finding) -> bool {
 /// The age of the time that ends the text.
 fn age(page: &Page<'_>, finding: &Finding) -> Markup {
     let since = finding.time_at_end_of_text();
-    html! { @if let Some(it) = since { span.dim { (ago(it, page.facts.seen.now)) } } }
+    html! { @if let Some(it) = since { span.dim { (ago(it, page.now)) } } }
 }
 
 /// The view that shows what a finding concerns, and its name.
@@ -220,6 +220,7 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
     };
     let verdict = diagnose(&subject, &page.facts.acceptance);
     let shared = verdict.shared_remedies();
+    let bootstrap = Bootstrap::from_metadata(page.image);
     html! {
         (problems(page, &verdict.entries()))
         (losses(page, &verdict))
@@ -228,15 +229,12 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
                 summary { b { "The state of each replica, and all fixes" } }
                 ul.findings {
                     @for it in verdict.explanations().iter().take(EXAMPLES_MAX) {
-                        (explained(page, it, &shared))
+                        (explained(it, &shared, bootstrap))
                     }
                     @for remedy in &shared {
                         li {
                             p.remedy { (prose(&remedy.sentence())) }
-                            @let bootstrap = Bootstrap::from_metadata(page.image);
-                            @if let Some(text) = &remedy.command(bootstrap) {
-                                (command(text))
-                            }
+                            @if let Some(text) = &remedy.command(bootstrap) { (command(text)) }
                         }
                     }
                     @if verdict.explanations().len() > EXAMPLES_MAX {
@@ -284,7 +282,7 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Markup {
 
     // The first line of a yes says that the stop is safe.
     let lines = &answer.lines[usize::from(is_unproven_yes)..];
-    let now = page.facts.seen.now;
+    let now = page.now;
     html! {
         ul.findings.box aria-label="Restart" data-verdict {
             li {
@@ -302,7 +300,7 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Markup {
     }
 }
 
-fn explained(page: &Page<'_>, it: &Explanation, shared: &[SharedRemedy<'_>]) -> Markup {
+fn explained(it: &Explanation, shared: &[SharedRemedy<'_>], at: Bootstrap<'_>) -> Markup {
     html! {
         li {
             p { (state(Severity::of(it.condition), &it.text)) }
@@ -312,9 +310,7 @@ fn explained(page: &Page<'_>, it: &Explanation, shared: &[SharedRemedy<'_>]) -> 
                     p.remedy { (format!("{number}. {}", remedy.sentence())) }
                     @if shared.iter().any(|it| it.covers(remedy)) {
                         p.dim { "See the command below, which covers several partitions." }
-                    } @else if let Some(text) =
-                        &remedy.command(Bootstrap::from_metadata(page.image))
-                    {
+                    } @else if let Some(text) = &remedy.command(at) {
                         (command(text))
                     }
                 }
