@@ -63,18 +63,22 @@ impl fmt::Display for Sentence {
 impl Sentence {
     pub fn of(change: &Change) -> Self {
         let words = change.text(Style::Line);
-        let owner = change.topic().map(|it| Subject::Topic(it.to_owned()));
+        let owner = change.topic().map(|name| Subject::Topic(name.to_owned()));
         let owner = owner.or_else(|| change.broker().map(Subject::Broker));
+
         let (subject, rest) = match (change, owner) {
             (Change::Topic(..) | Change::Broker(..), Some(owner)) => (owner, format!(" {words}")),
-            (Change::Partition(it), Some(owner)) => (owner, format!("-{}: {words}", it.index)),
-            (Change::Config(it), Some(owner))
-                if change.topic().is_some() || it.kind == ConfigKind::Plain =>
-            {
-                (owner, format!(": {} {words}", it.key))
+            (Change::Partition(changed), Some(owner)) => {
+                (owner, format!("-{}: {words}", changed.index))
             }
-            (Change::Config(it), _) if it.resource == ConfigResource::all_brokers() => {
-                (Subject::None, format!("all brokers: {} {words}", it.key))
+            (Change::Config(config), Some(owner))
+                if change.topic().is_some() || config.kind == ConfigKind::Plain =>
+            {
+                (owner, format!(": {} {words}", config.key))
+            }
+            (Change::Config(config), _) if config.resource == ConfigResource::all_brokers() => {
+                let key = &config.key;
+                (Subject::None, format!("all brokers: {key} {words}"))
             }
             (Change::Acl(..), _) => (Subject::None, format!("ACL {words}")),
             (Change::Feature(name, _), _) if name != METADATA_VERSION => {
@@ -103,16 +107,18 @@ pub fn is_noise(change: &Change) -> bool {
     use PartitionField::{Directories, LeaderEpoch, PartitionEpoch};
     match change {
         Change::ProducerIds(_) => true,
-        Change::Config(it) => it.kind == ConfigKind::WithTopic,
+        Change::Config(config) => config.kind == ConfigKind::WithTopic,
         // Every start of a broker reports that it has no cordoned directories.
         Change::Broker(_, states) => states.both().is_some_and(|(old, new)| {
             broker_fields(old, new) == [BrokerField::Cordoned]
                 && old.cordoned_directories.is_none()
                 && new.cordoned_directories.as_ref().is_some_and(Vec::is_empty)
         }),
-        Change::Partition(it) => {
-            let is_minor = |it: &_| matches!(it, LeaderEpoch | PartitionEpoch | Directories);
-            it.values.both().is_some() && it.fields.iter().all(is_minor) && !it.is_emptied()
+        Change::Partition(partition) => {
+            let is_minor = |field: &_| matches!(field, LeaderEpoch | PartitionEpoch | Directories);
+            partition.values.both().is_some()
+                && partition.fields.iter().all(is_minor)
+                && !partition.is_emptied()
         }
         _ => false,
     }
@@ -120,11 +126,11 @@ pub fn is_noise(change: &Change) -> bool {
 
 /// Whether the controller writes this change of a broker before those of its partitions.
 fn precedes_effects(change: &Change) -> bool {
-    matches!(change, Change::Broker(_, it) if it.both().is_some_and(|(a, b)| {
-        a.epoch == b.epoch
-            && ((a.fenced && !b.fenced)
-                || (b.in_controlled_shutdown && !a.in_controlled_shutdown)
-                || a.directories != b.directories)
+    matches!(change, Change::Broker(_, states) if states.both().is_some_and(|(old, new)| {
+        old.epoch == new.epoch
+            && ((old.fenced && !new.fenced)
+                || (new.in_controlled_shutdown && !old.in_controlled_shutdown)
+                || old.directories != new.directories)
     }))
 }
 
@@ -318,7 +324,8 @@ impl Draft {
 
         if is_near
             && let Some(own) = &mut self.throttles
-            && let Some(next) = Throttles::of(&event.change).filter(|it| it.are_set == own.are_set)
+            && let Some(next) = Throttles::of(&event.change)
+            && next.are_set == own.are_set
         {
             own.add(next);
             (self.line.offset, self.line.time) = (event.offset, event.time);
@@ -417,10 +424,11 @@ impl Draft {
         let effects = self.effect_list();
 
         let sentence = &mut line.sentence;
-        if let Some(throttles) = self.throttles.as_ref().filter(|it| it.changes > 1) {
+        if let Some(throttles) = self.throttles.as_ref().filter(|all| all.changes > 1) {
             (sentence.subject, sentence.rest) = (Subject::None, throttles.words());
         }
-        let moved = named("topic", &self.moved).map(|it| format!(" (replicas of {it})"));
+        let moved = named("topic", &self.moved).map(|topics| format!(" (replicas of {topics})"));
+
         // A change without an event has no words of its own.
         let is_single = line.change_count == 1 && !sentence.rest.is_empty();
         match (self.line.has_cause(), is_single, &sentence.subject) {
@@ -463,7 +471,8 @@ impl Causes {
         let events = Vec::from_iter(events);
 
         let batches = events.chunk_by(|a, b| a.time == b.time);
-        let mut lines = Vec::from_iter(batches.flat_map(|it| causes.push(it.iter().copied())));
+        let mut lines =
+            Vec::from_iter(batches.flat_map(|batch| causes.push(batch.iter().copied())));
         lines.extend(causes.open_line());
         lines
     }

@@ -91,9 +91,9 @@ impl Changes<'_> {
     }
 
     fn each_of(&self, topic: Option<&str>, sink: Sink<'_>) -> io::Result<()> {
-        self.each(&mut |it| match topic {
-            Some(name) if !it.is_about_topic(name) => Ok(()),
-            _ => sink(it),
+        self.each(&mut |change| match topic {
+            Some(name) if !change.is_about_topic(name) => Ok(()),
+            _ => sink(change),
         })
     }
 
@@ -163,14 +163,14 @@ impl Changes<'_> {
         change: &diff::Change<K, V>,
         leaf: impl Fn(V) -> Leaf<'v>,
     ) -> Pair<Value> {
-        let json = |is_shown| Pair::of(change, &leaf).map(|it| it.json(is_shown));
+        let json = |is_shown| Pair::of(change, &leaf).map(|leaf| leaf.json(is_shown));
         let [before, after] = differing(json(self.show_secrets), &json(true));
         Pair { before, after }
     }
 
     fn config(&self, change: &diff::Change<ConfigKey<'_>, &str>, diff: &Diff<'_>) -> Change {
         let ConfigKey { kind, name, key } = change.key;
-        let topic = diff.topics.binary_search_by_key(&name, |it| it.name);
+        let topic = diff.topics.binary_search_by_key(&name, |topic| topic.name);
         let is_whole = topic.is_ok_and(|at| diff.topics[at].kind() != TopicChangeKind::Changed);
         let is_secret = is_secret_config(kind, key);
         let is_hidden = is_secret && !self.show_secrets;

@@ -64,8 +64,8 @@ impl Event {
         self.line.get_or_init(|| {
             let time = iso_time(self.time);
             let at = json!({"offset": self.offset.0, "time": time, "epoch": self.epoch.0});
-            let by = self.by.as_ref().map(|it| {
-                json!({"principal": it.principal, "address": it.address, "request": it.request})
+            let by = self.by.as_ref().map(|by| {
+                json!({"principal": by.principal, "address": by.address, "request": by.request})
             });
             let parts = [at, self.change.json(), by.unwrap_or_default()].into_iter();
             let keys = parts.flat_map(|part| match part {
@@ -107,7 +107,7 @@ impl Group {
             Some(topic) => is_of_creation(topic, record),
             None => {
                 !self.partitions.is_empty()
-                    && partition.is_some_and(|it| !self.partitions.contains_key(it))
+                    && partition.is_some_and(|key| !self.partitions.contains_key(key))
             }
         }
     }
@@ -306,7 +306,7 @@ impl<V: Visitor> Visitor for Collector<'_, V> {
             let time = self.batch.max_timestamp();
             self.counted.extend(earlier.change_to(now, offset, time));
         }
-        if let Some(excerpt) = self.group.as_mut().and_then(|it| it.after.as_mut())
+        if let Some(excerpt) = self.group.as_mut().and_then(|group| group.after.as_mut())
             && let Err(fault) = excerpt.replay(record, offset)
         {
             self.add_unknown(offset, format!("{}: {fault}", record.name()));
@@ -449,6 +449,7 @@ impl<V> Collector<'_, V> {
         {
             self.close_group(image);
         }
+
         let group = self.group.get_or_insert_with(|| {
             let after = excerpt(image, record);
             Group {
@@ -462,8 +463,11 @@ impl<V> Collector<'_, V> {
                 partitions: BTreeMap::new(),
             }
         });
+
         group.at = at;
-        group.partitions.extend(partition.map(|it| (it, at.offset)));
+        if let Some(key) = partition {
+            group.partitions.insert(key, at.offset);
+        }
     }
 
     fn close_group(&mut self, image: &Image) {
@@ -473,8 +477,9 @@ impl<V> Collector<'_, V> {
         let images = (&group.before, group.after.as_ref().unwrap_or(image));
         let events = &mut self.events;
         compare(images, image, self.show_secrets, |difference| {
-            let own = difference.partition();
-            let own = own.and_then(|it| group.partitions.get(&(it.topic_id, it.index.0)));
+            let partition = difference.partition();
+            let key = partition.map(|change| (change.topic_id, change.index.0));
+            let own = key.and_then(|key| group.partitions.get(&key));
             let offset = own.copied().unwrap_or(group.at.offset);
 
             let mut event = Event::new(Provenance { offset, ..group.at }, difference);
@@ -498,8 +503,8 @@ pub(super) fn is_first_acl(acls: &Acls, added: &Acl) -> bool {
 
 fn partition_of(image: &Image, record: &Record) -> Option<(Uuid, i32)> {
     let (topic, index) = match record {
-        Record::Partition(it) => (it.topic_id, it.partition_id),
-        Record::PartitionChange(it) => (it.topic_id, it.partition_id),
+        Record::Partition(partition) => (partition.topic_id, partition.partition_id),
+        Record::PartitionChange(change) => (change.topic_id, change.partition_id),
         _ => return None,
     };
     image.topic_by_id(topic).map(|_| (topic, index))
@@ -517,12 +522,14 @@ fn compare(
         after: (after, Provenance::NONE),
         show_secrets,
     };
+
     let compared = changes.each(&mut |mut difference| {
         // An excerpt lacks the topic.
-        if let Change::Config(it) = &mut difference
-            && it.resource.kind == configs::TOPIC
+        if let Change::Config(config) = &mut difference
+            && config.resource.kind == configs::TOPIC
         {
-            it.topic_id = whole.topic_by_name(&it.resource.name).map(|it| it.id());
+            let topic = whole.topic_by_name(&config.resource.name);
+            config.topic_id = topic.map(|topic| topic.id());
         }
         sink(difference);
         Ok(())
@@ -536,14 +543,17 @@ pub(in crate::observer) fn is_needed(topic: Option<&str>, image: &Image, record:
     let Some(name) = topic else {
         return !matches!(record, Record::NoOp(_));
     };
+
     let is_known = |id| image.topic_by_id(id).is_some();
     match record {
-        Record::Topic(it) => it.name == name,
-        Record::Partition(it) => is_known(it.topic_id),
-        Record::PartitionChange(it) => is_known(it.topic_id),
-        Record::RemoveTopic(it) => is_known(it.topic_id),
-        Record::Config(it) => it.resource_type == configs::TOPIC && it.resource_name == name,
-        Record::ClearElr(it) => it.topic_name.is_empty() || it.topic_name == name,
+        Record::Topic(topic) => topic.name == name,
+        Record::Partition(partition) => is_known(partition.topic_id),
+        Record::PartitionChange(change) => is_known(change.topic_id),
+        Record::RemoveTopic(removal) => is_known(removal.topic_id),
+        Record::Config(config) => {
+            config.resource_type == configs::TOPIC && config.resource_name == name
+        }
+        Record::ClearElr(clear) => clear.topic_name.is_empty() || clear.topic_name == name,
         Record::NoOp(_) | Record::ClientQuota(_) | Record::UserScramCredential(_) => false,
         Record::RemoveUserScramCredential(_) | Record::ProducerIds(_) => false,
         _ => true,

@@ -41,10 +41,10 @@ impl Filter {
     /// Whether the filter selects this change. It selects missing and unreadable records, which may
     /// have been about anything.
     pub fn accepts(&self, change: &Change) -> bool {
-        change.is_unknown()
-            || ((self.topic.as_ref()).is_none_or(|it| change.is_about_topic(it))
-                && self.broker.is_none_or(|it| change.is_about_broker(it))
-                && (self.kinds.is_empty() || self.kinds.iter().any(|it| it == change.kind())))
+        let has_topic = (self.topic.as_ref()).is_none_or(|name| change.is_about_topic(name));
+        let has_broker = self.broker.is_none_or(|id| change.is_about_broker(id));
+        let has_kind = self.kinds.is_empty() || self.kinds.iter().any(|kind| kind == change.kind());
+        change.is_unknown() || (has_topic && has_broker && has_kind)
     }
 }
 

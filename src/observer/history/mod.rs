@@ -15,7 +15,7 @@
 //! | tell what a change of a partition counts as | `effects.rs` | `of` |
 //! | sum up the throttles of a reassignment | `throttles.rs` | `words` |
 //! | find the changes that can break clients, during a replay | `scanner.rs` | `scan` |
-//! | leave out the configs that only keep the books | `filter.rs` | `is_bookkeeping` |
+//! | leave out the configs that cannot affect clients | `filter.rs` | `is_bookkeeping` |
 //! | build the commands that take changes back | `undo/mod.rs` | `steps` |
 
 pub mod causes;

@@ -145,13 +145,15 @@ impl Access {
                            kraftd.http.anonymous.";
             return Err(Error::new(StatusCode::FORBIDDEN, message));
         }
+
         // An old snapshot may have users and permissions that were deleted since.
         if !published.is_current && published.local_log_image.is_none() {
             return Err(Error::unavailable(
                 "This node cannot authenticate users until it has caught up with the metadata log.",
             ));
         }
-        // After a certificate without the permissions, the browser asks for a password.
+
+        // If a certificate lacks the permissions, status 401 makes a browser ask for a password.
         let (name, denial) = match client.certified.get() {
             Some(name) if !headers.contains_key(AUTHORIZATION) => {
                 (name.clone(), StatusCode::UNAUTHORIZED)
@@ -161,6 +163,7 @@ impl Access {
                 StatusCode::FORBIDDEN,
             ),
         };
+
         let principal = Principal {
             name,
             ..Principal::default()
@@ -171,6 +174,7 @@ impl Access {
             address: Some(client.address.ip().to_canonical()),
             api_name: LISTENER,
         };
+
         let needed = if level == Level::All {
             &PERMISSIONS[..]
         } else {
@@ -219,7 +223,7 @@ impl Access {
         let (user, password) = parse_basic(header).ok_or_else(rejected)?;
 
         let mut last = client.login.lock().await;
-        // Removed first, so that a connection gets only one fast comparison.
+        // The known header is removed first, so that a connection gets only one fast comparison.
         let known = last.take().filter(|(known, _)| known == header);
         if matches!(&known, Some((_, checked_at)) if checked_at.elapsed() < LOGIN_TIME) {
             *last = known;
@@ -236,7 +240,8 @@ impl Access {
 
         // Every attempt takes the time of a hash, and is logged even if the client disconnects.
         let check = move || {
-            // On the only worker, so that parallel requests get no further attempts.
+            // The limit is checked on the only worker, so that parallel requests get no further
+            // attempts.
             if is_guess {
                 guesses.admit(pair, Instant::now())?;
             }
@@ -297,7 +302,7 @@ fn hides_any(rules: &AuthorizerRules, acls: &Acls, requester: Requester<'_>) -> 
 /// Rejects cross-site requests: other web pages may link here, but not make a browser send requests
 /// in the background.
 pub(super) fn check_site(headers: &HeaderMap) -> Result<(), Error> {
-    let has = |name, value: &str| headers.get(name).is_some_and(|it| it == value);
+    let has = |name, value: &str| headers.get(name).is_some_and(|header| header == value);
     if has("sec-fetch-site", "cross-site") && !has("sec-fetch-dest", "document") {
         let message = "Cross-site request rejected.";
         return Err(Error::new(StatusCode::FORBIDDEN, message));

@@ -20,6 +20,7 @@ use crate::observer::source::client_changes::RecentChanges;
 use crate::observer::source::live::Live;
 use crate::observer::tree::{Provenance, iso_time};
 
+/// The response of a health check, which fails if its body has a `reason`.
 fn probe(body: &Value) -> Response {
     match body["reason"] {
         Value::Null => response::json(StatusCode::OK, body),
@@ -29,7 +30,7 @@ fn probe(body: &Value) -> Response {
 
 /// The response of `/livez`. `reader` is `None` while the node starts.
 pub(super) fn live(reader: Option<&Reader>) -> Response {
-    let status = reader.map(|it| it.live.status_now());
+    let status = reader.map(|reader| reader.live.status_now());
     let reason = status.and_then(|(status, now)| health::why_not_live(&status, now));
     probe(&json!({"live": reason.is_none(), "reason": reason}))
 }
@@ -89,37 +90,42 @@ pub(super) fn status(
 
 /// The document of `/api/v1/quorum`.
 pub(super) fn quorum(status: &Status) -> Value {
-    let replicas = |all: &[Replica]| Value::from_iter(all.iter().map(|it| replica(status, it)));
-    let election = status.last_election.map(|it| {
-        json!({"epoch": it.epoch.0, "time": iso_time(it.ended_at), "durationMs": it.duration_ms})
+    let replicas = |all: &[Replica]| Value::from_iter(all.iter().map(|node| replica(status, node)));
+    let election = status.last_election.map(|last| {
+        let time = iso_time(last.ended_at);
+        json!({"epoch": last.epoch.0, "time": time, "durationMs": last.duration_ms})
     });
+
+    // With broker access only, this node has no metadata log.
+    let has_log = status.broker_access_state.is_none();
     json!({
         "clusterId": status.cluster_id,
         "nodeId": status.node_id.0,
         "time": iso_time(status.at),
         "state": status.role.as_str(),
         "epoch": status.epoch.0,
-        "leaderId": status.leader.map(|it| it.0),
+        "leaderId": status.leader.map(|id| id.0),
         "since": iso_time(status.leader_since),
         "lastElection": election,
         "kraftVersion": status.kraft_version,
-        "highWatermark": status.high_watermark.map(|it| it.0),
-        "logStartOffset": status.broker_access_state.is_none().then_some(status.log_start.0),
-        "logEndOffset": status.broker_access_state.is_none().then_some(status.log_end.0),
+        "highWatermark": status.high_watermark.map(|offset| offset.0),
+        "logStartOffset": has_log.then_some(status.log_start.0),
+        "logEndOffset": has_log.then_some(status.log_end.0),
         "voters": replicas(&status.voters),
         "observers": replicas(&status.observers),
     })
 }
 
 fn replica(status: &Status, replica: &Replica) -> Value {
-    let fault = health::replica_fault(status, replica).map(
-        |it| json!({"state": it.state.label(), "since": iso_time(it.since), "error": it.error}),
-    );
+    let fault = health::replica_fault(status, replica).map(|fault| {
+        json!({"state": fault.state.label(), "since": iso_time(fault.since), "error": fault.error})
+    });
+
     json!({
         "id": replica.id.0,
         "directoryId": base64url(replica.directory_id),
         "address": replica.address,
-        "logEndOffset": replica.log_end.map(|it| it.0),
+        "logEndOffset": replica.log_end.map(|offset| offset.0),
         "lag": health::reported_progress(status, replica).lag,
         "lagMs": health::lag_ms(status, replica),
         "lastFetch": replica.last_fetch.map(iso_time),

@@ -22,6 +22,7 @@ const POLL: Duration = Duration::from_millis(25);
 /// The time limit of a proof. A follower gets a report every second, and a proof needs up to four.
 pub(super) const PROOF_MS_MAX: u64 = 6_000;
 
+/// With broker access only, the time limit for reading the cluster again after a proof.
 const RENEWAL_TIME: Duration = Duration::from_secs(30);
 
 pub(super) const PARAMETERS: [&str; 6] = [
@@ -35,10 +36,11 @@ pub(super) const PARAMETERS: [&str; 6] = [
 
 pub(super) fn answer(facts: &Facts, query: &Query) -> Result<Answer, Error> {
     let ids = query.read("node", |text| {
-        let ids = text.split(',').map(|it| it.trim().parse());
+        let ids = text.split(',').map(|id| id.trim().parse());
         ids.collect::<Result<Vec<i32>, _>>()
     })?;
     let min_isr = query.read("min-isr", str::parse::<std::num::NonZeroUsize>)?;
+
     let question = Question {
         nodes: match (&ids, query.get("rack")) {
             (Some(ids), None) => Nodes::Ids(ids),
@@ -62,12 +64,13 @@ pub(super) async fn prove(live: &Live, start: Instant, stops_voter: bool) -> Quo
         loop {
             let (status, now) = live.status_now();
             let elapsed_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
+            // The time from `start` to the report; `None` if the report may be older than `start`.
             let at_ms = elapsed_ms.checked_sub(age_ms(status.report_time(), now) + 1);
+
             let mut report = quorum_view(&status);
             report.unproven_nodes = report.voter_ids().collect();
-            if at_ms.is_some_and(|ms| proof.mark_unproven_nodes(&mut report, ms..=ms))
-                || elapsed_ms > PROOF_MS_MAX
-            {
+            let is_done = at_ms.is_some_and(|ms| proof.mark_unproven_nodes(&mut report, ms..=ms));
+            if is_done || elapsed_ms > PROOF_MS_MAX {
                 return report;
             }
             sleep(POLL).await;

@@ -25,8 +25,9 @@ const REFRESH_MAX: Duration = Duration::from_secs(2);
 /// status other than 200.
 pub(super) fn must_retry(error: &Error, request: &HeaderMap) -> bool {
     let accepted = request.get_all(ACCEPT).iter();
-    let mut accepted = accepted.filter_map(|it| it.to_str().ok());
-    error.status == StatusCode::SERVICE_UNAVAILABLE && accepted.any(|it| it.contains(CONTENT_TYPE))
+    let mut accepted = accepted.filter_map(|header| header.to_str().ok());
+    error.status == StatusCode::SERVICE_UNAVAILABLE
+        && accepted.any(|types| types.contains(CONTENT_TYPE))
 }
 
 /// A stream that ends at once, so that the client reconnects with its last id.

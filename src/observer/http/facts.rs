@@ -13,6 +13,7 @@ use crate::observer::source::client_changes::RecentChanges;
 use crate::observer::source::live::Live;
 use crate::observer::source::observation::Observation;
 
+/// The metadata, and the state of the node at the time of a request.
 pub(super) struct Facts {
     pub(super) seen: Observation,
     pub(super) status: Arc<Status>,

@@ -32,11 +32,12 @@ impl Guesses {
     /// host can use all addresses of its /64 network.
     pub(super) fn pair(&self, address: IpAddr, user: &str) -> u64 {
         match address.to_canonical() {
-            IpAddr::V4(it) => self.hasher.hash_one((it, user)),
-            IpAddr::V6(it) => self.hasher.hash_one((it.to_bits() >> 64, user)),
+            IpAddr::V4(ip) => self.hasher.hash_one((ip, user)),
+            IpAddr::V6(ip) => self.hasher.hash_one((ip.to_bits() >> 64, user)),
         }
     }
 
+    /// Fails if the pair has no attempt left.
     pub(super) fn admit(&self, pair: u64, now: Instant) -> Result<(), Error> {
         let cleared = self.cleared.lock().unwrap_or_else(PoisonError::into_inner);
         let latest = now + PAUSE * (BURST - 1);
@@ -47,11 +48,12 @@ impl Guesses {
         Err(Error::new(StatusCode::TOO_MANY_REQUESTS, message))
     }
 
+    /// Counts a wrong password.
     pub(super) fn count(&self, pair: u64, now: Instant) {
         let mut cleared = self.cleared.lock().unwrap_or_else(PoisonError::into_inner);
-        let time = cleared.remove(&pair).map_or(now, |it| it.max(now));
+        let time = cleared.remove(&pair).map_or(now, |known| known.max(now));
         if cleared.len() >= PAIRS_MAX
-            && let Some((&least, _)) = cleared.iter().min_by_key(|it| it.1)
+            && let Some((&least, _)) = cleared.iter().min_by_key(|(_, time)| *time)
         {
             cleared.remove(&least);
         }

@@ -29,7 +29,7 @@ const HEAD_BYTES_MAX: usize = 32 * 1024;
 const HEAD_TIME_MAX: Duration = Duration::from_secs(20);
 /// After this time a connection accepts no more requests.
 const CONNECTION_TIME_MAX: Duration = Duration::from_secs(300);
-/// The pause after the system refused a connection.
+/// The backoff after the system refused a connection.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// Opens the socket. Must be called inside a tokio runtime.
@@ -92,6 +92,7 @@ async fn serve(tcp: TcpStream, client: &Client, service: &Service) -> anyhow::Re
         }
         None => Stream::Plain(tcp),
     };
+
     let respond = service_fn(|request: hyper::Request<_>| async move {
         Ok::<_, Infallible>(service.respond(&request.into_parts().0, client).await)
     });
@@ -101,6 +102,7 @@ async fn serve(tcp: TcpStream, client: &Client, service: &Service) -> anyhow::Re
         .max_header_size(HEAD_BYTES_MAX)
         .max_buf_size(HEAD_BYTES_MAX)
         .serve_connection(TokioIo::new(stream), respond);
+
     let mut connection = pin!(connection);
     if let Ok(ended) = timeout(CONNECTION_TIME_MAX, connection.as_mut()).await {
         return Ok(ended?);

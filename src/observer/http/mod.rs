@@ -106,10 +106,11 @@ impl Server {
 
     /// Sets why the node has no metadata yet: a sentence without its full stop.
     pub fn set_obstacle(&self, why: Option<&str>) {
-        let why = why.map(|it| Arc::new(it.to_owned()));
+        let why = why.map(|why| Arc::new(why.to_owned()));
         self.service.obstacle.store(why);
     }
 
+    /// A handle that can serve the view from the brokers in place of the node's own.
     pub fn substitute(&self) -> Option<Substitute> {
         Some(Substitute {
             service: Arc::clone(&self.service),
@@ -121,14 +122,15 @@ impl Server {
     pub fn attach(&self, sources: Sources) {
         let reader = Arc::new(Reader::new(sources));
         let old = self.service.reader.swap(Some(Arc::clone(&reader)));
-        if let Some(old) = old.filter(|it| !Arc::ptr_eq(&it.live, &reader.live)) {
+        if let Some(old) = old.filter(|old| !Arc::ptr_eq(&old.live, &reader.live)) {
             old.live.recent().close();
         }
+
         if let Some(runtime) = &self.runtime {
             let acceptance = Arc::clone(&self.service.access.settings.acceptance);
             let task = runtime.spawn(reader.maintain(acceptance)).abort_handle();
             let old = self.maintenance.swap(Some(Arc::new(task)));
-            old.inspect(|it| it.abort());
+            old.inspect(|task| task.abort());
         }
     }
 }

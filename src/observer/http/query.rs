@@ -30,6 +30,7 @@ impl Query {
                 let message = format!("'{name}' is longer than {VALUE_BYTES_MAX} bytes.");
                 return Err(Error::invalid(message));
             }
+
             query = query.with(&name, value);
         }
         Ok(query)

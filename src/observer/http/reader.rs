@@ -249,9 +249,10 @@ impl Reader {
         let Some(at) = at else {
             return Ok(self.now());
         };
-        let known = lock(&self.past)
-            .take()
-            .filter(|(known, it, _)| *known == at || at.0 == Target::Offset(it.provenance.offset));
+
+        let known = lock(&self.past).take().filter(|(requested, state, _)| {
+            *requested == at || at.0 == Target::Offset(state.provenance.offset)
+        });
         let metadata = match known {
             Some((_, metadata, _)) => metadata,
             None => {
@@ -267,6 +268,7 @@ impl Reader {
                 self.counted(past.image, past.provenance, &mut Arc::default())
             }
         };
+
         *lock(&self.past) = Some((at, metadata.clone(), Instant::now()));
         Ok(metadata)
     }

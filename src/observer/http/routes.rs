@@ -120,7 +120,8 @@ impl Service {
         let settings = &self.access.settings;
         let is_for_scrapers = settings.is_of_exporter || !settings.address.is_loopback;
         let is_open = is_for_scrapers && settings.anonymous >= Level::Metrics;
-        if !(is_open && (path == "/metrics" || self.exporter_route(request).is_some())) {
+        let is_scrape = path == "/metrics" || self.exporter_route(request).is_some();
+        if !(is_open && is_scrape) {
             self.access.check_host(&request.headers)?;
         }
         check_site(&request.headers)?;
@@ -308,7 +309,8 @@ impl Service {
         let topic_history = async {
             let live = &reader.live;
             let has_log = live.status().broker_access_state.is_none();
-            if let Some(topic) = topic.filter(|_| has_log)
+            if has_log
+                && let Some(topic) = topic
                 && reader.topic_histories.needs_read(topic, live.recent())
             {
                 let (reader, topic) = (Arc::clone(reader), topic.to_owned());
@@ -394,11 +396,14 @@ impl Service {
             let message = format!("The selector is longer than {SELECTOR_BYTES_MAX} bytes.");
             return Err(Error::invalid(message));
         }
+
         let at = query.read("at", parse_at)?;
         let downloads = self.downloads.clone();
         let work = move || {
             let metadata = reader.at(at)?;
+            // An unknown selector must fail before the response begins.
             metadata.view().find(&selector).map_err(Error::not_found)?;
+
             let offset = metadata.provenance.offset;
             let response = document::respond(&downloads, move |out| {
                 let view = metadata.view();

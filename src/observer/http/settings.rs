@@ -66,6 +66,7 @@ impl Address {
                 .to_string(),
             None => host.chars().all(is_name).then(|| host.to_lowercase())?,
         };
+
         let is_loopback =
             host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         let is_https = match scheme.to_lowercase().as_str() {
@@ -74,6 +75,7 @@ impl Address {
             "https" => true,
             _ => return None,
         };
+
         Some(Self {
             host,
             port: port.parse().ok()?,
@@ -106,8 +108,9 @@ fn load_tls(scope: &Scope) -> Result<(Tls, Vec<Finding>), Vec<Finding>> {
 
 fn assumed_rules(global: &Scope) -> AuthorizerRules {
     let users = global.text("super.users").unwrap_or_default();
+    let users = users.split(';').map(|user| user.trim().to_owned());
     AuthorizerRules {
-        super_users: users.split(';').map(|it| it.trim().to_owned()).collect(),
+        super_users: users.collect(),
         allow_everyone_if_no_acl_found: false,
     }
 }
@@ -148,7 +151,7 @@ fn own_hosts(config: &Config, global: &Scope, address: &Address) -> Vec<String> 
 }
 
 impl Settings {
-    /// Reads the settings and the key store; `None` if HTTP is off. Also returns warnings.
+    /// Reads the configs and the keystore; `None` if HTTP is off. Also returns warnings.
     ///
     /// # Errors
     /// All findings, if at least one prevents the start.
@@ -156,10 +159,11 @@ impl Settings {
         let scope = config.scope(LISTENER);
         let global = scope.global();
         let exporter = config.exporter.as_ref();
-        let origin = exporter.map_or(HTTP_LISTENER, |it| it.origin);
-        let text =
-            exporter.map_or_else(|| global.text(HTTP_LISTENER), |it| Some(it.address.clone()));
-        let Some(text) = text.filter(|it| !it.is_empty()) else {
+        let (origin, text) = match exporter {
+            Some(exporter) => (exporter.origin, Some(exporter.address.clone())),
+            None => (HTTP_LISTENER, global.text(HTTP_LISTENER)),
+        };
+        let Some(text) = text.filter(|text| !text.is_empty()) else {
             return Ok((None, Vec::new()));
         };
         let finding = |severity, key: &str, rule: &str, fix: &str| Finding {

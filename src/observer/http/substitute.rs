@@ -8,6 +8,7 @@ use tokio::task::AbortHandle;
 use super::reader::{Reader, Sources};
 use super::routes::Service;
 
+/// The handle through which an observer that cannot follow the log shows the brokers' view.
 pub struct Substitute {
     pub(super) service: Arc<Service>,
     pub(super) runtime: Handle,

@@ -85,6 +85,7 @@ pub(crate) fn parse_quota_entity(node: &str) -> Option<QuotaEntity> {
         };
         let (name, after) = read_name(after)?;
         entity.insert(kind.to_owned(), name);
+
         if after.is_empty() {
             return Some(entity);
         }

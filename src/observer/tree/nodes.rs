@@ -167,9 +167,10 @@ impl<'a> View<'a> {
                 let next = Leaf::Number(image.recorded_next_producer_id().unwrap_or(-1));
                 leaves(std::iter::once(("nextProducerId", next)))
             }
-            Directory::Scram => directories(
-                SCRAM_MECHANISMS.map(|(id, name)| (name, Directory::ScramMechanism(id))),
-            ),
+            Directory::Scram => {
+                let all = SCRAM_MECHANISMS.map(|(id, name)| (name, Directory::ScramMechanism(id)));
+                directories(all)
+            }
             Directory::ScramMechanism(wanted) => {
                 let all = image.scram().iter();
                 let these = all.filter(move |((_, mechanism), _)| *mechanism == wanted);
@@ -182,10 +183,10 @@ impl<'a> View<'a> {
             Directory::TopicsById => {
                 let mut topics: Vec<_> = image.topics_unordered().collect();
                 topics.sort_unstable_by_key(|topic| topic.id());
-                let topics = topics.into_iter();
-                directories(
-                    topics.map(|topic| (ids::base64url(topic.id()), Directory::Topic(topic))),
-                )
+                directories(topics.into_iter().map(|topic| {
+                    let id = ids::base64url(topic.id());
+                    (id, Directory::Topic(topic))
+                }))
             }
             Directory::TopicsByName => {
                 let topics = image.topics();
@@ -280,6 +281,7 @@ impl<'a> View<'a> {
         Some(Node::Leaf(leaf))
     }
 
+    /// Searches a small directory entry by entry.
     fn walk(self, directory: Directory<'a>, name: &str) -> Option<Node<'a>> {
         let (_, node) = self.children(directory).find(|(known, _)| known == name)?;
         Some(node)

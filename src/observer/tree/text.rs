@@ -24,7 +24,7 @@ const BLOCK_ROWS: usize = 1000;
 pub fn write(view: View<'_>, node: Node<'_>, out: &mut dyn Write) -> io::Result<()> {
     match node {
         Node::Leaf(leaf) => write_leaf(&leaf.json(view.show_secrets), out),
-        // Its two folders have the same topics.
+        // `byId` and `byName` have the same topics, so only one of them is listed.
         Node::Directory(Directory::Topics) => {
             write(view, Node::Directory(Directory::TopicsByName), out)
         }
@@ -114,7 +114,7 @@ fn row(view: View<'_>, directory: Directory<'_>, (name, node): Named<'_>) -> Vec
             listeners(&controller.endpoints),
         ],
         Node::Leaf(Leaf::Partition(partition)) => partition_row(name, partition),
-        Node::Leaf(Leaf::Provenance(it)) => vec![name, provenance(it)],
+        Node::Leaf(Leaf::Provenance(position)) => vec![name, provenance(position)],
         Node::Leaf(leaf) => vec![name, scalar(&leaf.json(view.show_secrets))],
         Node::Directory(Directory::Topic(topic)) => {
             let count = topic.partition_count().to_string();
@@ -180,7 +180,8 @@ fn broker_row(name: String, broker: &Broker) -> Vec<String> {
 
 pub(in crate::observer) fn listeners(endpoints: &[Endpoint]) -> String {
     let each = endpoints.iter();
-    let each = each.map(|it| format!("{}://{}:{}", it.name, it.host, it.port));
+    let each =
+        each.map(|endpoint| format!("{}://{}:{}", endpoint.name, endpoint.host, endpoint.port));
     one_line(&each.collect::<Vec<_>>().join(","))
 }
 
@@ -199,6 +200,7 @@ fn partition_row(name: String, partition: Partition<'_>) -> Vec<String> {
     if partition.recovering() {
         more.push(recovery_state(partition.recovering()).to_owned());
     }
+
     let leader = match partition.leader() {
         -1 => "none".to_owned(),
         id => id.to_string(),

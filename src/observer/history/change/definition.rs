@@ -35,9 +35,9 @@ pub struct Definition {
 impl Definition {
     /// The approximate memory that the definition's texts take.
     pub(in crate::observer) fn bytes(&self) -> usize {
-        let configs = self.configs.iter().map(|(key, it)| key.len() + it.len());
-        let configs = configs.chain(self.unknown_keys.iter().map(String::len));
-        self.assignment.as_ref().map_or(0, String::len) + configs.sum::<usize>()
+        let configs = self.configs.iter().flat_map(|(key, value)| [key, value]);
+        let texts = configs.chain(&self.unknown_keys).chain(&self.assignment);
+        texts.map(String::len).sum()
     }
 
     /// A definition with only the topic's id, its number of partitions and its brokers, which is

@@ -44,10 +44,13 @@ impl Change {
             Self::Broker(id, _) => ("cluster/brokers", id.to_string()),
             Self::Controller(id, _) => ("cluster/controllers", id.to_string()),
             Self::Topic(name, _) => ("topics/byName", name.clone()),
-            Self::Partition(it) => ("topics/byName", format!("{}/{}", it.topic, it.index)),
-            Self::Config(it) => {
-                let resource = names::config_resource(it.resource.kind, &it.resource.name);
-                ("configs", format!("{resource}/{}", it.key))
+            Self::Partition(change) => {
+                let name = format!("{}/{}", change.topic, change.index);
+                ("topics/byName", name)
+            }
+            Self::Config(config) => {
+                let resource = names::config_resource(config.resource.kind, &config.resource.name);
+                ("configs", format!("{resource}/{}", config.key))
             }
             Self::Quota(entity, key, _) => (
                 "clientQuotas",
@@ -75,22 +78,23 @@ impl Change {
         let fields = |values: [Option<Value>; 2]| differing(values.clone(), &values);
         let event = |after| [None, Some(after)];
         match self {
-            Self::Feature(name, it) if name == METADATA_VERSION => {
-                it.map(|level| MetadataVersion(*level).name().into())
+            Self::Feature(name, levels) if name == METADATA_VERSION => {
+                levels.map(|level| MetadataVersion(*level).name().into())
             }
-            Self::Feature(_, it) => it.map(|level| (*level).into()),
-            Self::Migration(it) => it.map(|state| nodes::migration(*state).into()),
-            Self::Broker(_, it) => fields(it.map(|it| Leaf::Broker(it).json(true))),
-            Self::Controller(_, it) => fields(it.map(|it| Leaf::Controller(it).json(true))),
-            Self::Topic(_, it) => {
-                it.map(|it| json!({"id": base64url(it.id), "partitions": it.partitions}))
+            Self::Feature(_, levels) => levels.map(|level| (*level).into()),
+            Self::Migration(states) => states.map(|state| nodes::migration(*state).into()),
+            Self::Broker(_, states) => fields(states.map(|broker| Leaf::Broker(broker).json(true))),
+            Self::Controller(_, states) => {
+                fields(states.map(|controller| Leaf::Controller(controller).json(true)))
             }
-            Self::Partition(it) => fields(it.values.map(partition_json)),
-            Self::Config(it) => it.values.map(|it| it.as_str().into()),
-            Self::Quota(.., it) => it.map(|it| Leaf::Quota(*it).json(true)),
-            Self::ProducerIds(it) => it.map(|id| (*id).into()),
-            Self::Acl(_, it) => fields(it.map(|it| Leaf::Acl(it).json(true))),
-            Self::Scram(_, it) | Self::Token(_, it) => it.map(Value::clone),
+            Self::Topic(_, states) => states
+                .map(|topic| json!({"id": base64url(topic.id), "partitions": topic.partitions})),
+            Self::Partition(partition) => fields(partition.values.map(partition_json)),
+            Self::Config(config) => config.values.map(|value| value.as_str().into()),
+            Self::Quota(.., values) => values.map(|value| Leaf::Quota(*value).json(true)),
+            Self::ProducerIds(ids) => ids.map(|id| (*id).into()),
+            Self::Acl(_, acls) => fields(acls.map(|acl| Leaf::Acl(acl).json(true))),
+            Self::Scram(_, values) | Self::Token(_, values) => values.map(Value::clone),
             Self::Leader(id, _) => event(json!({"leader": id.0})),
             Self::KraftVersion(level) => event(json!({"kraftVersion": level})),
             Self::Voters(all) => event(json!({"voters": Value::from_iter(all.iter().map(voter))})),

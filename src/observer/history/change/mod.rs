@@ -43,7 +43,7 @@ impl<T> Pair<T> {
     }
 
     pub fn map<'a, U>(&'a self, convert: impl Fn(&'a T) -> U) -> [Option<U>; 2] {
-        [&self.before, &self.after].map(|it| it.as_ref().map(&convert))
+        [&self.before, &self.after].map(|value| value.as_ref().map(&convert))
     }
 
     /// The values that exist.
@@ -158,7 +158,7 @@ pub fn broker_fields(a: &Broker, b: &Broker) -> Vec<BrokerField> {
         _ => false,
     };
     let mut fields = BrokerField::between(a, b);
-    fields.retain(|it| a.epoch == b.epoch || !is_reset(it));
+    fields.retain(|field| a.epoch == b.epoch || !is_reset(field));
     fields
 }
 
@@ -167,8 +167,10 @@ impl Change {
     pub fn topic(&self) -> Option<&str> {
         match self {
             Self::Topic(name, _) => Some(name),
-            Self::Partition(it) => Some(&it.topic),
-            Self::Config(it) if it.resource.kind == configs::TOPIC => Some(&it.resource.name),
+            Self::Partition(partition) => Some(&partition.topic),
+            Self::Config(config) if config.resource.kind == configs::TOPIC => {
+                Some(&config.resource.name)
+            }
             _ => None,
         }
     }
@@ -177,10 +179,11 @@ impl Change {
     pub fn broker(&self) -> Option<i32> {
         match self {
             Self::Broker(id, _) => Some(id.0),
-            Self::Config(it)
-                if it.resource.kind == configs::BROKER && it.resource != *PLACEHOLDER_BROKER =>
+            Self::Config(config)
+                if config.resource.kind == configs::BROKER
+                    && config.resource != *PLACEHOLDER_BROKER =>
             {
-                it.resource.name.parse().ok()
+                config.resource.name.parse().ok()
             }
             _ => None,
         }
@@ -188,7 +191,7 @@ impl Change {
 
     /// Whether the entry belongs to the topic, or is an ACL that matches it.
     pub fn is_about_topic(&self, name: &str) -> bool {
-        let matches = |it: &Acl| it.resource_type == ACL_TOPIC && it.matches_name(name);
+        let matches = |acl: &Acl| acl.resource_type == ACL_TOPIC && acl.matches_name(name);
         match self {
             Self::Acl(_, acls) => acls.iter().any(matches),
             _ => self.topic() == Some(name),
@@ -198,15 +201,18 @@ impl Change {
     /// Whether the entry belongs to the broker, or has a replica on it before or after.
     pub fn is_about_broker(&self, id: i32) -> bool {
         match self {
-            Self::Topic(_, it) => it.iter().any(|it| it.brokers.contains(&id)),
-            Self::Partition(it) => it.values.iter().any(|it| it.replicas.contains(&id)),
+            Self::Topic(_, states) => states.iter().any(|topic| topic.brokers.contains(&id)),
+            Self::Partition(change) => {
+                let mut states = change.values.iter();
+                states.any(|state| state.replicas.contains(&id))
+            }
             _ => self.broker() == Some(id),
         }
     }
 
     pub fn partition(&self) -> Option<&PartitionChange> {
         match self {
-            Self::Partition(it) => Some(it),
+            Self::Partition(partition) => Some(partition),
             _ => None,
         }
     }

@@ -37,21 +37,23 @@ impl Change {
 
         // These words continue the kind of the entry.
         let predicate = match self {
-            Self::Broker(_, it) => match it.both() {
+            Self::Broker(_, states) => match states.both() {
                 Some((a, b)) => return join(changed_broker(a, b, is_full)),
-                None => whole_broker(it),
+                None => whole_broker(states),
             },
-            Self::Controller(_, it) => match it.both() {
+            Self::Controller(_, states) => match states.both() {
                 Some((a, b)) => return join(changed_controller(a, b, is_full)),
-                None => presence(it, ["registered", "unregistered", ""]),
+                None => presence(states, ["registered", "unregistered", ""]),
             },
-            Self::Partition(it) if it.values.both().is_some() => {
-                return join(changed_partition(it, is_full));
+            Self::Partition(partition) if partition.values.both().is_some() => {
+                return join(changed_partition(partition, is_full));
             }
-            Self::Partition(it) => whole_partition(it),
-            Self::Topic(_, it) if is_full => full_topic(it),
-            Self::Topic(_, it) => short_topic(it),
-            Self::Token(_, it) => presence(it, ["created", "removed", "renewed or changed"]),
+            Self::Partition(partition) => whole_partition(partition),
+            Self::Topic(_, states) if is_full => full_topic(states),
+            Self::Topic(_, states) => short_topic(states),
+            Self::Token(_, states) => {
+                presence(states, ["created", "removed", "renewed or changed"])
+            }
             _ => return self.clause(style),
         };
 
@@ -65,29 +67,34 @@ impl Change {
     /// The text of a change whose words need no subject.
     fn clause(&self, style: Style) -> String {
         match self {
-            Self::Config(it) if it.kind == ConfigKind::Plain && style == Style::Line => {
-                let both = it.values.both();
-                both.and_then(|(old, new)| long_value(old, new))
-                    .unwrap_or_else(|| value(it.values.map(|value| short_value(&it.key, value))))
+            Self::Config(config) if config.kind == ConfigKind::Plain && style == Style::Line => {
+                let short = || value(config.values.map(|text| short_value(&config.key, text)));
+                let both = config.values.both();
+                let long = both.and_then(|(old, new)| long_value(old, new));
+                long.unwrap_or_else(short)
             }
-            Self::Acl(_, it) => match it.map(acl) {
+            Self::Acl(_, acls) => match acls.map(acl) {
                 [None, Some(new)] => format!("added: {new}"),
                 [Some(old), None] => format!("removed: {old}"),
                 both => value(both),
             },
-            Self::Scram(_, it) => {
-                format!("credential {}", presence(it, ["set", "removed", "changed"]))
+            Self::Scram(_, states) => {
+                let verb = presence(states, ["set", "removed", "changed"]);
+                format!("credential {verb}")
             }
             Self::Leader(id, epoch) => format!("controller {id} leads epoch {epoch}"),
             Self::KraftVersion(level) => format!("kraft.version is {level}"),
-            Self::Voters(all) => format!("the voters are {}", list(all.iter().map(|it| it.key.id))),
+            Self::Voters(all) => {
+                let ids = list(all.iter().map(|voter| voter.key.id));
+                format!("the voters are {ids}")
+            }
             Self::Unknown(reason) => format!("record skipped: {reason}"),
             Self::Gap(first, last, _) => {
                 format!("the records from offset {first} to {last} are not available")
             }
             _ => match self.values() {
                 [Some(old), Some(new)] if old == new && old == REDACTED => "secret changed".into(),
-                values => value(values.map(|it| it.map(plain))),
+                values => value(values.map(|value| value.map(plain))),
             },
         }
     }
@@ -198,12 +205,12 @@ fn full_topic(pair: &Pair<Definition>) -> String {
 }
 
 fn short_topic(pair: &Pair<Definition>) -> String {
-    let details = pair.iter().last().map(|it| {
+    let details = pair.iter().last().map(|topic| {
         let sizes = [
-            count(it.partitions, "partition"),
-            count(it.replicas, "replica"),
+            count(topic.partitions, "partition"),
+            count(topic.replicas, "replica"),
         ];
-        let configs = it.configs.iter();
+        let configs = topic.configs.iter();
         let configs = configs.map(|(key, value)| format!("{key}={}", short_value(key, value)));
         list(sizes.into_iter().chain(configs))
     });
@@ -212,7 +219,8 @@ fn short_topic(pair: &Pair<Definition>) -> String {
 }
 
 fn whole_partition(change: &PartitionChange) -> String {
-    match change.values.map(|it| (it.leader, numbers(&it.replicas))) {
+    let states = &change.values;
+    match states.map(|state| (state.leader, numbers(&state.replicas))) {
         [_, Some((-1, replicas))] => format!("added: no leader, replicas {replicas}"),
         [_, Some((id, replicas))] => format!("added: leader {id}, replicas {replicas}"),
         [old, None] => format!("removed: replicas {}", old.unwrap_or_default().1),
@@ -244,7 +252,7 @@ fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
     let (Some((a, b)), mut fields) = (change.values.both(), change.fields.clone()) else {
         return Vec::new();
     };
-    fields.sort_by_key(|it| !matches!(it, F::Leader | F::LeaderEpoch));
+    fields.sort_by_key(|field| !matches!(field, F::Leader | F::LeaderEpoch));
 
     let list = |name: &str, old: &[i32], new: &[i32]| field(name, numbers(old), numbers(new));
     let how = election(change);
@@ -256,8 +264,8 @@ fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
     };
     let epoch = || field("leader epoch", a.leader_epoch, b.leader_epoch);
 
-    let clauses = fields.iter().filter_map(|it| {
-        Some(match it {
+    let clauses = fields.iter().filter_map(|changed| {
+        Some(match changed {
             F::Leader => {
                 let what = match (a.leader, b.leader) {
                     (-1, new) => format!("leader {new} elected{how}, had none"),
@@ -275,7 +283,7 @@ fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
             F::Isr => list(isr, &a.isr, &b.isr),
             F::Replicas => list("replicas", &a.replicas, &b.replicas),
             F::Adding
-                if b.adding.is_empty() && a.adding.iter().any(|it| !b.replicas.contains(it)) =>
+                if b.adding.is_empty() && a.adding.iter().any(|id| !b.replicas.contains(id)) =>
             {
                 list("reassignment cancelled: adding", &a.adding, &b.adding)
             }
@@ -305,7 +313,7 @@ fn directories(old: &[Uuid], new: &[Uuid]) -> String {
 }
 
 fn whole_broker(pair: &Pair<Broker>) -> String {
-    match pair.map(|it| (it.epoch.0, it.fenced)) {
+    match pair.map(|broker| (broker.epoch.0, broker.fenced)) {
         [_, Some((epoch, true))] => format!("registered, epoch {epoch}, fenced"),
         [_, Some((epoch, false))] => format!("registered, epoch {epoch}, unfenced"),
         [old, None] => format!("unregistered, had epoch {}", old.unwrap_or_default().0),
@@ -322,8 +330,9 @@ fn changed_broker(a: &Broker, b: &Broker, is_full: bool) -> Vec<String> {
         None => "unknown".to_owned(),
     };
     let mut fields = broker_fields(a, b);
-    fields.retain(|it| is_full || *it != F::Incarnation);
-    let clauses = fields.into_iter().map(|it| match it {
+    fields.retain(|field| is_full || *field != F::Incarnation);
+
+    let clauses = fields.into_iter().map(|changed| match changed {
         F::Epoch => field("registered again, epoch", a.epoch, b.epoch),
         F::Incarnation => incarnation(a.incarnation, b.incarnation),
         F::Endpoints => listeners(&a.endpoints, &b.endpoints),

@@ -37,8 +37,8 @@ type Undo = Result<Action, &'static str>;
 /// Whether [`steps`] has something to say about a change.
 pub fn is_relevant(change: &Change) -> bool {
     match change {
-        Change::Config(it) => it.kind != ConfigKind::WithTopic,
-        Change::Partition(it) => it.values.before.is_none(),
+        Change::Config(config) => config.kind != ConfigKind::WithTopic,
+        Change::Partition(partition) => partition.values.before.is_none(),
         Change::Topic(..) | Change::Quota(..) | Change::Acl(..) => true,
         Change::Scram(..) | Change::Token(..) | Change::Feature(..) => true,
         other => other.is_unknown(),
@@ -63,13 +63,18 @@ pub fn steps<'e>(
         has_any_elr: OnceCell::new(),
     };
 
-    let mut events = Vec::from_iter(events.into_iter().filter(|it| is_relevant(&it.change)));
-    let grown = |it: &'e Event| Some(&it.change.partition()?.topic);
+    let events = events.into_iter();
+    let mut events = Vec::from_iter(events.filter(|event| is_relevant(&event.change)));
+    // The partitions that are added to one topic in a row need only one step.
+    let grown = |event: &'e Event| Some(&event.change.partition()?.topic);
     events.dedup_by(|a, b| grown(a).is_some() && grown(a) == grown(b));
-    // Only a note remains of such a topic, and an earlier one of its name can return.
+
+    // Only a note remains of a topic that was created and deleted within the events, so an earlier
+    // topic of its name can return.
     let passing = net::Passing::of(if topic.is_some() { &[] } else { &events });
-    let is_deletion = |it: &Change| matches!(it, Change::Topic(_, it) if it.before.is_some());
-    events.retain(|it| !passing.has(&it.change) || is_deletion(&it.change));
+    let is_deletion =
+        |change: &Change| matches!(change, Change::Topic(_, states) if states.before.is_some());
+    events.retain(|event| !passing.has(&event.change) || is_deletion(&event.change));
 
     let at = Bootstrap::for_script(now);
     let step_of = |event: &'e Event| {
@@ -136,7 +141,7 @@ pub fn deletion<'e>(
     events: impl IntoIterator<Item = &'e Event>,
 ) -> Option<(&'e Event, &'e Definition)> {
     events.into_iter().find_map(|event| match &event.change {
-        Change::Topic(topic, it) if topic == name => Some((event, it.before.as_ref()?)),
+        Change::Topic(topic, states) if topic == name => Some((event, states.before.as_ref()?)),
         _ => None,
     })
 }
@@ -164,10 +169,10 @@ struct State<'a, 'e> {
 impl<'e> State<'_, 'e> {
     fn undo(&mut self, change: &'e Change, notes: &mut Vec<String>) -> Vec<Undo> {
         let outcome = match change {
-            Change::Topic(name, it) => self.topic(name, it.before.as_ref(), notes),
-            Change::Config(it) if it.kind == ConfigKind::Plain => self.config(it),
+            Change::Topic(name, states) => self.topic(name, states.before.as_ref(), notes),
+            Change::Config(config) if config.kind == ConfigKind::Plain => self.config(config),
             Change::Quota(entity, key, values) => {
-                let now = self.now.quotas().get(entity).and_then(|it| it.get(key));
+                let now = self.now.quotas().get(entity).and_then(|all| all.get(key));
                 let value = self.quotas.entry((entity, key));
                 let value = value.or_insert_with(|| now.map(f64::to_string));
                 restore(value, values.map(f64::to_string), |old| {
@@ -182,6 +187,7 @@ impl<'e> State<'_, 'e> {
                 _ => "the value is a secret",
             })]),
         };
+
         outcome.unwrap_or_else(|reason| {
             notes.push(format!("Not undone: {reason}."));
             Vec::new()
@@ -234,7 +240,7 @@ impl<'e> State<'_, 'e> {
         let configs = self.settable(definition, notes).into_iter();
         // Further commands set the values that `--config` cannot.
         let (configs, others): (Vec<_>, Vec<_>) =
-            configs.partition(|it| is_plain_config_value(&it.1));
+            configs.partition(|(_, value)| is_plain_config_value(value));
         let mut actions = vec![Ok(Action::CreateTopic {
             name: name.to_owned(),
             partitions: definition.partitions,
@@ -251,7 +257,7 @@ impl<'e> State<'_, 'e> {
         Ok(actions)
     }
 
-    /// The settings that the new topic can get. Each other one gets a note.
+    /// The configs that the new topic can get. Each other one gets a note.
     fn settable(&self, definition: &Definition, notes: &mut Vec<String>) -> Vec<(String, String)> {
         let configs = definition.configs.iter().cloned();
         let (settable, refused): (Vec<_>, Vec<_>) =
@@ -275,6 +281,7 @@ impl<'e> State<'_, 'e> {
                  replication factors",
             );
         };
+
         let broker = |id: &str| self.now.broker(NodeId(id.parse().ok()?));
         let is_valid = |list: &str| {
             let brokers = list.split(':').map(broker);
@@ -294,7 +301,7 @@ impl<'e> State<'_, 'e> {
         let present = match self.topics.get(&*resource.name) {
             Some(Topic::Restored(id)) => Some(*id),
             Some(Topic::Other) => None,
-            None => self.now.topic_by_name(&resource.name).map(|it| it.id()),
+            None => self.now.topic_by_name(&resource.name).map(TopicRef::id),
         };
         if resource.kind == configs::TOPIC && (present.is_none() || present != change.topic_id) {
             return Err(NotUndone::TopicDeleted);
@@ -315,7 +322,7 @@ impl<'e> State<'_, 'e> {
         } else {
             resource.clone()
         };
-        let now = self.now.config(resource).and_then(|it| it.get(key));
+        let now = self.now.config(resource).and_then(|all| all.get(key));
         let value = self.configs.entry((resource.clone(), key));
         let value = value.or_insert_with(|| now.map(str::to_owned));
         restore(value, values.map(String::clone), |old| match old {
@@ -358,6 +365,7 @@ impl<'e> State<'_, 'e> {
             if existed.unwrap_or_else(|| self.now.acls().contains(acl)) == adds {
                 return Err(NotUndone::AclChanged { exists: adds });
             }
+
             let action = if adds {
                 Action::AddAcl
             } else {

@@ -22,13 +22,16 @@ enum Entry<'e> {
 /// The entry of a change, with its values before and after.
 fn entry(change: &Change) -> Option<(Entry<'_>, [Option<String>; 2])> {
     Some(match change {
-        Change::Config(it) => (
-            Entry::Config(it.resource.kind, &it.resource.name, &it.key, it.topic_id),
-            it.values.map(String::clone),
-        ),
-        Change::Quota(entity, key, it) => (Entry::Quota(entity, key), it.map(f64::to_string)),
-        Change::Acl(_, it) if it.both().is_none() => {
-            (Entry::Acl(it.iter().next()?), it.map(|_| String::new()))
+        Change::Config(config) => {
+            let ConfigResource { kind, name } = &config.resource;
+            let entry = Entry::Config(*kind, name, &config.key, config.topic_id);
+            (entry, config.values.map(String::clone))
+        }
+        Change::Quota(entity, key, values) => {
+            (Entry::Quota(entity, key), values.map(f64::to_string))
+        }
+        Change::Acl(_, acls) if acls.both().is_none() => {
+            (Entry::Acl(acls.iter().next()?), acls.map(|_| String::new()))
         }
         _ => return None,
     })
@@ -36,13 +39,13 @@ fn entry(change: &Change) -> Option<(Entry<'_>, [Option<String>; 2])> {
 
 fn topic_id(change: &Change) -> Option<Uuid> {
     match change {
-        Change::Topic(_, it) => it.iter().next().map(|it| it.id),
-        Change::Config(it) => it.topic_id,
-        other => other.partition().map(|it| it.topic_id),
+        Change::Topic(_, states) => states.iter().next().map(|topic| topic.id),
+        Change::Config(config) => config.topic_id,
+        other => other.partition().map(|partition| partition.topic_id),
     }
 }
 
-/// The topics that came and went.
+/// The ids of the topics that were both created and deleted within the events.
 pub(super) struct Passing(HashSet<Uuid>);
 
 impl Passing {
@@ -50,8 +53,9 @@ impl Passing {
         let mut seen = HashSet::new();
         let mut passing = HashSet::new();
         for event in events {
-            if let Change::Topic(_, it) = &event.change {
-                passing.extend(it.iter().map(|it| it.id).filter(|id| !seen.insert(*id)));
+            if let Change::Topic(_, states) = &event.change {
+                let ids = states.iter().map(|topic| topic.id);
+                passing.extend(ids.filter(|id| !seen.insert(*id)));
             }
         }
         Self(passing)
@@ -77,8 +81,8 @@ pub(super) fn of(steps: Vec<Step<'_>>) -> Vec<Step<'_>> {
         }
     }
 
-    let kept = steps.into_iter().zip(is_kept).filter(|it| it.1);
-    let mut steps = Vec::from_iter(kept.map(|it| it.0));
+    let marked = steps.into_iter().zip(is_kept);
+    let mut steps = Vec::from_iter(marked.filter_map(|(step, is_kept)| is_kept.then_some(step)));
     create_with_old_values(&mut steps);
     steps
 }
@@ -88,7 +92,7 @@ fn create_with_old_values(steps: &mut Vec<Step<'_>>) {
     let mut creations = BTreeMap::new();
     let mut is_kept = vec![true; steps.len()];
     for at in 0..steps.len() {
-        let (topic, key, value) = match steps[at].remedies.first().map(|it| &it.action) {
+        let (topic, key, value) = match steps[at].remedies.first().map(|remedy| &remedy.action) {
             Some(Action::CreateTopic { name, .. }) => {
                 creations.insert(ConfigResource::topic(name), at);
                 continue;

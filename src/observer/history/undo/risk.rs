@@ -1,9 +1,9 @@
-//! The settings whose old value can cost messages, or that Kafka's tool cannot set now.
+//! The configs whose old value can cost messages, or that Kafka's tool cannot set now.
 
 use kraftd_core::controller::configs::own::PLACEHOLDER_BROKER;
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::controller::partitions::stop::is_true;
-use kraftd_core::image::{ConfigResource, Image, configs};
+use kraftd_core::image::{Broker, ConfigResource, Image, configs};
 use kraftd_core::keys::{COMPARE_MS, MIN_ISR, PROTECTIONS, TRUSTED_DISKS};
 use kraftd_core::types::NodeId;
 use kraftd_diagnosis::remedies::inheritance::{ConfigEdit, ReportedDefaults};
@@ -52,7 +52,7 @@ pub(super) fn mark(now: &Image, defaults: &ReportedDefaults, step: &mut Step<'_>
 
     let resource = &change.resource;
     let old = change.values.before.as_deref();
-    let present = now.config(resource).and_then(|it| it.get(&change.key));
+    let present = now.config(resource).and_then(|all| all.get(&change.key));
     let key = match resource.kind {
         // A topic that the script creates is empty.
         configs::TOPIC if now.topic_by_name(&resource.name).is_some() => &*change.key,
@@ -61,7 +61,7 @@ pub(super) fn mark(now: &Image, defaults: &ReportedDefaults, step: &mut Step<'_>
     };
     // The tool sends the request to that broker, and waits for it.
     if let (configs::BROKER, Ok(id)) = (resource.kind, resource.name.parse())
-        && !now.broker(NodeId(id)).is_some_and(|it| it.is_active())
+        && !now.broker(NodeId(id)).is_some_and(Broker::is_active)
     {
         step.remedies.clear();
         return step.notes.push(format!(
@@ -126,7 +126,7 @@ fn cluster_default<'a>(now: &'a Image, edit: ConfigEdit<'_>) -> Option<&'a str> 
 }
 
 fn enables_unclean_elections(now: &Image, edit: ConfigEdit<'_>, present: Option<&str>) -> bool {
-    // Below the cluster's default lies the controllers' file, which kraftd has not read here.
+    // Without a cluster-wide default, the controllers' static config applies. It is unknown here.
     let inherits_unclean =
         edit.resource.kind != configs::TOPIC || cluster_default(now, edit).is_none_or(is_true);
     !present.is_some_and(is_true) && edit.value.map_or(inherits_unclean, is_true)

@@ -53,9 +53,9 @@ impl Step<'_> {
     pub fn commands(&self) -> Vec<String> {
         let of_remedies = self.remedies.iter().flat_map(|remedy| {
             let commands = remedy.commands(self.at).into_iter().flatten();
-            commands.map(|it| match remedy.may_lose {
-                MayLose::Nothing if !self.needs_consent => it.to_string(),
-                _ => format!("# {it}").replace('\n', "\n# "),
+            commands.map(|command| match remedy.may_lose {
+                MayLose::Nothing if !self.needs_consent => command.to_string(),
+                _ => format!("# {command}").replace('\n', "\n# "),
             })
         });
         of_remedies.collect()

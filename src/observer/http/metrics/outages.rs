@@ -18,6 +18,7 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
     let cluster = &facts.seen.cluster;
     let metadata = &facts.seen.metadata;
     let level = cluster.quorum.disk_warn_percent(&metadata.image);
+    // Each broker is shown with its worst volume, and with its slowest catch-up.
     let mut used = BTreeMap::new();
     let mut full = BTreeMap::new();
     let mut left = BTreeMap::new();
@@ -53,6 +54,7 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
         let known = cluster.brokers.get(&broker.id.0);
         known.is_none_or(|known| known.disks.gap().is_some() || known.replication.gap().is_some())
     });
+
     // With the protections off, no alert asks for credentials for the brokers.
     let report = cluster
         .quorum

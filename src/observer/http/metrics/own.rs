@@ -249,12 +249,14 @@ fn process(out: &mut Text) -> Option<()> {
     }
     let open = fs::read_dir("/proc/self/fd").ok()?.count();
     out.metric("open_fds", "Open files").set(open);
+
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
     // The fields utime and stime; the name of the program before them may contain spaces.
     let times = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(2);
-    let ticks: f64 = times.filter_map(|it| it.parse::<f64>().ok()).sum();
+    let ticks: f64 = times.filter_map(|field| field.parse::<f64>().ok()).sum();
     out.metric("cpu_seconds_total", "User and system CPU time")
         .set(ticks / TICKS_PER_SECOND);
+
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let (_, after_label) = status.split_once("VmRSS:")?;
     let kib: u64 = after_label.split_whitespace().next()?.parse().ok()?;

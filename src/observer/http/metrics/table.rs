@@ -48,6 +48,7 @@ pub(super) fn read<'a>(
         metrics: Vec::new(),
         uptime_seconds: status.uptime_ms.max(1) as f64 / 1e3,
     };
+
     table.add_raft_role(status);
     table.add_raft_progress(status);
     table.add_raft_channel();

@@ -79,6 +79,7 @@ impl Text {
         if self.unknown.hides(&self.name, &value) || self.reserved.contains(&name) {
             return;
         }
+
         self.out.push_str(&name);
         for (at, (label, text)) in labels.iter().enumerate() {
             let text = text

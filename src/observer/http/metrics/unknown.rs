@@ -44,6 +44,7 @@ const OF_REPORT: [&str; 5] = [
 ];
 const OF_LEADER: [&str; 2] = ["_current_leader", "_currentcontrollerid"];
 
+/// The metrics that a scrape leaves out, each as a part of its name.
 #[derive(Default)]
 pub(super) struct Unknown {
     absent: Vec<&'static str>,

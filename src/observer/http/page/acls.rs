@@ -56,17 +56,17 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
         return table(page, size, Markup::default(), acls.in_order());
     }
 
-    let topics = page.image.topics_unordered().map(|it| it.name());
+    let topics = page.image.topics_unordered().map(|topic| topic.name());
     let topics = topics.filter(|name| matches(name));
     let of_topics: HashSet<&Acl> = topics.flat_map(|name| about_topic(page, name)).collect();
     let is_principal = parse_principal(term).is_ok()
-        || acls.in_order().any(|it| matches(&it.principal))
+        || acls.in_order().any(|acl| matches(&acl.principal))
         || page.image.scram().keys().any(|(user, _)| matches(user));
-    let found = acls.in_order().filter(|it| {
-        matches(&describe_acl(it))
-            || (is_principal && it.principal == EVERYONE)
-            || (it.resource_name != WILDCARD && it.matches_name(term))
-            || of_topics.contains(it)
+    let found = acls.in_order().filter(|acl| {
+        matches(&describe_acl(acl))
+            || (is_principal && acl.principal == EVERYONE)
+            || (acl.resource_name != WILDCARD && acl.matches_name(term))
+            || of_topics.contains(acl)
     });
 
     let note = html! { "including matching prefixed and wildcard ACLs" };
@@ -76,7 +76,7 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
 /// Puts the denials first. A denial overrides the other ACLs, so a short list must have it.
 fn denials_first<'a>(acls: impl Iterator<Item = &'a Acl>) -> Vec<&'a Acl> {
     let mut acls = Vec::from_iter(acls);
-    acls.sort_by_key(|it| it.permission_type == ALLOW);
+    acls.sort_by_key(|acl| acl.permission_type == ALLOW);
     acls
 }
 
@@ -106,6 +106,7 @@ fn table<'a>(
 pub(super) fn of_topic(page: &Page<'_>, name: &str) -> Markup {
     let all = page.to("acls").with("q", name);
     let note = html! { "that match this topic · " a href=(all.link()) { "Search ACLs" } };
+
     html! {
         (table(page, Size::Fixed, note, denials_first(about_topic(page, name))))
         @if !page.is_past() {

@@ -129,27 +129,27 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Markup {
     let lines = lines(page, filter);
     // The many lines of a recovery would push its cause out of the overview.
     let is_minor = |line: &Line| !line.has_cause() && line.harm.is_none() && line.by.is_none();
-    // So would those of one large request.
+    // So would the lines of one large request.
     let batch = |line: &Line| (line.time, line.kind);
     let batches = lines.chunk_by(|a, b| batch(a) == batch(b));
     let large_batches = batches.filter(|lines| lines.len() > BATCH_LINES_MAX);
     let floods = BTreeSet::from_iter(large_batches.map(|lines| batch(&lines[0])));
     let is_flood = |a: &Line, b: &Line| batch(a) == batch(b) && floods.contains(&batch(a));
 
-    let runs = lines
-        .chunk_by(|a, b| page.view().is_empty() && (is_minor(a) && is_minor(b) || is_flood(a, b)));
+    let is_overview = page.view().is_empty();
+    let runs = lines.chunk_by(|a, b| is_overview && (is_minor(a) && is_minor(b) || is_flood(a, b)));
     let runs = Vec::from_iter(runs.take(FEED_ENTRIES));
-    let older = lines.len() - runs.iter().map(|it| it.len()).sum::<usize>();
+    let older = lines.len() - runs.iter().map(|run| run.len()).sum::<usize>();
 
     html! {
         section {
             div.head {
-                h2 { @if page.view().is_empty() { "Changes" } @else { "History" } }
+                h2 { @if is_overview { "Changes" } @else { "History" } }
                 span.note {}
                 a href=(all.link()) { "Show all" span.hidden { " changes" } }
             }
             ul.feed {
-                @for (line, rest) in runs.iter().filter_map(|it| it.split_first()) {
+                @for (line, rest) in runs.iter().filter_map(|run| run.split_first()) {
                     li data-key=(line.first_offset.0) {
                         small {
                             (ago(line.time, page.now))
@@ -263,7 +263,7 @@ pub(super) fn until_now(page: &Page<'_>) -> Markup {
     });
     compared.expect("the sink does not fail");
 
-    let [from, to] = [before, &now].map(|it| number(it.provenance.offset));
+    let [from, to] = [before, &now].map(|state| number(state.provenance.offset));
     let columns = ["Change", "Kind|dim wide", "Difference|name grow"];
     Table::new("Differences", Size::Full, columns)
         .keyed_by(3)

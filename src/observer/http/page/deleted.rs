@@ -57,6 +57,7 @@ pub(super) fn one(page: &Page<'_>, name: &str) -> Markup {
             }
         };
     };
+
     let before = page.query.with("at", event.offset.prev());
     html! {
         section {

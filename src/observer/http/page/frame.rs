@@ -55,7 +55,9 @@ pub(super) fn failure(title: &str, reason: &str, seconds: Option<&str>) -> Marku
                             span #failure { (prose(reason)) }
                         }
                     }
-                    @if let Some(it) = seconds { p.aside { "This page reloads every " (it) " s." } }
+                    @if let Some(seconds) = seconds {
+                        p.aside { "This page reloads every " (seconds) " s." }
+                    }
                 }
             }
         }
@@ -66,6 +68,7 @@ pub(super) fn document(page: &Page<'_>, content: &Markup) -> Markup {
     let verdict = page.verdict.as_ref();
     let state = verdict.map_or("Earlier state", Verdict::title);
     let cluster = page.cluster_name.unwrap_or(&page.facts.status.cluster_id);
+
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -122,11 +125,13 @@ fn header(page: &Page<'_>) -> Markup {
     let status = &page.facts.status;
     let leader = status.leader.filter(|id| *id != status.node_id);
     let host = |id| {
-        let voter = status.voters.iter().find(|it| it.id == id)?;
+        let voter = status.voters.iter().find(|voter| voter.id == id)?;
         Some(voter.address.as_ref()?.rsplit_once(':')?.0)
     };
     // Other controllers most likely use the same HTTP port, unless they share this machine.
-    let other_host = |id| host(id).filter(|it| host(status.node_id).is_some_and(|own| own != *it));
+    let other_host =
+        |id| host(id).filter(|other| host(status.node_id).is_some_and(|own| own != *other));
+
     let (place, search) = match page.view() {
         "topic" | "partitions" => ("topics", ""),
         "broker" => ("brokers", ""),
@@ -140,6 +145,7 @@ fn header(page: &Page<'_>) -> Markup {
                 aria-current=[(view == place).then_some("page")] { (label) }
         }
     };
+
     html! {
         header {
             a.skip href="#view" { "Skip to the content" }
@@ -189,6 +195,7 @@ fn earlier(page: &Page<'_>) -> Markup {
     } else {
         page.query.clone()
     };
+
     html! {
         div #verdict.banner.past {
             p role="status" {

@@ -53,6 +53,7 @@ fn lane(page: &Page<'_>, columns: &[Peaks], condition: Condition) -> Markup {
     let peaks = columns.iter().copied();
     let (peak, offset) = peaks.fold(Peaks::default(), Peaks::merged_with).0[at];
     let partitions = page.to("partitions").with("state", condition.key());
+
     html! {
         div.lane.(condition.key()).flat[peak == 0] {
             p {
@@ -63,7 +64,7 @@ fn lane(page: &Page<'_>, columns: &[Peaks], condition: Condition) -> Markup {
                     }
                 }
             }
-            (area(&Vec::from_iter(columns.iter().map(|it| it.0[at].0))))
+            (area(&Vec::from_iter(columns.iter().map(|peaks| peaks.0[at].0))))
         }
     }
 }
@@ -86,9 +87,10 @@ fn bands(page: &Page<'_>, series: &Series, period: Period) -> Markup {
         _ => OVERVIEW_BANDS_MAX,
     };
     let mut shown = Vec::from_iter(series.outages(period));
-    shown.sort_by_key(|it| Reverse(total(&it.1)));
+    shown.sort_by_key(|(_, parts)| Reverse(total(parts)));
     let others = shown.split_off(max.min(shown.len()));
-    shown.sort_by_key(|it| it.1[0].from);
+    shown.sort_by_key(|(_, parts)| parts[0].from);
+
     html! {
         @for (id, parts) in &shown {
             div.lane.band {
@@ -107,7 +109,7 @@ fn bands(page: &Page<'_>, series: &Series, period: Period) -> Markup {
         @if !others.is_empty() {
             div.lane.band {
                 p { a href=(page.to("brokers").link()) { (count(others.len(), "more broker")) } }
-                (band(&Vec::from_iter(others.into_iter().flat_map(|it| it.1))))
+                (band(&Vec::from_iter(others.into_iter().flat_map(|(_, parts)| parts))))
             }
         }
     }
@@ -132,6 +134,7 @@ fn links(page: &Page<'_>, columns: &[Peaks]) -> Markup {
         Some((std::mem::replace(x, *x + run.len()), run))
     });
     let view = page.to(page.view()).with_values_of(&page.query, &["state"]);
+
     html! {
         svg viewBox={ "0 0 " (COLUMNS) " 1" } preserveAspectRatio="none" {
             @for (x, run) in runs {
@@ -153,7 +156,8 @@ pub(super) fn render(
     lines: &Markup,
 ) -> Option<Markup> {
     let columns = series.peaks_by_column(period, COLUMNS);
-    columns.iter().find_map(|it| it.worst_offset())?;
+    columns.iter().find_map(|peaks| peaks.worst_offset())?;
+
     Some(html! {
         div.lanes {
             @for condition in &Condition::ALL[..BROKERS_DOWN_INDEX] {

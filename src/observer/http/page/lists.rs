@@ -128,10 +128,12 @@ pub(super) fn features(page: &Page<'_>, size: Size) -> Markup {
 
 /// Whether `metadata.version` can be upgraded.
 pub(super) fn upgrade(page: &Page<'_>) -> Markup {
-    let Some(all) = page.verdict.as_ref().map(|it| it.findings().iter()) else {
+    let Some(diagnosis) = &page.verdict else {
         return Markup::default();
     };
-    let found = Vec::from_iter(all.filter(|it| it.check.is_about_upgrade()));
+
+    let all = diagnosis.findings().iter();
+    let found = Vec::from_iter(all.filter(|finding| finding.check.is_about_upgrade()));
     html! {
         ul.findings.box aria-label="Upgrade" {
             @for finding in &found { (verdict::item(page, finding)) }

@@ -74,7 +74,7 @@ pub(super) fn failure(error: &Error) -> Response {
     };
     let text = frame::failure(title, &error.message, seconds).into_string();
     let mut response = error.with_body(response::whole(HTML, text));
-    let refresh = seconds.map(|it| (REFRESH, HeaderValue::from_static(it)));
+    let refresh = seconds.map(|seconds| (REFRESH, HeaderValue::from_static(seconds)));
     response.headers_mut().extend(refresh);
     response
 }
@@ -179,6 +179,7 @@ fn metadata_at(reader: &Reader, at: Option<At>) -> Result<Metadata, Error> {
 fn view(page: &Page<'_>) -> Result<Markup, Error> {
     page.query.read("period", timeline::parse_period)?;
     let brokers = page.cluster.source.broker_view();
+
     Ok(match page.view() {
         "configs" | "quotas" | "users" | "tokens" if brokers.is_some() => html! {
             p.empty { "This list needs the metadata log, which only the controllers serve." }
@@ -243,6 +244,7 @@ fn search(page: &Page<'_>) -> Markup {
         lists::tokens,
         |page: &Page<'_>, size| changes::table(page, size, &Filter::ALL),
     ];
+
     let found = html! { @for table in tables { (table(page, Size::Matches)) } };
     html! {
         (found)

@@ -42,12 +42,18 @@ const NO_VOTERS: &str = "A log directory does not show whether the voters are ru
 /// The newest `metadata.version` that a node supports. Nodes do not report their release.
 fn supported(features: &BTreeMap<String, FeatureRange>) -> Option<String> {
     let (_, level) = *features.get(METADATA_VERSION)?;
-    let known = MetadataVersion::from_level(level);
-    Some(known.map_or_else(|| format!("level {level}"), |it| it.name().to_owned()))
+    Some(match MetadataVersion::from_level(level) {
+        Some(version) => version.name().to_owned(),
+        None => format!("level {level}"),
+    })
 }
 
 fn listeners(endpoints: &[Endpoint]) -> Markup {
-    html! { @for it in endpoints { (address(&Replica::address(&it.host, it.port))) " " } }
+    html! {
+        @for endpoint in endpoints {
+            (address(&Replica::address(&endpoint.host, endpoint.port))) " "
+        }
+    }
 }
 
 /// The table of the quorum. Nothing for an earlier state: the log does not record the progress of
@@ -164,6 +170,7 @@ pub(super) fn controllers(page: &Page<'_>, size: Size) -> Markup {
         "Supports|dim",
     ];
     let table = Table::new("Registered controllers", size, columns).in_view("quorum");
+
     let controllers = page.image.controllers().values();
     table.render_found(page, "controller", controllers, |controller| {
         [
@@ -220,6 +227,7 @@ pub(super) fn brokers(page: &Page<'_>, size: Size) -> Markup {
 pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
     let id = page.query.read("name", str::parse)?;
     let id: i32 = id.ok_or_else(|| Error::invalid("'name' is missing."))?;
+
     let scope = Scope::Broker(id);
     let subject = Subject {
         scope,
@@ -230,6 +238,9 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
         ..Filter::default()
     };
     let cells = BROKER_COLUMNS.into_iter().zip(broker(page, NodeId(id)));
+    // The title already has the first column, which is the id.
+    let cells = cells.skip(1).filter(|(_, cell)| !is_blank(cell));
+
     Ok(html! {
         div.title { h2 { "Broker " (id) } }
         div.columns {
@@ -245,7 +256,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
                     (forecast)
                     section {
                         dl.facts.pairs {
-                            @for (column, cell) in cells.skip(1).filter(|it| !is_blank(&it.1)) {
+                            @for (column, cell) in cells {
                                 dt { (column.split('|').next().unwrap_or_default()) } dd { (cell) }
                             }
                         }
@@ -261,7 +272,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
 /// How long a broker has been unfenced at the last record.
 fn uptime(page: &Page<'_>, id: NodeId) -> Option<String> {
     let metadata = page.metadata;
-    page.image.broker(id).filter(|it| it.is_active())?;
+    page.image.broker(id).filter(|broker| broker.is_active())?;
     let (bound, since) = match metadata.timeline.last_state_event(id.0) {
         Some((time, _)) => ("", time),
         None => ("≥ ", metadata.timeline.start()?.1),
@@ -304,16 +315,16 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 12] {
     } else {
         None
     };
-    let host = broker.and_then(|it| it.endpoints.first());
+    let host = broker.and_then(|broker| broker.endpoints.first());
 
     // A fenced broker reports nothing about its directories.
     let directories = broker
-        .filter(|it| !it.fenced && !it.directories.is_empty())
+        .filter(|broker| !broker.fenced && !broker.directories.is_empty())
         // The overview has space only for a failure.
-        .filter(|it| !page.view().is_empty() || load.offline_directory_count(it) > 0)
-        .map(|it| {
-            let online = it.directories.len();
-            match load.offline_directory_count(it) {
+        .filter(|broker| !page.view().is_empty() || load.offline_directory_count(broker) > 0)
+        .map(|broker| {
+            let online = broker.directories.len();
+            match load.offline_directory_count(broker) {
                 0 => text(format!("{online} online")),
                 offline => state(Degraded, format!("{offline} offline, {online} online")),
             }
@@ -328,15 +339,15 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 12] {
                 span.dim { ", " (words) " at " (clock(time, page.now)) }
             }
         },
-        optional(host.map(|it| html! { span.whole.host { (text(&it.host)) } })),
+        optional(host.map(|endpoint| html! { span.whole.host { (text(&endpoint.host)) } })),
         optional(uptime(page, id)),
-        optional(broker.and_then(|it| it.rack.as_ref()).map(text)),
-        optional(broker.map(|it| listeners(&it.endpoints))),
+        optional(broker.and_then(|broker| broker.rack.as_ref()).map(text)),
+        optional(broker.map(|broker| listeners(&broker.endpoints))),
         text(number(load.leader_count)),
         text(number(load.replica_count())),
         optional(disk(page, id)),
         optional(heartbeat.map(|time| ago(time, status.at))),
         optional(directories),
-        optional(broker.and_then(|it| supported(&it.features))),
+        optional(broker.and_then(|broker| supported(&broker.features))),
     ]
 }

@@ -60,7 +60,7 @@ pub(super) fn named(page: &Page<'_>, _: Size) -> Markup {
     };
 
     let table = Table::new("Partitions", Size::Fixed, COLUMNS);
-    html! { @if let Some(found) = find() { (table.render(page, [found], |it| cells(page, it))) } }
+    html! { @if let Some(found) = find() { (table.render(page, [found], |row| cells(page, row))) } }
 }
 
 /// The partitions in the condition that the parameter `state` names.
@@ -200,7 +200,7 @@ fn replica(page: &Page<'_>, partition: Partition<'_>, id: i32) -> Markup {
     let directory = partition.directory_of(id).filter(|dir| !is_reserved(*dir));
     html! {
         span.replica.missing[is_missing(partition, id)]
-            title=[directory.map(|it| format!("Directory {}", base64url(it)))] {
+            title=[directory.map(|dir| format!("Directory {}", base64url(dir)))] {
             (page.broker_link(id))
             @for note in replica_notes(page, partition, id) { " " small { (note) } }
         }

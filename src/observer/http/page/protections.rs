@@ -86,6 +86,7 @@ pub(super) fn section(page: &Page<'_>) -> Markup {
 /// Each state that a protection has, with its voters unless all have it.
 fn states(page: &Page<'_>, table: &ProtectionTable, protection: Protection) -> Markup {
     let groups = Force::ALL.map(|force| (force, voters_with(table, protection, force)));
+
     html! {
         @for (force, ids) in groups.iter().filter(|(_, ids)| !ids.is_empty()) {
             div {

@@ -74,8 +74,8 @@ impl Page<'_> {
             Check::Incomplete,
         ];
         let mut problems = self.verdict.iter().flat_map(Verdict::problems);
-        !self.is_past()
-            && (self.facts.status.leader.is_none() || problems.any(|it| checks.contains(&it.check)))
+        let is_leaderless = self.facts.status.leader.is_none();
+        !self.is_past() && (is_leaderless || problems.any(|found| checks.contains(&found.check)))
     }
 
     /// The colour of what works, as far as the metadata shows. Stale data is never green.
@@ -125,7 +125,8 @@ impl Page<'_> {
     /// Whether a later refresh will know more of the topic's history.
     pub(super) fn is_reading_topic(&self) -> bool {
         match &self.topic_history {
-            Some(history) => history.as_ref().is_ok_and(|it| it.outdated_after.is_some()),
+            Some(Ok(history)) => history.outdated_after.is_some(),
+            Some(Err(_)) => false,
             None => {
                 topic_of(&self.query).is_some()
                     && self.facts.status.broker_access_state.is_none()

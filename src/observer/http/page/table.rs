@@ -34,7 +34,7 @@ impl Page<'_> {
 
     /// The positions of the rows to show.
     pub(super) fn rows(&self, size: Size) -> std::ops::Range<usize> {
-        let page: Option<u32> = self.query.get("page").and_then(|it| it.parse().ok());
+        let page: Option<u32> = self.query.get("page").and_then(|text| text.parse().ok());
         let end = page.unwrap_or(1).max(1) as usize * PAGE_ROWS;
         match size {
             Size::Full => end - PAGE_ROWS..end,
@@ -146,14 +146,16 @@ impl<'a, const N: usize> Table<'a, N> {
         if total == 0 && self.size == Size::Matches {
             return Markup::default();
         }
-        let columns = self.columns.map(|it| {
-            it.split_once('|')
-                .map_or((it, None), |(name, class)| (name, Some(class)))
+
+        let columns = self.columns.map(|column| match column.split_once('|') {
+            Some((name, class)) => (name, Some(class)),
+            None => (column, None),
         });
         let is_shown = |at: &usize| {
-            !self.columns[*at].ends_with("sparse") || rows.iter().any(|it| !is_blank(&it[*at]))
+            !self.columns[*at].ends_with("sparse") || rows.iter().any(|row| !is_blank(&row[*at]))
         };
         let shown = Vec::from_iter((0..N).filter(is_shown).map(|at| (at, columns[at])));
+
         html! {
             section data-key=(self.title) {
                 div.head {
@@ -189,6 +191,7 @@ impl<'a, const N: usize> Table<'a, N> {
     fn control(&self, page: &Page<'_>) -> Markup {
         let view = self.view.unwrap_or(self.title).to_lowercase();
         let all = page.to(&view).with("q", page.search());
+
         match self.size {
             Size::Fixed => Markup::default(),
             Size::Preview | Size::Matches => html! {

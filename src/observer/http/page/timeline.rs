@@ -114,7 +114,7 @@ fn ticks(period: Period) -> Vec<(String, String)> {
 
     let edge = period.duration_ms() / 14;
     let numbers = (period.from.0 + edge) / step + 1..=(period.until.0 - edge) / step;
-    let ticks = numbers.map(|it| it * step).filter_map(|ms| {
+    let ticks = numbers.map(|number| number * step).filter_map(|ms| {
         let format = match step {
             _ if ms % DAY_MS == 0 => "%b %-d",
             ..60_000 => "%T",
@@ -141,8 +141,8 @@ fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Ma
     let silences = Vec::from_iter(silences.filter(|silence| silence.overlap(wanted).is_some()));
 
     html! {
-        @if let Some(it) = silences.iter().max_by_key(|it| it.duration_ms()) {
-            "The state from " (clock(it.from, now)) " to " (clock(it.until, now))
+        @if let Some(gap) = silences.iter().max_by_key(|gap| gap.duration_ms()) {
+            "The state from " (clock(gap.from, now)) " to " (clock(gap.until, now))
             " is unknown: no controller wrote to the metadata log. "
             @if silences.len() > 1 { "There are more such gaps. " }
         }
@@ -160,35 +160,36 @@ fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Ma
             "This node has no record after " (clock(whole.until, now)) ". "
         }
         @let merged = series.merged_until_and_span_ms;
-        @if let Some((time, ms)) = merged.filter(|it| it.0 >= wanted.from) {
+        @if let Some((time, ms)) = merged.filter(|(time, _)| *time >= wanted.from) {
             "Until " (clock(time, now)) ", changes within " (duration(ms.unsigned_abs()))
             " are merged, and shown at their peak. "
         }
-        @if let Some(time) = series.forgotten_until.filter(|it| *it >= wanted.from) {
+        @if let Some(time) = series.forgotten_until.filter(|time| *time >= wanted.from) {
             "Broker downtime is not shown before " (clock(time, now)) ". "
         }
-        @if let Some(it) = page.reader.live.recent().start().filter(|it| {
-            it.time > wanted.from.max(whole.from)
+        @if let Some(start) = page.reader.live.recent().start().filter(|start| {
+            start.time > wanted.from.max(whole.from)
         }) {
-            "Event markers begin at " (clock(it.time, now)) "."
+            "Event markers begin at " (clock(start.time, now)) "."
         }
     }
 }
 
 /// The class and the label of an event's mark.
 fn mark(event: &Event) -> Option<(&'static str, &'static str)> {
-    let is_fencing = |(a, b): (&Broker, &Broker)| a.epoch == b.epoch && b.fenced && !a.fenced;
+    let is_fencing =
+        |(old, new): (&Broker, &Broker)| old.epoch == new.epoch && new.fenced && !old.fenced;
     match &event.change {
         Change::Partition(change) if change.doubt().is_some() => Some(("unclean", "Possible loss")),
         Change::Partition(change) if change.rescue.is_some() => {
             Some(("election", "More complete replica elected"))
         }
-        Change::Partition(it) if it.is_unclean => Some(("unclean", "Unclean election")),
+        Change::Partition(change) if change.is_unclean => Some(("unclean", "Unclean election")),
         Change::Leader(..) => Some(("election", "Election")),
-        Change::Broker(_, it) if it.both().is_some_and(is_fencing) => {
+        Change::Broker(_, states) if states.both().is_some_and(is_fencing) => {
             Some(("fenced", "Broker fenced"))
         }
-        Change::Topic(_, it) if it.before.is_some() => Some(("deleted", "Topic deleted")),
+        Change::Topic(_, states) if states.before.is_some() => Some(("deleted", "Topic deleted")),
         _ => None,
     }
 }
@@ -232,7 +233,7 @@ fn track(page: &Page<'_>, period: Period, whole: Period) -> Markup {
 fn drawing(page: &Page<'_>, series: &Series, period: Period) -> Markup {
     let lines = html! {
         @for (x, _) in ticks(period) { line x1=(x) x2=(x) y2="100%" {} }
-        @if let Some(time) = page.moment.filter(|it| period.contains(*it)) {
+        @if let Some(time) = page.moment.filter(|time| period.contains(*time)) {
             line.moment x1=(percent(period, time)) x2=(percent(period, time)) y2="100%" {}
         }
     };
@@ -240,7 +241,7 @@ fn drawing(page: &Page<'_>, series: &Series, period: Period) -> Markup {
     let now = page.now;
 
     let incident = series.last_incident().map(with_margins);
-    let incident = incident.map(|it| format!("{}-{}", it.from.0, it.until.0));
+    let incident = incident.map(|last| format!("{}-{}", last.from.0, last.until.0));
     let mut choices = vec![("", "auto")];
     choices.extend(incident.as_deref().map(|value| (value, "last incident")));
     choices.extend(LENGTHS.map(|(value, label, _)| (value, label)));

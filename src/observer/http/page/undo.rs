@@ -56,7 +56,8 @@ pub(super) fn link_of_line(page: &Page<'_>, line: &Line, filter: &Filter) -> Mar
     let is_kept = start.is_some_and(|start| start.offset <= line.first_offset);
     let topic = match &line.sentence.subject {
         Subject::Topic(name) => Some(name.as_str()),
-        _ => filter.topic.as_deref().filter(|_| !is_kept),
+        _ if is_kept => None,
+        _ => filter.topic.as_deref(),
     };
     link(line.first_offset, line.offset, topic)
 }
@@ -85,12 +86,12 @@ pub(super) fn view(page: &Page<'_>) -> Result<Markup, Error> {
 
     // The node can keep one change, although it has dropped newer ones of another kind.
     let is_found = first == last && !events.is_empty();
-    let lack = why_incomplete(page, first, last).filter(|_| !is_found);
-    let obstacle = lack.or_else(|| match events.len() {
-        0 => Some("No change in this part of the log can be undone.".to_owned()),
-        1..=CHANGES_MAX => None,
-        total => Some(format!("{} changes are too many here.", number(total))),
-    });
+    let obstacle = match (why_incomplete(page, first, last), events.len()) {
+        (Some(why), _) if !is_found => Some(why),
+        (_, 0) => Some("No change in this part of the log can be undone.".to_owned()),
+        (_, 1..=CHANGES_MAX) => None,
+        (_, total) => Some(format!("{} changes are too many here.", number(total))),
+    };
     Ok(html! {
         div.title { h2 { "Undo" } span.dim { "kraftd does not run these commands." } }
         section {

@@ -23,7 +23,7 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
     let is_overview = page.view().is_empty();
     let entries = verdict.entries();
     let first = entries.first().map(Entry::lead_finding);
-    let cause = first.map_or_else(|| verdict.summary(), |it| &it.text);
+    let cause = first.map_or_else(|| verdict.summary(), |finding| &finding.text);
 
     html! {
         div #verdict.banner.(verdict.severity().key()) data-verdict {
@@ -89,7 +89,7 @@ fn is_prominent(finding: &Finding) -> bool {
 /// The age of the time that ends the text.
 fn age(page: &Page<'_>, finding: &Finding) -> Markup {
     let since = finding.time_at_end_of_text();
-    html! { @if let Some(it) = since { span.dim { (ago(it, page.now)) } } }
+    html! { @if let Some(time) = since { span.dim { (ago(time, page.now)) } } }
 }
 
 /// The view that shows what a finding concerns, and its name.
@@ -196,6 +196,7 @@ fn advice(page: &Page<'_>, verdict: &Verdict) -> Markup {
         !finding.is_problem() && !is_prominent(finding) && !finding.check.reports_message_loss()
     };
     let advice = Vec::from_iter(verdict.findings().iter().filter(is_folded));
+
     html! {
         @if let Some(first) = advice.first() {
             details #advice.box {
@@ -214,6 +215,7 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
     if page.is_past() {
         return Markup::default();
     }
+
     let subject = Subject {
         scope,
         ..page.facts.seen.subject()
@@ -221,6 +223,7 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
     let verdict = diagnose(&subject, &page.facts.acceptance);
     let shared = verdict.shared_remedies();
     let bootstrap = Bootstrap::from_metadata(page.image);
+
     html! {
         (problems(page, &verdict.entries()))
         (losses(page, &verdict))
@@ -228,8 +231,8 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
             details #why.box {
                 summary { b { "The state of each replica, and all fixes" } }
                 ul.findings {
-                    @for it in verdict.explanations().iter().take(EXAMPLES_MAX) {
-                        (explained(it, &shared, bootstrap))
+                    @for explanation in verdict.explanations().iter().take(EXAMPLES_MAX) {
+                        (explained(explanation, &shared, bootstrap))
                     }
                     @for remedy in &shared {
                         li {
@@ -269,9 +272,13 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Markup {
     // A yes needs evidence from after the question, which takes seconds. An objection is newer than
     // that evidence.
     let proven = page.stop_answer.as_ref();
-    let answer = proven.filter(|_| own.reply == Reply::Yes).unwrap_or(&own);
+    let answer = match proven {
+        Some(proven) if own.reply == Reply::Yes => proven,
+        _ => &own,
+    };
     let is_unproven_yes = answer.reply == Reply::Yes && proven.is_none();
-    let is_down = page.image.broker(NodeId(id)).is_none_or(|it| it.fenced);
+    let broker = page.image.broker(NodeId(id));
+    let is_down = broker.is_none_or(|broker| broker.fenced);
     let (severity, title) = match answer.reply {
         Reply::Yes if is_unproven_yes && is_down => (Severity::Unknown, "It is not serving"),
         Reply::Yes if is_unproven_yes => (Severity::Unknown, "No objection so far"),
@@ -300,15 +307,15 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Markup {
     }
 }
 
-fn explained(it: &Explanation, shared: &[SharedRemedy<'_>], at: Bootstrap<'_>) -> Markup {
+fn explained(explanation: &Explanation, shared: &[SharedRemedy<'_>], at: Bootstrap<'_>) -> Markup {
     html! {
         li {
-            p { (state(Severity::of(it.condition), &it.text)) }
+            p { (state(Severity::of(explanation.condition), &explanation.text)) }
             div.details {
-                @for (_, text) in &it.replicas { p { (text) } }
-                @for (number, remedy) in (1..).zip(&it.remedies) {
+                @for (_, text) in &explanation.replicas { p { (text) } }
+                @for (number, remedy) in (1..).zip(&explanation.remedies) {
                     p.remedy { (format!("{number}. {}", remedy.sentence())) }
-                    @if shared.iter().any(|it| it.covers(remedy)) {
+                    @if shared.iter().any(|common| common.covers(remedy)) {
                         p.dim { "See the command below, which covers several partitions." }
                     } @else if let Some(text) = &remedy.command(at) {
                         (command(text))

@@ -75,7 +75,7 @@ pub(super) fn is_blank(cell: &Markup) -> bool {
 }
 
 pub(super) fn optional(value: Option<impl Render>) -> Markup {
-    value.map_or_else(|| text(""), |it| it.render())
+    value.map_or_else(|| text(""), |value| value.render())
 }
 
 /// A state with its colour and its icon.
@@ -140,12 +140,14 @@ pub(super) fn address(address: &str) -> Markup {
 
 /// The value of a config in larger units, if it is a time.
 pub(super) fn config_time(key: &str, value: &str) -> Option<String> {
+    let exact = as_duration(key, value);
+    if exact.is_some() || !key.ends_with("retention.ms") {
+        return exact;
+    }
+
     // A retention that is not round often has the wrong unit, such as the seconds of a week.
-    let odd_retention = || {
-        let ms = value.parse().ok().filter(|ms| *ms >= MINUTE_MS);
-        ms.filter(|_| key.ends_with("retention.ms")).map(duration)
-    };
-    as_duration(key, value).or_else(odd_retention)
+    let ms = value.parse().ok().filter(|ms| *ms >= MINUTE_MS);
+    ms.map(duration)
 }
 
 /// Renders the value of a config; a time also in larger units.

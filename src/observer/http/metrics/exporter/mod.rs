@@ -114,6 +114,7 @@ fn read(path: &Path) -> (Option<Rules>, Vec<Finding>) {
         rule,
         fix: fix.to_owned(),
     };
+
     match Rules::read(path) {
         Ok((rules, skipped)) => {
             let fix = "rewrite that rule if an alert or a dashboard needs the controller metrics \

@@ -120,6 +120,7 @@ fn safe_name(name: &str, is_lowercase: bool) -> String {
     if name.starts_with(|first: char| first.is_ascii_digit()) {
         safe.push('_');
     }
+
     for letter in name.chars() {
         if letter.is_ascii_alphanumeric() || letter == ':' {
             safe.push(letter);
@@ -127,6 +128,7 @@ fn safe_name(name: &str, is_lowercase: bool) -> String {
             safe.push('_');
         }
     }
+
     if is_lowercase {
         safe.make_ascii_lowercase();
     }
