@@ -46,7 +46,7 @@ pub(super) struct CanStopArgs {
     #[command(flatten)]
     source: SourceArgs,
     /// Brokers or controllers that stop together, separated by commas.
-    #[arg(long, value_name = "ID", value_delimiter = ',', alias = "broker")]
+    #[arg(long, value_name = "ID", value_delimiter = ',')]
     node: Vec<i32>,
     /// All brokers of this rack.
     #[arg(long, value_name = "RACK")]
