@@ -103,7 +103,9 @@ impl Profiles {
 
     pub(super) fn current(&self) -> Option<String> {
         let text = fs::read_to_string(self.0.as_ref()?.join(CURRENT)).ok()?;
-        Some(text.trim_start_matches('\u{feff}').trim().to_owned()).filter(|name| !name.is_empty())
+        let (text, _) = encoding_rs::UTF_8.decode_with_bom_removal(text.as_bytes());
+        let name = text.trim();
+        (!name.is_empty()).then(|| name.to_owned())
     }
 
     pub(super) fn read(&self, name: &str) -> anyhow::Result<Profile> {
