@@ -4,9 +4,10 @@
 
 use std::io::{self, Write};
 
-use anstream::adapter::strip_str;
-use console::{Term, measure_text_width};
+use console::Term;
 use kraftd_core::types::OneLine;
+use textwrap::core::{Word, display_width};
+use textwrap::wrap_algorithms::wrap_first_fit;
 
 /// The minimum width of a column of prose. Text in a narrower one is hard to read.
 pub(super) const COLUMN_MIN: usize = 30;
@@ -37,43 +38,58 @@ pub(super) fn help(text: &str, width: usize) -> String {
     fitted
 }
 
-/// Wraps `line` at spaces, and continues it at the column `indent`. A word that is wider than the
-/// terminal, such as a long path, stays whole.
+/// Wraps `line`, and continues it at the column `indent`. A word that is too wide for that column,
+/// such as a long path, starts further left.
 pub(super) fn wrap(line: &str, indent: usize, width: usize) -> String {
-    if visible_width(line) <= width {
+    if display_width(line) <= width {
         return line.to_owned();
     }
 
-    let mut wrapped = String::new();
-    let mut column = 0;
-    for word in words(line) {
-        // A cell counts with its padding, so that all rows of a table break at the same column.
-        let cell = word.strip_suffix(GAP).unwrap_or_else(|| word.trim_end());
-        let length = visible_width(cell);
-        if column + length > width && !wrapped.trim().is_empty() {
-            column = indent.min(width.saturating_sub(length));
-            wrapped.truncate(wrapped.trim_end().len());
-            wrapped += &format!("\n{:column$}", "");
-        }
-        wrapped += word;
-        column += visible_width(word);
+    let mut parts = break_line(line, width, width.saturating_sub(indent)).into_iter();
+    let mut wrapped = parts.next().unwrap_or_default();
+    for part in parts {
+        let column = indent.min(width.saturating_sub(display_width(without_gap(&part))));
+        wrapped.truncate(wrapped.trim_end().len());
+        wrapped += &format!("\n{:column$}{part}", "");
     }
     wrapped
 }
 
-fn visible_width(text: &str) -> usize {
-    strip_str(text).map(measure_text_width).sum()
+/// Breaks `line` at spaces into parts that fit the given widths. Each part keeps the spaces at its
+/// end. A word or a command in backticks is never split.
+pub(super) fn break_line(line: &str, first_width: usize, later_width: usize) -> Vec<String> {
+    let words = Vec::from_iter(words(line).into_iter().map(|text| {
+        // textwrap counts the penalty of a word that ends a line. A cell counts with its padding,
+        // so that all rows of a table break at the same column.
+        let mut word = Word::from(text);
+        word.penalty = without_gap(word.whitespace);
+        word
+    }));
+
+    let parts = wrap_first_fit(&words, &[first_width as f64, later_width as f64]);
+    let join = |part: &[Word<'_>]| {
+        let pieces = part.iter().flat_map(|word| [word.word, word.whitespace]);
+        String::from_iter(pieces)
+    };
+    parts.into_iter().map(join).collect()
 }
 
-/// Splits `line` into words, each with the spaces after it. A command in backticks counts as one
-/// word.
+/// Removes the spaces that separate `text` from the next cell or word, but not a cell's padding.
+fn without_gap(text: &str) -> &str {
+    text.strip_suffix(GAP).unwrap_or_else(|| text.trim_end())
+}
+
+/// Splits `line` into words, each with the spaces after it. The indentation belongs to the first
+/// word. A command in backticks counts as one word.
 fn words(line: &str) -> Vec<&str> {
     let mut words = Vec::new();
     let mut start = 0;
     let mut is_command = false;
     for (at, letter) in line.char_indices() {
-        if letter != ' ' && !is_command && line[..at].ends_with(' ') {
-            words.push(&line[start..at]);
+        let previous = &line[start..at];
+        let follows_word = letter != ' ' && previous.ends_with(' ') && !previous.trim().is_empty();
+        if follows_word && !is_command {
+            words.push(previous);
             start = at;
         }
         is_command ^= letter == '`';
@@ -87,7 +103,7 @@ fn continuation_column(line: &str, width: usize) -> usize {
     let mut chosen = line.len() - line.trim_start().len();
     let mut column = 0;
     for word in words(line) {
-        column += visible_width(word);
+        column += display_width(word);
         if word.ends_with(GAP) && column + COLUMN_MIN <= width {
             chosen = column;
         }
@@ -172,6 +188,12 @@ mod tests {
     fn command_in_backticks_stays_whole() {
         let wrapped = written("Next, run `kraftd apply FOLDER FILE` there.\n", Some(30));
         assert_eq!(wrapped, "Next, run\n`kraftd apply FOLDER FILE`\nthere.\n");
+    }
+
+    #[test]
+    fn long_word_stays_whole_and_moves_left() {
+        assert_eq!(wrap("  /a/long/path x", 2, 10), "  /a/long/path\n  x");
+        assert_eq!(wrap("see /a/b/c/de x", 4, 10), "see\n /a/b/c/de\n    x");
     }
 
     #[test]

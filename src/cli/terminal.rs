@@ -6,9 +6,10 @@ use std::sync::LazyLock;
 
 use anstream::{AutoStream, ColorChoice};
 use clap::builder::styling::{AnsiColor, Style};
-use console::{Term, measure_text_width};
+use console::Term;
 use kraftd_diagnosis::Severity;
 use regex::Regex;
+use textwrap::core::display_width;
 
 use super::fit::{self, COLUMN_MIN};
 use crate::observer::tree::text::one_line;
@@ -113,14 +114,14 @@ impl Text {
 
     pub(super) fn prose(&mut self, indent: usize, text: &str) {
         self.out += &" ".repeat(indent);
-        self.wrap(indent, indent.max(2), text);
+        self.end_line(indent, indent.max(2), text);
     }
 
     /// Writes prose after a title in the colour of `severity`.
     pub(super) fn titled(&mut self, severity: Severity, title: &str, text: &str) {
         self.push_styled(style(severity), &one_line(title));
         self.out.extend((!text.is_empty()).then_some(' '));
-        self.wrap(measure_text_width(title) + 1, 2, text);
+        self.end_line(display_width(title) + 1, 2, text);
     }
 
     /// Writes a row of a table whose last cell is prose. That cell wraps within its column, or gets
@@ -129,13 +130,13 @@ impl Text {
         let mut column = 0;
         for (severity, cell) in cells {
             self.push_styled(severity.map(style).unwrap_or_default(), &one_line(cell));
-            column += measure_text_width(cell);
+            column += display_width(cell);
         }
         if self.width.is_some_and(|width| column + COLUMN_MIN > width) {
             self.out.push('\n');
             return self.prose(2, text);
         }
-        self.wrap(column, column, text);
+        self.end_line(column, column, text);
     }
 
     /// Writes an error. In a terminal, the cause comes first, and each remedy stands below it.
@@ -156,31 +157,16 @@ impl Text {
         }
     }
 
-    /// Ends a line that has reached `column`. A command in backticks counts as one word.
-    fn wrap(&mut self, mut column: usize, indent: usize, text: &str) {
+    /// Ends a line that has reached `column` with `text`, which continues at the column `indent`.
+    fn end_line(&mut self, column: usize, indent: usize, text: &str) {
         let Some(width) = self.width else {
             return self.row(text);
         };
 
-        let text = one_line(text);
-        let mut is_command = false;
-        let words = text.split(|letter| {
-            is_command ^= letter == '`';
-            letter == ' ' && !is_command
-        });
-
-        for (at, word) in words.enumerate() {
-            let length = measure_text_width(word);
-            if at > 0 && column + 1 + length > width {
-                self.out += &format!("\n{:indent$}", "");
-                column = indent;
-            } else if at > 0 {
-                self.out.push(' ');
-                column += 1;
-            }
-            self.out += word;
-            column += length;
-        }
+        let first_width = width.saturating_sub(column);
+        let parts = fit::break_line(&one_line(text), first_width, width.saturating_sub(indent));
+        let lines = Vec::from_iter(parts.iter().map(|part| part.trim_end()));
+        self.out += &lines.join(&format!("\n{:indent$}", ""));
         self.out.push('\n');
     }
 }
