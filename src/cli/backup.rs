@@ -1,7 +1,7 @@
 //! `kraftd backup`: the metadata of a directory or a cluster as one verified file.
 
 use std::fs::{File, Permissions};
-use std::io::{self, IsTerminal as _};
+use std::io;
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -20,6 +20,7 @@ use super::addresses::FetchArgs;
 use super::past::{self, Past};
 use super::progress::phase;
 use super::remote::Remote;
+use super::streams::STDOUT;
 use super::verified;
 use super::{path, report};
 use crate::observer::source::origin::Origin;
@@ -104,7 +105,7 @@ fn check(source: Option<&PathBuf>, file: &Path) -> anyhow::Result<()> {
     source.map(path::named).transpose().context("SOURCE")?;
 
     let is_stream = path::is_stream(file);
-    if is_stream && io::stdout().is_terminal() {
+    if is_stream && STDOUT.is_terminal {
         bail!(
             "stdout is a terminal, which would damage the backup: redirect it, and run docker or \
              kubectl without -t"

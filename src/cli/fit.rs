@@ -4,7 +4,6 @@
 
 use std::io::{self, Write};
 
-use console::Term;
 use kraftd_core::types::OneLine;
 use textwrap::core::{Word, display_width};
 use textwrap::wrap_algorithms::wrap_first_fit;
@@ -16,11 +15,6 @@ const GAP: &str = "  ";
 
 /// The heading in a command's help whose next line is a shell command.
 pub(super) const EXAMPLE: &str = "Example:";
-
-/// The width of the terminal; `None` if the stream is not a terminal.
-pub(super) fn width_of(terminal: &Term) -> Option<usize> {
-    terminal.size_checked().map(|(_, columns)| columns.into())
-}
 
 /// Wraps help, which may have colour codes. Examples stay whole, so that they can be pasted.
 pub(super) fn help(text: &str, width: usize) -> String {

@@ -4,8 +4,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 use clap::error::ErrorKind;
-use console::Term;
 
+use super::streams::STDOUT;
 use super::usage::usage;
 use super::{access, can_stop, elect, fit, hint, history, protections, rehearse, report, status};
 
@@ -23,7 +23,7 @@ pub(super) fn run(args: &HelpArgs, all: &clap::Command) -> ExitCode {
         Ok(text) => text,
         Err(error) => return usage(&error),
     };
-    let text = match fit::width_of(&Term::stdout()) {
+    let text = match STDOUT.width() {
         Some(width) if args.words == ["json"] => fit_keys(&text, width),
         Some(width) => fit::help(&text, width),
         None => text,

@@ -48,6 +48,7 @@ mod status;
 mod status_changes;
 mod status_text;
 mod storage_tool;
+mod streams;
 mod terminal;
 mod usage;
 mod variables;

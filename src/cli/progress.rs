@@ -1,13 +1,13 @@
 //! The progress of a command on stderr: a bar on a terminal, else a line every few seconds.
 
 use std::cell::Cell;
-use std::io::{IsTerminal as _, stderr};
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use super::report;
+use super::streams::STDERR;
 use crate::runtime::PROGRESS_PERIOD;
 use crate::runtime::clock::Clock;
 
@@ -46,7 +46,7 @@ pub(super) struct Progress {
 impl Progress {
     /// Begins a phase. `activity` is a word such as "Reading".
     pub(super) fn new(activity: &'static str) -> Self {
-        Self::start(activity, stderr().is_terminal())
+        Self::start(activity, STDERR.is_terminal)
     }
 
     /// Begins a phase that shows a bar but prints no lines, for a command that writes its result

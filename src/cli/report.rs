@@ -10,11 +10,11 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use anstream::AutoStream;
 use anyhow::anyhow;
 use clap::error::ContextValue;
-use console::Term;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_diagnosis::Severity;
 
 use super::fit::{self, TextLines};
+use super::streams::{STDERR, STDOUT};
 use super::terminal::Text;
 use crate::observer::tree::text::one_line;
 use crate::runtime::stderr;
@@ -104,12 +104,12 @@ pub(super) fn print_found(code: ExitCode, text: &[u8]) -> ExitCode {
 /// Like [`print()`], for prose and tables: escapes each line, and wraps it in a terminal. JSON,
 /// shell scripts and text with colour must not pass through here.
 pub(super) fn print_lines(write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> ExitCode {
-    print(|out| write_lines(out, fit::width_of(&Term::stdout()), write))
+    print(|out| write_lines(out, STDOUT.width(), write))
 }
 
 /// Like [`print_lines`], for finished text. Returns `code`, unless printing failed.
 pub(super) fn print_text(code: ExitCode, text: &str) -> ExitCode {
-    let width = fit::width_of(&Term::stdout());
+    let width = STDOUT.width();
     print_then(code, |out| {
         write_lines(out, width, |out| out.write_all(text.as_bytes()))
     })
@@ -143,17 +143,17 @@ pub(super) fn print_usage(error: &clap::Error) {
         error.render().ansi().to_string()
     };
 
-    let (terminal, mut out): (_, Box<dyn Write>) = if error.use_stderr() {
-        (Term::stderr(), Box::new(AutoStream::auto(io::stderr())))
+    let (stream, out): (_, Box<dyn Write>) = if error.use_stderr() {
+        (&STDERR, Box::new(io::stderr()))
     } else {
-        (Term::stdout(), Box::new(AutoStream::auto(io::stdout())))
+        (&STDOUT, Box::new(io::stdout()))
     };
-    let text = match fit::width_of(&terminal) {
+    let text = match stream.width() {
         Some(width) => fit::help(&text, width),
         None => text,
     };
     // If the stream is closed, the message cannot be delivered.
-    let _ = out.write_all(text.as_bytes());
+    let _ = AutoStream::new(out, stream.colour).write_all(text.as_bytes());
 }
 
 /// The exit code of a command. Prints its error to stderr, after all pending log lines.

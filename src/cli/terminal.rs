@@ -1,17 +1,16 @@
 //! Text for people. In a terminal, severities have colour and prose wraps; a pipe gets neither. All
 //! text is escaped first, so a name from the cluster cannot bring its own escape codes.
 
-use std::io;
 use std::sync::LazyLock;
 
-use anstream::{AutoStream, ColorChoice};
+use anstream::ColorChoice;
 use clap::builder::styling::{AnsiColor, Style};
-use console::Term;
 use kraftd_diagnosis::Severity;
 use regex::Regex;
 use textwrap::core::display_width;
 
 use super::fit::{self, COLUMN_MIN};
+use super::streams::{STDERR, STDOUT, Stream};
 use crate::observer::tree::text::one_line;
 
 /// The maximum width of prose. Longer lines are hard to read, even in a wide terminal.
@@ -45,18 +44,18 @@ const fn style(severity: Severity) -> Style {
 
 impl Text {
     pub(super) fn for_stdout() -> Self {
-        Self::new(&Term::stdout(), AutoStream::choice(&io::stdout()))
+        Self::new(&STDOUT)
     }
 
     pub(super) fn for_stderr() -> Self {
-        Self::new(&Term::stderr(), AutoStream::choice(&io::stderr()))
+        Self::new(&STDERR)
     }
 
-    fn new(terminal: &Term, colour: ColorChoice) -> Self {
+    fn new(stream: &Stream) -> Self {
         Self {
             out: String::new(),
-            width: fit::width_of(terminal).map(|columns| columns.min(WIDTH_MAX)),
-            has_colour: terminal.is_term() && colour != ColorChoice::Never,
+            width: stream.width().map(|columns| columns.min(WIDTH_MAX)),
+            has_colour: stream.is_terminal && stream.colour != ColorChoice::Never,
         }
     }
 

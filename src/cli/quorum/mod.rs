@@ -2,7 +2,6 @@
 
 mod print;
 
-use std::io::{self, IsTerminal as _};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -23,6 +22,7 @@ use super::collect::BrokerSession;
 use super::network::Network;
 use super::remote::{Remote, survey};
 use super::report;
+use super::streams::STDOUT;
 use super::terminal::Text;
 use super::wait::{self, Outcome, TimeLimit};
 use crate::runtime::Client;
@@ -175,7 +175,7 @@ fn judge(args: &QuorumArgs, remote: &Remote, answers: &[Answer]) -> Outcome {
 
 /// Prints a report after each pause, until stdout is closed.
 fn watch(args: &QuorumArgs, remote: &Remote) -> anyhow::Result<ExitCode> {
-    let clears = !args.json && io::stdout().is_terminal();
+    let clears = !args.json && STDOUT.is_terminal;
     let (mut route, mut answers) = Route::open(args, remote)?;
     let mut known = Vec::new();
     loop {
