@@ -83,21 +83,15 @@ fn dependencies(text: &str) -> anyhow::Result<String> {
 /// The levels that `--release-version` and `--feature` request.
 pub(super) struct Levels {
     pub(super) metadata_version: MetadataVersion,
-    /// All features except metadata.version.
-    pub(super) others: BTreeMap<&'static str, i16>,
-}
-
-/// The options that determine the level of kraft.version.
-#[derive(Clone, Copy)]
-pub(super) struct QuorumKind {
-    /// `controller.quorum.voters` is set.
-    pub(super) static_voters: bool,
-    /// One of the flags of a dynamic quorum is given.
-    pub(super) dynamic_flag: bool,
+    /// All features except metadata.version and kraft.version.
+    others: BTreeMap<&'static str, i16>,
+    /// Whether the log contains the voters (kraft.version 1).
+    pub(super) is_dynamic: bool,
 }
 
 impl Levels {
-    /// Parses and checks the options.
+    /// Parses and checks the options. `is_dynamic` says whether the other options and the config
+    /// describe a dynamic quorum.
     ///
     /// # Errors
     /// An option is invalid.
@@ -105,62 +99,48 @@ impl Levels {
         release: Option<&str>,
         features: &[String],
         unstable: bool,
-        quorum: QuorumKind,
+        is_dynamic: bool,
     ) -> anyhow::Result<Self> {
         let release = release
             .map(|text| MetadataVersion::from_version_string(text, unstable))
             .transpose()?;
         let requested = requested(features)?;
         let metadata_version = metadata_version(release, &requested, unstable)?;
+
         let mut others = BTreeMap::new();
         for feature in &FEATURES {
             let level = requested.get(feature.name).copied();
-            others.insert(
-                feature.name,
-                level.unwrap_or_else(|| feature.default_level(metadata_version)),
-            );
+            let level = level.unwrap_or_else(|| feature.default_level(metadata_version));
+            others.insert(feature.name, level);
         }
-        let levels = Self {
-            metadata_version,
-            others,
-        };
-        levels.check(&requested, quorum)
-    }
-
-    fn check(
-        mut self,
-        requested: &BTreeMap<String, i16>,
-        quorum: QuorumKind,
-    ) -> anyhow::Result<Self> {
         for feature in &FEATURES {
-            feature.validate(self.others[feature.name], |name| match name {
-                METADATA_VERSION => Some(self.metadata_version.level()),
-                _ => self.others.get(name).copied(),
+            feature.validate(others[feature.name], |name| match name {
+                METADATA_VERSION => Some(metadata_version.level()),
+                _ => others.get(name).copied(),
             })?;
         }
-        let dynamic = quorum.dynamic_flag && !quorum.static_voters;
-        match (requested.get(KRAFT_VERSION), dynamic) {
+
+        // kraft.version follows from the kind of the quorum, and has a control record of its own.
+        match (requested.get(KRAFT_VERSION), is_dynamic) {
             (Some(0), true) => bail!(KRAFT_0_REFUSED),
             (Some(1), false) => bail!(KRAFT_1_REFUSED),
             _ => {}
         }
-        self.others.insert(KRAFT_VERSION, i16::from(dynamic));
-        Ok(self)
-    }
+        others.remove(KRAFT_VERSION);
 
-    /// True if the log contains the voters (kraft.version 1).
-    pub(super) fn is_dynamic(&self) -> bool {
-        self.others
-            .get(KRAFT_VERSION)
-            .is_some_and(|level| *level > 0)
+        Ok(Self {
+            metadata_version,
+            others,
+            is_dynamic,
+        })
     }
 
     /// The feature records that the first controller writes: metadata.version first, then by name.
     pub(super) fn records(&self) -> Vec<VersionedRecord> {
-        let mut levels = vec![(METADATA_VERSION, self.metadata_version.level())];
-        let others = self.others.iter().map(|(name, level)| (*name, *level));
-        levels.extend(others.filter(|(name, level)| *level > 0 && *name != KRAFT_VERSION));
-        levels.into_iter().map(record).collect()
+        let mut records = vec![record(METADATA_VERSION, self.metadata_version.level())];
+        let enabled = self.others.iter().filter(|(_, level)| **level > 0);
+        records.extend(enabled.map(|(name, level)| record(name, *level)));
+        records
     }
 }
 
@@ -173,16 +153,13 @@ const KRAFT_1_REFUSED: &str = "Cannot set kraft.version to 1 unless controller.q
     used. For dynamic controllers support, try using one of --standalone, --initial-controllers, \
     or --no-initial-controllers and removing controller.quorum.voters.";
 
-fn record((name, level): (&str, i16)) -> VersionedRecord {
+fn record(name: &str, level: i16) -> VersionedRecord {
     let record = FeatureLevelRecord {
         name: name.to_owned(),
         feature_level: level,
         ..FeatureLevelRecord::default()
     };
-    VersionedRecord {
-        version: 0,
-        record: Record::FeatureLevel(record),
-    }
+    Record::FeatureLevel(record).at(0)
 }
 
 fn requested(features: &[String]) -> anyhow::Result<BTreeMap<String, i16>> {
@@ -197,10 +174,8 @@ fn requested(features: &[String]) -> anyhow::Result<BTreeMap<String, i16>> {
         if name != METADATA_VERSION && Feature::by_name(name).is_none() {
             let mut known = FEATURES.map(|feature| feature.name);
             known.sort_unstable();
-            bail!(
-                "Unsupported feature: {name}. Supported features are: {}",
-                known.join(", ")
-            );
+            let known = known.join(", ");
+            bail!("Unsupported feature: {name}. Supported features are: {known}");
         }
         requested.insert(name.to_owned(), level);
     }

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{anyhow, bail};
 use kraftd_core::records::{Record, VersionedRecord};
 use kraftd_core::types::format::list;
 use kraftd_core::types::ids::{base64url, is_reserved};
-use kraftd_core::types::{MetadataVersion, NodeId, Timestamp, Uuid};
+use kraftd_core::types::{MetadataVersion, NodeId, Uuid};
 use kraftd_shell::config::access::explain;
 use kraftd_shell::config::{Config, Role};
+use kraftd_shell::net::wall_clock;
 use kraftd_shell::storage::directory::{PARTITION_DIR, random_id};
 use kraftd_shell::storage::fault::StorageFault;
 use kraftd_shell::storage::format::{self, FirstSnapshot};
@@ -19,7 +19,7 @@ use kraftd_shell::storage::formats::meta_properties::{META_PROPERTIES_FILE, Meta
 use kraftd_shell::storage::recovery::presence;
 use rustix::fs::{Access, access};
 
-use super::features::{Levels, QuorumKind};
+use super::features::Levels;
 use super::voters::{self, Voter};
 use super::{FormatArgs, info, print, report, restore, scram};
 
@@ -211,10 +211,7 @@ fn plan(args: &FormatArgs, config: &Config) -> anyhow::Result<Plan> {
         args.release_version.as_deref(),
         &args.feature,
         config.unstable_features,
-        QuorumKind {
-            static_voters,
-            dynamic_flag,
-        },
+        dynamic_flag && !static_voters,
     )?;
     let mut records = levels.records();
     for credential in &args.add_scram {
@@ -254,9 +251,7 @@ fn unformatted(
     for dir in info::directories(config) {
         let path = dir.join(META_PROPERTIES_FILE);
         match MetaProperties::read(&path) {
-            Ok(None) if dir.exists() && !dir.is_dir() => {
-                *output += &ignored(&dir);
-            }
+            Ok(None) if dir.exists() && !dir.is_dir() => *output += &ignored(&dir),
             Ok(None) => todo.push(dir),
             Ok(Some(_)) if !args.ignore_formatted => {
                 // The first line is Kafka's, which scripts compare.
@@ -300,10 +295,8 @@ fn check_identity(
     args: &FormatArgs,
     config: &Config,
 ) -> anyhow::Result<()> {
-    if let Some(found) = meta
-        .cluster_id
-        .as_ref()
-        .filter(|id| **id != args.cluster_id)
+    if let Some(found) = &meta.cluster_id
+        && *found != args.cluster_id
     {
         bail!(
             "Invalid cluster.id in: {}. Expected {}, but read {found}",
@@ -357,17 +350,14 @@ fn format_one(dir: &Path, args: &FormatArgs, config: &Config, plan: &Plan) -> an
     } else {
         random_id()
     };
-    let listener = config
-        .controller_listener_names
-        .first()
-        .map_or("", String::as_str);
-    let control = if plan.levels.is_dynamic() {
-        voters::control(plan.voters.as_ref(), listener)
+    let listener = config.controller_listener_names.first();
+    let control = if plan.levels.is_dynamic {
+        voters::control(plan.voters.as_ref(), listener.map_or("", String::as_str))
     } else {
         Vec::new()
     };
     let snapshot = (metadata && config.roles.contains(&Role::Controller)).then(|| FirstSnapshot {
-        time: now(),
+        time: wall_clock(),
         control_records: &control,
         records: &plan.records,
     });
@@ -375,30 +365,16 @@ fn format_one(dir: &Path, args: &FormatArgs, config: &Config, plan: &Plan) -> an
     Ok(format::write(dir, &identity, snapshot)?)
 }
 
-#[expect(clippy::disallowed_methods, reason = "the command line is at the edge")]
-fn now() -> Timestamp {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
-}
-
 /// The bootstrap records in Java's format, which scripts may parse.
 fn describe(plan: &Plan) -> String {
-    let records: Vec<String> = plan
-        .records
-        .iter()
-        .map(|record| {
-            format!(
-                "ApiMessageAndVersion({} at version {})",
-                describe_record(&record.record),
-                record.version
-            )
-        })
-        .collect();
+    let records = plan.records.iter().map(|versioned| {
+        let record = describe_record(&versioned.record);
+        let version = versioned.version;
+        format!("ApiMessageAndVersion({record} at version {version})")
+    });
     format!(
         "BootstrapMetadata(records=[{}], metadataVersionLevel={}, source=format command)",
-        records.join(", "),
+        list(records),
         plan.levels.metadata_version.level()
     )
 }

@@ -20,7 +20,7 @@ pub(crate) fn info(args: &ConfigArg) -> anyhow::Result<ExitCode> {
     }
     text += &list("Found problem", [":", "s:"], &found.problems);
 
-    let code = ExitCode::from(u8::from(!found.problems.is_empty()));
+    let code = u8::from(!found.problems.is_empty());
     Ok(report::print_unwrapped(code, &text))
 }
 
@@ -41,8 +41,10 @@ impl Found {
     fn of(config: &Config) -> Self {
         let mut found = Self::default();
         for dir in directories(config) {
-            found.add(&dir);
+            let problem = found.add(&dir);
+            found.problems.extend(problem);
         }
+
         if found.first.as_ref().is_some_and(|meta| meta.version == 0) {
             found.problems.push(
                 "The kafka configuration file appears to be for a cluster in KRaft mode, but the \
@@ -53,33 +55,30 @@ impl Found {
         found
     }
 
-    fn add(&mut self, dir: &Path) {
+    /// Adds a directory, and returns its problem.
+    fn add(&mut self, dir: &Path) -> Option<String> {
         let name = dir.display();
         if !dir.exists() {
-            return self.problems.push(format!("{name} does not exist"));
+            return Some(format!("{name} does not exist"));
         }
         if !dir.is_dir() {
-            return self.problems.push(format!("{name} is not a directory"));
+            return Some(format!("{name} is not a directory"));
         }
         self.directories.push(name.to_string());
+
         let path = dir.join(META_PROPERTIES_FILE);
-        match (MetaProperties::read(&path), &self.first) {
-            (Err(fault), _) => {
-                self.problems
-                    .push(format!("Error loading {}: {fault}", path.display()));
-            }
-            (Ok(None), _) => self.problems.push(format!("{name} is not formatted.")),
-            (Ok(Some(meta)), None) => self.first = Some(meta),
-            (Ok(Some(meta)), Some(first)) => {
-                if meta.cluster_id != first.cluster_id {
-                    self.problems
-                        .push("Mismatched cluster IDs between storage directories.".to_owned());
-                } else if meta.node_id != first.node_id {
-                    self.problems
-                        .push("Mismatched node IDs between storage directories.".to_owned());
-                }
-            }
+        let meta = match MetaProperties::read(&path) {
+            Ok(Some(meta)) => meta,
+            Ok(None) => return Some(format!("{name} is not formatted.")),
+            Err(fault) => return Some(format!("Error loading {}: {fault}", path.display())),
+        };
+
+        let first = self.first.get_or_insert_with(|| meta.clone());
+        if meta.cluster_id != first.cluster_id {
+            return Some("Mismatched cluster IDs between storage directories.".to_owned());
         }
+        (meta.node_id != first.node_id)
+            .then(|| "Mismatched node IDs between storage directories.".to_owned())
     }
 }
 
@@ -97,18 +96,16 @@ fn describe(meta: &MetaProperties) -> String {
     } else {
         "node.id"
     };
-    let mut pairs = Vec::new();
-    pairs.extend(
-        meta.cluster_id
-            .as_ref()
-            .map(|id| format!("cluster.id={id}")),
-    );
-    pairs.extend(
-        meta.directory_id
-            .map(|id| format!("directory.id={}", base64url(id))),
-    );
-    pairs.extend(meta.node_id.map(|id| format!("{node}={id}")));
-    pairs.push(format!("version={}", meta.version));
+    let cluster_id = meta.cluster_id.as_ref();
+    let directory_id = meta.directory_id.map(base64url);
+
+    let pairs = [
+        cluster_id.map(|id| format!("cluster.id={id}")),
+        directory_id.map(|id| format!("directory.id={id}")),
+        meta.node_id.map(|id| format!("{node}={id}")),
+        Some(format!("version={}", meta.version)),
+    ];
+    let mut pairs = Vec::from_iter(pairs.into_iter().flatten());
     pairs.sort_unstable();
     format!("{{{}}}", pairs.join(", "))
 }

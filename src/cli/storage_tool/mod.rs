@@ -115,5 +115,5 @@ pub(super) fn random_uuid() -> ExitCode {
 /// Prints the output of a command. Called after all work is done, so that a closed stdout cannot
 /// interrupt it.
 fn print(text: &str) -> ExitCode {
-    report::print_unwrapped(ExitCode::SUCCESS, text)
+    report::print_unwrapped(0, text)
 }

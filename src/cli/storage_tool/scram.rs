@@ -56,10 +56,7 @@ pub(super) fn record(text: &str) -> anyhow::Result<VersionedRecord> {
         iterations,
         ..UserScramCredentialRecord::default()
     };
-    Ok(VersionedRecord {
-        version: 0,
-        record: Record::UserScramCredential(record),
-    })
+    Ok(Record::UserScramCredential(record).at(0))
 }
 
 /// Whether `text` is a single word, and so not several fields with a wrong separator.

@@ -4,16 +4,14 @@ use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 
 use anyhow::{Context as _, bail};
-use kraftd_core::records::ControlRecord;
-use kraftd_core::records::control::{
-    KRaftVersion, KRaftVersionFeature, KRaftVoter, KRaftVoters, VoterEndpoint,
-};
+use kraftd_core::disk::control::to_wire;
+use kraftd_core::raft::{ControlRecord, VoterNode};
+use kraftd_core::records;
 use kraftd_core::types::ids::parse_base64url;
-use kraftd_core::types::{NodeId, Uuid};
+use kraftd_core::types::{NodeId, ReplicaKey, Uuid};
 use kraftd_shell::config::{Config, own_host};
 
 /// A voter of `--initial-controllers`.
-#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Voter {
     pub(super) directory: Uuid,
     pub(super) host: String,
@@ -29,11 +27,8 @@ const LOCAL: &str = "localhost";
 /// A voter is invalid, or an id occurs twice.
 pub(super) fn parse(text: &str) -> anyhow::Result<BTreeMap<NodeId, Voter>> {
     let mut voters = BTreeMap::new();
-    for part in text
-        .split(',')
-        .map(str::trim)
-        .filter(|part| !part.is_empty())
-    {
+    let parts = text.split(',').map(str::trim);
+    for part in parts.filter(|part| !part.is_empty()) {
         let (id, voter) = parse_one(part)?;
         if voters.insert(id, voter).is_some() {
             bail!("Node id {id} was specified more than once.");
@@ -54,20 +49,15 @@ fn parse_one(text: &str) -> anyhow::Result<(NodeId, Voter)> {
         bail!("Invalid negative node id {id} in dynamic voter string.");
     }
 
-    let (host, rest) = match rest.strip_prefix('[') {
+    let host_and_rest = match rest.strip_prefix('[') {
         Some(rest) => {
             let missing = "Hostname began with left bracket, but no right bracket was found.";
             let (host, rest) = rest.split_once(']').context(missing)?;
-            (
-                host,
-                rest.strip_prefix(':')
-                    .context("No colon following hostname could be found.")?,
-            )
+            rest.strip_prefix(':').map(|rest| (host, rest))
         }
-        None => rest
-            .split_once(':')
-            .context("No colon following hostname could be found.")?,
+        None => rest.split_once(':'),
     };
+    let (host, rest) = host_and_rest.context("No colon following hostname could be found.")?;
 
     let (port, directory) = rest
         .split_once(':')
@@ -79,14 +69,13 @@ fn parse_one(text: &str) -> anyhow::Result<(NodeId, Voter)> {
     let directory = parse_base64url(directory).with_context(|| {
         format!("Failed to parse directory ID in dynamic voter string: {directory}")
     })?;
-    Ok((
-        NodeId(id),
-        Voter {
-            directory,
-            host: as_java_writes(host),
-            port,
-        },
-    ))
+
+    let voter = Voter {
+        directory,
+        host: as_java_writes(host),
+        port,
+    };
+    Ok((NodeId(id), voter))
 }
 
 /// The host in Java's form, with IPv6 addresses in full.
@@ -127,32 +116,17 @@ pub(super) fn standalone(config: &Config, directory: Uuid) -> anyhow::Result<Vot
 pub(super) fn control(
     voters: Option<&BTreeMap<NodeId, Voter>>,
     listener: &str,
-) -> Vec<ControlRecord> {
-    let mut records = vec![ControlRecord::KRaftVersion(KRaftVersion {
-        k_raft_version: 1,
-        ..KRaftVersion::default()
-    })];
-    if let Some(voters) = voters {
-        let voter = |(id, voter): (&NodeId, &Voter)| KRaftVoter {
-            voter_id: id.0,
-            voter_directory_id: voter.directory,
-            endpoints: vec![VoterEndpoint {
-                name: listener.to_owned(),
-                host: voter.host.clone(),
-                port: voter.port,
-                ..VoterEndpoint::default()
-            }],
-            k_raft_version_feature: KRaftVersionFeature {
-                min_supported_version: 0,
-                max_supported_version: 1,
-                ..KRaftVersionFeature::default()
-            },
-            ..KRaftVoter::default()
-        };
-        records.push(ControlRecord::KRaftVoters(KRaftVoters {
-            voters: voters.iter().map(voter).collect(),
-            ..KRaftVoters::default()
-        }));
-    }
-    records
+) -> Vec<records::ControlRecord> {
+    let node = |(&id, voter): (&NodeId, &Voter)| VoterNode {
+        key: ReplicaKey {
+            id,
+            directory: voter.directory,
+        },
+        endpoints: vec![(listener.to_owned(), voter.host.clone(), voter.port)],
+        kraft_versions: (0, 1),
+    };
+
+    let mut records = vec![ControlRecord::KraftVersion(1)];
+    records.extend(voters.map(|voters| ControlRecord::Voters(voters.iter().map(node).collect())));
+    records.iter().map(to_wire).collect()
 }
