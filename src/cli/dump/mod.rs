@@ -21,7 +21,7 @@ use kraftd_common::Failure;
 use kraftd_core::records::batch::Batch;
 use kraftd_shell::storage::reader::{DamageKind, Item, MetadataFile, Source};
 
-use self::print::{Printer, Shown};
+use self::print::Printer;
 use self::read::{Read, read};
 use self::select::{Offsets, Selection, Type};
 use super::addresses::FetchArgs;
@@ -120,8 +120,8 @@ pub(super) fn dump(
         });
     }
 
-    let mut selection = Selection::new(args.offsets, &args.types, args.topic.as_deref());
-    if selection.wants_ids() {
+    let mut selection = Selection::new(args);
+    if args.topic.is_some() {
         for source in &sources {
             // The second pass reports errors.
             for item in source.files().flat_map(|file| source.walk(file)) {
@@ -137,21 +137,21 @@ pub(super) fn dump(
 
     let bytes = sources.iter().flat_map(Source::files).map(|it| it.bytes);
     let mut dump = Dump {
-        printer: Printer::new(args.json, args.show_secrets),
+        printer: Printer::new(args, out),
         selection,
         progress: Progress::bar_only("Reading"),
         total: bytes.sum(),
         done: 0,
-        shown: 0,
+        has_match: false,
         complaints,
     };
     for source in &sources {
         for file in source.files() {
-            dump.file(source, file, out)?;
+            dump.file(source, file)?;
         }
     }
 
-    if !dump.selection.is_all() && dump.shown == 0 {
+    if !dump.selection.is_all() && !dump.has_match {
         report::note("no record matches the options");
     }
     Ok(u8::from(!dump.complaints.is_empty()))
@@ -165,12 +165,13 @@ fn open(path: &Path) -> Result<Source, Failure> {
 
 /// The state of one run over all files.
 struct Dump<'a> {
-    printer: Printer,
-    selection: Selection,
+    printer: Printer<'a>,
+    selection: Selection<'a>,
     progress: Progress,
     total: u64,
     done: u64,
-    shown: u64,
+    /// Whether any record was selected so far.
+    has_match: bool,
     complaints: &'a mut Vec<String>,
 }
 
@@ -189,24 +190,20 @@ impl Dump<'_> {
         self.complaints.push(sentence.to_owned());
     }
 
-    fn file(
-        &mut self,
-        source: &Source,
-        file: &MetadataFile,
-        out: &mut dyn Write,
-    ) -> io::Result<()> {
-        self.printer.begin_file(file, out)?;
+    fn file(&mut self, source: &Source, file: &MetadataFile) -> io::Result<()> {
+        self.printer.begin_file(file)?;
+
         for item in source.walk(file) {
             match item {
                 Ok(Item::Batch { position, batch }) => {
                     self.progress.at(self.total, self.done + position);
-                    self.batch(&file.path, position, &batch, out)?;
+                    self.batch(&file.path, position, &batch)?;
                 }
                 Ok(Item::Damage(damage)) => {
                     if damage.kind != DamageKind::TornTail {
                         self.complain(&damage.description);
                     }
-                    self.printer.damage(&damage, out)?;
+                    self.printer.damage(&damage)?;
                 }
                 Err(fault) => self.complain(&fault.to_string()),
             }
@@ -217,48 +214,36 @@ impl Dump<'_> {
 
     /// Prints the selected records of a batch, and the batch itself if there are any or if
     /// everything is selected.
-    fn batch(
-        &mut self,
-        path: &Path,
-        position: u64,
-        batch: &Batch,
-        out: &mut dyn Write,
-    ) -> io::Result<()> {
+    fn batch(&mut self, path: &Path, position: u64, batch: &Batch) -> io::Result<()> {
         let mut has_started = self.selection.is_all();
         if has_started {
-            self.printer
-                .begin_batch(position, batch.header(), true, out)?;
+            self.printer.begin_batch(position, batch.header(), true)?;
         }
+
         read(batch, |raw, read| {
-            if !self.selection.wants(raw.map(|it| it.offset), &read) {
+            let offset = raw.map(|record| record.offset);
+            if !self.selection.wants(offset, &read) {
                 return Ok(());
             }
-            self.shown += 1;
+
+            self.has_match = true;
             if !has_started {
                 has_started = true;
-                self.printer
-                    .begin_batch(position, batch.header(), true, out)?;
+                self.printer.begin_batch(position, batch.header(), true)?;
             }
             if let Read::Unknown(reason) = &read {
-                let at = raw.map_or_else(|| batch.base_offset(), |raw| raw.offset);
-                let sentence = format!(
+                let at = offset.unwrap_or_else(|| batch.base_offset());
+                self.complain(&format!(
                     "{}: the record at offset {at} (batch at byte {position}) cannot be read: \
                      {reason}",
                     path.display()
-                );
-                self.complain(&sentence);
+                ));
             }
-            self.printer.record(
-                &Shown {
-                    batch,
-                    raw,
-                    read: &read,
-                },
-                out,
-            )
+            self.printer.record(batch, raw, &read)
         })?;
+
         if has_started {
-            self.printer.end_batch(out)?;
+            self.printer.end_batch()?;
         }
         Ok(())
     }

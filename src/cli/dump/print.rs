@@ -2,16 +2,17 @@
 
 use std::io::{self, Write};
 
-use kraftd_core::records::batch::{Batch, BatchHeader, RawRecord};
+use kraftd_core::records::batch::{Batch, BatchFault, BatchHeader, RawRecord};
 use kraftd_core::records::text::text;
 use kraftd_core::records::wire::Reader;
 use kraftd_core::records::{Record, VersionedRecord};
-use kraftd_core::types::OneLine;
+use kraftd_core::types::{Offset, OneLine};
 use kraftd_shell::storage::reader::{Damage, DamageKind, MetadataFile, Role};
 use kraftd_shell::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 use serde_json::{Map, Value, json};
 
-use super::read::{Read, has_header};
+use super::DumpArgs;
+use super::read::Read;
 use crate::observer::tree::secrets::is_secret_config;
 
 /// Replaces a secret, as in Kafka's logs.
@@ -20,56 +21,40 @@ const REDACTED: &str = "(redacted)";
 /// The maximum number of bytes that are printed of an unreadable value.
 const HEX_BYTES_MAX: usize = 1024;
 
-/// A record to print.
-pub(super) struct Shown<'a> {
-    pub(super) batch: &'a Batch,
-    /// The undecoded record; `None` for the rest of a malformed batch.
-    pub(super) raw: Option<&'a RawRecord>,
-    pub(super) read: &'a Read,
-}
-
 /// Prints files in turn.
-pub(super) struct Printer {
-    json: bool,
-    show_secrets: bool,
+pub(super) struct Printer<'a> {
+    args: &'a DumpArgs,
+    out: &'a mut dyn Write,
+    /// The path of the current file.
     file: String,
-    /// Whether a record of the batch was printed.
-    has_started: bool,
+    /// Whether a record of the current batch was printed.
+    has_record: bool,
 }
 
-impl Printer {
-    pub(super) const fn new(json: bool, show_secrets: bool) -> Self {
+impl<'a> Printer<'a> {
+    pub(super) fn new(args: &'a DumpArgs, out: &'a mut dyn Write) -> Self {
         Self {
-            json,
-            show_secrets,
+            args,
+            out,
             file: String::new(),
-            has_started: false,
+            has_record: false,
         }
     }
 
-    pub(super) fn begin_file(
-        &mut self,
-        file: &MetadataFile,
-        out: &mut dyn Write,
-    ) -> io::Result<()> {
+    pub(super) fn begin_file(&mut self, file: &MetadataFile) -> io::Result<()> {
         self.file = file.path.display().to_string();
-        if self.json {
+        if self.args.json {
             return Ok(());
         }
-        writeln!(out, "Dumping {}", OneLine(&self.file))?;
-        let is_bootstrap = file
-            .path
-            .file_name()
-            .is_some_and(|name| name == BOOTSTRAP_FILE);
-        match file.role {
-            _ if is_bootstrap => writeln!(out, "KRaft bootstrap snapshot"),
-            Role::Segment { base } => writeln!(out, "Log starting offset: {base}"),
-            Role::Checkpoint { id } => writeln!(
-                out,
-                "Snapshot end offset: {}, epoch: {}",
-                id.offset, id.epoch
-            ),
-        }
+
+        let heading = match file.role {
+            _ if file.path.ends_with(BOOTSTRAP_FILE) => "KRaft bootstrap snapshot".to_owned(),
+            Role::Segment { base } => format!("Log starting offset: {base}"),
+            Role::Checkpoint { id } => {
+                format!("Snapshot end offset: {}, epoch: {}", id.offset, id.epoch)
+            }
+        };
+        writeln!(self.out, "Dumping {}\n{heading}", OneLine(&self.file))
     }
 
     /// Prints the header of a batch. `is_valid` is false if the checksum is wrong or the end is
@@ -79,21 +64,14 @@ impl Printer {
         position: u64,
         header: &BatchHeader,
         is_valid: bool,
-        out: &mut dyn Write,
     ) -> io::Result<()> {
-        self.has_started = false;
-        let stamp = if header.is_log_append_time() {
-            "LogAppendTime"
-        } else {
-            "CreateTime"
-        };
-        let last_sequence = match header.base_sequence {
-            -1 => -1,
-            base => base.wrapping_add((header.last_offset().0 - header.base_offset.0) as i32),
-        };
-        if !self.json {
+        self.has_record = false;
+        let stamp = timestamp_type(header);
+
+        if !self.args.json {
+            let last_sequence = sequence(header, header.last_offset());
             return writeln!(
-                out,
+                self.out,
                 "baseOffset: {} lastOffset: {} count: {} baseSequence: {} lastSequence: \
                  {last_sequence} producerId: {} producerEpoch: {} partitionLeaderEpoch: {} \
                  isTransactional: false isControl: {} deleteHorizonMs: OptionalLong.empty \
@@ -128,73 +106,73 @@ impl Printer {
             "crc": header.crc,
             "isValid": is_valid,
         });
+
         // The records are written one by one, because there can be many.
-        write!(out, "{},\"records\":[", text(&batch).trim_end_matches('}'))
+        let object = text(&batch);
+        write!(self.out, "{},\"records\":[", object.trim_end_matches('}'))
     }
 
-    pub(super) fn end_batch(&self, out: &mut dyn Write) -> io::Result<()> {
-        if self.json {
-            writeln!(out, "]}}")?;
+    pub(super) fn end_batch(&mut self) -> io::Result<()> {
+        if self.args.json {
+            writeln!(self.out, "]}}")?;
         }
         Ok(())
     }
 
-    pub(super) fn record(&mut self, shown: &Shown<'_>, out: &mut dyn Write) -> io::Result<()> {
-        if self.json {
-            let comma = if self.has_started { "," } else { "" };
-            self.has_started = true;
-            return write!(out, "{comma}{}", text(&self.record_json(shown)));
+    /// Prints a record. `raw` is its undecoded form, or `None` for the rest of a malformed batch.
+    pub(super) fn record(
+        &mut self,
+        batch: &Batch,
+        raw: Option<&RawRecord>,
+        read: &Read,
+    ) -> io::Result<()> {
+        if self.args.json {
+            let comma = if self.has_record { "," } else { "" };
+            self.has_record = true;
+            let object = self.record_json(batch, raw, read);
+            return write!(self.out, "{comma}{}", text(&object));
         }
-        let Some(raw) = shown.raw else {
-            return match shown.read {
-                Read::Unknown(reason) => writeln!(out, "| unreadable: {reason}"),
+        let Some(raw) = raw else {
+            return match read {
+                Read::Unknown(reason) => writeln!(self.out, "| unreadable: {reason}"),
                 _ => Ok(()),
             };
         };
-        let header = shown.batch.header();
-        let stamp = if header.is_log_append_time() {
-            "LogAppendTime"
-        } else {
-            "CreateTime"
-        };
-        let size = |field: &Option<bytes::Bytes>| match field {
-            Some(bytes) => bytes.len() as i64,
-            None => -1,
-        };
-        let sequence = match header.base_sequence {
-            -1 => -1,
-            base => base.wrapping_add((raw.offset.0 - header.base_offset.0) as i32),
-        };
+
+        // As in the record format, a null key or value has the size -1.
+        let size = |field: Option<&[u8]>| field.map_or(-1, |bytes| bytes.len() as i64);
         write!(
-            out,
-            "| offset: {} {stamp}: {} keySize: {} valueSize: {} sequence: {sequence} headerKeys: \
-             [] ",
+            self.out,
+            "| offset: {} {}: {} keySize: {} valueSize: {} sequence: {} headerKeys: [] ",
             raw.offset,
+            timestamp_type(batch.header()),
             raw.timestamp.0,
-            size(&raw.key),
-            size(&raw.value),
+            size(raw.key.as_deref()),
+            size(raw.value.as_deref()),
+            sequence(batch.header(), raw.offset),
         )?;
-        match shown.read {
-            Read::Metadata(record) => writeln!(out, "payload: {}", text(&self.payload(record))),
+
+        match read {
+            Read::Metadata(record) => {
+                let payload = text(&self.payload(record));
+                writeln!(self.out, "payload: {payload}")
+            }
             Read::Control(record) => {
                 // Kafka's tool prints a colon only after this name.
-                let colon = if record.name() == "LeaderChange" {
-                    ":"
-                } else {
-                    ""
-                };
-                writeln!(out, "{}{colon} {}", record.name(), record.text())
+                let name = record.name();
+                let colon = if name == "LeaderChange" { ":" } else { "" };
+                writeln!(self.out, "{name}{colon} {}", record.text())
             }
             Read::Unknown(reason) => {
-                let details = text(&Value::Object(self.unknown(shown.batch, raw)));
-                writeln!(out, "unreadable: {reason} {details}")
+                let details = text(&Value::Object(self.unknown(batch, raw)));
+                writeln!(self.out, "unreadable: {reason} {details}")
             }
         }
     }
 
     fn payload(&self, record: &VersionedRecord) -> Value {
         let mut payload = record.json();
-        if !self.show_secrets
+        if !self.args.show_secrets
             && let Some(data) = payload.get_mut("data")
         {
             mask(&record.record, data);
@@ -202,13 +180,14 @@ impl Printer {
         payload
     }
 
-    fn record_json(&self, shown: &Shown<'_>) -> Value {
+    fn record_json(&self, batch: &Batch, raw: Option<&RawRecord>, read: &Read) -> Value {
         let mut object = Map::new();
-        if let Some(raw) = shown.raw {
+        if let Some(raw) = raw {
             object.insert("offset".to_owned(), json!(raw.offset.0));
             object.insert("timestamp".to_owned(), json!(raw.timestamp.0));
         }
-        match shown.read {
+
+        match read {
             Read::Metadata(record) => {
                 if let Value::Object(payload) = self.payload(record) {
                     object.extend(payload);
@@ -220,8 +199,8 @@ impl Printer {
                 object.insert("data".to_owned(), record.json());
             }
             Read::Unknown(reason) => {
-                if let Some(raw) = shown.raw {
-                    object.extend(self.unknown(shown.batch, raw));
+                if let Some(raw) = raw {
+                    object.extend(self.unknown(batch, raw));
                 }
                 object.insert("error".to_owned(), json!(reason));
             }
@@ -239,7 +218,7 @@ impl Printer {
         object.insert("valueSize".to_owned(), json!(value.len()));
 
         let shown = &value[..value.len().min(HEX_BYTES_MAX)];
-        let hex = if self.show_secrets {
+        let hex = if self.args.show_secrets {
             shown.iter().map(|byte| format!("{byte:02x}")).collect()
         } else {
             REDACTED.to_owned()
@@ -248,21 +227,20 @@ impl Printer {
         object
     }
 
-    pub(super) fn damage(&mut self, damage: &Damage, out: &mut dyn Write) -> io::Result<()> {
+    pub(super) fn damage(&mut self, damage: &Damage) -> io::Result<()> {
+        // After these two faults, the damaged bytes still begin with the header of a batch.
         if let Some(header) = damage.header
-            && damage.fault.as_ref().is_some_and(has_header)
+            && let Some(BatchFault::BadCrc { .. } | BatchFault::Truncated) = damage.fault
         {
-            self.begin_batch(damage.position, &header, false, out)?;
-            self.end_batch(out)?;
+            self.begin_batch(damage.position, &header, false)?;
+            self.end_batch()?;
         }
-        if !self.json {
-            return writeln!(
-                out,
-                "{}: {}",
-                name(damage.kind),
-                OneLine(&damage.description)
-            );
+
+        if !self.args.json {
+            let description = OneLine(&damage.description);
+            return writeln!(self.out, "{}: {description}", name(damage.kind));
         }
+
         let next = damage.next_batch.as_ref();
         let object = json!({
             "file": self.file,
@@ -277,7 +255,23 @@ impl Printer {
             })),
             "sentence": damage.description,
         });
-        writeln!(out, "{}", text(&object))
+        writeln!(self.out, "{}", text(&object))
+    }
+}
+
+fn timestamp_type(header: &BatchHeader) -> &'static str {
+    if header.is_log_append_time() {
+        "LogAppendTime"
+    } else {
+        "CreateTime"
+    }
+}
+
+/// The producer's sequence number of the record at `offset`; -1 if the batch has none.
+fn sequence(header: &BatchHeader, offset: Offset) -> i32 {
+    match header.base_sequence {
+        -1 => -1,
+        base => base.wrapping_add((offset.0 - header.base_offset.0) as i32),
     }
 }
 

@@ -1,9 +1,9 @@
 //! Decodes one record for `dump`.
 
-use std::io::{self};
+use std::io;
 
 use kraftd_core::records::VersionedRecord;
-use kraftd_core::records::batch::{Batch, BatchFault, RawRecord};
+use kraftd_core::records::batch::{Batch, RawRecord};
 use kraftd_core::records::control::ControlRecord;
 
 /// A decoded record.
@@ -23,10 +23,7 @@ pub(super) fn read(
 ) -> io::Result<()> {
     for record in batch.records_as_found() {
         match record {
-            Ok(record) => {
-                let read = decode(batch, &record);
-                take(Some(&record), read)?;
-            }
+            Ok(record) => take(Some(&record), decode(batch, &record))?,
             Err(fault) => take(None, Read::Unknown(fault.to_string()))?,
         }
     }
@@ -41,9 +38,4 @@ pub(super) fn decode(batch: &Batch, record: &RawRecord) -> Read {
         VersionedRecord::decode(value).map(Read::Metadata)
     };
     read.unwrap_or_else(|fault| Read::Unknown(fault.to_string()))
-}
-
-/// Whether the header at damaged bytes can be printed as a batch.
-pub(super) fn has_header(fault: &BatchFault) -> bool {
-    matches!(fault, BatchFault::BadCrc { .. } | BatchFault::Truncated)
 }

@@ -8,6 +8,7 @@ use kraftd_core::image::configs;
 use kraftd_core::records::{Record, control};
 use kraftd_core::types::{Offset, Uuid, edit_distance, ids};
 
+use super::DumpArgs;
 use super::read::Read;
 
 /// The value of `--offsets`: `A..B`, both inclusive.
@@ -92,39 +93,29 @@ impl FromStr for Type {
 
 /// The conditions of `--offsets`, `--type` and `--topic`.
 #[derive(Debug)]
-pub(super) struct Selection {
-    offsets: Option<Offsets>,
-    types: Vec<Type>,
-    topic: Option<String>,
+pub(super) struct Selection<'a> {
+    args: &'a DumpArgs,
     /// All ids that the topic had.
     ids: BTreeSet<Uuid>,
 }
 
-impl Selection {
-    pub(super) fn new(offsets: Option<Offsets>, types: &[Type], topic: Option<&str>) -> Self {
-        Self {
-            offsets,
-            types: types.to_vec(),
-            topic: topic.map(str::to_owned),
-            ids: topic.and_then(ids::parse_base64url).into_iter().collect(),
-        }
+impl<'a> Selection<'a> {
+    pub(super) fn new(args: &'a DumpArgs) -> Self {
+        let given_id = args.topic.as_deref().and_then(ids::parse_base64url);
+        let ids = BTreeSet::from_iter(given_id);
+        Self { args, ids }
     }
 
     /// Whether every record is selected.
     pub(super) const fn is_all(&self) -> bool {
-        self.offsets.is_none() && self.types.is_empty() && self.topic.is_none()
-    }
-
-    /// Whether the ids of the topic must be collected first.
-    pub(super) const fn wants_ids(&self) -> bool {
-        self.topic.is_some()
+        self.args.offsets.is_none() && self.args.types.is_empty() && self.args.topic.is_none()
     }
 
     /// Collects an id of the topic.
     pub(super) fn learn(&mut self, read: &Read) {
         if let Read::Metadata(record) = read
             && let Record::Topic(topic) = &record.record
-            && self.topic.as_deref() == Some(&topic.name)
+            && self.args.topic.as_deref() == Some(&topic.name)
         {
             self.ids.insert(topic.topic_id);
         }
@@ -132,7 +123,7 @@ impl Selection {
 
     /// Whether the record is selected. Unreadable records are, if their offset is.
     pub(super) fn wants(&self, offset: Option<Offset>, read: &Read) -> bool {
-        if let (Some(range), Some(offset)) = (self.offsets, offset)
+        if let (Some(range), Some(offset)) = (self.args.offsets, offset)
             && !(range.first..=range.last).contains(&offset.0)
         {
             return false;
@@ -142,10 +133,11 @@ impl Selection {
             Read::Control(record) => record.name(),
             Read::Unknown(_) => return true,
         };
-        if !self.types.is_empty() && !self.types.iter().any(|it| it.includes(name)) {
+        let types = &self.args.types;
+        if !types.is_empty() && !types.iter().any(|wanted| wanted.includes(name)) {
             return false;
         }
-        match (&self.topic, read) {
+        match (&self.args.topic, read) {
             (None, _) => true,
             (Some(topic), Read::Metadata(record)) => self.is_of_topic(topic, &record.record),
             (Some(_), _) => false,

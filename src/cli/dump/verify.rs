@@ -1,7 +1,7 @@
 //! `--verify`: checks checksums, offsets, epochs, counts and every record.
 
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use kraftd_core::records::batch::Batch;
 use kraftd_core::records::text::text;
@@ -56,10 +56,7 @@ impl Verdict {
         for record in batch.records() {
             let record = match record {
                 Ok(record) => record,
-                Err(fault) => {
-                    self.add("batch", at(&fault.to_string()));
-                    return;
-                }
+                Err(fault) => return self.add("batch", at(&fault.to_string())),
             };
             self.records += 1;
             if let Read::Unknown(reason) = decode(batch, &record) {
@@ -88,11 +85,10 @@ pub(super) fn verify(sources: &[Source], json: bool, out: &mut dyn Write) -> io:
             }
             sound &= print(&file.path, &verdict, json, out)?;
         }
-        // As one log, to find gaps between segments.
-        let mut verdicts: Vec<(PathBuf, Verdict)> = Vec::new();
-        for file in &source.segments {
-            verdicts.push((file.path.clone(), Verdict::default()));
-        }
+
+        // The segments are read as one log, to find gaps between them.
+        let segments = &source.segments;
+        let mut verdicts = Vec::from_iter(segments.iter().map(|_| Verdict::default()));
         let mut at = 0;
         for item in source.walk_log() {
             let path = match &item {
@@ -100,16 +96,16 @@ pub(super) fn verify(sources: &[Source], json: bool, out: &mut dyn Write) -> io:
                 Err(fault) => &fault.path,
             };
             // Items come in the order of the segments.
-            let own = verdicts[at..].iter().position(|(it, _)| it == path);
-            at += own.unwrap_or(0);
-            let verdict = &mut verdicts[at].1;
+            let distance = segments[at..].iter().position(|file| file.path == *path);
+            at += distance.unwrap_or(0);
             match item {
-                Ok((file, item)) => verdict.item(file, Ok(item)),
-                Err(fault) => verdict.add("io", fault.to_string()),
+                Ok((file, item)) => verdicts[at].item(file, Ok(item)),
+                Err(fault) => verdicts[at].add("io", fault.to_string()),
             }
         }
-        for (path, verdict) in &verdicts {
-            sound &= print(path, verdict, json, out)?;
+
+        for (file, verdict) in segments.iter().zip(&verdicts) {
+            sound &= print(&file.path, verdict, json, out)?;
         }
     }
     Ok(sound)
